@@ -25,9 +25,10 @@ use clap::Parser as _;
 use clap::error::ErrorKind;
 
 pub use diff::first_difference;
-pub use execute::{around, caught, execute, finish, load, record};
+pub use execute::{advance, around, caught, execute, finish, load, record};
 pub use print::{out as print_out, report as print_report};
 pub use replay::{Replayed, replay};
+pub use sweep::cores;
 pub use trace::trace;
 
 use cli::{Cli, Command};

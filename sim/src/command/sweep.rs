@@ -54,8 +54,10 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
     Ok(worst.unwrap_or(Verdict::Held).exit_code())
 }
 
+/// How many threads can run at a time.
 #[expect(clippy::disallowed_methods, reason = "how many threads run says nothing about a run")]
-pub(super) fn cores() -> usize {
+#[must_use]
+pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 

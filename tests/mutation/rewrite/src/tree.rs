@@ -1,0 +1,84 @@
+//! The copy of the workspace that has the mistakes.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use seedlog_mutation_switch::{CATALOGUE, Mistake};
+
+use crate::scope;
+use crate::sites::Catalogue;
+
+/// The profiles that the copy has.
+pub const OPTIMISED: &str = "optimised";
+pub const PLAIN: &str = "plain";
+
+/// What the workspace is built from.
+const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "tests/mutation", "scenarios"];
+
+/// Writes the copy, without the mistakes that are `refused`, and gives all the others.
+pub fn write(root: &Path, tree: &Path, refused: &BTreeSet<String>) -> Result<Vec<Mistake>, String> {
+    let mut catalogue = Catalogue::without(refused.clone());
+    let mut names = vec!["Cargo.toml".to_owned(), "Cargo.lock".to_owned()];
+    let mut old = Vec::new();
+    for folder in FOLDERS {
+        list(root, folder, &mut names);
+        list(tree, folder, &mut old);
+    }
+    for name in old.iter().filter(|name| !names.contains(name)) {
+        fs::remove_file(tree.join(name)).map_err(|error| format!("{name}: {error}"))?;
+    }
+    for name in &names {
+        let bytes = fs::read(root.join(name)).map_err(|error| format!("{name}: {error}"))?;
+        let text = || String::from_utf8_lossy(&bytes);
+        let new = match name.strip_prefix("src/") {
+            Some(file) if scope::has_file(file) => {
+                let new = catalogue.rewrite(file, &text());
+                Some(new.map_err(|error| format!("{name}:{}: {error}", error.span().start().line))?)
+            }
+            Some("lib.rs") => {
+                Some(format!("#![allow(warnings, unused_qualifications)] {}", text()))
+            }
+            None if name == "Cargo.toml" => Some(manifest(&text())),
+            Some(_) | None => None,
+        };
+        update(&tree.join(name), new.as_ref().map_or(&bytes, |new| new.as_bytes()))?;
+    }
+    let all = serde_json::to_vec(&catalogue.mistakes).expect("plain data");
+    update(&tree.join(CATALOGUE), &all)?;
+    Ok(catalogue.mistakes)
+}
+
+fn manifest(text: &str) -> String {
+    let with_switch = "\n[dependencies]\nseedlog-mutation-switch.workspace = true";
+    let mut text = text.replace("\n[dependencies]", with_switch);
+    for (profile, level) in [(OPTIMISED, 2), (PLAIN, 0)] {
+        text += &format!(
+            "\n[profile.{profile}]\ninherits = \"release\"\nopt-level = {level}\nlto = false\n\
+             debug = false\nincremental = true\ncodegen-units = 256\n"
+        );
+    }
+    text
+}
+
+/// Adds the files below a folder, in order.
+fn list(root: &Path, name: &str, files: &mut Vec<String>) {
+    let path = root.join(name);
+    if path.is_file() {
+        return files.push(name.to_owned());
+    }
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let entries: BTreeSet<String> = entries.flat_map(|it| it.file_name().into_string()).collect();
+    for entry in entries.iter().filter(|entry| *entry != "target") {
+        list(root, &format!("{name}/{entry}"), files);
+    }
+}
+
+/// Writes a file unless it is like that already: cargo builds again what was written.
+pub fn update(path: &Path, bytes: &[u8]) -> Result<(), String> {
+    if fs::read(path).is_ok_and(|old| old == bytes) {
+        return Ok(());
+    }
+    let folder = fs::create_dir_all(path.parent().expect("it is in the tree"));
+    folder.and_then(|()| fs::write(path, bytes)).map_err(|it| format!("{}: {it}", path.display()))
+}
