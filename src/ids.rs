@@ -1,6 +1,7 @@
 //! Newtypes for everything that Kafka numbers or names.
 
 use alloc::sync::Arc;
+use core::cmp::Ordering;
 use core::fmt;
 use core::ops::{Add, AddAssign, Sub};
 
@@ -172,8 +173,24 @@ pub struct LogPoint {
 }
 
 /// A 128-bit identifier: Kafka's `Uuid`. Stored as four words so that it aligns to 4 bytes.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Uuid(pub [u32; 4]);
+
+/// The order of its words, without a branch for each: every request looks partitions up by it.
+impl Ord for Uuid {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let number = |id: &Uuid| id.0.iter().fold(0, |all, word| (all << 32) | u128::from(*word));
+        number(self).cmp(&number(other))
+    }
+}
+
+impl PartialOrd for Uuid {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl Uuid {
     pub const ZERO: Uuid = Uuid([0; 4]);

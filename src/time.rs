@@ -36,6 +36,7 @@ impl Instant {
 
 /// Whole nanoseconds of a duration, capped at `u64::MAX` (585 years).
 #[must_use]
+#[inline]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -149,11 +150,13 @@ impl<K: Ord + Clone> Timers<K> {
 #[must_use]
 pub fn earliest(deadlines: impl IntoIterator<Item = Option<Instant>>) -> Option<Instant> {
     // Asked after every step: this is quicker than `flatten().min()`.
-    deadlines.into_iter().fold(None, |first, next| match (first, next) {
-        (Some(first), Some(next)) => Some(if next < first { next } else { first }),
-        (first, None) => first,
-        (None, next) => next,
-    })
+    // Without a branch: which of them are there changes from step to step.
+    let (mut any, mut first) = (false, Instant::FAR);
+    for deadline in deadlines {
+        any |= deadline.is_some();
+        first = Instant(first.0.min(deadline.unwrap_or(Instant::FAR).0));
+    }
+    any.then_some(first)
 }
 
 #[cfg(test)]

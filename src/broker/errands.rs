@@ -75,16 +75,18 @@ impl Errands {
     /// Sends the errands that are due.
     pub(super) fn run(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
         let due = |at: Option<Instant>| at.is_some_and(|at| at <= now.mono);
-        let server = Arc::clone(&node.setup.server);
         if due(node.lifecycle.deadline())
-            && self.channel.ready(now.mono, Connection::Life, &server, out)
+            && self.channel.ready(now.mono, Connection::Life, &node.setup.server, out)
         {
             self.report(now, node, out);
         }
-        if due(self.isr_due(node)) && self.channel.ready(now.mono, Connection::Isr, &server, out) {
+        if due(self.isr_due(node))
+            && self.channel.ready(now.mono, Connection::Isr, &node.setup.server, out)
+        {
             self.send_isr_changes(now, node, out);
         }
-        if due(self.work_due(node)) && self.channel.ready(now.mono, Connection::Work, &server, out)
+        if due(self.work_due(node))
+            && self.channel.ready(now.mono, Connection::Work, &node.setup.server, out)
         {
             self.send_work(now, node, out);
         }

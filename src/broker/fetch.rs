@@ -158,8 +158,8 @@ fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &m
     let mut answer = Answer::new(request);
     for ask in &request.partitions {
         let budget = answer.budget(request);
-        answer.add(match replicas.find(&ask.topic, ask.partition) {
-            Ok(id) => replicas.get(id).read(&ctx, ask, reader, budget),
+        answer.add(match replicas.named(&ask.topic, ask.partition) {
+            Ok(replica) => replica.read(&ctx, ask, reader, budget),
             Err(error) => refused(replicas, ask, error),
         });
     }

@@ -77,6 +77,9 @@ impl Fetchers {
             self.followed.insert(id, leader);
             self.leaders.entry(leader).or_default().insert(id);
         }
+        let partitions: usize = self.leaders.values().map(BTreeSet::len).sum();
+        assert_eq!(partitions, self.followed.len(), "each partition is fetched once");
+        assert!(self.leaders.values().all(|each| !each.is_empty()), "no idle fetchers");
     }
 
     /// A replica that follows this leader has something to fetch.
@@ -127,9 +130,6 @@ impl Room for Fetchers {
     }
 
     fn check(&self) {
-        let partitions: usize = self.leaders.values().map(BTreeSet::len).sum();
-        assert_eq!(partitions, self.followed.len(), "each partition is fetched once");
-        assert!(self.leaders.values().all(|each| !each.is_empty()), "no idle fetchers");
         assert!(self.awake.is_empty() && self.failed.is_empty(), "a step leaves nothing to do");
     }
 }
@@ -157,8 +157,8 @@ impl Fetchers {
             return;
         }
         let followed = ids.iter().filter_map(|id| replicas.partitions.get(*id));
-        let partitions: Vec<FetchPartition> =
-            followed.filter_map(|replica| replica.fetch_request(&ctx)).collect();
+        let mut partitions = Vec::with_capacity(ids.len());
+        partitions.extend(followed.filter_map(|replica| replica.fetch_request(&ctx)));
         if partitions.is_empty() {
             return;
         }

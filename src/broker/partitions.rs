@@ -1,9 +1,12 @@
 //! The replicas that a broker hosts, by partition and by log.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use crate::broker::node::Node;
 use crate::broker::recovery::Found;
@@ -35,6 +38,11 @@ impl<'a> Replicas<'a> {
     /// # Errors
     /// The error for the client: the partition is unknown, or led by another broker.
     pub(super) fn find(&self, topic: &TopicRef, partition: i32) -> Result<PartitionId, ErrorCode> {
+        self.named(topic, partition).map(Replica::id)
+    }
+
+    /// The same, as its replica.
+    pub(super) fn named(&self, topic: &TopicRef, partition: i32) -> Result<&Replica, ErrorCode> {
         let image = self.node.image();
         let unknown = match topic {
             TopicRef::Id(_) => ErrorCode::UnknownTopicId,
@@ -42,8 +50,8 @@ impl<'a> Replicas<'a> {
         };
         let topic = image.resolve(topic).ok_or(unknown)?;
         let id = PartitionId { topic, partition };
-        if self.partitions.get(id).is_some() {
-            return Ok(id);
+        if let Some(replica) = self.partitions.get(id) {
+            return Ok(replica);
         }
         if !image.topics.contains_key(&topic) {
             return Err(unknown);
@@ -68,7 +76,8 @@ impl<'a> Replicas<'a> {
 /// All replicas, and which of them the present step has touched.
 #[derive(Clone, Debug)]
 pub(super) struct Partitions {
-    hosted: BTreeMap<PartitionId, Replica>,
+    /// In the order of their ids.
+    hosted: IndexMap<PartitionId, Box<Replica>, FxBuildHasher>,
     by_log: BTreeMap<LogId, PartitionId>,
     next_log: LogId,
     /// The partitions that the step has touched, in order. At its end they are settled, and after
@@ -89,7 +98,7 @@ impl Partitions {
     /// `next_log` is above every log that the disk holds.
     pub(super) fn new(next_log: LogId, found: Found) -> Self {
         Partitions {
-            hosted: BTreeMap::new(),
+            hosted: IndexMap::default(),
             by_log: BTreeMap::new(),
             next_log,
             touched: Vec::new(),
@@ -111,18 +120,18 @@ impl Partitions {
         let (id, log) = (replica.id(), replica.log().id());
         let other = self.by_log.insert(log, id);
         assert!(other.is_none(), "a log belongs to one replica");
-        let old = self.hosted.insert(id, replica);
+        let (_, old) = self.hosted.insert_sorted(id, Box::new(replica));
         assert!(old.is_none(), "a partition has one replica on a broker");
     }
 
     pub(super) fn remove(&mut self, id: PartitionId) -> Option<Replica> {
-        let replica = self.hosted.remove(&id)?;
+        let replica = *self.hosted.shift_remove(&id)?;
         self.by_log.remove(&replica.log().id());
         Some(replica)
     }
 
     pub(super) fn get(&self, id: PartitionId) -> Option<&Replica> {
-        self.hosted.get(&id)
+        self.hosted.get(&id).map(Box::as_ref)
     }
 
     /// A replica, for a call that may change something that requests wait for: it is settled at the
@@ -148,12 +157,12 @@ impl Partitions {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Replica)> {
-        self.hosted.iter().map(|(id, replica)| (*id, replica))
+        self.hosted.iter().map(|(id, replica)| (*id, &**replica))
     }
 
     /// All replicas, for calls that change nothing that requests wait for.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Replica> {
-        self.hosted.values_mut()
+        self.hosted.values_mut().map(Box::as_mut)
     }
 
     pub(super) fn ids(&self) -> Vec<PartitionId> {
@@ -165,9 +174,10 @@ impl Partitions {
         loop {
             let id = *self.touched.get(self.settled)?;
             self.settled += 1;
-            let Some(replica) = self.hosted.get(&id) else { continue };
+            let Some(index) = self.hosted.get_index_of(&id) else { continue };
+            let replica = &mut self.hosted[index];
             self.due = earliest([self.due, replica.deadline()]);
-            return self.hosted.get_mut(&id).map(|replica| (id, replica));
+            return Some((id, replica));
         }
     }
 

@@ -5,6 +5,10 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
+use core::hash::Hash;
+
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use crate::broker::room::Room;
 use crate::coordinator::Requester;
@@ -41,9 +45,15 @@ pub(super) struct Purgatory<K, T, W> {
     next: u64,
     parked: BTreeMap<u64, Parked<K, T, W>>,
     deadlines: BTreeSet<(Instant, u64)>,
-    /// The requests that wait for each key, in the order in which they came.
-    watchers: BTreeMap<K, VecDeque<u64>>,
+    /// The requests that wait for each key, in the order in which they came. An empty list stays
+    /// for a while: the next fetch waits for the same partitions.
+    watchers: IndexMap<K, VecDeque<u64>, FxBuildHasher>,
+    /// How many entries these lists have.
+    watches: usize,
 }
+
+/// So many empty watch lists may stay in any case.
+const SPARE_LISTS: usize = 64;
 
 impl<K, T, W> Default for Purgatory<K, T, W> {
     fn default() -> Self {
@@ -51,12 +61,13 @@ impl<K, T, W> Default for Purgatory<K, T, W> {
             next: 0,
             parked: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            watchers: BTreeMap::new(),
+            watchers: IndexMap::default(),
+            watches: 0,
         }
     }
 }
 
-impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
+impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
     pub(super) fn park(
         &mut self,
         client: Requester,
@@ -70,6 +81,9 @@ impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
         for (key, _) in &waits {
             self.watch(*key, number);
         }
+        if self.watchers.len() > 2 * self.watches + SPARE_LISTS {
+            self.watchers.retain(|_, list| !list.is_empty());
+        }
         self.deadlines.insert((deadline, number));
         self.parked.insert(number, Parked { client, request, waits, deadline });
     }
@@ -82,6 +96,7 @@ impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
         let watches = watchers.back() == Some(&number) || !is_new && watchers.contains(&number);
         if !watches {
             watchers.push_back(number);
+            self.watches += 1;
         }
     }
 
@@ -93,7 +108,8 @@ impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
         mut look: impl FnMut(&mut T, &mut W) -> WaitResult<K>,
     ) -> Vec<Parked<K, T, W>> {
         let (mut done, mut index) = (Vec::new(), 0);
-        while let Some(number) = self.watchers.get(&key).and_then(|list| list.get(index)).copied() {
+        let Some(list) = self.watchers.get_index_of(&key) else { return done };
+        while let Some(number) = self.watchers[list].get(index).copied() {
             let parked = self.parked.get_mut(&number).expect("a watcher is parked");
             let (mut all_wait, mut enough, mut elsewhere) = (false, false, Vec::new());
             parked.waits.retain_mut(|(at, wait)| {
@@ -141,14 +157,13 @@ impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
 
     fn unwatch(&mut self, key: K, number: u64) {
         let Some(watchers) = self.watchers.get_mut(&key) else { return };
+        let before = watchers.len();
         if watchers.front() == Some(&number) {
             watchers.pop_front();
         } else {
             watchers.retain(|watcher| *watcher != number);
         }
-        if watchers.is_empty() {
-            self.watchers.remove(&key);
-        }
+        self.watches -= before - watchers.len();
     }
 
     /// The next request whose time is up.
@@ -158,7 +173,7 @@ impl<K: Copy + Ord, T, W> Purgatory<K, T, W> {
     }
 }
 
-impl<K: Copy + Ord, T, W> Room for Purgatory<K, T, W> {
+impl<K: Copy + Eq + Hash, T, W> Room for Purgatory<K, T, W> {
     fn deadline(&self) -> Option<Instant> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
@@ -173,9 +188,8 @@ impl<K: Copy + Ord, T, W> Room for Purgatory<K, T, W> {
 
     fn check(&self) {
         assert_eq!(self.deadlines.len(), self.parked.len(), "each parked request has a deadline");
-        assert!(self.watchers.values().all(|list| !list.is_empty()), "somebody watches");
-        let mut watchers = self.watchers.values().flatten();
-        assert!(watchers.all(|number| self.parked.contains_key(number)), "a watcher is parked");
+        assert!(self.parked.len() <= self.watches, "each parked request watches something");
+        assert!(self.watches == 0 || !self.parked.is_empty(), "a watcher is parked");
     }
 }
 

@@ -4,8 +4,11 @@
 //! the request waits in purgatory. So a producer's batches cannot overtake each other, even if one
 //! of them has to wait. A client that needs two answers at the same time opens two connections.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
+
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use crate::ids::{ConnId, CorrelationId};
 use crate::machine::{Effect, Effects, Input};
@@ -15,7 +18,7 @@ use crate::message::Request;
 /// bounds their number, since it stops reading from a connection without answers.
 #[derive(Clone, Debug, Default)]
 pub struct Turns {
-    lines: BTreeMap<ConnId, Line>,
+    lines: IndexMap<ConnId, Line, FxBuildHasher>,
 }
 
 #[derive(Clone, Debug)]
@@ -39,7 +42,7 @@ impl Turns {
                 Some(Input::Request { from, correlation, request })
             }
             Input::Closed { conn } => {
-                self.lines.remove(&conn);
+                self.lines.swap_remove(&conn);
                 Some(Input::Closed { conn })
             }
             other @ (Input::Wake
@@ -64,7 +67,7 @@ impl Turns {
                     (*to, *correlation)
                 }
                 Effect::Close { conn } => {
-                    self.lines.remove(conn);
+                    self.lines.swap_remove(conn);
                     continue;
                 }
                 Effect::Connect { .. }
@@ -92,7 +95,7 @@ impl Turns {
                     line.served = correlation;
                     return Some(Input::Request { from, correlation, request });
                 }
-                None => self.lines.remove(&from),
+                None => self.lines.swap_remove(&from),
             };
         }
         None

@@ -112,8 +112,13 @@ impl TopicMetadata {
     /// no id.
     #[must_use]
     pub fn reference(&self, name: &TopicName) -> TopicRef {
-        if self.id == TopicId::ZERO { TopicRef::Name(name.clone()) } else { TopicRef::Id(self.id) }
+        reference(self.id, name)
     }
+}
+
+/// See [`TopicMetadata::reference`].
+pub(crate) fn reference(id: TopicId, name: &TopicName) -> TopicRef {
+    if id == TopicId::ZERO { TopicRef::Name(name.clone()) } else { TopicRef::Id(id) }
 }
 
 impl Metadata {
@@ -131,8 +136,12 @@ impl Metadata {
     /// The leader of a partition, if there is one and its address is known.
     #[must_use]
     pub fn leader(&self, topic: &str, partition: i32) -> Option<Leader> {
-        let index = usize::try_from(partition).ok()?;
-        let leader = *self.topics.get(topic)?.partitions.get(index)?;
+        self.leader_in(self.topics.get(topic)?, partition)
+    }
+
+    /// The same, of a topic that was looked up already.
+    pub(crate) fn leader_in(&self, topic: &TopicMetadata, partition: i32) -> Option<Leader> {
+        let leader = *topic.partitions.get(usize::try_from(partition).ok()?)?;
         self.brokers.contains_key(&leader.node).then_some(leader)
     }
 

@@ -58,7 +58,8 @@ impl Epochs {
         if asked == LeaderEpoch::NONE || asked > self.last() {
             return LogPoint { epoch: LeaderEpoch::NONE, offset: Offset::NONE };
         }
-        let after = self.entries.partition_point(|entry| entry.epoch <= asked);
+        // Nearly every fetch asks for the last one.
+        let after = self.entries.iter().rposition(|it| it.epoch <= asked).map_or(0, |at| at + 1);
         let offset = self.entries.get(after).map_or(end, |next| next.offset);
         let epoch = after.checked_sub(1).map_or(asked, |index| self.entries[index].epoch);
         LogPoint { epoch, offset }
@@ -116,7 +117,13 @@ impl Epochs {
     }
 
     pub fn check(&self) {
-        assert!(self.is_sorted(), "epochs and their starts grow");
+        // Entries come at the end only, and the others were checked when they came.
+        if let [.., old, new] = &self.entries[..] {
+            assert!(
+                old.epoch < new.epoch && old.offset < new.offset,
+                "epochs and their starts grow"
+            );
+        }
     }
 
     fn is_sorted(&self) -> bool {

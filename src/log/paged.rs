@@ -119,7 +119,10 @@ impl<T: Copy> Paged<T> {
     /// The number of the first item that is not `before` (all items before it are), or the end.
     pub(super) fn partition_point(&self, before: impl Fn(&T) -> bool) -> usize {
         let (mut low, mut high) = (self.first, self.end());
-        // Readers mostly want what is new: look at the last page first.
+        // Readers mostly want what is new: look at the last items first, and then at the last page.
+        if high - low > 2 && before(self.get(high - 2)) {
+            low = high - 1;
+        }
         let tail_start = self.pages.tail_start;
         if low < tail_start && high > tail_start {
             if before(&self.pages.tail[0]) {

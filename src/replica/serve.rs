@@ -62,16 +62,17 @@ impl Replica {
         // As in Kafka, the log is read first. So a follower learns from its next fetch what this
         // one has committed.
         let high_watermark = self.high_watermark;
-        if let Ok(position) = self.check_fetch(ctx, ask, reader)
-            && counts(ctx, position)
+        let position = match self.check_fetch(ctx, ask, reader) {
+            Ok(position) => position,
+            Err(error) => return self.refused(ctx, ask, reader, error),
+        };
+        if counts(ctx, position)
             && let Err(error) = self.record_fetch(ctx, (node, epoch), ask, out)
         {
             return self.refused(ctx, ask, reader, error);
         }
-        let mut answer = self.read(ctx, ask, reader, budget);
-        if answer.error.is_ok() {
-            answer.high_watermark = high_watermark;
-        }
+        let mut answer = self.read_at(position, ask, reader, budget);
+        answer.high_watermark = high_watermark;
         answer
     }
 
@@ -84,10 +85,19 @@ impl Replica {
         reader: Reader,
         budget: Budget,
     ) -> FetchedPartition {
-        let position = match self.check_fetch(ctx, ask, reader) {
-            Ok(position) => position,
-            Err(error) => return self.refused(ctx, ask, reader, error),
-        };
+        match self.check_fetch(ctx, ask, reader) {
+            Ok(position) => self.read_at(position, ask, reader, budget),
+            Err(error) => self.refused(ctx, ask, reader, error),
+        }
+    }
+
+    fn read_at(
+        &self,
+        position: Position,
+        ask: &FetchPartition,
+        reader: Reader,
+        budget: Budget,
+    ) -> FetchedPartition {
         let mut answer = self.blank(ask);
         match position {
             Position::Within => {}

@@ -130,12 +130,6 @@ fn is_current(image: &Image, nodes: &BTreeMap<NodeId, Server>, node: NodeId) -> 
     state.running && state.registered == Some(broker.epoch)
 }
 
-fn min_insync_replicas(image: &Image, id: PartitionId) -> usize {
-    let replicas = image.partition(id).map_or(1, |partition| partition.replicas.len());
-    let configured = image.topic_config(id.topic).map_or(1, |config| config.min_insync_replicas);
-    usize::try_from(configured).unwrap_or(usize::MAX).min(replicas).max(1)
-}
-
 impl Checkers {
     #[must_use]
     pub fn new(settings: CheckSettings) -> Self {
@@ -174,9 +168,16 @@ impl Checkers {
         let has_heard = |node: NodeId| {
             raised.is_none_or(|at| nodes.get(&node).is_some_and(|state| state.applied >= *at))
         };
+        let topic = image.topics.get(&id.topic);
+        let state = topic.and_then(|it| it.partitions.get(usize::try_from(id.partition).ok()?));
+        let configured = topic.map_or(1, |topic| topic.config.min_insync_replicas);
+        let replicas = state.map_or(1, |state| state.replicas.len());
         let around = Surroundings {
-            image: image.partition(id).map(|partition| &**partition),
-            min_insync_replicas: min_insync_replicas(image, id),
+            image: state.map(|state| &**state),
+            min_insync_replicas: usize::try_from(configured)
+                .unwrap_or(usize::MAX)
+                .min(replicas)
+                .max(1),
             current: &current,
             has_heard: &has_heard,
         };

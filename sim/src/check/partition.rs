@@ -87,7 +87,12 @@ impl Partition {
 
     pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, tally: &mut Tally) {
         let batch = self.compactions.as_created(batch, &self.created);
-        let created = *self.created.entry((batch.base, batch.epoch)).or_insert(batch.digest);
+        let place = (batch.base, batch.epoch);
+        let created = match self.created.last_key_value() {
+            // Followers mostly copy what their leader has just written.
+            Some((last, digest)) if *last == place => *digest,
+            Some(_) | None => *self.created.entry(place).or_insert(batch.digest),
+        };
         tally.expect(Check::EpochOffsetUnique, created == batch.digest, || {
             format!(
                 "{} writes {} {}, but other content was written there in the same leader epoch",

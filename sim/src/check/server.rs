@@ -206,9 +206,10 @@ impl Checkers {
         let Some(batch) = ShadowBatch::read(batch) else { return };
         match name {
             ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.tally),
-            ShadowName::Partition(id) => self.with_partition(id, |partition, _around, tally| {
-                partition.appended(node, batch, tally);
-            }),
+            ShadowName::Partition(id) => {
+                let partition = self.partitions.entry(id).or_insert_with(|| Partition::new(id));
+                partition.appended(node, batch, &mut self.tally);
+            }
         }
     }
 

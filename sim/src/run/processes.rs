@@ -100,6 +100,9 @@ impl Shutdowns {
 
     /// Starts those that were to start and are down by now.
     pub fn go_on(&mut self, world: &mut World<Process>, watch: &mut Watch) {
+        if self.start_next.is_empty() {
+            return;
+        }
         let last = &self.last;
         let is_over = |process: &ProcessId| {
             !world.is_up(*process) || last.get(process) != Some(&world.incarnation(*process))

@@ -174,9 +174,7 @@ impl Hasher for DigestStep {
         }
         let rest = words.remainder();
         if !rest.is_empty() {
-            let mut last = [0; 8];
-            last[..rest.len()].copy_from_slice(rest);
-            self.word(u64::from_le_bytes(last));
+            self.word(rest.iter().rfold(0, |last, byte| (last << 8) | u64::from(*byte)));
         }
     }
 

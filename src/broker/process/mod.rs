@@ -76,16 +76,17 @@ pub struct Broker {
     access: Access,
 }
 
-/// All rooms of a broker. It names each field, so that a new one cannot be forgotten.
+/// Calls a function of all rooms of a broker. It names each field, so that a new one cannot be
+/// forgotten.
 macro_rules! rooms {
-    ($broker:ident: $($room:ident),*) => {{
+    ($broker:ident, |$each:ident| $call:expr; $($room:ident),*) => {{
         let Broker { turns: _, node: _, timers: _, shutdown: _, $($room),* } = $broker;
-        [$($room),*]
+        [$({ let $each = $room; $call }),*]
     }};
-    ($broker:ident) => {
+    ($broker:ident, |$each:ident| $call:expr) => {
         rooms!(
-            $broker: raft, errands, partitions, fetchers, produces, fetches, deletions, lookups,
-            markers, coordinators, transactions, access
+            $broker, |$each| $call; raft, errands, partitions, fetchers, produces, fetches,
+            deletions, lookups, markers, coordinators, transactions, access
         )
     };
 }
@@ -230,17 +231,7 @@ impl Broker {
     /// If one is broken: a bug of the broker.
     pub fn check(&self) {
         self.node.lifecycle.check();
-        for room in self.rooms() {
-            room.check();
-        }
-    }
-
-    fn rooms(&self) -> [&dyn Room; 12] {
-        rooms!(self)
-    }
-
-    fn rooms_mut(&mut self) -> [&mut dyn Room; 12] {
-        rooms!(self)
+        rooms!(self, |room| Room::check(room));
     }
 
     fn opened(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
@@ -268,9 +259,7 @@ impl Broker {
 
     /// A client has closed its connection: drops its waiting requests.
     fn hang_up(&mut self, conn: ConnId) {
-        for room in self.rooms_mut() {
-            room.hang_up(conn);
-        }
+        rooms!(self, |room| Room::hang_up(room, conn));
     }
 
     fn call(&mut self, now: Now, call: CallId, op: &Op, out: &mut Effects) {
@@ -457,7 +446,7 @@ impl Machine for Broker {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let own = [self.errands.next_due(&self.node), self.timers.next()];
-        earliest(self.rooms().into_iter().map(Room::deadline).chain(own))
+        let rooms = earliest(rooms!(self, |room| Room::deadline(room)));
+        earliest([rooms, self.errands.next_due(&self.node), self.timers.next()])
     }
 }

@@ -9,7 +9,7 @@ use crate::client::consumer::buffer::Reading;
 use crate::client::consumer::membership::Sent;
 use crate::client::consumer::position::{Position, Question, Slot, State};
 use crate::client::errors::{is_retriable, is_stale_metadata};
-use crate::client::metadata::Leader;
+use crate::client::metadata::{Leader, reference};
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::error::ErrorCode;
 use crate::event::{Event, Mark, ResetNote};
@@ -52,43 +52,22 @@ struct Questions {
     epoch_ends: Vec<(usize, Position, LeaderEpoch)>,
 }
 
+impl Questions {
+    fn add(&mut self, index: usize, question: Question, epoch: LeaderEpoch) {
+        match question {
+            Question::Records(position) => self.records.push((index, position, epoch)),
+            Question::Offset(spec) => self.offsets.push((index, spec, epoch)),
+            Question::EpochEnd(position) => self.epoch_ends.push((index, position, epoch)),
+        }
+    }
+}
+
 impl Consumer {
     /// Sends the requests that the partitions need. Gives the time of the next one, if no answer
     /// comes first.
     pub(super) fn ask(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
-        let mut next = None;
-        let mut nodes: BTreeMap<NodeId, Questions> = BTreeMap::new();
-        for index in 0..self.slots.len() {
-            let slot = &self.slots[index];
-            let known = self.network.metadata.leader(&slot.topic, slot.partition);
-            let id = self.network.metadata.topic(&slot.topic).map(|topic| topic.id);
-            let (Some(leader), Some(id)) = (known, id) else {
-                if let Some(error) = self.network.metadata.refusal(&slot.topic) {
-                    self.slots[index].state = State::Failed(error);
-                }
-                self.network.request_refresh();
-                continue;
-            };
-            let Some(question) = self.slots[index].question(leader, id) else { continue };
-            if self.slots[index].not_before > now {
-                next = earliest([next, Some(self.slots[index].not_before)]);
-                continue;
-            }
-            let Leader { node, epoch } = leader;
-            let asks = nodes.entry(node).or_default();
-            match question {
-                Question::Records(position) => asks.records.push((index, position, epoch)),
-                Question::Offset(spec) => asks.offsets.push((index, spec, epoch)),
-                Question::EpochEnd(position) => asks.epoch_ends.push((index, position, epoch)),
-            }
-        }
-        for (node, mut questions) in nodes {
-            if self.fetching.contains(&node) {
-                questions.records.clear();
-                if questions.offsets.is_empty() && questions.epoch_ends.is_empty() {
-                    continue;
-                }
-            }
+        let (nodes, mut next) = self.questions(now);
+        for (node, questions) in nodes {
             if self.network.ready(now, node, out) {
                 self.ask_node(now, node, &questions, out);
             } else {
@@ -96,6 +75,39 @@ impl Consumer {
             }
         }
         next
+    }
+
+    /// What to ask each broker now, and when the next back-off of a partition ends.
+    fn questions(&mut self, now: Instant) -> (BTreeMap<NodeId, Questions>, Option<Instant>) {
+        let mut nodes: BTreeMap<NodeId, Questions> = BTreeMap::new();
+        let (mut next, mut lacks_leader) = (None, false);
+        let (metadata, mut indexes) = (&self.network.metadata, 0..);
+        for slots in self.slots.chunk_by_mut(|one, other| Arc::ptr_eq(&one.topic, &other.topic)) {
+            let topic = metadata.topic(&slots[0].topic);
+            for (slot, index) in slots.iter_mut().zip(&mut indexes) {
+                let leader = topic.and_then(|topic| metadata.leader_in(topic, slot.partition));
+                let (Some(leader), Some(topic)) = (leader, topic) else {
+                    if let Some(error) = metadata.refusal(&slot.topic) {
+                        slot.state = State::Failed(error);
+                    }
+                    lacks_leader = true;
+                    continue;
+                };
+                let Leader { node, epoch } = leader;
+                match slot.question(leader, topic.id) {
+                    None => {}
+                    Some(_) if slot.not_before > now => {
+                        next = earliest([next, Some(slot.not_before)])
+                    }
+                    Some(Question::Records(_)) if self.fetching.contains(&node) => {}
+                    Some(question) => nodes.entry(node).or_default().add(index, question, epoch),
+                }
+            }
+        }
+        if lacks_leader {
+            self.network.request_refresh();
+        }
+        (nodes, next)
     }
 
     fn ask_node(&mut self, now: Instant, node: NodeId, questions: &Questions, out: &mut Effects) {
@@ -132,17 +144,16 @@ impl Consumer {
         questions: &[(usize, Position, LeaderEpoch)],
         out: &mut Effects,
     ) {
-        let (mut partitions, mut of) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::with_capacity(questions.len());
+        let mut of = Vec::with_capacity(questions.len());
         let max_bytes = self.setup.config.max_partition_fetch_bytes;
-        for step in 0..questions.len() {
-            // The order rotates, because a size limit may leave the last partitions without
-            // records.
-            let (index, position, epoch) = questions[(step + self.turn) % questions.len()];
-            let (name, partition, fence) = self.mark(index);
-            let topic = match self.network.metadata.topic(&self.slots[index].topic) {
-                Some(topic) => topic.reference(&self.slots[index].topic),
-                None => name,
-            };
+        // The order rotates, because a size limit may leave the last partitions without records.
+        let (last, first) = questions.split_at(self.turn % questions.len());
+        for &(index, position, epoch) in first.iter().chain(last) {
+            let slot = &mut self.slots[index];
+            slot.asked = true;
+            let (partition, fence) = (slot.partition, slot.fence);
+            let topic = reference(position.topic, &slot.topic);
             of.push((fence, position));
             partitions.push(FetchPartition {
                 topic,

@@ -213,6 +213,7 @@ impl Consumer {
 
     /// Makes the slots match these sorted partitions. Partitions that stay keep their positions.
     fn place(&mut self, partitions: &[(TopicName, i32)]) {
+        assert!(partitions.is_sorted(), "the assignment is sorted");
         let mut old = core::mem::take(&mut self.slots);
         for (topic, partition) in partitions {
             let kept = old.iter().position(|s| s.topic == *topic && s.partition == *partition);
@@ -225,7 +226,9 @@ impl Consumer {
                 Some(_) => State::Committed,
                 None => self.initial_state(ErrorCode::OffsetOutOfRange),
             };
-            self.slots.push(Slot::new(topic.clone(), *partition, fence, state));
+            // Neighbours share their topic's name, by which it is looked up once for all of them.
+            let shared = self.slots.last().map(|last| &last.topic).filter(|last| *last == topic);
+            self.slots.push(Slot::new(shared.unwrap_or(topic).clone(), *partition, fence, state));
         }
         self.watch_topics();
     }
@@ -334,8 +337,6 @@ impl Consumer {
         if let Some(group) = &self.group {
             group.holding.check();
         }
-        let names = self.slots.iter().map(|slot| (&slot.topic, slot.partition));
-        assert!(names.is_sorted(), "the assignment is sorted");
     }
 }
 

@@ -82,13 +82,19 @@ impl Consumer {
         if let Some(error) = self.slots.iter().find_map(Slot::failure) {
             return Some(Outcome::Failed(error));
         }
+        if self.slots.iter().all(|slot| slot.buffer.is_empty()) {
+            return None;
+        }
         let mut taken = Vec::new();
-        let count = self.slots.len();
-        for step in 0..count {
+        let first = self.turn % self.slots.len();
+        for index in (first..self.slots.len()).chain(0..first) {
             if taken.len() == poll.max_records {
                 break;
             }
-            let slot = &mut self.slots[(self.turn + step) % count];
+            let slot = &mut self.slots[index];
+            if slot.buffer.is_empty() {
+                continue;
+            }
             let before = taken.len();
             take(slot, poll.max_records, &mut taken);
             if let Some(at) = slot.position().filter(|_| taken.len() > before) {

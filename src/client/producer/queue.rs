@@ -87,7 +87,11 @@ impl Queue {
     }
 
     /// The batch that may be sent next, if any.
+    #[inline]
     pub fn candidate(&self, order: Order, readiness: Readiness) -> Option<Candidate> {
+        if self.batches.is_empty() {
+            return None;
+        }
         let index = match order {
             Order::Idempotent { session, in_flight, at_once } => {
                 self.next_numbered(session?, in_flight, at_once)?
