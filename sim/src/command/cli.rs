@@ -30,6 +30,10 @@ pub enum Command {
     Run(RunArgs),
     /// Runs scenarios over many seeds.
     Sweep(SweepArgs),
+    /// Joins what the parts of a sweep have printed with `--shard` and `--json`.
+    ///
+    /// Exit codes: as `sweep`. If runs are missing, it is undecided at best.
+    Merge(MergeArgs),
     /// Lists the scenarios that can be run by name, or writes one to a file of yours.
     New(NewArgs),
     /// Prints what happens in a run, event by event.
@@ -73,6 +77,13 @@ pub enum Command {
     /// All futures have the same faults, and each has its own delays of messages and disks. Exit
     /// codes: as `sweep`.
     Fork(ForkArgs),
+    /// Crashes a server before each write of a run, and sees that the cluster recovers.
+    ///
+    /// Before each effect on a disk the run is forked, once for each image that a crash or a power
+    /// loss may leave of that disk: which saves have happened, how much of each log that was not
+    /// flushed is kept, and whether the next batch is torn. The server starts again, the cluster
+    /// heals, and is judged as at the end of any run. Exit codes: as `run`.
+    Crashes(CrashesArgs),
     /// Measures events per second of the bare loop and of whole clusters, and the cost of forks.
     Bench(BenchArgs),
     /// Writes the pages under `reports/`, or with --check compares them with what is checked in.
@@ -135,9 +146,19 @@ pub struct SweepArgs {
     /// Threads; otherwise one per core.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Runs only the I-th of N parts, from 1: `2/8`.
+    /// Runs only the I-th of N parts, from 1: `2/8`. With `auto`, a Slurm array, GitLab, CircleCI
+    /// or Buildkite says which; with `auto/8`, an indexed job of Kubernetes or an array of AWS
+    /// Batch.
     #[arg(long, value_name = "I/N", value_parser = shard)]
-    pub shard: Option<Shard>,
+    pub shard: Option<ShardChoice>,
+    /// Counts the seeds from a hash of this text, and not from 0: `--fresh $(git rev-parse HEAD)`
+    /// tries new ones with each commit, and the same on every machine.
+    #[arg(long, value_name = "COMMIT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub fresh: Option<String>,
+    /// Also runs the scenarios in this folder, with `defects = "none"` and no other override. One
+    /// of them that is undecided does not fail the sweep.
+    #[arg(long, value_name = "DIR")]
+    pub zoo: Option<PathBuf>,
     /// Prints one JSON object per run.
     #[arg(long)]
     pub json: bool,
@@ -147,6 +168,40 @@ pub struct SweepArgs {
     /// Ends with the first run that is not held.
     #[arg(long)]
     pub fail_fast: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct MergeArgs {
+    /// One file for each part, in any order.
+    #[arg(required = true)]
+    pub files: Vec<PathBuf>,
+    /// Prints one JSON object per run, as one sweep would.
+    #[arg(long)]
+    pub json: bool,
+    /// Writes a JUnit report.
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+}
+
+#[derive(Args, Debug)]
+pub struct CrashesArgs {
+    #[command(flatten)]
+    pub which: Which,
+    /// Only before the first so many writes, or before these: `100`, `700..800`.
+    #[arg(long, value_parser = count_or_range)]
+    pub writes: Option<Seeds>,
+    /// How many images to try of each write at most. Where there are more, they are drawn.
+    #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
+    pub images: u32,
+    /// Only the image of that number. Of a single crash that fails the story is told.
+    #[arg(long, requires = "writes", conflicts_with = "images", value_parser = number)]
+    pub image: Option<u64>,
+    /// How long clients go on after the crash, before the cluster heals.
+    #[arg(long = "for", value_name = "TIME", default_value = "1s", value_parser = duration)]
+    pub lasts: Duration,
+    /// Threads; otherwise one per core.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub jobs: Option<u16>,
 }
 
 #[derive(Args, Debug)]
@@ -293,7 +348,7 @@ pub struct ForkArgs {
     #[arg(long, value_name = "CONDITION")]
     pub when: Option<String>,
     /// How many futures, or which: `100`, `7..8`. Of a single one that fails the story is told.
-    #[arg(long, default_value = "100", value_parser = futures)]
+    #[arg(long, default_value = "100", value_parser = count_or_range)]
     pub futures: Seeds,
     /// Leaves out the faults that are still to come: is the harm done already?
     #[arg(long)]
@@ -311,7 +366,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| format!("{text:?} is no time: write 60s"))
 }
 
-fn futures(text: &str) -> Result<Seeds, String> {
+fn count_or_range(text: &str) -> Result<Seeds, String> {
     match text.parse::<u64>() {
         Ok(end @ 1..) => Ok(Seeds { first: 0, end }),
         Ok(0) | Err(_) => seeds(text).map_err(|_| format!("{text:?}: write 100, or 7..8")),
@@ -344,12 +399,25 @@ pub struct Shard {
     pub count: u64,
 }
 
-fn shard(text: &str) -> Result<Shard, String> {
-    let wrong = || format!("{text:?} names no part: write 1/8");
-    let (index, count) = text.split_once('/').ok_or_else(wrong)?;
-    let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
-    let (index, count) = (number(index)?, number(count)?);
-    if (1..=count).contains(&index) { Ok(Shard { index: index - 1, count }) } else { Err(wrong()) }
+/// What `--shard` says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ShardChoice {
+    Given(Shard),
+    /// The environment says which part; of so many, if that is given.
+    Auto(Option<u64>),
+}
+
+fn shard(text: &str) -> Result<ShardChoice, String> {
+    let wrong = || format!("{text:?} names no part: write 1/8, auto or auto/8");
+    let number = |text: &str| text.trim().parse().ok().filter(|it| *it > 0_u64).ok_or_else(wrong);
+    match text.split_once('/') {
+        None if text == "auto" => Ok(ShardChoice::Auto(None)),
+        Some(("auto", count)) => Ok(ShardChoice::Auto(Some(number(count)?))),
+        Some((index, count)) if number(index)? <= number(count)? => {
+            Ok(ShardChoice::Given(Shard { index: number(index)? - 1, count: number(count)? }))
+        }
+        Some(_) | None => Err(wrong()),
+    }
 }
 
 #[cfg(test)]
@@ -361,7 +429,9 @@ mod tests {
         assert_eq!(seeds("0..200"), Ok(Seeds { first: 0, end: 200 }));
         assert!(seeds("5..5").is_err());
         assert!(seeds("x").unwrap_err().contains("0..200"));
-        assert_eq!(shard("2/8"), Ok(Shard { index: 1, count: 8 }));
+        assert_eq!(shard("2/8"), Ok(ShardChoice::Given(Shard { index: 1, count: 8 })));
+        assert_eq!(shard("auto/8"), Ok(ShardChoice::Auto(Some(8))));
+        assert!(shard("auto/0").is_err());
         assert!(shard("0/8").is_err());
         assert!(shard("9/8").is_err());
     }

@@ -3,6 +3,7 @@
 mod bench;
 mod budget;
 mod cli;
+mod crashes;
 mod diff;
 mod execute;
 mod explain;
@@ -71,6 +72,8 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         Command::Run(args) => execute::command(&args),
         Command::New(args) => new::command(&args),
         Command::Sweep(args) => sweep::command(&args),
+        Command::Merge(args) => sweep::merge::command(&args),
+        Command::Crashes(args) => crashes::command(&args),
         Command::Trace(args) => trace::command(&args),
         Command::Diff(args) => diff::command(&args),
         Command::Replay(args) => replay::command(&args),

@@ -12,7 +12,7 @@ use super::Survivors;
 use crate::cluster::View;
 use crate::scenario::Scenario;
 use crate::scenario::script::Role;
-use crate::world::{ProcessId, Seed};
+use crate::world::{Crashed, ProcessId, Seed};
 
 /// Whether faults are limited to what the cluster survives. With the atlas off any fault may
 /// happen, and only safety is checked; a swarm turns it off for a quarter of its seeds.
@@ -87,6 +87,12 @@ impl Survivors<'_> {
             let has_lost = |node: &NodeId| self.has_lost(*node, partition);
             others || !partition.replicas.iter().any(has_lost)
         })
+    }
+
+    /// Whether the cluster has to survive a crash that no source has planned.
+    #[must_use]
+    pub fn survive(&self, crashed: &Crashed) -> bool {
+        self.may_die(crashed.process) && (!crashed.has_lost_power || self.may_lose(crashed.process))
     }
 
     fn has_lost(&self, node: NodeId, partition: &PartitionImage) -> bool {

@@ -29,6 +29,7 @@ mod phase;
 mod processes;
 mod promises;
 mod recording;
+mod recover;
 mod refused;
 mod report;
 mod requests;

@@ -150,7 +150,7 @@ impl<N: Node> World<N> {
     }
 
     /// Drops the machine, its timers and its ends of connections.
-    fn end_machine(&mut self, process: ProcessId, how: Lifecycle) {
+    pub(super) fn end_machine(&mut self, process: ProcessId, how: Lifecycle) {
         let slot = &mut self.processes[process.index()];
         slot.node = None;
         slot.is_paused = false;
@@ -179,7 +179,12 @@ impl<N: Node> World<N> {
         }
     }
 
-    fn tell(&mut self, process: ProcessId, change: Lifecycle, observer: &mut impl Observer<N>) {
+    pub(super) fn tell(
+        &mut self,
+        process: ProcessId,
+        change: Lifecycle,
+        observer: &mut impl Observer<N>,
+    ) {
         self.digest.absorb(&(self.time, process.0, change));
         observer.lifecycle(self, process, change);
     }

@@ -7,6 +7,7 @@ mod chance;
 mod clock;
 mod connection;
 mod corrupt;
+mod crash_point;
 mod digest;
 mod disk;
 mod event;
@@ -38,6 +39,7 @@ use self::chance::ChanceLog;
 pub use self::chance::{Chance, Chances, Dice, Occasion, Subject};
 pub use self::clock::EPOCH_MS;
 use self::connection::Connections;
+pub use self::crash_point::{CrashPoint, Crashed};
 pub use self::digest::Digest;
 pub use self::disk::{Disk, DiskFaults, PowerLoss};
 use self::event::Event;
@@ -126,6 +128,9 @@ pub struct World<N: Node> {
     faults: FaultCounts,
     digest: Digest,
     events: u64,
+    writes: u64,
+    crash_point: Option<CrashPoint>,
+    crashed: Option<Box<Crashed>>,
     /// Events in a row at the same time: see [`step`].
     at_once: u64,
     /// A buffer for the effects of a step, used again for each.
@@ -160,6 +165,9 @@ impl<N: Node> World<N> {
             faults: FaultCounts::default(),
             digest: Digest::default(),
             events: 0,
+            writes: 0,
+            crash_point: None,
+            crashed: None,
             at_once: 0,
             out: Effects::new(),
         }

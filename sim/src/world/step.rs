@@ -10,6 +10,7 @@ use seedlog::message::Response;
 use seedlog::time::{Duration, Instant};
 
 use super::connection::{ConnectionRef, Message, Side};
+use super::crash_point::is_write;
 use super::digest::{DigestStep, Print};
 use super::event::Event;
 use super::observer::{Lifecycle, Observer};
@@ -182,6 +183,7 @@ impl<N: Node> World<N> {
         mut out: Effects,
         observer: &mut impl Observer<N>,
     ) {
+        let dies = self.crash_point.and_then(|_| self.cut_short(&mut out));
         observer.effects(self, process, out.as_slice());
         let mut halts = false;
         for effect in out.drain() {
@@ -225,12 +227,17 @@ impl<N: Node> World<N> {
                 | Effect::Remove { .. }
                 | Effect::Save { .. }
                 | Effect::Delete { .. }
-                | Effect::Load { .. }) => self.store(process, stored),
+                | Effect::Load { .. }) => {
+                    self.writes += u64::from(is_write(&stored));
+                    self.store(process, stored);
+                }
             }
         }
         self.out = out;
         self.digest.join(step);
-        if halts {
+        if let Some(point) = dies {
+            self.die(process, point, observer);
+        } else if halts {
             self.end(process, Lifecycle::Halted, observer);
         } else {
             self.arm(process);

@@ -62,7 +62,7 @@ impl<N: Node> World<N> {
         self.push_input(process, Input::Lost { log });
     }
 
-    fn disk_and_faults(&mut self, process: ProcessId) -> (&mut Disk, &DiskFaults) {
+    pub(super) fn disk_and_faults(&mut self, process: ProcessId) -> (&mut Disk, &DiskFaults) {
         let slot = &mut self.processes[process.index()];
         (Arc::make_mut(&mut slot.disk), slot.disk_faults.as_ref().unwrap_or(&self.disk_faults))
     }

@@ -153,9 +153,24 @@ impl DiskLog {
         }
     }
 
+    /// How many writes a power loss may take back.
+    pub(super) fn unflushed(&self) -> u64 {
+        self.writes - self.durable
+    }
+
+    /// Whether one of these is an append, by its number from 0.
+    pub(super) fn is_append(&self, write: u64) -> bool {
+        let mut end = 0;
+        let undo = self.undo.iter().find(|undo| {
+            end += undo.writes();
+            write < end
+        });
+        undo.is_some_and(|undo| matches!(undo.change, Change::Appends(_)))
+    }
+
     /// Takes back unflushed writes as a power loss does. Returns which faults that were.
     pub(super) fn power_loss(&mut self, keeps: PowerLoss, rng: &mut impl Draw) -> Vec<Fault> {
-        let unflushed = self.writes - self.durable;
+        let unflushed = self.unflushed();
         if unflushed == 0 {
             return Vec::new();
         }

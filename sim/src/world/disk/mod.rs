@@ -1,6 +1,7 @@
 //! The disk of one process: small files, logs, and what a crash leaves of both.
 
 mod batches;
+mod image;
 mod log;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -1,0 +1,199 @@
+//! `sim crashes`: a crash before every write of a run, with all that it may leave of the disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::sync::Mutex;
+
+use seedlog::machine::{Effect, LogName};
+
+use super::cli::CrashesArgs;
+use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
+use super::{execute, parallel, print, sweep};
+use crate::run::{Line, Report, Run, Verdict};
+use crate::value::print_duration;
+use crate::world::{CrashPoint, Crashed, Seed};
+
+/// What has come of all crashes.
+#[derive(Default)]
+struct Tally {
+    writes: u64,
+    /// Writes of which all images were tried.
+    whole: u64,
+    recovered: u64,
+    /// Those that took more than the cluster is meant to survive, and broke no promise of safety.
+    safe: u64,
+    /// By the promise that was broken: how often, and the first one in words.
+    red: BTreeMap<(Verdict, String), (u64, String)>,
+}
+
+/// One crash, and the run after it.
+struct Recovery {
+    point: CrashPoint,
+    images: u64,
+    what: String,
+    report: Report,
+    story: Vec<Line>,
+}
+
+/// The worst verdict is the exit code.
+///
+/// # Errors
+/// The line to show to the user.
+pub fn command(args: &CrashesArgs) -> Result<u8, String> {
+    let (scenario, seed) = execute::load(&args.which)?;
+    let mut run = Run::new(&scenario, seed, true);
+    let steps = writes_by_step(run.clone())?;
+    let all = steps.last().copied().unwrap_or(0);
+    let (first, end) = args.writes.map_or((0, all), |writes| (writes.first, writes.end.min(all)));
+    if first >= end {
+        return Err(format!("--writes: the run has 0..{all}"));
+    }
+    if args.image.is_some() && end - first == 1 {
+        run.narrate();
+    }
+    catch_ctrl_c();
+    let bar = bar(end - first, "{bar:40} {pos}/{len} writes {eta}");
+    let mut tally = Tally::default();
+    for after in steps {
+        for write in run.world.writes().max(first)..after.min(end) {
+            if !is_interrupted() {
+                tally.add(&recoveries(&run, write, args)?, args);
+                bar.inc(1);
+            }
+        }
+        if after >= end || is_interrupted() {
+            break;
+        }
+        run.step();
+    }
+    bar.finish_and_clear();
+    print::out(&format!("{} seed {seed}: {}", scenario.name, tally.told(all)));
+    let worst = tally.red.keys().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Held);
+    Ok(if is_interrupted() { INTERRUPTED } else { worst.exit_code() })
+}
+
+/// How many writes the run has made after each of its steps.
+fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
+    let mut writes = Vec::new();
+    let report = execute::advance(&mut run, |run| {
+        writes.push(run.world.writes());
+        true
+    });
+    if report.is_red() {
+        return Err(format!("the run breaks a promise as it is; see `{}`", report.repro));
+    }
+    Ok(writes.split_off(1))
+}
+
+/// Crashes before a write of the run's next step.
+fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>, String> {
+    let first = recover(run.clone(), CrashPoint { write, image: args.image.unwrap_or(0) }, args);
+    let others = match args.image {
+        Some(image) if image >= first.images => {
+            return Err(format!("--image {image}: write {write} has 0..{}", first.images));
+        }
+        Some(_) => Vec::new(),
+        None => other_images(write, first.images, args.images),
+    };
+    // A run may go to another thread, but not be shared.
+    let run = Mutex::new(run.clone());
+    let attempt = |at: usize| {
+        let fork = run.lock().expect("no thread panics while held").clone();
+        recover(fork, CrashPoint { write, image: others[at] }, args)
+    };
+    let threads = args.jobs.map_or_else(sweep::cores, usize::from);
+    let others = parallel::until(threads, others.len(), attempt, |_| is_interrupted());
+    Ok(std::iter::once(first).chain(others).collect())
+}
+
+/// Which of `count` images to try besides 0: all, or the first two and the last, and drawn ones.
+fn other_images(write: u64, count: u64, most: u32) -> Vec<u64> {
+    let mut rng = Seed(write).stream("images", 0, 0);
+    let drawn = std::iter::repeat_with(|| rng.below(count));
+    let mut seen = BTreeSet::from([0]);
+    let new = [1, count - 1].into_iter().chain(drawn).filter(|image| seen.insert(*image));
+    new.take(usize::try_from(count.min(most.into()) - 1).expect("32 bits fit")).collect()
+}
+
+fn recover(mut run: Run, point: CrashPoint, args: &CrashesArgs) -> Recovery {
+    run.world.crash_at(point);
+    let mut what = None;
+    let report = execute::advance(&mut run, |run| {
+        if let (None, Some(crashed)) = (&what, run.world.crashed()) {
+            let crashed = crashed.clone();
+            what = Some(told(run, &crashed));
+            run.recover(&crashed, args.lasts);
+        }
+        true
+    });
+    let crashed = run.world.crashed().expect("the next step had that write");
+    let finding = report.findings.first().filter(|_| run.watch.chronicle.is_some());
+    let story = finding.map(|it| run.story(Some(it), &[], execute::STORY)).unwrap_or_default();
+    let what = what.unwrap_or_else(|| told(&run, crashed));
+    Recovery { point, images: crashed.images, what, report, story }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no writes")]
+fn told(run: &Run, crashed: &Crashed) -> String {
+    let name = |log| match run.world.disk(crashed.process).logs().find(|(id, _)| *id == log) {
+        Some((_, name)) if let LogName::Partition { topic, id } = &**name => {
+            format!("{topic}-{}", id.partition)
+        }
+        _ => "the metadata log".into(),
+    };
+    let write = match &crashed.before {
+        Effect::Append { log, base, .. } => format!("appends offset {base} to {}", name(*log)),
+        Effect::Flush { log, .. } => format!("flushes {}", name(*log)),
+        Effect::Truncate { log, to } => format!("truncates {} to offset {to}", name(*log)),
+        Effect::Trim { log, to } => format!("deletes {} below offset {to}", name(*log)),
+        Effect::Rewrite { log, .. } => format!("compacts {}", name(*log)),
+        Effect::Remove { log } => format!("removes {}", name(*log)),
+        Effect::Save { file, .. } => format!("saves its file {file:?}"),
+        Effect::Delete { file } => format!("deletes its file {file:?}"),
+        _ => "creates a log".into(),
+    };
+    let how = if crashed.has_lost_power { "loses power" } else { "crashes" };
+    let (who, at) = (run.world.name(crashed.process), print::seconds(run.simulated_ms()));
+    format!("at {at} {who} {how} before it {write}")
+}
+
+impl Tally {
+    /// Those of one write.
+    fn add(&mut self, recoveries: &[Recovery], args: &CrashesArgs) {
+        self.writes += 1;
+        self.whole += u64::from(u64::try_from(recoveries.len()) == Ok(recoveries[0].images));
+        for Recovery { point: CrashPoint { write, image }, what, report, story, .. } in recoveries {
+            let Some(finding) = report.findings.first() else {
+                *(if report.atlas_on { &mut self.recovered } else { &mut self.safe }) += 1;
+                continue;
+            };
+            let again = report.repro.replacen("run", "crashes", 1);
+            let (end, lasts) = (write + 1, print_duration(args.lasts));
+            let story: String = story.iter().map(|line| format!("  {}\n", line.print())).collect();
+            let first = format!(
+                "  first: {what}\n  seen:  {}\n  {again} --for {lasts} --writes {write}..{end} --image {image}\n{story}",
+                finding.detail
+            );
+            let promise = format!("{} {}: {}", finding.code, finding.name, finding.claim);
+            self.red.entry((report.verdict, promise)).or_insert((0, first)).0 += 1;
+        }
+    }
+
+    fn told(&self, all: u64) -> String {
+        let Tally { writes, whole, recovered, safe, .. } = self;
+        let mut text = format!(
+            "crashes before {writes} of {all} writes, {whole} of them with every image of the disk\n\
+             {recovered:>7} recovered\n"
+        );
+        if *safe > 0 {
+            let _ = writeln!(
+                text,
+                "{safe:>7} safe: more than the cluster has to survive, so progress was not asked for"
+            );
+        }
+        for ((_, promise), (count, first)) in &self.red {
+            let _ = write!(text, "{count:>7} violated  {promise}\n{first}");
+        }
+        text
+    }
+}

@@ -1,0 +1,114 @@
+//! Which part of a sweep this machine has: schedulers and CI systems say it in the environment.
+
+use crate::command::cli::{Shard, ShardChoice};
+
+/// The variables in which a system gives a job its index and the number of jobs.
+struct System {
+    index: &'static str,
+    /// The index of the first job.
+    first: u64,
+    total: Option<&'static str>,
+}
+
+const SLURM: &str = "SLURM_ARRAY_TASK_ID";
+
+/// Schedulers come first: a job of theirs may have inherited the variables of the CI job that has
+/// submitted it.
+const SYSTEMS: [System; 6] = [
+    System { index: SLURM, first: 0, total: Some("SLURM_ARRAY_TASK_COUNT") },
+    // Kubernetes, with `completionMode: Indexed`.
+    System { index: "JOB_COMPLETION_INDEX", first: 0, total: None },
+    System { index: "AWS_BATCH_JOB_ARRAY_INDEX", first: 0, total: None },
+    System { index: "CIRCLE_NODE_INDEX", first: 0, total: Some("CIRCLE_NODE_TOTAL") },
+    System {
+        index: "BUILDKITE_PARALLEL_JOB",
+        first: 0,
+        total: Some("BUILDKITE_PARALLEL_JOB_COUNT"),
+    },
+    // GitLab.
+    System { index: "CI_NODE_INDEX", first: 1, total: Some("CI_NODE_TOTAL") },
+];
+
+/// # Errors
+/// The line to show to the user.
+#[expect(clippy::disallowed_methods, reason = "it says which runs are made, and nothing to a run")]
+pub fn shard(choice: ShardChoice) -> Result<Shard, String> {
+    match choice {
+        ShardChoice::Given(shard) => Ok(shard),
+        ShardChoice::Auto(total) => of_environment(total, |name| std::env::var(name).ok())
+            .map_err(|why| format!("--shard auto: {why}")),
+    }
+}
+
+fn of_environment(
+    total: Option<u64>,
+    get: impl Fn(&str) -> Option<String>,
+) -> Result<Shard, String> {
+    let get = |name: &str| get(name).filter(|text| !text.is_empty());
+    let number = |name: &str| {
+        let parse = |text: String| {
+            text.trim().parse::<u64>().map_err(|_| format!("{name} is {text:?}, and no number"))
+        };
+        get(name).map(parse).transpose()
+    };
+    let Some(system) = SYSTEMS.iter().find(|system| get(system.index).is_some()) else {
+        let names = SYSTEMS.map(|system| system.index).join(", ");
+        return Err(format!("none of {names} is set; say which part this is: --shard 1/8"));
+    };
+    let (name, id) = (system.index, number(system.index)?.expect("it is set"));
+    let count = match (total, system.total.map(number).transpose()?.flatten()) {
+        (Some(total), Some(said)) if total != said => {
+            return Err(format!("there are {said} jobs, and not {total}; leave the number out"));
+        }
+        (Some(count), _) | (_, Some(count)) => count,
+        (None, None) => {
+            return Err(format!("{name} comes without the number of jobs; write auto/8"));
+        }
+    };
+    let (mut first, mut step) = (system.first, 1);
+    // An array of Slurm begins anywhere, and may go in steps: `--array=10-50:10`.
+    if name == SLURM {
+        first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(first);
+        step = number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(step).max(1);
+        let last = number("SLURM_ARRAY_TASK_MAX")?;
+        if last.is_some_and(|last| last.saturating_sub(first) / step >= count) {
+            return Err("the array has gaps; submit a range, or say --shard I/N".into());
+        }
+    }
+    let index = id.checked_sub(first).map(|id| id / step).filter(|index| *index < count);
+    let wrong = || format!("{name} is {id}, which is none of {count} jobs that count from {first}");
+    index.map(|index| Shard { index, count }).ok_or_else(wrong)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_system_is_read_as_it_counts_and_what_cannot_be_a_part_is_refused() {
+        let table = [
+            ("@ID=1 @MIN=1 @MAX=4 @COUNT=4 CI_NODE_INDEX=2", None, "0 of 4"),
+            ("@ID=30 @MIN=10 @MAX=50 @STEP=10 @COUNT=5", None, "2 of 5"),
+            ("@ID=2 @MIN=1 @MAX=7 @STEP=1 @COUNT=3", None, "has gaps"),
+            ("JOB_COMPLETION_INDEX=0", Some(8), "0 of 8"),
+            ("JOB_COMPLETION_INDEX=0", None, "write auto/8"),
+            ("AWS_BATCH_JOB_ARRAY_INDEX=8", Some(8), "none of 8 jobs"),
+            ("CI_NODE_INDEX=3 CI_NODE_TOTAL=3", None, "2 of 3"),
+            ("CI_NODE_INDEX=0 CI_NODE_TOTAL=3", None, "count from 1"),
+            ("CIRCLE_NODE_INDEX=1 CIRCLE_NODE_TOTAL=2", Some(4), "there are 2 jobs"),
+            ("BUILDKITE_PARALLEL_JOB=x", None, "no number"),
+            ("CI_NODE_INDEX=", None, "say which part"),
+        ];
+        for (variables, total, expected) in table {
+            let variables = variables.replace('@', "SLURM_ARRAY_TASK_");
+            let get = |name: &str| {
+                variables
+                    .split(' ')
+                    .find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()))
+            };
+            let said = of_environment(total, get)
+                .map_or_else(|why| why, |it| format!("{} of {}", it.index, it.count));
+            assert!(said.contains(expected), "{variables}: {said}");
+        }
+    }
+}
