@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use seedlog::broker::Broker;
 use seedlog::coordinator::shard_of;
-use seedlog::ids::{NodeId, Offset, PartitionId};
+use seedlog::ids::{NodeId, Offset, PartitionId, TopicName};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::metadata::{Image, PartitionImage};
 
@@ -142,6 +142,14 @@ impl<'a> View<'a> {
             (0..count).map(|partition| Part { topic: topic.name.clone(), partition })
         });
         parts.collect()
+    }
+
+    /// The partitions that a topic has now.
+    #[must_use]
+    pub fn partitions_of(&self, topic: &TopicName) -> Vec<Part> {
+        let known = self.image.names.get(topic).and_then(|id| self.image.topics.get(id));
+        let count = known.map_or(0, |known| known.partitions.len());
+        (0..).take(count).map(|partition| Part { topic: topic.clone(), partition }).collect()
     }
 
     /// Whether a broker runs in the incarnation that the controller has registered.

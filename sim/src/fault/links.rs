@@ -84,6 +84,21 @@ impl Survivors<'_> {
         })
     }
 
+    /// Cuts a server off from its own kind, the other, or both. It goes on answering clients.
+    pub(super) fn strand(&self, source: &mut Source) -> Option<PlannedFault> {
+        let process = self.target(source).filter(|process| self.may_be_away(*process))?;
+        let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
+        let others = &others[source.rng.index(others.len())];
+        let link =
+            |act| vec![Action::Link(act, self.view.cluster.only(process), others.clone(), true)];
+        Some(PlannedFault {
+            begin: link(LinkAct::Cut),
+            end: link(LinkAct::Heal),
+            away: vec![process],
+            loses: None,
+        })
+    }
+
     /// Disturbs one direction between a process and one that it is connected to: a fault of an
     /// unused link would change nothing.
     pub(super) fn disturb_link(&self, source: &mut Source, act: LinkAct) -> Option<PlannedFault> {

@@ -8,6 +8,7 @@ mod atlas;
 mod disks;
 mod healthy;
 mod links;
+mod messages;
 mod plan;
 mod source;
 mod topics;
@@ -19,9 +20,12 @@ pub use healthy::draw_order;
 pub use source::Source;
 
 use crate::cluster::{Process, Timer, Transition, View};
-use crate::scenario::Scenario;
 use crate::scenario::script::{Action, ProcessAct, ProcessSet};
+use crate::scenario::{Cue, Scenario};
 use crate::world::{Fault, ProcessId, Seed, World};
+
+/// A few round trips.
+const ROUND_TRIPS_NANOS: u64 = 20_000_000;
 
 /// All sources of a run, and the lasting effects of their faults.
 #[derive(Clone, Debug)]
@@ -114,15 +118,15 @@ impl Faults {
         self.is_gone(process) || self.sources.iter().any(|source| source.away.contains(&process))
     }
 
-    /// Whether a source begins a fault, now that its time has come. One that aims at a state of a
-    /// transaction waits for that first.
+    /// Whether a source begins a fault, now that its time has come. One that aims at a state
+    /// waits for that first.
     pub fn is_due(&mut self, index: usize) -> bool {
         let source = &mut self.sources[index];
         let limit = source.settings.count;
         if !self.are_active || (limit > 0 && source.begun >= limit) {
             return false;
         }
-        source.waits_for_state |= source.settings.when.is_some() && source.coordinator.is_none();
+        source.waits_for_state |= source.settings.waits() && source.coordinator.is_none();
         !source.waits_for_state
     }
 
@@ -144,6 +148,20 @@ impl Faults {
         }
     }
 
+    /// Begins the sources that wait for this: half of the time at once, and otherwise while the
+    /// messages that follow from it are under way.
+    pub fn cue(&mut self, cue: Cue, process: ProcessId, world: &mut World<Process>) {
+        for (index, source) in self.sources.iter_mut().enumerate() {
+            if self.are_active && source.waits_for_state && source.settings.cue == Some(cue) {
+                source.waits_for_state = false;
+                source.coordinator = Some(process);
+                let later = source.rng.below(2) * source.rng.below(ROUND_TRIPS_NANOS);
+                let at = world.now() + Duration::from_nanos(1 + later);
+                Timer::FaultBegins(index).set(world, at);
+            }
+        }
+    }
+
     /// A source decides on its next fault, if there is one that the cluster survives.
     pub fn begin_next(&mut self, index: usize, view: View<'_>) -> Task {
         let mut source = self.sources[index].clone();
@@ -158,7 +176,7 @@ impl Faults {
             }
             // A source that aims at a state waits for the next transaction that reaches it. After a
             // pause there may be none in that state.
-            None if source.settings.when.is_some() => {
+            None if source.settings.waits() => {
                 source.waits_for_state = true;
                 Task { actions: Vec::new(), next: None }
             }

@@ -2,7 +2,6 @@
 
 use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog::rng::Rng;
 
 use super::{PlannedFault, Source, Survivors};
 use crate::scenario::script::{
@@ -26,6 +25,8 @@ impl Survivors<'_> {
             F::Isolate => self.cut_off(source, (true, true)),
             F::Deafen => self.cut_off(source, (false, true)),
             F::Mute => self.cut_off(source, (true, false)),
+            F::Strand => self.strand(source),
+            F::Hold | F::Lose => self.hold(number, source),
             F::Cut => self.disturb_link(source, LinkAct::Cut),
             F::Clog => self.disturb_link(source, LinkAct::Clog),
             F::Lag => self.disturb_link(source, LinkAct::Lag(source.settings.amount)),
@@ -40,22 +41,25 @@ impl Survivors<'_> {
             F::DiskRot => self.rot_disk(source),
             F::ClockJump => self.jump_clock(source),
             F::ClockFreeze => self.freeze_clock(source),
-            F::Reassign => self.reassign(&mut source.rng),
+            F::Reassign => self.reassign(source),
             F::Elect => {
-                let part = self.random_partition(&mut source.rng)?;
+                let part = self.random_partition(source)?;
                 Some(PlannedFault::of(Action::Elect(part, false)))
             }
             F::Churn => Some(self.churn(number, &mut source.rng)),
-            F::Grow => Some(self.grow(number, &mut source.rng)),
-            F::Configure => self.configure(&mut source.rng),
-            F::Trim => self.trim(&mut source.rng),
+            F::Grow if source.settings.topics.is_empty() => {
+                Some(self.grow(number, &mut source.rng))
+            }
+            F::Grow => self.grow_in_use(source),
+            F::Configure => self.configure(source),
+            F::Trim => self.trim(source),
         }
     }
 
     /// One of the processes that a source aims at: it is up, and no other fault has it.
     pub(super) fn target(&self, source: &mut Source) -> Option<ProcessId> {
         let (view, cluster) = (self.view, self.view.cluster);
-        let (target, rng) = (source.settings.target, &mut source.rng);
+        let target = source.settings.target;
         let all: Vec<ProcessId> = match target {
             Target::Broker => cluster.all(Role::Broker).collect(),
             Target::Controller => cluster.all(Role::Controller).collect(),
@@ -74,7 +78,7 @@ impl Survivors<'_> {
                 None => view.hosts(CoordinatorKind::Transaction),
             },
             Target::Leader | Target::Follower => {
-                let part = self.random_partition(rng)?;
+                let part = self.random_partition(source)?;
                 let state = view.partition(&part)?;
                 let wanted =
                     |node: &&NodeId| (**node == state.leader) == (target == Target::Leader);
@@ -89,16 +93,21 @@ impl Survivors<'_> {
                 // The admin client is never gone for good: it has to elect leaders where only an
                 // operator can.
                 && (role != Role::Admin || comes_back)
+                && source.coordinator.is_none_or(|cued| cued == *process)
                 && view.world.is_up(*process)
                 && !view.world.is_paused(*process)
                 && !self.faults.is_affected(*process)
         };
         let well: Vec<ProcessId> = all.into_iter().filter(is_well).collect();
-        (!well.is_empty()).then(|| well[rng.index(well.len())])
+        (!well.is_empty()).then(|| well[source.rng.index(well.len())])
     }
 
-    pub(super) fn random_partition(&self, rng: &mut Rng) -> Option<Part> {
-        let parts = self.view.partitions();
+    pub(super) fn random_partition(&self, source: &mut Source) -> Option<Part> {
+        let Source { settings, rng, .. } = source;
+        let parts = match &settings.topics[..] {
+            [] => self.view.partitions(),
+            topics => topics.iter().flat_map(|topic| self.view.partitions_of(topic)).collect(),
+        };
         (!parts.is_empty()).then(|| parts[rng.index(parts.len())].clone())
     }
 

@@ -20,9 +20,9 @@ pub struct Source {
     pub undo: Vec<Action>,
     /// Who is away because of it.
     pub away: Vec<ProcessId>,
-    /// Whether it waits for a transaction to come to the state that it aims at.
+    /// Whether it waits for the state that it aims at.
     pub waits_for_state: bool,
-    /// The coordinator of a transaction that has come to that state.
+    /// The server that has come to that state.
     pub coordinator: Option<ProcessId>,
     /// Of a rolling restart: the server that comes next.
     pub next_server: u32,

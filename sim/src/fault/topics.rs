@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use seedlog::ids::{NodeId, Offset, TopicName};
 use seedlog::message::admin::ConfigResource;
+use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::rng::Rng;
 
-use super::{PlannedFault, Survivors};
+use super::{PlannedFault, Source, Survivors};
 use crate::cluster::View;
 use crate::scenario::script::{Action, Number, Part, Role};
 use crate::world::ProcessId;
@@ -19,6 +20,11 @@ type Drawn = (&'static str, String);
 /// The topic that a source makes for itself.
 fn own_topic(number: usize) -> TopicName {
     format!("churn-{number}").into()
+}
+
+/// Whether coordinators keep their state in it.
+fn is_internal(topic: &str) -> bool {
+    [CoordinatorKind::Group, CoordinatorKind::Transaction].iter().any(|kind| kind.topic() == topic)
 }
 
 fn small(rng: &mut Rng, bound: u64) -> u32 {
@@ -48,12 +54,21 @@ impl Survivors<'_> {
         })
     }
 
-    /// A partition gets as many replicas as before, on other brokers where there are some.
-    pub(super) fn reassign(&self, rng: &mut Rng) -> Option<PlannedFault> {
-        let part = self.random_partition(rng)?;
+    /// A topic that clients use gets one more partition.
+    pub(super) fn grow_in_use(&self, source: &mut Source) -> Option<PlannedFault> {
+        let topic = self.random_partition(source)?.topic;
+        let count = u32::try_from(self.view.partitions_of(&topic).len()).ok()?;
+        Some(PlannedFault::of(Action::Grow(topic, count + 1)))
+    }
+
+    /// A partition gets as many replicas as before, on other brokers where there are some. A source
+    /// that names its topics may also cancel a move that is under way.
+    pub(super) fn reassign(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
         let (state, cluster) = (self.view.partition(&part)?, self.view.cluster);
         if state.is_reassigning() {
-            return None;
+            let cancels = !source.settings.topics.is_empty() && rng.chance(1, 2);
+            return cancels.then(|| PlannedFault::of(Action::CancelReassignment(part)));
         }
         let mut brokers: Vec<ProcessId> = cluster.all(Role::Broker).collect();
         for index in (1..brokers.len()).rev() {
@@ -69,8 +84,8 @@ impl Survivors<'_> {
     }
 
     /// A setting of a topic changes, and changes back.
-    pub(super) fn configure(&self, rng: &mut Rng) -> Option<PlannedFault> {
-        let topic = self.random_partition(rng)?.topic;
+    pub(super) fn configure(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (topic, rng) = (self.random_partition(source)?.topic, &mut source.rng);
         let (name, value) = match self.keeps_all(&topic) {
             true => harmless(rng),
             false if rng.chance(1, 2) => harmless(rng),
@@ -90,7 +105,8 @@ impl Survivors<'_> {
     /// it.
     fn keeps_all(&self, topic: &TopicName) -> bool {
         let mut apps = self.view.scenario.apps.iter();
-        apps.any(|app| app.input.contains(topic) || app.changelog.as_ref() == Some(topic))
+        is_internal(topic)
+            || apps.any(|app| app.input.contains(topic) || app.changelog.as_ref() == Some(topic))
     }
 
     /// A setting that deletes records.
@@ -108,8 +124,8 @@ impl Survivors<'_> {
 
     /// Deletes records from the beginning of a partition, half of the time all of them. Records
     /// that an application has still to read stay, and so do changelogs.
-    pub(super) fn trim(&self, rng: &mut Rng) -> Option<PlannedFault> {
-        let part = self.random_partition(rng)?;
+    pub(super) fn trim(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
         let view = self.view;
         let leader = view.process(view.partition(&part)?.leader)?;
         let replica = view.replica(leader, view.id(&part)?)?;
@@ -122,6 +138,9 @@ impl Survivors<'_> {
 
     /// The offset below which no application needs the records any more.
     fn done_with(&self, part: &Part, end: Offset) -> Offset {
+        if is_internal(&part.topic) {
+            return Offset::ZERO;
+        }
         let done = self.view.scenario.apps.iter().filter_map(|app| {
             if app.changelog.as_ref() == Some(&part.topic) {
                 return Some(Offset::ZERO);

@@ -292,6 +292,9 @@ impl Run {
         for transition in self.watch.coordinators.take_transitions(&self.metadata.image) {
             self.faults.transition(transition, &mut self.world);
         }
+        while let Some((cue, process)) = self.watch.cues.pop() {
+            self.faults.cue(cue, process, &mut self.world);
+        }
         self.judge_undeliverable();
         self.shutdowns.go_on(&mut self.world, &mut self.watch);
         if self.script.is_running() {

@@ -17,6 +17,7 @@ use crate::account::Account;
 use crate::app::Progress;
 use crate::check::Checkers;
 use crate::cluster::{Cluster, Coordinators, Process};
+use crate::scenario::Cue;
 use crate::scenario::script::Role;
 use crate::world::{Lifecycle, Observer, ProcessId, World};
 
@@ -35,6 +36,8 @@ pub struct Watch {
     pub returned: Vec<(ProcessId, CallId, Outcome)>,
     /// What happened to processes in the last step.
     pub changes: Vec<(ProcessId, Lifecycle)>,
+    /// What servers did in it that faults may wait for.
+    pub cues: Vec<(Cue, ProcessId)>,
     pub marks: Marks,
     pub coordinators: Coordinators,
     /// What applications have done.
@@ -67,6 +70,7 @@ impl Watch {
             names: Names::default(),
             returned: Vec::new(),
             changes: Vec::new(),
+            cues: Vec::new(),
             marks: Marks::default(),
             coordinators: Coordinators::default(),
             apps: Progress::default(),
@@ -149,6 +153,9 @@ impl Observer<Process> for Watch {
     fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
         for effect in effects {
             self.names.learn(world.name(process), effect);
+            if let Some(cue) = Cue::of(effect) {
+                self.cues.push((cue, process));
+            }
             if let Effect::Note(event) = effect {
                 self.marks.effect(event);
                 self.coordinators.observe(process, event);

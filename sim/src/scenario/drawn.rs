@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use seedlog::config::TopicConfig;
 use seedlog::rng::Rng;
 
 use super::draw::DrawnSetting;
@@ -59,11 +60,23 @@ impl Scenario {
         Ok(())
     }
 
-    /// Sets one setting of all clients, applications among them, or of all brokers.
+    /// Sets one setting of all clients, applications among them, of all servers or of all topics.
     fn set(&mut self, key: &str, value: &str) -> Result<(), Refused> {
         let plain = |what: String| (what, "");
         let (section, name) = key.split_once('.').unwrap_or((key, ""));
         match (section, name) {
+            // No client could agree with a broker that counts otherwise.
+            ("broker", "producer.sequence.max") => {
+                self.broker.set(name, value).map_err(plain)?;
+                self.set("producer.producer.sequence.max", value)
+            }
+            ("controller", _) => self.controller.set(name, value).map_err(plain),
+            ("quorum", _) => self.quorum.set(name, value).map_err(plain),
+            ("topic", _) => self.set_of_topics(name, value).map_err(plain),
+            ("network", "delay") => span(value).map(|delay| self.network.delay = delay),
+            ("disk", "flush") => span(value).map(|flush| self.disk.flush = flush),
+            ("disk", "save") => span(value).map(|save| self.disk.save = save),
+            ("disk", "load") => span(value).map(|load| self.disk.load = load),
             ("broker", _) => self.broker.set(name, value).map_err(plain),
             ("consumer", _) => {
                 self.consumer.set(name, value).map_err(plain)?;
@@ -97,11 +110,21 @@ impl Scenario {
                 Ok(())
             }
             _ => {
-                let cure = "draw a setting of [broker], [consumer] or [producer], group.static, \
+                let cure = "draw a setting of [broker], [controller], [quorum], [topic], [consumer] \
+                            or [producer], network.delay, a latency of [disk], group.static, \
                             group.commit, group.work or app.static";
                 Err(("cannot be drawn".into(), cure))
             }
         }
+    }
+
+    fn set_of_topics(&mut self, name: &str, value: &str) -> Result<(), String> {
+        TopicConfig::default().set(name, value)?;
+        for topic in &mut self.topics {
+            topic.config.retain(|(other, _)| &**other != name);
+            topic.config.push((name.into(), value.into()));
+        }
+        Ok(())
     }
 
     fn set_commit(&mut self, value: &str) -> Result<(), Refused> {
@@ -115,6 +138,10 @@ impl Scenario {
         self.consumer.enable_auto_commit = group.is_client_to_commit();
         Ok(())
     }
+}
+
+fn span(value: &str) -> Result<Span, Refused> {
+    Span::parse(value).ok_or_else(|| (format!("{value:?} is no time"), "write \"1ms..5ms\""))
 }
 
 fn no_group() -> Refused {

@@ -1,11 +1,17 @@
 //! Reads the sources of faults.
 
 use seedlog::event::TransactionState;
+use seedlog::ids::TopicName;
+use seedlog::message::Api;
+use seedlog::message::coordinator::CoordinatorKind;
 
+use super::cue::Cue;
 use super::named::named;
 use super::read::{Table, ms, one_of, pace, suggestion};
+use super::script::action::api;
 use super::script::condition::{STATES, state_of};
 use super::text::Error;
+use super::topics::Topic;
 use crate::value::{Ratio, Span};
 use crate::world::Fault;
 
@@ -17,6 +23,12 @@ pub struct FaultSource {
     /// Waits until a coordinator notes a transaction in this state, and then hits that coordinator
     /// at once.
     pub when: Option<TransactionState>,
+    /// Waits until a server has done this, and then hits that server.
+    pub cue: Option<Cue>,
+    /// The topics whose partitions it is aimed at; none: those of the scenario.
+    pub topics: Vec<TopicName>,
+    /// The kinds of messages that it holds or loses; none: all.
+    pub apis: Vec<Api>,
     /// Between the end of one and the begin of the next.
     pub every: Span,
     /// How long one lasts; none: for ever.
@@ -86,6 +98,12 @@ named!(
         Grow,
         /// All processes one after the other: a rolling restart.
         Roll,
+        /// Cut off from the brokers, the controllers or both, while clients still reach it.
+        Strand,
+        /// A few messages of one kind come late, with what follows them on their connections.
+        Hold,
+        /// A few messages of one kind are lost.
+        Lose,
     }
 );
 
@@ -133,11 +151,11 @@ const OTHER_WORDS: [(&str, &str); 12] = [
     ("delete-records", "trim"),
 ];
 
-pub(super) fn faults(root: &mut Table<'_>) -> Result<Vec<FaultSource>, Error> {
-    root.tables("fault")?.into_iter().map(fault).collect()
+pub(super) fn faults(root: &mut Table<'_>, topics: &[Topic]) -> Result<Vec<FaultSource>, Error> {
+    root.tables("fault")?.into_iter().map(|table| fault(table, topics)).collect()
 }
 
-fn fault(mut table: Table<'_>) -> Result<FaultSource, Error> {
+fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
     let place = table.place();
     let at = table.place_of("kind");
     let Some(name) = table.string("kind")? else {
@@ -162,10 +180,14 @@ fn fault(mut table: Table<'_>) -> Result<FaultSource, Error> {
         let what = format!("{name:?} of the store, which keeps everything in memory");
         return Err(table.error("target", at, what, "pause, isolate or clog it"));
     }
+    let (when, cue) = when(&mut table, target)?;
     let fault = FaultSource {
         kind,
         target,
-        when: when(&mut table, target)?,
+        when,
+        cue,
+        topics: aimed_topics(&mut table, topics)?,
+        apis: apis(&mut table, kind)?,
         every: pace(&mut table, ms(1))?.unwrap_or(Span::new(ms(2_000), ms(10_000))),
         lasts: lasts(&mut table, kind)?,
         exists: table.ratio("exists")?.unwrap_or(Ratio::new(1, 1)),
@@ -205,16 +227,65 @@ fn lasts(table: &mut Table<'_>, kind: FaultKind) -> Result<Option<Span>, Error> 
     Ok(None)
 }
 
-/// `when = "PrepareCommit"`.
-fn when(table: &mut Table<'_>, target: Target) -> Result<Option<TransactionState>, Error> {
+/// `when = "PrepareCommit"`, or `when = "leads"`.
+fn when(
+    table: &mut Table<'_>,
+    target: Target,
+) -> Result<(Option<TransactionState>, Option<Cue>), Error> {
     let at = table.place_of("when");
-    let state = one_of(table, "when", &STATES.map(|(name, _)| name), state_of)?;
+    let names = [&STATES.map(|(name, _)| name), Cue::NAMES].concat();
+    let read =
+        |name: &str| Some((state_of(name), Cue::parse(name))).filter(|it| *it != (None, None));
+    let (state, cue) = one_of(table, "when", &names, read)?.unwrap_or_default();
     if state.is_some() && target != Target::TransactionCoordinator {
         let what = format!("a transaction's state, aimed at {:?}", target.name());
         let cure = "set target = \"transaction-coordinator\"";
         return Err(table.error("when", at, what, cure));
     }
-    Ok(state)
+    if cue.is_some()
+        && !matches!(target, Target::Broker | Target::Controller | Target::Server | Target::Anyone)
+    {
+        let what = format!("strikes the server that has done it, and not {:?}", target.name());
+        return Err(table.error("when", at, what, "leave the target out"));
+    }
+    Ok((state, cue))
+}
+
+fn aimed_topics(table: &mut Table<'_>, topics: &[Topic]) -> Result<Vec<TopicName>, Error> {
+    let internal =
+        [CoordinatorKind::Group, CoordinatorKind::Transaction].map(CoordinatorKind::topic);
+    let known: Vec<&str> = topics.iter().map(|topic| &*topic.name).chain(internal).collect();
+    let names = table.strings("topics")?.into_iter();
+    let read = names.map(|(at, name)| match known.contains(&&*name) {
+        true => Ok(name.into()),
+        false => Err(table.error(
+            "topics",
+            at,
+            format!("unknown topic {name:?}"),
+            &suggestion(&name, &known),
+        )),
+    });
+    read.collect()
+}
+
+fn apis(table: &mut Table<'_>, kind: FaultKind) -> Result<Vec<Api>, Error> {
+    let names = table.strings("apis")?.into_iter();
+    let read = names.map(|(at, name)| match matches!(kind, FaultKind::Hold | FaultKind::Lose) {
+        true => api(&name).map_err(|what| table.error("apis", at, what, "")),
+        false => {
+            let what = format!("{:?} strikes no single messages", kind.name());
+            Err(table.error("apis", at, what, "take kind = \"hold\" or \"lose\""))
+        }
+    });
+    read.collect()
+}
+
+impl FaultSource {
+    /// Whether it waits for a state, once its time has come.
+    #[must_use]
+    pub fn waits(&self) -> bool {
+        self.when.is_some() || self.cue.is_some()
+    }
 }
 
 impl FaultKind {
@@ -231,6 +302,7 @@ impl FaultKind {
             | FaultKind::Deafen
             | FaultKind::Mute
             | FaultKind::Split
+            | FaultKind::Strand
             | FaultKind::Cut => Fault::Block,
             FaultKind::Clog => Fault::Clog,
             FaultKind::Reset => Fault::Reset,
@@ -243,6 +315,7 @@ impl FaultKind {
             FaultKind::ClockJump => Fault::ClockJump,
             FaultKind::ClockFreeze => Fault::ClockFreeze,
             FaultKind::Reassign => Fault::Reassign,
+            FaultKind::Hold | FaultKind::Lose => Fault::Hold,
             FaultKind::Elect => Fault::Elect,
             FaultKind::Churn => Fault::Churn,
             FaultKind::Configure => Fault::Configure,
@@ -262,6 +335,7 @@ fn default_target(kind: FaultKind) -> Target {
         | F::Isolate
         | F::Deafen
         | F::Mute
+        | F::Strand
         | F::DiskSlow
         | F::DiskStall
         | F::ClockJump
@@ -276,6 +350,8 @@ fn default_target(kind: FaultKind) -> Target {
         | F::Churn
         | F::Configure
         | F::Trim
+        | F::Hold
+        | F::Lose
         | F::Grow => Target::Anyone,
     }
 }

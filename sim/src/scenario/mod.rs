@@ -6,6 +6,7 @@ mod atlas;
 pub mod claims;
 pub mod client;
 mod contradiction;
+mod cue;
 mod draw;
 mod drawn;
 mod faults;
@@ -29,6 +30,7 @@ mod workload;
 
 pub use atlas::Atlas;
 pub use client::{Client, CommitPosition};
+pub use cue::Cue;
 pub use draw::DrawnSetting;
 pub use faults::{FaultKind, FaultSource, Target};
 pub use group::{CommitMode, GroupWork, MemberDelivery, Workers};

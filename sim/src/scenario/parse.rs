@@ -90,7 +90,7 @@ impl Scenario {
             network: network(&mut root)?,
             disk: disk(&mut root)?,
             clock: clock(&mut root)?,
-            faults: faults(&mut root)?,
+            faults: faults(&mut root, &topics)?,
             swarm: root.boolean("swarm")?.unwrap_or(false),
             atlas,
             steps: script::steps(&mut root, &names)?,

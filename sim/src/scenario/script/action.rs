@@ -439,7 +439,7 @@ fn hold(names: &Names, cursor: &mut Cursor) -> Result<MessageHold, String> {
 }
 
 /// The api of that name.
-fn api(word: &str) -> Result<Api, String> {
+pub(in crate::scenario) fn api(word: &str) -> Result<Api, String> {
     let known: Vec<&str> = Api::ALL.iter().map(|api| api.name()).collect();
     let found = Api::ALL.iter().copied().find(|api| api.name() == word);
     found.ok_or_else(|| format!("unknown api {word:?}; {}", suggestion(word, &known)))
