@@ -144,6 +144,7 @@ const LAYERS: &[&str] = &[
     "app",
     "scenario",
     "cluster",
+    "conduct",
     "fault",
     "workload",
     "account",

@@ -23,6 +23,7 @@
 //! - [`scenario`]: the language of scenarios and scripts;
 //! - [`cluster`]: the core's machines in a world, who is who, and the state that somebody outside
 //!   sees;
+//! - `conduct`: the rules of the protocol that each process keeps to, step by step;
 //! - [`fault`]: sources of faults, and what a cluster survives;
 //! - [`workload`]: what clients do;
 //! - [`account`]: what became of everybody's records, in the words of Kafka's users;
@@ -38,6 +39,7 @@ pub mod check;
 pub mod cluster;
 mod codecs;
 pub mod command;
+mod conduct;
 pub mod fault;
 mod panics;
 pub mod run;

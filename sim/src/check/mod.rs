@@ -41,7 +41,8 @@ use rustc_hash::FxBuildHasher;
 use seedlog::config::{IsolationLevel, OffsetReset};
 use seedlog::ids::{NodeId, Offset, PartitionId, TopicId, TopicName};
 use seedlog::metadata::Image;
-use seedlog::time::{Duration, Instant};
+use seedlog::record::BatchHeader;
+use seedlog::time::{Duration, Instant, Timestamp};
 
 use application::Applications;
 pub use application::{
@@ -198,6 +199,23 @@ impl Checkers {
     #[must_use]
     pub fn count(&self, check: Check) -> Count {
         self.tally.count(check)
+    }
+
+    /// A rule that is watched elsewhere was checked once.
+    pub(crate) fn expect(&mut self, check: Check, holds: bool, detail: impl FnOnce() -> String) {
+        self.tally.expect(check, holds, detail);
+    }
+
+    /// The greatest timestamp of the whole batches that a replica has below an offset.
+    pub(crate) fn newest_below(
+        &self,
+        node: NodeId,
+        id: PartitionId,
+        end: Offset,
+    ) -> Option<Timestamp> {
+        let log = self.partitions.get(&id)?.held(node)?;
+        let batches = log.holding(log.start()).take_while(|batch| batch.last < end);
+        batches.flat_map(|batch| BatchHeader::parse(&batch.bytes)).map(|it| it.max_timestamp).max()
     }
 
     /// The scenario is meant to break a promise: holes of Kafka's own count as violations, too.

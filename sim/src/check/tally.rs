@@ -145,6 +145,25 @@ checks! {
     DeterministicFold = "L4" "DeterministicFold"
         "an account's state is what its committed postings add up to",
     UserInvariant = "U1" "user" "what a user's own invariant says",
+    AnsweredInTime = "D1" "AnsweredInTime"
+        "a request is answered once, as soon as it can be, and within the time that it names",
+    NoFlood = "D2" "NoFlood" "nobody tries the same again and again without a pause",
+    TrueAnswer = "D3" "TrueAnswer"
+        "what a broker answers is true of its replicas, and it refuses nobody without cause",
+    JustReplica = "D4" "JustReplica"
+        "roles follow the metadata, and ISRs and high watermarks the fetches of their epoch",
+    LogKnowledge = "D5" "LogKnowledge"
+        "what a log knows of epochs, producers and transactions is what its batches say",
+    LogKeeping = "D6" "LogKeeping"
+        "a log is flushed, deleted and compacted when its settings say so, and deleted no sooner",
+    JustVoter = "D7" "JustVoter"
+        "a controller votes, leads and gives up only with cause, and saves what it promises",
+    JustController = "D8" "JustController"
+        "the controller does what it is rightly asked, and changes nothing without cause",
+    JustClient = "D9" "JustClient"
+        "a client answers each call once and in time, and keeps to its settings",
+    Calm = "D10" "Calm"
+        "after the faults a time comes in which nobody is refused, fenced, reset or kept waiting",
 }
 
 impl Check {

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seedlog::broker::BrokerSetup;
 use seedlog::client::{AdminSetup, ConsumerSetup, GroupSetup, ProducerSetup, SPACE};
-use seedlog::config::{ConsumerConfig, ServerConfig, Voter};
+use seedlog::config::{ConsumerConfig, ProducerConfig, ServerConfig, Voter};
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defect;
 use seedlog::format::MetaProperties;
+use seedlog::message::transaction::TransactionVersion;
 use seedlog::ids::{Endpoint, NodeId, Uuid};
 use seedlog::machine::FileKey;
 use seedlog::message::raft::ReplicaKey;
@@ -258,7 +259,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
         Role::Producer | Role::Feed => Setup::Producer(Arc::new(ProducerSetup {
             client_id,
             bootstrap,
-            config: scenario.producer.clone(),
+            config: producer(scenario, who),
             defects,
             partitioner: None,
             transactional_id: transactional_id(scenario, who),
@@ -291,6 +292,15 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
             defects,
         })),
     }
+}
+
+/// The settings of a producer. It may speak the first version of transactions.
+fn producer(scenario: &Scenario, who: Who) -> ProducerConfig {
+    let mut config = scenario.producer.clone();
+    if scenario.transactions.as_ref().is_some_and(|transactions| who.number <= transactions.old) {
+        config.transaction_protocol = TransactionVersion::V1;
+    }
+    config
 }
 
 /// The transactional id of a producer, if it has one.

@@ -32,6 +32,10 @@ impl Survivors<'_> {
     #[must_use]
     pub fn choose_core(&self, [mut brokers, controllers]: [Vec<ProcessId>; 2]) -> Vec<ProcessId> {
         let (faults, atlas) = (self.faults, &self.view.scenario.atlas);
+        // A cluster does not become calm while somebody is missed.
+        if !self.view.scenario.phases.calm.is_zero() {
+            return self.view.cluster.everybody().filter(|one| !faults.is_gone(*one)).collect();
+        }
         // Brokers that are gone for good come first, as they are left out in any case.
         brokers.sort_by_key(|broker| !faults.is_gone(*broker));
         let lost = &faults.data_loss.lost_voters;

@@ -52,6 +52,7 @@ impl Survivors<'_> {
             }
             F::Grow => self.grow_in_use(source),
             F::Configure => self.configure(source),
+            F::Tool => Some(PlannedFault::of(Action::Tool(source.rng.below(100_000)))),
             F::Trim => self.trim(source),
         }
     }

@@ -11,7 +11,7 @@ use crate::scenario::script::{
     TransactAct, Unflushed, Who,
 };
 use crate::workload::Due;
-use crate::world::{PowerLoss, ProcessId};
+use crate::world::{Fault, PowerLoss, ProcessId};
 
 /// Decisions of fault sources, of the workload and of scripts.
 impl Run {
@@ -230,8 +230,12 @@ impl Run {
             | Action::Delete(_)
             | Action::Grow(..)
             | Action::SetConfig(..)
+            | Action::Tool(_)
             | Action::Trim(..) => {
                 let request = now.admin_request(action)?;
+                if let Action::Tool(_) = action {
+                    self.world.count(Fault::Tool);
+                }
                 self.workload.admin.ask(&mut self.world, request);
             }
         }

@@ -37,6 +37,7 @@ mod script;
 mod story;
 #[cfg(test)]
 mod tests;
+mod tool;
 mod trace;
 mod watch;
 
@@ -46,6 +47,7 @@ use seedlog::time::{Duration, Instant, millis};
 
 use crate::account::Account;
 use crate::cluster::{self, Cluster, Process, Timer, View};
+use crate::conduct::Conduct;
 use crate::fault::{Faults, Survivors};
 use crate::scenario::script::{Action, Condition, ProcessAct, Role};
 use crate::scenario::{Error, Scenario};
@@ -124,10 +126,13 @@ impl Run {
         let checkers = with_checkers.then(|| promises::checkers(&scenario, &cluster));
         let account = with_checkers.then(|| Account::new(&scenario, &cluster));
         let config = cluster::world_config(&scenario);
+        let mut watch = Watch::new(&cluster, checkers, account);
+        watch.conduct =
+            (with_checkers && scenario.conduct).then(|| Conduct::new(&scenario, &world));
         Run {
             workload: Workload::new(&scenario, &cluster, seed),
             world,
-            watch: Watch::new(&cluster, checkers, account),
+            watch,
             faults: Faults::new(&scenario, seed),
             decisions: Decisions::default(),
             metadata: Metadata::default(),

@@ -9,6 +9,7 @@ use super::requests::create_topics;
 use super::{Run, processes};
 use crate::check::{Check, Checkers};
 use crate::cluster::Timer;
+use crate::conduct::unsettled;
 use crate::fault::draw_order;
 use crate::scenario::script::{Action, Part, Role};
 use crate::value::print_duration;
@@ -30,6 +31,10 @@ pub enum Phase {
     Liveness {
         until: Instant,
         probes: Probes,
+    },
+    /// Clients work, and the cluster has to become calm.
+    Calm {
+        until: Instant,
     },
     /// Producers have stopped; consumers read to the end.
     Drain {
@@ -96,6 +101,7 @@ impl Run {
                 }
             }
             Phase::Liveness { until, probes } => self.tick_liveness(until, probes),
+            Phase::Calm { until } => self.tick_calm(until),
             Phase::Drain { until } => self.tick_drain(until),
             Phase::Over => return,
         }
@@ -210,7 +216,7 @@ impl Run {
         let now = self.world.now();
         let Some(missing) = self.judge().no_progress(&probes) else {
             self.phase = Phase::Drain { until };
-            return;
+            return self.begin_calm();
         };
         if now >= until {
             return self.stuck(missing);
@@ -220,6 +226,40 @@ impl Run {
             self.lead_abandoned();
         }
         self.phase = Phase::Liveness { until, probes };
+    }
+
+    fn begin_calm(&mut self) {
+        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
+        if let Some(conduct) =
+            self.watch.conduct.as_mut().filter(|_| is_whole && !phases.calm.is_zero())
+        {
+            conduct.unrest = Some((now, String::new()));
+            let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
+            self.workload.set_sending(on, is_replay, &mut self.world);
+            self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
+        }
+    }
+
+    fn tick_calm(&mut self, until: Instant) {
+        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let last = self.watch.conduct.as_ref().and_then(|conduct| conduct.unrest.clone());
+        let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, what)| what);
+        let unrest = last.or_else(|| unsettled(self.view()));
+        if unrest.is_some() && now < until {
+            return;
+        }
+        if let Some(checkers) = &mut self.watch.checkers {
+            let (calm, within) = (print_duration(phases.calm), print_duration(phases.liveness));
+            checkers.expect(Check::Calm, unrest.is_none(), || {
+                format!(
+                    "no {calm} were calm within {within}; in the end {}",
+                    unrest.unwrap_or_default()
+                )
+            });
+        }
+        self.workload.sending = false;
+        self.phase = Phase::Drain { until: now + phases.liveness };
     }
 
     /// Sends one record to each partition that can acknowledge it, from a producer that is free.

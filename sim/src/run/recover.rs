@@ -18,6 +18,10 @@ impl Run {
         let scenario = Arc::make_mut(&mut self.scenario);
         (scenario.atlas.brokers, scenario.atlas.controllers) = (0, 0);
         scenario.phases.safety = time;
+        // Its own time may be just enough for the faults that it has planned.
+        if !scenario.phases.liveness.is_zero() {
+            scenario.phases.liveness = scenario.phases.liveness.max(scenario.recovery_time());
+        }
         if !survives {
             scenario.claims.clear();
         }

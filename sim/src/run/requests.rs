@@ -54,6 +54,7 @@ impl Evaluator<'_> {
                 })
             }
             Action::SetConfig(topic, name, value) => set_config(topic, name, value.as_ref()),
+            Action::Tool(number) => super::tool::request(*number, self.view),
             Action::Trim(part, to) => self.trim_request(part, to)?,
             Action::Process(..)
             | Action::Power(..)

@@ -17,6 +17,7 @@ use crate::account::Account;
 use crate::app::Progress;
 use crate::check::Checkers;
 use crate::cluster::{Cluster, Coordinators, Process};
+use crate::conduct::Conduct;
 use crate::scenario::Cue;
 use crate::scenario::script::Role;
 use crate::world::{Lifecycle, Observer, ProcessId, World};
@@ -27,6 +28,7 @@ pub struct Watch {
     pub cluster: Cluster,
     /// None in benchmarks.
     pub checkers: Option<Checkers>,
+    pub(super) conduct: Option<Conduct>,
     pub trace: Option<Trace>,
     pub story: Option<Story>,
     pub chronicle: Option<Chronicle>,
@@ -63,6 +65,7 @@ impl Watch {
         Watch {
             cluster: cluster.clone(),
             checkers,
+            conduct: None,
             trace: None,
             story: None,
             chronicle: None,
@@ -142,6 +145,9 @@ impl Observer<Process> for Watch {
         let node = self.cluster.node(process);
         let Some(checkers) = &mut self.checkers else { return };
         checkers.at(world.now(), world.events());
+        if let Some(conduct) = &mut self.conduct {
+            conduct.delivered(input);
+        }
         if let (Some(node), Input::Flushed { log, upto }) = (node, input) {
             checkers.flushed(node, *log, upto.offset);
         }
@@ -178,6 +184,9 @@ impl Observer<Process> for Watch {
             diagram.effects(world, process, effects);
         }
         let Some(checkers) = &mut self.checkers else { return };
+        if let Some(conduct) = &mut self.conduct {
+            conduct.stepped(world, process, effects, checkers);
+        }
         match self.cluster.node(process) {
             Some(node) => checkers.effects(node, effects),
             None => {

@@ -104,6 +104,8 @@ named!(
         Hold,
         /// A few messages of one kind are lost.
         Lose,
+        /// An operator's tool asks something, rightly or wrongly.
+        Tool,
     }
 );
 
@@ -319,6 +321,7 @@ impl FaultKind {
             FaultKind::Elect => Fault::Elect,
             FaultKind::Churn => Fault::Churn,
             FaultKind::Configure => Fault::Configure,
+            FaultKind::Tool => Fault::Tool,
             FaultKind::Trim => Fault::Trim,
             FaultKind::Grow => Fault::Grow,
         }
@@ -352,6 +355,7 @@ fn default_target(kind: FaultKind) -> Target {
         | F::Trim
         | F::Hold
         | F::Lose
+        | F::Tool
         | F::Grow => Target::Anyone,
     }
 }

@@ -51,6 +51,8 @@ pub struct Scenario {
     pub faults: Vec<FaultSource>,
     /// Draws per seed which faults exist, and how often.
     pub swarm: bool,
+    /// Whether each step is held to the rules of conduct, too.
+    pub conduct: bool,
     pub atlas: Atlas,
     pub workload: WorkloadSettings,
     /// Some consumers are members of a group.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use seedlog::config::{AdminConfig, ConsumerConfig, OffsetReset, ProducerConfig};
 use seedlog::defect::{Defect, Defects};
 use seedlog::ids::TopicName;
+use seedlog::time::Duration;
 
 use super::apps::{self, unwritten};
 use super::atlas::atlas;
@@ -92,6 +93,7 @@ impl Scenario {
             clock: clock(&mut root)?,
             faults: faults(&mut root, &topics)?,
             swarm: root.boolean("swarm")?.unwrap_or(false),
+            conduct: root.boolean("conduct")?.unwrap_or(phases.calm > Duration::ZERO),
             atlas,
             steps: script::steps(&mut root, &names)?,
             require,

@@ -18,6 +18,8 @@ pub struct TransactionSettings {
     pub aborts: Ratio,
     /// Transactional ids, given in turn; empty: the processes' names.
     pub ids: Vec<Arc<str>>,
+    /// The first so many are clients from before KIP-890, whatever `transaction.protocol` says.
+    pub old: u32,
 }
 
 impl TransactionSettings {
@@ -35,6 +37,7 @@ impl TransactionSettings {
             producers: producers.map_or(workload.producers, u32_of),
             size: table.range("size")?.unwrap_or(Range::new(1, 5)),
             aborts: table.ratio("aborts")?.unwrap_or(Ratio::new(1, 5)),
+            old: table.number("old", 0, u64::from(workload.producers))?.map_or(0, u32_of),
             ids: table.strings("ids")?.into_iter().map(|(_, id)| id.into()).collect(),
         };
         table.end()?;

@@ -51,6 +51,12 @@ impl<N: Node> World<N> {
         self.crashed.as_deref()
     }
 
+    /// Whether the effects that observers are shown now end at the crash point.
+    #[must_use]
+    pub fn is_cut_short(&self) -> bool {
+        self.is_cut_short
+    }
+
     /// Drops the effects from the crash point on, if it is among them. Gives the first of them, and
     /// the image.
     pub(super) fn cut_short(&mut self, out: &mut Effects) -> Option<(Effect, u64)> {
@@ -60,7 +66,7 @@ impl<N: Node> World<N> {
         let mut effects: Vec<Effect> = out.drain().take(at + 1).collect();
         let first = effects.pop()?;
         effects.into_iter().for_each(|effect| out.push(effect));
-        self.crash_point = None;
+        self.is_cut_short = true;
         Some((first, image))
     }
 
@@ -70,6 +76,7 @@ impl<N: Node> World<N> {
         (before, number): (Effect, u64),
         observer: &mut impl Observer<N>,
     ) {
+        (self.crash_point, self.is_cut_short) = (None, false);
         let now = self.time;
         let (disk, profile) = self.disk_and_faults(process);
         let (mut image, images) = disk.image(number, now, profile);

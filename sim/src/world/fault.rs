@@ -84,6 +84,8 @@ pub enum Fault {
     Configure,
     /// A DeleteRecords request deleted records.
     Trim,
+    /// An operator's tool made a request.
+    Tool,
 }
 
 impl Fault {

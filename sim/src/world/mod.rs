@@ -130,6 +130,7 @@ pub struct World<N: Node> {
     events: u64,
     writes: u64,
     crash_point: Option<CrashPoint>,
+    is_cut_short: bool,
     crashed: Option<Box<Crashed>>,
     /// Events in a row at the same time: see [`step`].
     at_once: u64,
@@ -167,6 +168,7 @@ impl<N: Node> World<N> {
             events: 0,
             writes: 0,
             crash_point: None,
+            is_cut_short: false,
             crashed: None,
             at_once: 0,
             out: Effects::new(),

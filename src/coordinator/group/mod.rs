@@ -30,6 +30,8 @@ mod remove;
 pub(crate) mod tests;
 mod waiting;
 
+pub use record::reads_back;
+
 use alloc::sync::Arc;
 
 use bytes::Bytes;

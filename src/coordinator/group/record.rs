@@ -43,6 +43,13 @@ pub(super) struct OffsetValue {
     pub timestamp: Timestamp,
 }
 
+/// For checkers: whether a record that a coordinator has written is read as what gives these bytes.
+#[must_use]
+pub fn reads_back(key: &[u8], value: Option<&[u8]>) -> bool {
+    let again = Record::decode(key, value).ok().flatten().map(|record| record.encode());
+    again.is_some_and(|again| (&again.0[..], again.1.as_deref()) == (key, value))
+}
+
 impl Record {
     pub fn group(&self) -> &Arc<str> {
         match self {

@@ -50,6 +50,7 @@ pub fn done(action: &Action, line: &str, held: &mut Held) -> Option<(String, Str
             let value = value.as_deref().unwrap_or("its default");
             operator(format!("sets {name} of {topic} to {value}"))
         }
+        Action::Tool(_) => operator(format!("makes a request: {line}")),
         Action::Trim(..) => operator(format!("deletes records: {line}")),
         Action::Send(..)
         | Action::Flush(_)

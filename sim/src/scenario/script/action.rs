@@ -51,6 +51,8 @@ pub enum Action {
     SetConfig(Arc<str>, Arc<str>, Option<Arc<str>>),
     /// Deletes the records below an offset.
     Trim(Part, Number),
+    /// One of the requests that operators' tools make, drawn by this number.
+    Tool(u64),
     Clock(NodeExpr, ClockAct),
     Disk(ProcessSet, DiskAct),
     /// Ends the script.
@@ -94,6 +96,7 @@ impl Action {
             | Action::Grow(..)
             | Action::SetConfig(..)
             | Action::Trim(..)
+            | Action::Tool(_)
             | Action::Clock(..)
             | Action::Disk(..) => Doing::Fault,
             Action::Send(..)
@@ -196,7 +199,7 @@ pub enum DiskAct {
     Rot(Option<Part>),
 }
 
-const VERBS: [&str; 41] = [
+const VERBS: [&str; 42] = [
     "crash",
     "start",
     "restart",
@@ -227,6 +230,7 @@ const VERBS: [&str; 41] = [
     "grow",
     "set",
     "trim",
+    "tool",
     "clock",
     "disk",
     "end",
@@ -342,6 +346,7 @@ fn topic_verb(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, 
             }
             Action::SetConfig(topic, name.into(), value.map(Into::into))
         }
+        "tool" => Action::Tool(count(cursor)?),
         "trim" => {
             let part = part(cursor)?;
             cursor.keyword("to");

@@ -145,6 +145,7 @@ impl fmt::Display for Action {
             | Action::Delete(_)
             | Action::Grow(..)
             | Action::SetConfig(..)
+            | Action::Tool(_)
             | Action::Trim(..) => admin(f, self),
         }
     }
@@ -167,6 +168,7 @@ fn admin(f: &mut fmt::Formatter<'_>, action: &Action) -> fmt::Result {
         Action::SetConfig(topic, name, value) => {
             write!(f, "set {topic} {name} {}", value.as_deref().unwrap_or("default"))
         }
+        Action::Tool(number) => write!(f, "tool {number}"),
         Action::Trim(part, Number::Literal(to)) => write!(f, "trim {part} to {to}"),
         Action::Trim(part, to) => write!(f, "trim {part} to {to:?}"),
         Action::Process(..)

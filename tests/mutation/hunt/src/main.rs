@@ -17,6 +17,10 @@ use seedlog_sim::command::{self, print_out};
 use crate::row::{Method, Row, Table};
 use crate::suite::Trial;
 
+/// As in `sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const ROWS: &str = "reports/mutation.jsonl";
 const PAGE: &str = "reports/mutation.md";
 const READINGS: &str = "tests/mutation/survivors.toml";

@@ -58,9 +58,9 @@ impl Trial {
     }
 }
 
-/// Reads a scenario, with no switch of the zoo.
+/// Reads a scenario, with no switch of the zoo and with the rules of conduct.
 pub fn load(file: &Path) -> Result<Arc<Scenario>, String> {
-    let scenario = Scenario::load(file, &["defects=none".into()]);
+    let scenario = Scenario::load(file, &["defects=none".into(), "conduct=true".into()]);
     scenario.map(Arc::new).map_err(|error| error.to_string())
 }
 
@@ -72,7 +72,8 @@ fn folder(name: &str) -> Result<Vec<Arc<Scenario>>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-/// The standing scenarios in three lanes: the zoo's, swarms, and the others. Each lane goes round
+/// The standing scenarios in three lanes: the zoo's, the swarms that end in a calm, and the
+/// others. Each lane goes round
 /// with one seed after the other, and has its share of the events.
 pub struct Suite {
     lanes: Vec<Lane>,
@@ -87,9 +88,10 @@ struct Lane {
 
 impl Suite {
     pub fn standing() -> Result<Suite, String> {
-        let (swarms, others) = folder("scenarios")?.into_iter().partition(|it| it.swarm);
+        let (swarms, others) =
+            folder("scenarios")?.into_iter().partition(|it| !it.phases.calm.is_zero());
         let lane = |(scenarios, share)| Lane { scenarios, share, runs: 0, events: 0 };
-        let lanes = [(folder("scenarios/zoo")?, 1), (swarms, 6), (others, 3)];
+        let lanes = [(folder("scenarios/zoo")?, 1), (swarms, 12), (others, 7)];
         Ok(Suite { lanes: lanes.map(lane).into() })
     }
 

@@ -1,0 +1,46 @@
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo build --release --locked --package seedlog-sim --bin sim
+      - uses: actions/upload-artifact@v4
+        with: { name: sim, path: target/release/sim }
+  sweep:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4, 5, 6, 7, 8]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with: { name: sim, path: bin }
+      # With the number of the run, a night without a commit has new seeds too.
+      - run: |
+          chmod +x bin/sim
+          bin/sim sweep scenarios/*.toml --zoo scenarios/zoo --set conduct=true \
+            --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 \
+            --shard ${{ matrix.part }}/${{ strategy.job-total }} --json > part-${{ matrix.part }}.jsonl
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: part-${{ matrix.part }}
+          path: part-*.jsonl
+  merge:
+    needs: sweep
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/download-artifact@v4
+        with: { merge-multiple: true }
+      - run: chmod +x sim && ./sim merge part-*.jsonl

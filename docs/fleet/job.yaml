@@ -1,0 +1,33 @@
+# A sweep in eight parts. It needs an image of yours that has `sim` on its PATH and `scenarios/` in
+# its working directory, and a volume that all pods can write to.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: sweep
+spec:
+  completionMode: Indexed
+  completions: 8
+  parallelism: 8
+  # A part with a red run fails, and the others go on (Kubernetes 1.29).
+  backoffLimitPerIndex: 0
+  template:
+    spec:
+      restartPolicy: Never
+      containers:
+        - name: sim
+          image: seedlog-sim
+          env:
+            - { name: COMMIT, value: "the commit of the image" }
+          command:
+            - sh
+            - -c
+            - >-
+              sim sweep scenarios/*.toml --zoo scenarios/zoo --fresh "$COMMIT" --seeds 0..200
+              --shard auto/8 --jobs 2 --json > "/parts/part-$JOB_COMPLETION_INDEX.jsonl"
+          resources:
+            requests: { cpu: "2", memory: 512Mi }
+          volumeMounts:
+            - { name: parts, mountPath: /parts }
+      volumes:
+        - name: parts
+          persistentVolumeClaim: { claimName: sweep-parts }

@@ -1,0 +1,125 @@
+//! Rules of conduct, D1 to D10: each process keeps to the protocol, step by step.
+//!
+//! The promises in [`crate::check`] break when harm is done, and that may take three faults after a
+//! mistake. These rules break at the mistake. They hold what a process does against what it was
+//! told, what it has, and its own clock, so no fault elsewhere excuses it. They are for whoever
+//! changes the core, and a scenario asks for them with `conduct = true`.
+
+/// Judges a step by a rule. The words follow the name of the process.
+macro_rules! rule {
+    ($court:expr, $check:ident, $holds:expr, $($words:tt)+) => {{
+        let holds = $holds;
+        $court.expect(crate::check::Check::$check, holds, || format!($($words)+))
+    }};
+}
+
+mod answers;
+mod calls;
+mod calm;
+mod controller;
+mod court;
+mod logs;
+mod operators;
+mod quorum;
+mod replicas;
+mod requests;
+#[cfg(test)]
+mod tests;
+mod writes;
+
+use std::sync::Arc;
+
+use seedlog::machine::{Effect, Input};
+use seedlog::time::Instant;
+
+use self::calls::Calls;
+use self::controller::Decisions;
+use self::court::{Court, Debts, Step};
+use self::logs::Logs;
+use self::quorum::Voter;
+use self::replicas::Leaderships;
+use self::requests::Requests;
+use self::writes::Writes;
+use crate::check::Checkers;
+use crate::cluster::Process;
+use crate::scenario::Scenario;
+use crate::world::{ProcessId, World};
+
+pub use self::calm::unsettled;
+
+/// The rules of conduct of one run.
+#[derive(Clone)]
+pub struct Conduct {
+    scenario: Arc<Scenario>,
+    processes: Vec<Seen>,
+    /// Of the step under way; none if that is a start.
+    input: Option<Input>,
+    /// The last thing that a calm cluster does not do, once the run waits for one.
+    pub unrest: Option<(Instant, String)>,
+}
+
+/// What was seen of one life of a process.
+#[derive(Clone, Default)]
+struct Seen {
+    debts: Debts,
+    requests: Requests,
+    calls: Calls,
+    voter: Voter,
+    leaderships: Leaderships,
+    logs: Logs,
+writes: Writes,
+    decisions: Decisions,
+}
+
+impl Conduct {
+    #[must_use]
+    pub fn new(scenario: &Arc<Scenario>, world: &World<Process>) -> Self {
+        let processes = world.processes().map(|_| Seen::default()).collect();
+        Conduct { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
+    }
+
+    pub fn delivered(&mut self, input: &Input) {
+        self.input = Some(input.clone());
+    }
+
+    /// A process has made a step, or has started.
+    pub fn stepped(
+        &mut self,
+        world: &World<Process>,
+        process: ProcessId,
+        effects: &[Effect],
+        checkers: &mut Checkers,
+    ) {
+        let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
+        let input = self.input.take().unwrap_or_else(|| {
+            *seen = Seen::default();
+            Input::Wake
+        });
+        let lives = !world.is_cut_short() && !effects.contains(&Effect::Halt);
+        let Some(machine) = world.node(process).filter(|_| lives) else { return };
+        let (name, now) = (world.name(process), world.clock(process));
+        let mut step =
+            Step::new(&self.scenario, now, &input, effects, seen.debts.is_audit(now.mono));
+if step.is_audit {
+step.logs_on_disk = world.disk(process).logs().count();
+}
+        let court = &mut Court { name, checkers, debts: &mut seen.debts };
+        seen.requests.step(&mut step, court);
+        seen.calls.step(&mut step, machine, court);
+        if let Some(broker) = machine.broker() {
+            seen.voter.step(&step, broker.raft(), &seen.requests, court);
+            answers::step(&step, broker, &seen.requests, court);
+            seen.leaderships.step(&step, broker, &seen.requests, court);
+seen.writes.step(&step, broker, court);
+            seen.logs.step(&step, broker, court);
+        } else if let Some(controller) = machine.controller() {
+            seen.voter.step(&step, controller.raft(), &seen.requests, court);
+            seen.decisions.step(&step, controller, &seen.requests, court);
+        }
+        if let Some(unrest) = &mut self.unrest
+            && let Some(what) = calm::unrest(&step)
+        {
+            *unrest = (world.now(), format!("{name} {what}"));
+        }
+    }
+}

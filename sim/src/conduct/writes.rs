@@ -1,0 +1,96 @@
+//! D5, D6: what a broker appends can be read again, and is rolled and flushed when it has to be.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::config::TopicConfig;
+use seedlog::coordinator::{group, kind_of};
+use seedlog::ids::{LogId, Offset};
+use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::record::{self, BatchHeader};
+use seedlog::replica::Replica;
+use seedlog::time::millis;
+
+use super::answers::replica_of;
+use super::court::{Court, Step};
+
+/// The ends of a broker's logs.
+#[derive(Clone, Default)]
+pub struct Writes(BTreeMap<LogId, End>);
+
+#[derive(Clone, Default)]
+struct End {
+    /// The first offset that it has appended since it asked for a flush.
+    unflushed: Option<Offset>,
+    /// Where the last flush that it has asked for ends, while that is under way.
+    flushing: Option<Offset>,
+    /// The first batch of the active segment, or a later one, and the bytes from there on.
+    segment: Option<(BatchHeader, usize)>,
+}
+
+impl Writes {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log's end")]
+    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        if let Input::Flushed { log, upto } = step.input {
+            self.0.entry(*log).or_default().flushing.take_if(|end| *end <= upto.offset);
+        }
+        for effect in step.effects {
+            match effect {
+                Effect::Append { log, batch, .. } if let Some(own) = replica_of(broker, *log) => {
+                    self.0.entry(*log).or_default().appended(batch, own, court);
+                    reads_back(batch, own, broker, court);
+                }
+                Effect::Flush { log, upto } if let Some(end) = self.0.get_mut(log) => {
+                    (end.unflushed, end.flushing) = (None, end.unflushed.map(|_| upto.offset));
+                }
+                Effect::Roll { log } => self.0.entry(*log).or_default().segment = None,
+                Effect::Truncate { log, .. } | Effect::Trim { log, .. } | Effect::Remove { log } => {
+                    self.0.remove(log);
+                }
+                Effect::Save { file: FileKey::CleanShutdown, .. } => {
+                    let is_clean = self.0.values().all(|it| it.unflushed.or(it.flushing).is_none());
+                    rule!(court, LogKeeping, is_clean, "calls its shutdown clean before its logs are flushed");
+                }
+                _ => {}
+            }
+        }
+        for effect in step.effects {
+            if let Effect::Append { log, .. } = effect
+                && let Some(End { unflushed: Some(from), segment: Some((first, _)), .. }) = self.0.get(log)
+                && let Some(own) = replica_of(broker, *log)
+            {
+                let log = own.log();
+                let may = *from >= first.base_offset && log.end_offset() - *from < log.config().topic.flush_messages;
+                rule!(court, LogKeeping, may, "has not flushed {} from offset {from} on", own.id());
+            }
+        }
+    }
+}
+
+impl End {
+    fn appended(&mut self, batch: &Bytes, own: &Replica, court: &mut Court<'_>) {
+        let Ok(header) = BatchHeader::parse(batch) else { return };
+        self.unflushed.get_or_insert(header.base_offset);
+        let (first, bytes) = self.segment.get_or_insert((header, 0));
+        let is_first = std::mem::replace(bytes, *bytes + batch.len()) == 0;
+        let TopicConfig { segment_bytes, segment_age, .. } = *own.log().config().topic;
+        let begins = own.log().segments().any(|segment| segment.base == first.base_offset);
+        let fits = u32::try_from(*bytes).is_ok_and(|bytes| bytes <= segment_bytes)
+            && (!begins || header.max_timestamp.0 - first.max_timestamp.0 <= millis(segment_age));
+        rule!(court, LogKeeping, is_first || fits, "appends to a full segment of {}", own.id());
+    }
+}
+
+fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'_>) {
+    let header = record::verify(batch);
+    rule!(court, LogKnowledge, header.is_ok(), "appends a damaged batch to {}", own.id());
+    let is_of_groups = own.leads() && kind_of(broker.image(), own.id()) == Some(CoordinatorKind::Group);
+    if is_of_groups && header.is_ok_and(|header| !header.is_control()) {
+        for record in record::records(batch).unwrap_or_default() {
+            let is_read = group::reads_back(&record.key.unwrap_or_default(), record.value.as_deref());
+            rule!(court, LogKnowledge, is_read, "writes {} offset {} so that the next coordinator reads something else", own.id(), record.offset);
+        }
+    }
+}
