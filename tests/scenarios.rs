@@ -19,6 +19,14 @@ macro_rules! claims {
 }
 
 claims! {
+    replicas_keep_to_the_protocol = "swarm_replicas" over 0..8,
+    the_quorum_keeps_to_the_protocol = "swarm_quorum" over 0..8,
+    groups_come_to_rest = "swarm_groups" over 0..8,
+    groups_of_old_and_new_members_come_to_rest = "swarm_mixed_groups" over 0..8,
+    transactions_survive_small_settings = "swarm_transactions" over 0..8,
+    a_changelog_survives_leaders_that_come_back = "swarm_applications" over 0..8,
+    a_store_that_stalls_has_each_effect_once = "swarm_store" over 0..8,
+    a_coordinator_loads_nothing_that_was_truncated = "stale_read" over 19..24,
     what_is_acknowledged_survives_broker_failover = "broker_failover" over 0..3,
     two_replicas_survive_broker_failover = "broker_failover_rf2" over 0..3,
     metadata_survives_controller_failover = "controller_failover" over 0..4,

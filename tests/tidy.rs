@@ -310,13 +310,14 @@ fn no_files_of_the_scenario_language_need_each_other_in_a_circle() {
 }
 
 /// Whether a file may use what `.clippy.toml` forbids: the command line and its test, benchmarks,
-/// and all of the runtime, which is the real world.
+/// the tool for mutations, and all of the runtime, which is the real world.
 fn may_be_exempt(name: &str) -> bool {
     let rooms = [
         "sim/src/command/",
         "sim/src/bench/",
         "sim/src/simulation/",
         "runtime/",
+        "tests/mutation/",
         "tests/released.rs",
     ];
     rooms.iter().any(|room| name.starts_with(room))

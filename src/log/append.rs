@@ -174,7 +174,7 @@ impl Log {
             for split in record::batches(chunk) {
                 let (_, batch) = split?;
                 let header = verify(&batch)?;
-                self.meet(&header)?;
+                self.meet(&header, out)?;
                 let one = self.append(&header, batch, Origin::Copy, out);
                 if first {
                     appended.base = one.base;
@@ -188,14 +188,20 @@ impl Log {
     }
 
     /// Checks that a leader's batch continues this log.
-    fn meet(&mut self, header: &BatchHeader) -> Result<(), BatchError> {
+    fn meet(&mut self, header: &BatchHeader, out: &mut Effects) -> Result<(), BatchError> {
         if header.leader_epoch.0 < 0 {
             return Err(BatchError::Invalid);
         }
         // A leader's log may start inside a batch (DeleteRecords); an empty copy takes it whole.
         let holds_start = header.base_offset < self.end && header.last_offset() >= self.end;
+        // A copy whose records are all deleted has kept its last batch. That one is of an earlier
+        // leader, which this leader could not tell: it has deleted that part of its epochs.
+        if holds_start && self.start == self.end && !self.index.is_empty() {
+            self.reset_with(self.end, self.producers_at(header.base_offset), out);
+        }
         if self.index.is_empty() && holds_start {
             self.end = header.base_offset;
+            (self.flushed, self.flush_asked) = (self.end, self.end);
             self.start = self.start.max(header.base_offset);
             self.active = Segment::empty(self.end, 0);
         }

@@ -238,7 +238,12 @@ impl Log {
         // By the first batch a restart knows where the log begins, and by the last where it ends.
         let is_outmost =
             meta.base == self.index.get(self.index.first()).base || meta.last.next() == self.end;
-        let needed = is_outmost || newest.is_some_and(|newest| newest.base == meta.base);
+        // By the first batch of a leader epoch a replica that copies the log knows where the epoch
+        // before ends. If it took a later one for that, it would let a follower keep records that
+        // were never committed (KIP-101).
+        let begins_epoch = self.epoch_at(meta.base + -1) != Some(meta.epoch);
+        let needed =
+            is_outmost || begins_epoch || newest.is_some_and(|newest| newest.base == meta.base);
         if kept.is_empty() && !needed {
             return Ok(None);
         }

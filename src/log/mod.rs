@@ -41,7 +41,7 @@ use crate::log::aborted::AbortedIndex;
 use crate::log::compact::Compaction;
 use crate::log::paged::Paged;
 use crate::machine::{Effect, Effects, FileKey, LogName};
-use crate::record::Codecs;
+use crate::record::{BatchHeader, Codecs};
 use crate::time::Duration;
 
 /// The settings of a log.
@@ -216,6 +216,13 @@ impl Log {
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.history.epochs.at(offset)
+    }
+
+    /// Whether a batch that was read from the disk is still in the log. It is not if the log was
+    /// truncated while the read was under way, and another leader's batch may have its offset now.
+    pub(crate) fn still_has(&self, header: &BatchHeader) -> bool {
+        let last = header.last_offset();
+        last < self.end && self.epoch_at(last) == Some(header.leader_epoch)
     }
 
     #[must_use]

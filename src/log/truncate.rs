@@ -174,7 +174,7 @@ impl Log {
     }
 
     /// The producer state as it was at `end`, by replaying the index from the mark before it.
-    fn producers_at(&self, end: Offset) -> Producers {
+    pub(super) fn producers_at(&self, end: Offset) -> Producers {
         let marks = self.history.marks.partition_point(|(at, _)| *at <= end);
         let (from, mut producers) = match marks.checked_sub(1) {
             Some(mark) => self.history.marks[mark].clone(),

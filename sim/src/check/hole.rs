@@ -18,6 +18,8 @@ pub enum Hole {
     ForgottenProducer,
     #[strum(to_string = "late-end-of-transaction")]
     LateEnd,
+    #[strum(to_string = "late-marker")]
+    LateMarker,
 }
 
 impl Hole {
@@ -37,6 +39,9 @@ impl Hole {
             }
             Hole::ForgottenProducer => {
                 "a follower began its log anew behind a producer's last batch, led, and took one that was sent again, or out of turn"
+            }
+            Hole::LateMarker => {
+                "a marker for a producer from before KIP-890 came late and ended its next transaction in one partition (KAFKA-19446)"
             }
             Hole::LateEnd => {
                 "a request for the end of a transaction came late and ended the producer's next one (KAFKA-17754)"

@@ -127,6 +127,7 @@ impl Checkers {
                 }
             }
             MetadataRecord::RemoveTopic { id } => {
+                self.removed.insert(*id);
                 self.reborn.remove(id);
                 self.raised.remove(id);
                 self.partitions.retain(|partition, _| partition.topic != *id);

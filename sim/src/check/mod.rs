@@ -99,6 +99,8 @@ pub struct Checkers {
     /// All topic names so far: a topic that reuses one may meet producer sessions older than
     /// itself.
     names: BTreeSet<TopicName>,
+    /// The topics that were deleted.
+    removed: BTreeSet<TopicId>,
     reborn: BTreeMap<TopicId, Birth>,
     /// Where in the metadata log the min.insync.replicas of a topic was raised last.
     raised: BTreeMap<TopicId, Offset>,
@@ -143,6 +145,7 @@ impl Checkers {
             image: Image::default(),
             partitions: IndexMap::default(),
             names: BTreeSet::new(),
+            removed: BTreeSet::new(),
             reborn: BTreeMap::new(),
             raised: BTreeMap::new(),
             unclean: BTreeSet::new(),

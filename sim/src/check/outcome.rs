@@ -73,8 +73,7 @@ impl Checkers {
 
     /// The run is over, and consumers had time to read everything.
     pub fn ended(&mut self) {
-        let Checkers { history, partitions, transactions, settings, groups, image, tally, .. } =
-            self;
+        let Checkers { history, partitions, transactions, groups, image, tally, .. } = self;
         let is_to_read = |consumer, id: PartitionId| {
             let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
             named.is_none_or(|named| groups.is_to_read(consumer, &named))
@@ -82,8 +81,10 @@ impl Checkers {
         let unread = |id, from, to| {
             let (committed, from) =
                 partitions.get(&id).map(|it| (&it.committed, it.deleted.max(from)))?;
-            let readable =
-                |batch: &ShadowBatch| transactions.is_readable(id, batch, settings.isolation);
+            // A run does not wait until aborted records are read.
+            let readable = |batch: &ShadowBatch| {
+                transactions.is_readable(id, batch, IsolationLevel::ReadCommitted)
+            };
             client::skipped(committed, from, to, &readable)
         };
         let excused = |id| partitions.get(&id).is_none_or(|shadow| shadow.excused);

@@ -41,6 +41,7 @@ impl Checkers {
         request: &Arc<Request>,
     ) {
         self.transactions.ends.arrived(self.tally.event(), request);
+        self.transactions.markers.arrived(self.tally.event(), request);
         if matches!(**request, Request::Produce(_)) {
             let (event, request) = (self.tally.event(), Arc::clone(request));
             self.asked = Some(LastProduce { event, node, from, correlation, request });
@@ -102,7 +103,11 @@ fn remembered<'l>(log: &'l ShadowLog, part: &ProducePartition) -> Option<&'l Sha
     if sent.producer_id == ProducerId::NONE {
         return None;
     }
-    let of_producer = log.latest().filter_map(|batch| {
+    // Behind a gap, compaction may have removed later batches of the producer.
+    let mut next = log.end();
+    let whole =
+        log.latest().take_while(|it| std::mem::replace(&mut next, it.base) == it.last.next());
+    let of_producer = whole.filter_map(|batch| {
         let header = BatchHeader::parse(&batch.bytes).ok()?;
         let same = header.producer_id == sent.producer_id && !header.is_control();
         same.then_some((batch, header))

@@ -12,6 +12,7 @@ use seedlog::message::Response;
 use seedlog::raft::snapshot_point;
 
 use super::Checkers;
+use super::hole::Hole;
 use super::partition::Partition;
 use super::shadow::{ShadowBatch, Survivor};
 
@@ -151,6 +152,7 @@ impl Checkers {
                 self.compacted(node, *log, (*from, *to), batches);
             }
             Effect::Remove { log } => self.removed(node, *log),
+            Effect::Send { request, .. } => self.transactions.markers.sent(request),
             Effect::Note(event) => self.noted(node, event),
             Effect::Respond { to, correlation, response } => {
                 self.answered(node, (*to, *correlation), response);
@@ -158,7 +160,6 @@ impl Checkers {
             Effect::Connect { .. }
             | Effect::Close { .. }
             | Effect::Roll { .. }
-            | Effect::Send { .. }
             | Effect::Served { .. }
             | Effect::Flush { .. }
             | Effect::Save { .. }
@@ -207,6 +208,12 @@ impl Checkers {
         match name {
             ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.tally),
             ShadowName::Partition(id) => {
+                let held = || self.partitions.get(&id)?.held(node);
+                let is_late =
+                    self.transactions.markers.ends_the_next(self.tally.event(), &batch, held);
+                if is_late && self.tally.holes.excuse(Hole::LateMarker) {
+                    self.partitions.values_mut().for_each(|partition| partition.excused = true);
+                }
                 let partition = self.partitions.entry(id).or_insert_with(|| Partition::new(id));
                 partition.appended(node, batch, &mut self.tally);
             }
@@ -245,6 +252,8 @@ impl Checkers {
                     shadow.leader_started(node, *leader_epoch, around, tally);
                 });
             }
+            // Its replicas go on until they hear of it, but their logs were forgotten.
+            Event::HighWatermark { partition, .. } if self.removed.contains(&partition.topic) => {}
             Event::HighWatermark { partition, leader_epoch, offset, leads } => {
                 let fresh = self.with_partition(*partition, |shadow, around, tally| {
                     shadow.high_watermark(node, *leader_epoch, *offset, *leads, around, tally)

@@ -164,6 +164,8 @@ checks! {
         "a client answers each call once and in time, and keeps to its settings",
     Calm = "D10" "Calm"
         "after the faults a time comes in which nobody is refused, fenced, reset or kept waiting",
+    JustCoordinator = "D11" "JustCoordinator"
+        "a coordinator puts out whoever is silent or late and nobody else, and heeds no old epoch",
 }
 
 impl Check {

@@ -9,10 +9,10 @@ use seedlog::config::{ConsumerConfig, ProducerConfig, ServerConfig, Voter};
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defect;
 use seedlog::format::MetaProperties;
-use seedlog::message::transaction::TransactionVersion;
 use seedlog::ids::{Endpoint, NodeId, Uuid};
 use seedlog::machine::FileKey;
 use seedlog::message::raft::ReplicaKey;
+use seedlog::message::transaction::TransactionVersion;
 
 use super::{Process, Setup};
 use crate::app::HostSetup;

@@ -1,12 +1,14 @@
 //! D1, D3: what a broker answers is true of its replicas, it refuses only with cause, and lets
 //! nobody wait whom it could answer.
 
+use bytes::Bytes;
 use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;
 use seedlog::coordinator::shard_of;
 use seedlog::error::ErrorCode;
-use seedlog::machine::{Effect, Input};
+use seedlog::event::Event;
 use seedlog::ids::{LeaderEpoch, LogId, LogPoint, NodeId, Offset, PartitionId, TopicRef};
+use seedlog::machine::{Effect, Input};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
@@ -24,15 +26,21 @@ use seedlog::time::Duration;
 use super::calm::error_of;
 use super::court::{Answer, Court, Step};
 use super::requests::Requests;
+use crate::codecs::CODECS;
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others begin no request and run no timer")]
 pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
     // Otherwise an answer may be of a state that the broker has left since.
-    let is_steady = match step.input {
-        Input::Request { .. } => step.begun.len() <= 1,
-        Input::Wake if step.effects.iter().any(|it| matches!(it, Effect::Append { .. } | Effect::Save { .. } | Effect::Note(_))) => false,
-        _ => step.begun.is_empty() && !step.applies_metadata(),
-    };
+    let mut after = step.effects.iter().skip_while(|it| !matches!(it, Effect::Respond { .. }));
+    let is_steady = step.begun.len() <= usize::from(matches!(step.input, Input::Request { .. }))
+        && !step.applies_metadata()
+        && !after.any(|it| {
+            matches!(
+                it,
+                Effect::Append { .. }
+                    | Effect::Save { .. }
+                    | Effect::Note(Event::HighWatermark { .. })
+            )
+        });
     for answer in step.answers.iter().filter(|_| is_steady) {
         judge(answer, broker, court);
     }
@@ -134,6 +142,11 @@ fn has_to_wait(request: &Request, broker: &Broker) -> bool {
         let mut replicas =
             produce.partitions.iter().filter_map(|it| replica(broker, &it.topic, it.partition));
         replicas.any(|it| it.leads() && it.high_watermark() < it.log().end_offset())
+    } else if let Request::DeleteRecords(delete) = request {
+        delete.partitions.iter().any(|ask| {
+            let own = replica(broker, &ask.topic, ask.partition);
+            own.is_some_and(|it| it.leads() && it.log().start_offset() >= ask.before)
+        })
     } else {
         coordinates(request, broker) != Some(false)
     }
@@ -171,6 +184,11 @@ fn judge(answer: &Answer<'_>, broker: &Broker, court: &mut Court<'_>) {
                         || end == end_of_epoch(own, ask.leader_epoch));
                 rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
             }
+        }
+        (Request::DescribeGroups(asked), Response::DescribeGroups(told)) => {
+            let is_whole =
+                asked.groups.iter().all(|name| told.groups.iter().any(|it| it.group == *name));
+            rule!(court, TrueAnswer, is_whole, "does not describe all of {:?}", asked.groups);
         }
         (_, Response::Metadata(told)) => metadata(told, broker, court),
         _ => {
@@ -284,7 +302,9 @@ fn produce(
     for (ask, told) in asked.partitions.iter().zip(&told.partitions).filter(|_| is_fresh) {
         let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
         let isr = || own.isr_view().map_or((0, 0), |isr| (isr.committed.len(), isr.maximal.len()));
+        let is_valid = || is_valid(ask.records.chunks(), own);
         let is_true = match told.error {
+            ErrorCode::InvalidRecord | ErrorCode::CorruptMessage => !is_valid(),
             ErrorCode::None if asked.acks == Acks::All => {
                 told.base_offset < own.high_watermark() && isr().1 >= min_isr(own)
             }
@@ -295,9 +315,6 @@ fn produce(
             }
             ErrorCode::NotEnoughReplicasAfterAppend => isr().0 < min_isr(own),
             ErrorCode::RequestTimedOut if is_plain => waited >= Some(asked.timeout),
-            ErrorCode::CorruptMessage => {
-                ask.records.chunks().iter().any(|it| record::verify(it).is_err())
-            }
             _ => true,
         };
         rule!(
@@ -336,6 +353,25 @@ fn deletion(
         _ => false,
     };
     rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+}
+
+/// Whether a client may send that to a partition.
+pub fn is_valid(chunks: &[Bytes], own: &Replica) -> bool {
+    let [batch] = chunks else { return false };
+    let (Ok(header), Ok(plain)) = (record::verify(batch), record::open_batch(batch, Some(CODECS)))
+    else {
+        return false;
+    };
+    let records = record::records(&plain).unwrap_or_default();
+    let needs_keys = matches!(
+        own.log().config().topic.cleanup_policy,
+        CleanupPolicy::Compact | CleanupPolicy::CompactDelete
+    );
+    header.base_offset == Offset::ZERO
+        && !header.is_control()
+        && (header.producer_id.0 < 0 || header.base_sequence >= 0)
+        && usize::try_from(header.last_offset_delta + 1) == Ok(records.len())
+        && records.iter().all(|record| record.key.is_some() || !needs_keys)
 }
 
 fn is_listed(

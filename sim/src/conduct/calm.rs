@@ -35,9 +35,14 @@ pub fn unrest(step: &Step<'_>) -> Option<String> {
             Some(format!("sends {}", request.api().name()))
         }
         Effect::Respond { response, .. } => {
-            // The last transaction's markers are still under way, or a new producer id is.
-let soon = [ErrorCode::ConcurrentTransactions, ErrorCode::CoordinatorLoadInProgress];
-            let error = error_of(response).filter(|it| !soon.contains(it))?;
+            // The last transaction's markers are still under way, or a new producer id is. And
+            // a short retention may overtake a reader.
+            let usual = [
+                ErrorCode::ConcurrentTransactions,
+                ErrorCode::CoordinatorLoadInProgress,
+                ErrorCode::OffsetOutOfRange,
+            ];
+            let error = error_of(response).filter(|it| !usual.contains(it))?;
             Some(format!("refuses {} with {error:?}", response.api().name()))
         }
         Effect::Return { outcome: Outcome::Failed(error) | Outcome::Unknown(error), .. }

@@ -8,7 +8,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, NodeId, PartitionId, QuorumEpoch};
 use seedlog::message::admin::Election;
 use seedlog::message::partition::AlterPartition;
-use seedlog::message::{Api, Request};
+use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::{BrokerImage, Image, PartitionImage};
 use seedlog::time::{Duration, Instant};
 
@@ -89,6 +89,19 @@ impl Decisions {
 
     fn answers(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         for answer in &step.answers {
+            if let (Request::AlterPartition(asked), Response::AlterPartition(told)) =
+                (&*answer.request, answer.response)
+            {
+                let is_true =
+                    told.partitions.iter().all(|it| !it.error.is_ok() || it.leader == asked.node);
+                rule!(
+                    court,
+                    JustController,
+                    is_true,
+                    "confirms an ISR to b{}, which does not lead",
+                    asked.node
+                );
+            }
             let known = self.verdicts.iter().position(|(it, _)| Arc::ptr_eq(it, &answer.request));
             let Some((request, is_valid)) = known.map(|at| self.verdicts.remove(at)) else {
                 continue;
@@ -142,7 +155,7 @@ impl Decisions {
         }
         for (id, is) in new.partitions() {
             let was = old.partition(id).unwrap_or(is);
-            if !Arc::ptr_eq(was, is) || old.brokers != new.brokers {
+            if !Arc::ptr_eq(was, is) || old.brokers != new.brokers || !is.elr.is_empty() {
                 let broken = change.leader(id, was, is).or_else(|| change.members(id, was, is));
                 rule!(
                     court,
@@ -255,7 +268,7 @@ impl Change<'_> {
                 && was.last_known_elr.contains(&is.leader))
             || (was.elr.iter().all(|node| self.is_unclean(*node))
                 && was.last_known_elr.contains(&is.leader));
-        let is_preferred = is.leader == is.replicas[0]
+        let is_preferred = [was.replicas[0], is.replicas[0]].contains(&is.leader)
             && matches!(self.request, None | Some(Request::ElectLeaders(_)));
         first_broken([
             (serves(&is.leader), "lets a broker lead that is fenced or shuts down"),
@@ -281,9 +294,15 @@ impl Change<'_> {
         let min =
             |image: &Image| image.topic_config(id.topic).map_or(1, |config| is.min_isr(config));
         let complete = || was.isr.iter().chain(&*was.elr);
+        // KIP-966: another minimum empties the ELR.
+        let is_configured =
+            operators::min_isr_of(id, self.old) != operators::min_isr_of(id, self.new);
+        if is_configured && !is.elr.is_empty() {
+            return Some("keeps an ELR that rests on another min.insync.replicas");
+        }
         let keeps_elr = self.step.scenario.controller.eligible_leader_replicas
             && is.isr.len() < min(self.new)
-            && !self.request.is_some_and(operators::sets_min_isr)
+            && !is_configured
             && (is.leader == NodeId::NONE || complete().any(|node| *node == is.leader));
         let is_eligible = |node: &NodeId| {
             is.replicas.contains(node) && !is.isr.contains(node) && !self.is_unclean(*node)

@@ -50,7 +50,18 @@ impl<'a> Step<'a> {
         is_audit: bool,
     ) -> Self {
         let (begun, answers, longest_call) = (Vec::new(), Vec::new(), Duration::ZERO);
-        Step { scenario, now, input, effects, is_audit, begun, answers, asked: None, logs_on_disk: 0, longest_call }
+        Step {
+            scenario,
+            now,
+            input,
+            effects,
+            is_audit,
+            begun,
+            answers,
+            asked: None,
+            logs_on_disk: 0,
+            longest_call,
+        }
     }
 
     pub fn notes(&self) -> impl Iterator<Item = &'a Event> {
@@ -61,7 +72,8 @@ impl<'a> Step<'a> {
 
     /// Whether a broker may open logs or change roles in it.
     pub fn applies_metadata(&self) -> bool {
-        self.notes().any(|note| matches!(note, Event::MetadataApplied { .. } | Event::Registered { .. }))
+        self.notes()
+            .any(|note| matches!(note, Event::MetadataApplied { .. } | Event::Registered { .. }))
     }
 
     pub fn sent(&self) -> impl Iterator<Item = &'a Request> {

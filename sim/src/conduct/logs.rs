@@ -42,7 +42,8 @@ impl Logs {
             }
         }
         // Until it has acted on the metadata, it keeps all. One is the metadata log.
-        let has_strays = (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
+        let has_strays =
+            (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
         let may = !has_strays || court.may_owe(("strays", step.logs_on_disk), Duration::ZERO);
         rule!(court, LogKeeping, may, "keeps the log of a partition that it does not host");
         let (count, saved) = &mut self.checkpoints;
@@ -55,14 +56,15 @@ impl Logs {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log")]
     fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
-let of = |log: &LogId| replica_of(broker, *log);
-match effect {
-Effect::Remove { log } => drop(self.compacted.remove(log)),
+        let of = |log: &LogId| replica_of(broker, *log);
+        match effect {
+            Effect::Remove { log } => drop(self.compacted.remove(log)),
             Effect::Save { file: FileKey::HighWatermarks, .. } => {
                 self.checkpoints = (self.checkpoints.0 + 1, Some(high_watermarks(broker)));
             }
             Effect::Load { log, .. } if let Some(own) = of(log) => {
-                self.compacted.insert(*log, active(own.log()));
+                let upto = self.compacted.entry(*log).or_default();
+                *upto = active(own.log()).max(*upto);
             }
             Effect::Save { file: FileKey::LogStart(log), value } if let Some(own) = of(log) => {
                 let start = decode_offset(value).unwrap_or_default();
@@ -78,7 +80,6 @@ Effect::Remove { log } => drop(self.compacted.remove(log)),
             Effect::Truncate { log, .. } | Effect::Rewrite { log, .. }
                 if let Some(own) = of(log) =>
             {
-                
                 knows_its_batches(own, step, court);
             }
             Effect::Note(
@@ -169,7 +170,9 @@ fn may_begin_at(
     });
     let newest = court.checkers.newest_below(broker.setup().server.node, own.id(), start);
     // A log that is opened may go back to the start that it had saved.
-    let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else { return true };
+    let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else {
+        return true;
+    };
     let (log, topic) = (own.log(), &own.log().config().topic);
     if let Some((_, Response::Fetch(told))) = step.heard() {
         let mut told = told.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
@@ -228,8 +231,13 @@ fn knows_its_batches(own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
                 let is_numbered = last.kind == BatchKind::Data && last.base_sequence >= 0;
                 let newest = known.batches().last().map(|batch| batch.last);
                 known.epoch >= last.producer_epoch
-                    && known.transaction_start.is_some() == open.is_some()
-                    && known.transaction_start <= *open
+                    && match (known.transaction_start, open) {
+                        (Some(start), Some(open)) => start <= *open,
+                        // Compaction may have removed its records, and a power loss its abort marker.
+                        (start, open) => {
+                            open.is_none() && start.is_none_or(|start| start > last.last)
+                        }
+                    }
                     && (!is_numbered
                         || known.epoch > last.producer_epoch
                         || newest >= Some(last.last))

@@ -1,4 +1,4 @@
-//! Rules of conduct, D1 to D10: each process keeps to the protocol, step by step.
+//! Rules of conduct, D1 to D11: each process keeps to the protocol, step by step.
 //!
 //! The promises in [`crate::check`] break when harm is done, and that may take three faults after a
 //! mistake. These rules break at the mistake. They hold what a process does against what it was
@@ -17,6 +17,7 @@ mod answers;
 mod calls;
 mod calm;
 mod controller;
+mod coordinators;
 mod court;
 mod logs;
 mod operators;
@@ -34,6 +35,7 @@ use seedlog::time::Instant;
 
 use self::calls::Calls;
 use self::controller::Decisions;
+use self::coordinators::Coordinators;
 use self::court::{Court, Debts, Step};
 use self::logs::Logs;
 use self::quorum::Voter;
@@ -67,7 +69,8 @@ struct Seen {
     voter: Voter,
     leaderships: Leaderships,
     logs: Logs,
-writes: Writes,
+    coordinators: Coordinators,
+    writes: Writes,
     decisions: Decisions,
 }
 
@@ -100,9 +103,9 @@ impl Conduct {
         let (name, now) = (world.name(process), world.clock(process));
         let mut step =
             Step::new(&self.scenario, now, &input, effects, seen.debts.is_audit(now.mono));
-if step.is_audit {
-step.logs_on_disk = world.disk(process).logs().count();
-}
+        if step.is_audit {
+            step.logs_on_disk = world.disk(process).logs().count();
+        }
         let court = &mut Court { name, checkers, debts: &mut seen.debts };
         seen.requests.step(&mut step, court);
         seen.calls.step(&mut step, machine, court);
@@ -110,7 +113,8 @@ step.logs_on_disk = world.disk(process).logs().count();
             seen.voter.step(&step, broker.raft(), &seen.requests, court);
             answers::step(&step, broker, &seen.requests, court);
             seen.leaderships.step(&step, broker, &seen.requests, court);
-seen.writes.step(&step, broker, court);
+            seen.writes.step(&step, broker, court);
+            seen.coordinators.step(&step, broker, &seen.requests, court);
             seen.logs.step(&step, broker, court);
         } else if let Some(controller) = machine.controller() {
             seen.voter.step(&step, controller.raft(), &seen.requests, court);

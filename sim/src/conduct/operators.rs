@@ -61,7 +61,8 @@ pub fn judge(
                 (it.election, it.partitions.as_deref()) =>
         {
             let (was, is) = (partition(old, topic, *index)?, partition(new, topic, *index)?);
-            let first = was.replicas[0];
+            // Any change of a partition also ends a reassignment that is ready.
+            let first = Some(was.replicas[0]).filter(|_| !was.is_reassigning())?;
             (
                 (
                     was.leader != first && was.isr.contains(&first) && old.is_active(first),
@@ -86,14 +87,10 @@ pub fn judge(
     Some(is_valid)
 }
 
-/// KIP-966: that empties the ELR.
-pub fn sets_min_isr(request: &Request) -> bool {
-    let Request::IncrementalAlterConfigs(request) = request else { return false };
-    request
-        .resources
-        .iter()
-        .flat_map(|(_, changes)| changes)
-        .any(|it| &*it.name == "min.insync.replicas")
+/// What a partition's topic says of min.insync.replicas.
+pub fn min_isr_of(id: PartitionId, image: &Image) -> Option<&str> {
+    let resource = ConfigResource::Topic(image.topics.get(&id.topic)?.name.clone());
+    image.configs.get(&resource)?.get("min.insync.replicas").map(|value| &**value)
 }
 
 fn partitions<'a>(image: &'a Image, topic: &TopicName) -> impl Iterator<Item = &'a PartitionImage> {

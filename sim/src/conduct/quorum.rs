@@ -6,7 +6,7 @@ use seedlog::event::{Event, RaftRole};
 use seedlog::ids::{NodeId, QuorumEpoch};
 use seedlog::machine::{Effect, FileKey, Input};
 use seedlog::message::raft::{ReplicaKey, VoteRequest};
-use seedlog::message::{Request, Response};
+use seedlog::message::{Api, Request, Response};
 use seedlog::raft::Raft;
 use seedlog::time::{Duration, Instant};
 
@@ -29,6 +29,8 @@ pub struct Voter {
     ended: Option<QuorumEpoch>,
     /// Its saves under way: it may wait for them.
     saves: u32,
+    /// Whether its last fetch was for a snapshot.
+    downloads: bool,
 }
 
 impl Voter {
@@ -60,6 +62,10 @@ impl Voter {
             && raft.role() == RaftRole::Follower
         {
             self.heard.insert(NodeId::NONE, step.now.mono);
+        }
+        for api in step.sent().map(Request::api) {
+            self.downloads =
+                api == Api::FetchSnapshot || (self.downloads && api != Api::QuorumFetch);
         }
         self.says(step, raft, court);
         if step.is_audit && self.saves == 0 {
@@ -129,7 +135,7 @@ impl Voter {
                 !is_recent(&self.since) && heard < Self::others(step)
             }
             (Some((RaftRole::Leader | RaftRole::Follower, old)), RaftRole::Unattached) => {
-                epoch > old || step.begun.is_empty()
+                epoch > old || !matches!(step.input, Input::Request { .. })
             }
             (Some((RaftRole::Follower, _)), RaftRole::Prospective) => {
                 self.ended == Some(epoch) || !is_recent(&self.since)
@@ -150,6 +156,10 @@ impl Voter {
                 || epoch > vote.epoch
                 || (epoch, voted) == (vote.epoch, Some(vote.candidate))
         };
+        if raft.role() == RaftRole::Leader && self.since == step.now.mono {
+            let is_saved = raft.durable_vote() == (raft.epoch(), Some(raft.key()));
+            rule!(court, JustVoter, is_saved, "leads before its own vote is saved");
+        }
         for request in step.sent() {
             if let Request::Vote(vote) = request {
                 rule!(court, JustVoter, is_durable(vote), "asks for votes before its own is saved");
@@ -242,9 +252,12 @@ impl Voter {
         let committed = raft
             .entries(from)
             .take_while(|entry| entry.last < raft.high_watermark().min(raft.flushed_end()));
-        let bytes: usize = committed.map(|entry| entry.batch.len()).sum();
+        let bytes: usize =
+            committed.filter(|entry| !entry.control).map(|entry| entry.batch.len()).sum();
         let is_due = u64::try_from(bytes / 2).is_ok_and(|half| half > config.snapshot_bytes);
-        let may = !is_due || court.may_owe(("snapshot", from), config.fetch_timeout);
+        // A follower that has asked for its leader's snapshot waits for that.
+        let may =
+            !is_due || self.downloads || court.may_owe(("snapshot", from), config.fetch_timeout);
         rule!(court, LogKeeping, may, "writes no snapshot of {bytes} bytes of metadata");
     }
 }

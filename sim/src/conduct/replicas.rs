@@ -82,8 +82,11 @@ impl Leaderships {
             if let Request::AlterPartition(request) = request {
                 request.partitions.iter().for_each(|it| self.proposes(it, step, broker, court));
             } else if let Request::BrokerHeartbeat(beat) = request {
-                let is_true = beat.metadata_offset < broker.raft().high_watermark().max(Offset::ZERO)
-                    && (beat.want_shutdown == broker.is_shutting_down() || !broker.setup().broker.controlled_shutdown || !broker.image().is_active(beat.node));
+                let is_true = beat.metadata_offset
+                    < broker.raft().high_watermark().max(Offset::ZERO)
+                    && (beat.want_shutdown == broker.is_shutting_down()
+                        || !broker.setup().broker.controlled_shutdown
+                        || !broker.image().is_active(beat.node));
                 rule!(court, JustReplica, is_true, "tells the controller what is not so: {beat:?}");
             }
         }
@@ -295,7 +298,7 @@ impl Leadership {
                 "shrink",
                 id,
                 node,
-                end_of(node),
+                self.followers.get(node).map(|it| it.caught_up),
                 isr.partition_epoch,
                 self.proposals,
                 requests.dials,

@@ -37,13 +37,18 @@ struct Line {
 
 /// Between two audits: so many are a loop without a back-off.
 const FLOOD: u32 = 64;
+/// How long a broker waits for a coordinator to add a partition to a transaction.
+const ENROLMENT: Duration = Duration::from_secs(5);
 /// What a process may have in flight.
 const IN_FLIGHT: usize = 2_000;
 
 impl Requests {
     /// Those whose turn it is.
     pub fn waiting(&self) -> impl Iterator<Item = (ConnId, &Arc<Request>)> {
-        self.lines.iter().filter(|(_, line)| !line.is_dropped).filter_map(|(conn, line)| Some((*conn, &line.requests.front()?.1)))
+        self.lines
+            .iter()
+            .filter(|(_, line)| !line.is_dropped)
+            .filter_map(|(conn, line)| Some((*conn, &line.requests.front()?.1)))
     }
 
     /// Whether it waits for such a response, or for a connection on which it might ask.
@@ -70,9 +75,14 @@ impl Requests {
         }
         // A replica of the metadata log has one fetch at a time: the leader drops an earlier one.
         for new in step.begun.iter().filter(|it| it.api() == Api::QuorumFetch) {
-            let fetcher = |it: &Request| if let Request::QuorumFetch(it) = it { Some(it.replica) } else { None };
+            let fetcher = |it: &Request| {
+                if let Request::QuorumFetch(it) = it { Some(it.replica) } else { None }
+            };
             for line in self.lines.values_mut() {
-                line.is_dropped |= line.requests.front().is_some_and(|(_, old)| !Arc::ptr_eq(old, new) && fetcher(old) == fetcher(new));
+                line.is_dropped |= line
+                    .requests
+                    .front()
+                    .is_some_and(|(_, old)| !Arc::ptr_eq(old, new) && fetcher(old) == fetcher(new));
             }
         }
         if self.sent.len() > IN_FLIGHT {
@@ -189,10 +199,22 @@ fn longest_wait(request: &Request, step: &Step<'_>) -> Option<Duration> {
         Request::Fetch(fetch) => Some(fetch.max_wait),
         Request::QuorumFetch(fetch) => Some(fetch.max_wait),
         Request::Produce(produce) if produce.transactional_id.is_none() => Some(produce.timeout),
+        // Its partitions may have to be added to the transaction first.
+        Request::Produce(produce) => Some(produce.timeout + ENROLMENT),
+        Request::TxnOffsetCommit(_) => {
+            Some(ENROLMENT + step.scenario.broker.offsets_commit_timeout)
+        }
         Request::DeleteRecords(delete) => Some(delete.timeout),
         Request::OffsetCommit(_)
         | Request::ConsumerGroupHeartbeat(_)
         | Request::Heartbeat(_)
+        | Request::DescribeGroups(_)
+        | Request::ConsumerGroupDescribe(_)
+        | Request::ListGroups(_)
+        | Request::DeleteGroups(_)
+        | Request::OffsetDelete(_)
+        | Request::OffsetFetch(_)
+        | Request::DescribeTransactions(_)
         | Request::LeaveGroup(_) => Some(step.scenario.broker.offsets_commit_timeout),
         Request::Metadata(_)
         | Request::FindCoordinator(_)

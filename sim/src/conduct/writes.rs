@@ -4,16 +4,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog::broker::Broker;
-use seedlog::config::TopicConfig;
+use seedlog::config::{BrokerCompression, TimestampType, TopicConfig};
 use seedlog::coordinator::{group, kind_of};
 use seedlog::ids::{LogId, Offset};
 use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog::record::{self, BatchHeader};
+use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest};
+use seedlog::record::{self, BatchHeader, Compression};
 use seedlog::replica::Replica;
 use seedlog::time::millis;
 
-use super::answers::replica_of;
+use super::answers::{is_valid, min_isr, replica, replica_of};
 use super::court::{Court, Step};
 
 /// The ends of a broker's logs.
@@ -41,28 +43,43 @@ impl Writes {
                 Effect::Append { log, batch, .. } if let Some(own) = replica_of(broker, *log) => {
                     self.0.entry(*log).or_default().appended(batch, own, court);
                     reads_back(batch, own, broker, court);
+                    if let [request] = &step.begun[..]
+                        && let Request::Produce(request) = &**request
+                        && matches!(step.input, Input::Request { .. })
+                    {
+                        stores(request, batch, own, (step, broker), court);
+                    }
                 }
                 Effect::Flush { log, upto } if let Some(end) = self.0.get_mut(log) => {
                     (end.unflushed, end.flushing) = (None, end.unflushed.map(|_| upto.offset));
                 }
                 Effect::Roll { log } => self.0.entry(*log).or_default().segment = None,
-                Effect::Truncate { log, .. } | Effect::Trim { log, .. } | Effect::Remove { log } => {
+                Effect::Truncate { log, .. }
+                | Effect::Trim { log, .. }
+                | Effect::Remove { log } => {
                     self.0.remove(log);
                 }
                 Effect::Save { file: FileKey::CleanShutdown, .. } => {
                     let is_clean = self.0.values().all(|it| it.unflushed.or(it.flushing).is_none());
-                    rule!(court, LogKeeping, is_clean, "calls its shutdown clean before its logs are flushed");
+                    rule!(
+                        court,
+                        LogKeeping,
+                        is_clean,
+                        "calls its shutdown clean before its logs are flushed"
+                    );
                 }
                 _ => {}
             }
         }
         for effect in step.effects {
             if let Effect::Append { log, .. } = effect
-                && let Some(End { unflushed: Some(from), segment: Some((first, _)), .. }) = self.0.get(log)
+                && let Some(End { unflushed: Some(from), segment: Some((first, _)), .. }) =
+                    self.0.get(log)
                 && let Some(own) = replica_of(broker, *log)
             {
                 let log = own.log();
-                let may = *from >= first.base_offset && log.end_offset() - *from < log.config().topic.flush_messages;
+                let may = *from >= first.base_offset
+                    && log.end_offset() - *from < log.config().topic.flush_messages;
                 rule!(court, LogKeeping, may, "has not flushed {} from offset {from} on", own.id());
             }
         }
@@ -83,14 +100,60 @@ impl End {
     }
 }
 
+/// A leader takes what a client may send, and stores it as its topic says.
+fn stores(
+    request: &ProduceRequest,
+    batch: &Bytes,
+    own: &Replica,
+    (step, broker): (&Step<'_>, &Broker),
+    court: &mut Court<'_>,
+) {
+    let is_own = |ask: &&ProducePartition| {
+        replica(broker, &ask.topic, ask.partition).is_some_and(|it| it.id() == own.id())
+    };
+    let (Some(ask), Ok(header)) =
+        (request.partitions.iter().find(is_own), BatchHeader::parse(batch))
+    else {
+        return;
+    };
+    let (id, topic) = (own.id(), &own.log().config().topic);
+    let has_isr = request.acks != Acks::All
+        || own.isr_view().is_some_and(|isr| isr.committed.len() >= min_isr(own));
+    let may = has_isr
+        && is_valid(ask.records.chunks(), own)
+        && header.max_timestamp.0 - step.now.wall.0 <= topic.message_timestamp_after_max_ms;
+    rule!(court, TrueAnswer, may, "appends a batch to {id} that it has to refuse");
+    let is_stamped = topic.message_timestamp_type == TimestampType::LogAppendTime;
+    let is_plain = header.compression() == Compression::None;
+    let is_stored = header.is_log_append_time() == is_stamped
+        && (!is_stamped || header.max_timestamp == step.now.wall)
+        && (topic.compression_type == BrokerCompression::Producer
+            || is_plain == (topic.compression_type == BrokerCompression::Uncompressed));
+    rule!(
+        court,
+        LogKeeping,
+        is_stored,
+        "stores a batch of {id} with another time or compression than its topic says"
+    );
+}
+
 fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'_>) {
     let header = record::verify(batch);
     rule!(court, LogKnowledge, header.is_ok(), "appends a damaged batch to {}", own.id());
-    let is_of_groups = own.leads() && kind_of(broker.image(), own.id()) == Some(CoordinatorKind::Group);
+    let is_of_groups =
+        own.leads() && kind_of(broker.image(), own.id()) == Some(CoordinatorKind::Group);
     if is_of_groups && header.is_ok_and(|header| !header.is_control()) {
         for record in record::records(batch).unwrap_or_default() {
-            let is_read = group::reads_back(&record.key.unwrap_or_default(), record.value.as_deref());
-            rule!(court, LogKnowledge, is_read, "writes {} offset {} so that the next coordinator reads something else", own.id(), record.offset);
+            let is_read =
+                group::reads_back(&record.key.unwrap_or_default(), record.value.as_deref());
+            rule!(
+                court,
+                LogKnowledge,
+                is_read,
+                "writes {} offset {} so that the next coordinator reads something else",
+                own.id(),
+                record.offset
+            );
         }
     }
 }

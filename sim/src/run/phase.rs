@@ -221,11 +221,31 @@ impl Run {
         if now >= until {
             return self.stuck(missing);
         }
+        if until.since(now) < self.scenario.phases.liveness / 2 {
+            self.widen_core();
+        }
         if now >= probes.next && self.send_probes() {
             probes.next = now + PROBE;
             self.lead_abandoned();
         }
         self.phase = Phase::Liveness { until, probes };
+    }
+
+    /// Heals a broker that was left out, if it has become the last one that may lead a partition:
+    /// what was under way when the core was chosen may have cost the others their places.
+    fn widen_core(&mut self) {
+        let (view, faults) = (self.view(), &self.faults);
+        let leaderless = view.image.partitions().filter(|(_, state)| state.leader == NodeId::NONE);
+        let needed = leaderless.into_iter().find_map(|(_, state)| {
+            let mut candidates = state.elr.iter().filter_map(|node| view.process(*node));
+            let has_none = candidates.clone().all(|process| !faults.core.contains(&process));
+            candidates.find(|process| has_none && !faults.is_gone(*process))
+        });
+        if let Some(process) = needed {
+            self.faults.core.push(process);
+            self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
+            processes::start(process, &mut self.world, &mut self.watch);
+        }
     }
 
     fn begin_calm(&mut self) {

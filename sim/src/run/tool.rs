@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use seedlog::ids::{LeaderEpoch, NodeId, Offset, TopicName, TopicRef};
+use seedlog::ids::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use seedlog::message::admin::{self, ConfigChange, ConfigResource};
 use seedlog::message::fetch::Isolation;
 use seedlog::message::offsets::{self, OffsetSpec};
-use seedlog::message::{Request, commit, consumer_group, group, transaction};
+use seedlog::message::{Records, Request, commit, consumer_group, group, produce, transaction};
+use seedlog::record::Builder;
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::scenario::script::Part;
 use crate::world::Seed;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
+const TOPICS: [&str; 2] = ["tool.a", "tool.b"];
 const GROUP: &str = "tool";
 
 struct Tool<'a> {
@@ -25,11 +27,12 @@ struct Tool<'a> {
 
 pub fn request(number: u64, view: View<'_>) -> Request {
     let mut tool = Tool { view, rng: Seed(number).stream("tool", 0, 0) };
-    match tool.rng.below(10) {
+    match tool.rng.below(12) {
         0 | 1 => tool.create(),
         2..=5 => tool.change(),
         6 | 7 => tool.offsets(),
         8 => tool.look_up(),
+        9 | 10 => tool.produce(),
         _ => tool.describe(),
     }
 }
@@ -46,7 +49,7 @@ impl Tool<'_> {
     }
 
     fn own_topic(&mut self) -> TopicName {
-        self.mostly(&["tool.a", "tool.b"], &["tool_a", "", "tool?"]).into()
+        self.mostly(&TOPICS, &["tool_a", "", "tool?"]).into()
     }
 
     /// Two or three, so that they survive a fault; or none, one twice, or one that there is not.
@@ -193,6 +196,31 @@ impl Tool<'_> {
         let partitions = parts.into_iter().map(ask).collect();
         let isolation = self.one(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
         Request::ListOffsets(offsets::ListOffsetsRequest { isolation, partitions })
+    }
+
+    /// A record for each of its partitions, to any broker. Half of them are not as they have to be.
+    fn produce(&mut self) -> Request {
+        let now = self.view.world.clock(self.view.cluster.admin()).wall;
+        let parts = TOPICS.map(|topic| self.view.partitions_of(&topic.into())).concat();
+        let partitions = parts.into_iter().map(|Part { topic, partition }| {
+            let flaw = self.rng.below(10);
+            let mut batch = match flaw {
+                0 => Builder::new().at(Offset(7), LeaderEpoch::NONE),
+                1 => Builder::new().producer(ProducerId(i64::MAX), ProducerEpoch(0), -1),
+                _ => Builder::new(),
+            };
+            let ahead = Duration::from_secs(if flaw == 2 { 86_400 } else { 0 });
+            batch.append(now.saturating_add(ahead), (flaw != 3).then_some(b"key"), None);
+            let records = Records::Inline(vec![batch.build(); 1 + usize::from(flaw == 4)]);
+            produce::ProducePartition { topic: TopicRef::Name(topic), partition, records }
+        });
+        Request::Produce(produce::ProduceRequest {
+            partitions: partitions.collect(),
+            transactional_id: None,
+            version: transaction::TransactionVersion::V2,
+            acks: self.one(&[produce::Acks::All, produce::Acks::Leader]),
+            timeout: Duration::from_millis(300),
+        })
     }
 
     fn describe(&mut self) -> Request {

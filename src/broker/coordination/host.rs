@@ -191,7 +191,11 @@ impl<C: Coordinator> Host<C> {
             if verify(&batch).is_err() {
                 return out.push(Effect::Halt);
             }
-            if header.base_offset >= end {
+            // This may answer an earlier read, of a compaction or of an earlier leader epoch.
+            if header.base_offset >= end || !writer.replica.log().still_has(&header) {
+                if at == next {
+                    return;
+                }
                 break;
             }
             hosted.coordinator.replay(ctx, &batch);

@@ -222,3 +222,19 @@ fn compressed_batches_are_compacted_and_stay_compressed() {
         [(Compression::Zstd, vec![1]), (Compression::Zstd, vec![2]), (Compression::None, vec![3])];
     assert_eq!(kept, expected);
 }
+
+#[test]
+fn a_copy_of_a_compacted_log_knows_where_each_leader_epoch_ends() {
+    let batch = keyed(&[("a", Some("1"))]);
+    let (mut log, mut disk) = filled(std::slice::from_ref(&batch));
+    let mut out = Effects::new();
+    for epoch in [0, 1, 1, 2, 2, 2, 2, 2] {
+        log.append_as_leader(now(0), LeaderEpoch(epoch), &batch, &mut out).unwrap();
+    }
+    disk.apply(&mut out);
+    run(&mut log, &mut disk, 0, 3);
+    assert_eq!(content(&disk).len(), 2);
+    let mut copy = new(config(&[]));
+    copy.append_as_follower(now(0), &disk.batches, &mut out).unwrap();
+    assert_eq!(copy.epochs().entries(), log.epochs().entries());
+}

@@ -116,3 +116,18 @@ fn memory_does_not_grow_once_retention_bites() {
     assert!(log.history.marks.len() < 3);
     assert!(log.history.sealed.end() - log.history.sealed.first() < 8);
 }
+
+#[test]
+fn a_copy_whose_records_are_all_deleted_takes_the_batch_that_its_leader_starts_in() {
+    let (mut log, mut out) = (new(config(&[])), Effects::new());
+    lead(&mut log, 0, &data(3, 5)).unwrap();
+    let leaders = [stamp(&data(4, 5), Offset(2), LeaderEpoch(1))];
+    assert!(log.append_as_follower(now(0), &leaders, &mut out).is_err());
+    log.trim(Offset(3), &mut out);
+    log.append_as_follower(now(0), &leaders, &mut out).unwrap();
+    log.check_all();
+    assert_eq!(
+        (log.start_offset(), log.end_offset(), log.batch_count()),
+        (Offset(3), Offset(6), 1)
+    );
+}

@@ -8,6 +8,7 @@ mod client;
 mod coordinator;
 mod fencing;
 mod late;
+mod late_marker;
 mod partial;
 mod view;
 
@@ -50,6 +51,7 @@ pub struct Transactions {
     fences: fencing::Fences,
     partial: partial::PartialCommits,
     pub ends: late::Ends,
+    pub markers: late_marker::Markers,
 }
 
 impl Transactions {
@@ -307,6 +309,9 @@ impl Checkers {
     }
 
     pub(super) fn transaction_noted(&mut self, note: &Arc<TransactionNote>) {
+        if note.from.decision().is_some() && !note.committed {
+            self.transactions.markers.completed(note.producer_id);
+        }
         let is_late = self.transactions.ends.is_late(self.tally.event(), note.producer_id);
         let decides = !note.committed && note.to.decision().is_some();
         if decides && is_late && self.tally.holes.excuse(Hole::LateEnd) {

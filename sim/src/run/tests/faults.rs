@@ -205,3 +205,42 @@ fn who_is_started_while_it_shuts_down_comes_back_when_it_is_down() {
     assert!(run.world.is_up(first));
     assert_eq!(run.world.incarnation(first), before + 1, "once");
 }
+
+#[test]
+fn clients_still_reach_a_server_that_is_stranded() {
+    for seed in 0..4 {
+        let run = after_first_fault_of("kind = \"strand\"", seed);
+        let (victim, cut) = (run.faults.sources[0].away[0], blocked(&run));
+        let is_server = |process| run.cluster.node(process).is_some();
+        assert!(!cut.is_empty());
+        assert!(
+            cut.iter().all(|(a, b)| [*a, *b].contains(&victim) && is_server(*a) && is_server(*b))
+        );
+        ends_before_the_next(run);
+    }
+}
+
+#[test]
+fn only_messages_of_the_named_api_are_held_or_lost() {
+    for (kind, api, is_spoken) in
+        [("hold", "Produce", true), ("lose", "Fetch", true), ("hold", "EndTxn", false)]
+    {
+        let mut run = after_first_fault(&format!("kind = {kind:?}\napis = [{api:?}]"));
+        assert_eq!(matches!(run.faults.sources[0].undo[..], [Action::Drop(_)]), kind == "lose");
+        while run.faults.sources[0].begun == 1 && run.step() {}
+        assert_eq!(run.report().count("fault.hold") > 0, is_spoken, "{kind} {api}");
+    }
+}
+
+#[test]
+fn a_fault_with_a_cue_strikes_the_server_that_gave_it() {
+    let other = "[[fault]]\nkind = \"crash\"\ntarget = \"active-controller\"";
+    let source =
+        format!("kind = \"clock-jump\"\nwhen = \"leads-quorum\"\nevery = \"1ms\"\n{other}");
+    let mut run = after_first_fault(&source);
+    assert_eq!(run.watch.marks.controllers, 2, "it has waited for an election");
+    let true_time = run.world.clock(run.cluster.admin()).wall;
+    let wrong = run.cluster.servers().find(|it| run.world.clock(*it).wall != true_time);
+    while run.view().controller().is_none() && run.step() {}
+    assert_eq!(wrong, run.view().controller());
+}

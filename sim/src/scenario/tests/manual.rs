@@ -82,7 +82,7 @@ fn the_manual_names_every_key_of_applications_and_feeds() {
 /// A table that is new is looked at, too.
 #[test]
 fn every_key_of_a_scenario_is_a_table_that_is_known_here_or_a_plain_value() {
-    let plain = ["seed", "defects", "violates", "swarm", "require", "client"];
+    let plain = ["seed", "defects", "violates", "swarm", "conduct", "require", "client"];
     for key in keys("", "") {
         let is_here = TABLES.iter().any(|(header, ..)| header.trim_matches(['[', ']']) == key);
         let is_other = ["app", "feed", "claims"].contains(&&*key) || SETTINGS.contains(&&*key);

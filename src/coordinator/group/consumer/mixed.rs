@@ -80,6 +80,15 @@ impl Groups {
         let subscription = embedded::Subscription::read(&first.1);
         let subscription = subscription.map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
         let owned = found(&subscription.owned, image);
+        // A member that was put out has to learn that, as from a classic group. Otherwise it would
+        // commit old positions for partitions that others have had since.
+        if !owned.is_empty()
+            && asked.instance.is_none()
+            && !asked.member.is_empty()
+            && !consumer.members.contains_key(id)
+        {
+            return Err(ErrorCode::UnknownMemberId);
+        }
         let mut draft = GroupDraft::new(consumer, step.ctx.defects);
         let (instance, joins) = (asked.instance.as_ref(), asked.member.is_empty());
         draft.admit(Caller { id, instance, epoch: None, joins, owned: Some(&owned) })?;

@@ -90,6 +90,17 @@ impl ConsumerGroup {
             }
             ConsumerRecord::Pattern(pattern, value) => self.set_pattern(pattern, value.clone()),
         }
+        // A compacted log that an unclean election has cut short may have lost the last record of
+        // an epoch with all earlier ones. No epoch may be given a second time for that.
+        if let ConsumerRecord::Current(_, Some(current)) = record {
+            self.target_epoch = self.target_epoch.max(current.epoch);
+        }
+        if matches!(
+            record,
+            ConsumerRecord::Current(_, Some(_)) | ConsumerRecord::TargetEpoch(Some(_))
+        ) {
+            self.epoch = self.epoch.max(self.target_epoch);
+        }
     }
 
     /// The member, made if need be: after compaction any of its records may come first.

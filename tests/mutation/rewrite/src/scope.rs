@@ -44,7 +44,10 @@ pub fn has_function(attributes: &[Attribute], signature: &Signature) -> bool {
     let changes = signature.receiver().is_some_and(|it| it.mutability.is_some());
     let answers = matches!(signature.output, ReturnType::Type(..));
     let is_self_check = name.starts_with("check") && !changes && !answers;
-    signature.constness.is_none() && !is_of_tests(attributes) && !is_self_check && !["fmt", "reads_back"].contains(&&*name)
+    signature.constness.is_none()
+        && !is_of_tests(attributes)
+        && !is_self_check
+        && !["fmt", "reads_back"].contains(&&*name)
 }
 
 /// Whether code asks for a switch of the zoo. Those have their own scenarios.

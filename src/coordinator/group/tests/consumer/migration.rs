@@ -156,3 +156,12 @@ fn a_group_changes_only_as_its_coordinator_may_and_can() {
     let refused = error(&rig.settle(Request::JoinGroup(other)));
     assert_eq!(refused, ErrorCode::InconsistentGroupProtocol);
 }
+
+#[test]
+fn a_classic_member_that_was_put_out_is_not_taken_back_with_what_it_had() {
+    let (mut rig, old) = old();
+    beat(&mut rig, joins("new"));
+    rig.settle(classic::leave(&old, None));
+    assert_eq!(rejoins(&mut rig, &old, &[0, 1]).error, ErrorCode::UnknownMemberId);
+    assert_eq!(rejoins(&mut rig, &old, &[]).error, ErrorCode::None);
+}
