@@ -136,13 +136,14 @@ impl Sample {
     }
 }
 
-const PAGES: [&str; 6] = [
+const PAGES: [&str; 7] = [
     "README.md",
     "docs/failures.md",
     "docs/found.md",
     "docs/processors.md",
     "docs/reading-a-run.md",
     "docs/scenarios.md",
+    "docs/sweeps.md",
 ];
 
 #[test]

@@ -157,13 +157,13 @@ impl Checkers {
             || self.image.topic_config(id.topic).is_some_and(|c| c.unclean_leader_election);
         let both = self.image.partition(id).zip(old);
         let unclean = both.filter(|(new, old)| elected_unclean(allowed, old, new, restarted));
-        let unclean = unclean.map(|(new, _)| new.leader);
+        let unclean = unclean.map(|(new, _)| (new.leader, new.leader_epoch));
         let brokers = &self.image.brokers;
         let fenced_now: Vec<NodeId> =
             brokers.iter().filter(|(_, broker)| broker.fenced).map(|(node, _)| *node).collect();
         self.with_partition(id, |partition, around, tally| {
-            if let Some(leader) = unclean {
-                partition.elected_unclean(leader);
+            if let Some((leader, epoch)) = unclean {
+                partition.elected_unclean(leader, epoch);
             }
             let fenced = |node: NodeId| fenced_now.contains(&node);
             partition.registered(old, around, &fenced, elr_enabled, tally);

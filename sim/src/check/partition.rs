@@ -47,6 +47,8 @@ pub struct Partition {
     /// Everything committed is on at least this many disks, by the settings in force when it was
     /// committed.
     copies: Option<usize>,
+    /// The leader epoch that the last unclean election has begun.
+    unclean: Option<LeaderEpoch>,
     /// More was lost than the protocol promises to survive, or an unclean election chose a log that
     /// lacks something: what was committed is no longer expected to be there.
     pub excused: bool,
@@ -398,6 +400,9 @@ impl Partition {
                 )
             }
         });
+        // An unclean election does not wait for the old leader: that may still commit, with an ISR
+        // that the new one was never in.
+        self.excused |= leads && Some(epoch) < self.unclean;
         if !self.excused {
             let matches = self.verify(node, mark.min(self.committed.end()));
             let check = if leads { Check::ConsistentRead } else { Check::LogMatching };
@@ -610,7 +615,8 @@ impl Partition {
 
     /// A leader was elected from outside of ISR and ELR: what it lacks is gone. If it lacks
     /// nothing, as after a crash that left every disk whole, all promises stand.
-    pub fn elected_unclean(&mut self, leader: NodeId) {
+    pub fn elected_unclean(&mut self, leader: NodeId, epoch: LeaderEpoch) {
+        self.unclean = Some(epoch);
         let wanted = self.true_high_watermark();
         let complete = self.verify(leader, wanted).is_ok_and(|upto| upto >= wanted);
         self.excused |= !complete;

@@ -155,8 +155,8 @@ pub struct SweepArgs {
     /// tries new ones with each commit, and the same on every machine.
     #[arg(long, value_name = "COMMIT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub fresh: Option<String>,
-    /// Also runs the scenarios in this folder, with `defects = "none"` and no other override. One
-    /// of them that is undecided does not fail the sweep.
+    /// Also runs the scenarios in this folder, with `defects = "none"`; of `--set` they take only
+    /// `conduct`. One of them that is undecided does not fail the sweep.
     #[arg(long, value_name = "DIR")]
     pub zoo: Option<PathBuf>,
     /// Prints one JSON object per run.

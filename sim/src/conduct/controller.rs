@@ -16,6 +16,7 @@ use super::calm::error_of;
 use super::court::{Court, Step};
 use super::operators;
 use super::requests::Requests;
+use crate::check::words;
 
 /// What a controller has decided and heard since it became active.
 #[derive(Clone, Default)]
@@ -155,14 +156,19 @@ impl Decisions {
         }
         for (id, is) in new.partitions() {
             let was = old.partition(id).unwrap_or(is);
-            if !Arc::ptr_eq(was, is) || old.brokers != new.brokers || !is.elr.is_empty() {
+            let is_touched =
+                !Arc::ptr_eq(was, is) || old.brokers != new.brokers || !is.elr.is_empty();
+            // What lay between two changes cannot be seen, as when two brokers are fenced together.
+            if is_touched && is.partition_epoch.0 - was.partition_epoch.0 <= 1 {
                 let broken = change.leader(id, was, is).or_else(|| change.members(id, was, is));
                 rule!(
                     court,
                     JustController,
                     broken.is_none(),
-                    "{} ({id}: from {was:?} to {is:?})",
-                    broken.unwrap_or_default()
+                    "{}: {id} had {}, and has {}",
+                    broken.unwrap_or_default(),
+                    told(was),
+                    told(is)
                 );
             }
         }
@@ -178,6 +184,11 @@ fn renews(request: &Request, image: &Image) -> Option<NodeId> {
     } else {
         None
     }
+}
+
+fn told(state: &PartitionImage) -> String {
+    let [leader, isr, elr] = [&[state.leader], &*state.isr, &*state.elr].map(words::servers);
+    format!("leader {leader} (ISR: {isr}; ELR: {elr})")
 }
 
 fn first_broken<const N: usize>(rules: [(bool, &'static str); N]) -> Option<&'static str> {
@@ -263,12 +274,9 @@ impl Change<'_> {
             .topic_config(id.topic)
             .is_some_and(|it| it.unclean_leader_election)
             || matches!(self.request, Some(Request::ElectLeaders(it)) if it.election == Election::Unclean)
-            || (was.isr.is_empty()
-                && was.elr.is_empty()
-                && was.last_known_elr.contains(&is.leader))
             || (was.elr.iter().all(|node| self.is_unclean(*node))
                 && was.last_known_elr.contains(&is.leader));
-        let is_preferred = [was.replicas[0], is.replicas[0]].contains(&is.leader)
+        let is_preferred = is.leader == is.replicas[0]
             && matches!(self.request, None | Some(Request::ElectLeaders(_)));
         first_broken([
             (serves(&is.leader), "lets a broker lead that is fenced or shuts down"),
@@ -291,8 +299,7 @@ impl Change<'_> {
         let joins = is.isr.iter().any(|node| !was.isr.contains(node) && *node != is.leader);
         let is_fit = |node: &NodeId| is.replicas.contains(node) && self.new.is_active(*node);
         let leaves = was.isr.iter().any(|node| !is.isr.contains(node) && is_fit(node));
-        let min =
-            |image: &Image| image.topic_config(id.topic).map_or(1, |config| is.min_isr(config));
+        let min = self.new.topic_config(id.topic).map_or(1, |config| is.min_isr(config));
         let complete = || was.isr.iter().chain(&*was.elr);
         // KIP-966: another minimum empties the ELR.
         let is_configured =
@@ -301,7 +308,7 @@ impl Change<'_> {
             return Some("keeps an ELR that rests on another min.insync.replicas");
         }
         let keeps_elr = self.step.scenario.controller.eligible_leader_replicas
-            && is.isr.len() < min(self.new)
+            && is.isr.len() < min
             && !is_configured
             && (is.leader == NodeId::NONE || complete().any(|node| *node == is.leader));
         let is_eligible = |node: &NodeId| {
@@ -321,13 +328,7 @@ impl Change<'_> {
                 is.elr.iter().all(|node| is_eligible(node) && complete().any(|it| it == node)),
                 "has a replica in the ELR that may lack records",
             ),
-            // Brokers that are fenced together leave one by one, the first from a large enough ISR.
-            (
-                !keeps_elr
-                    || !is_forgotten
-                    || (self.request.is_none() && was.isr.len() > min(self.old)),
-                "leaves a complete replica out of the ELR",
-            ),
+            (!keeps_elr || !is_forgotten, "leaves a complete replica out of the ELR"),
             (
                 is_moved || !was.is_reassigning() || is.is_reassigning() || is_ready(was),
                 "ends a reassignment early",

@@ -319,9 +319,12 @@ impl Run {
         };
         let mut abandoned = view.partitions();
         abandoned.retain(is_abandoned);
+        // Here it is a repair, which a run without faults needs too.
+        let spare = std::mem::take(&mut self.deeds.spare);
         for part in abandoned {
             self.perform(&Action::Elect(part, true));
         }
+        self.deeds.spare = spare;
     }
 
     /// Reports a lack of progress; as a hanging transaction if there is one, since that explains

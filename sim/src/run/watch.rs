@@ -28,7 +28,7 @@ pub struct Watch {
     pub cluster: Cluster,
     /// None in benchmarks.
     pub checkers: Option<Checkers>,
-    pub(super) conduct: Option<Conduct>,
+    pub(crate) conduct: Option<Conduct>,
     pub trace: Option<Trace>,
     pub story: Option<Story>,
     pub chronicle: Option<Chronicle>,

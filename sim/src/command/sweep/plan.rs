@@ -37,7 +37,10 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     let mut scenarios = execute::load_all(&args.scenarios, &args.set)?;
     let own = scenarios.len();
     if let Some(folder) = &args.zoo {
-        scenarios.extend(execute::load_all(&files(folder)?, &["defects=none".into()])?);
+        // Other overrides might undo what a script rests on.
+        let conduct = args.set.iter().filter(|set| set.starts_with("conduct")).cloned();
+        let set: Vec<String> = conduct.chain(["defects=none".into()]).collect();
+        scenarios.extend(execute::load_all(&files(folder)?, &set)?);
     }
     let first =
         args.seeds.first.wrapping_add(args.fresh.as_deref().map_or(0, |it| hash(it.trim())));
