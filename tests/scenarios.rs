@@ -26,6 +26,7 @@ claims! {
     transactions_survive_small_settings = "swarm_transactions" over 0..8,
     a_changelog_survives_leaders_that_come_back = "swarm_applications" over 0..8,
     a_store_that_stalls_has_each_effect_once = "swarm_store" over 0..8,
+    who_has_lost_their_place_changes_nothing = "swarm_zombies" over 0..8,
     a_coordinator_loads_nothing_that_was_truncated = "stale_read" over 19..24,
     what_is_acknowledged_survives_broker_failover = "broker_failover" over 0..3,
     two_replicas_survive_broker_failover = "broker_failover_rf2" over 0..3,
@@ -141,4 +142,32 @@ fn what_nobody_could_keep_is_not_asked_for() {
 fn the_last_known_leader_is_not_left_out_when_faults_end() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/everything.toml");
     seedlog_sim::check(file, 2279..2280);
+}
+
+/// The other replicas leave the ISR just after the core was chosen without their leader.
+#[test]
+fn the_last_broker_that_may_lead_is_healed() {
+    seedlog_sim::check(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/stale_read.toml"), 5..6);
+}
+
+/// Runs that were red, each by a fault of its own in the core or in a checker.
+#[test]
+fn what_the_small_swarms_have_found_stays_mended() {
+    for (name, seed) in [
+        // An unclean election cuts a compacted log of groups short.
+        ("groups", 106),
+        // A new leader has not heard of a deletion; a decision is lost with all its copies.
+        ("transactions", 10425),
+        ("transactions", 10427),
+        // A compressed batch rots.
+        ("replicas", 10401),
+        // A request's turn comes in the step of another, or of a timer; a log comes while it waits.
+        ("quorum", 11083),
+        ("quorum", 10321),
+        ("mixed_groups", 11125),
+        ("quorum", 11160),
+    ] {
+        let file = format!("{}/scenarios/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        seedlog_sim::check(file.as_str(), seed..seed + 1);
+    }
 }

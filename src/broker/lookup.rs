@@ -88,7 +88,10 @@ pub(super) fn loaded(
     out: &mut Effects,
 ) {
     let first = chunks.first().and_then(|chunk| batches(chunk).next());
-    let batch = first.and_then(Result::ok).map(|(_, batch)| batch).unwrap_or_default();
+    let log = replicas.partitions.log(at.0);
+    let first =
+        first.and_then(Result::ok).filter(|(it, _)| log.is_some_and(|log| log.still_has(it)));
+    let batch = first.map(|(_, batch)| batch).unwrap_or_default();
     let done =
         lookups.happened(at, |lookup, wanted| match lookup.look_into(replicas, wanted, &batch) {
             None => WaitResult::Over,

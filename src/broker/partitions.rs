@@ -13,6 +13,7 @@ use crate::broker::recovery::Found;
 use crate::broker::room::Room;
 use crate::error::ErrorCode;
 use crate::ids::{LogId, PartitionId, TopicRef};
+use crate::log::Log;
 use crate::replica::{Context, Replica};
 use crate::time::{Instant, Now, earliest};
 
@@ -148,6 +149,10 @@ impl Partitions {
     pub(super) fn begin(&mut self) {
         self.touched.clear();
         self.settled = 0;
+    }
+
+    pub(super) fn log(&self, log: LogId) -> Option<&Log> {
+        self.get(*self.by_log.get(&log)?).map(Replica::log)
     }
 
     /// The replica of a log; it counts as touched.

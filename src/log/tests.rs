@@ -74,7 +74,7 @@ struct Disk {
 }
 
 fn base(batch: &Bytes) -> Offset {
-    crate::record::BatchHeader::parse(batch).unwrap().base_offset
+    BatchHeader::parse(batch).unwrap().base_offset
 }
 
 impl Disk {
@@ -83,9 +83,9 @@ impl Disk {
             match effect {
                 Effect::Append { batch, .. } => self.batches.push(batch),
                 Effect::Truncate { to, .. } => self.batches.retain(|batch| base(batch) < to),
-                Effect::Trim { to, .. } => self.batches.retain(|batch| {
-                    crate::record::BatchHeader::parse(batch).unwrap().last_offset() >= to
-                }),
+                Effect::Trim { to, .. } => self
+                    .batches
+                    .retain(|batch| BatchHeader::parse(batch).unwrap().last_offset() >= to),
                 Effect::Rewrite { from, to, batches, .. } => {
                     let first = self.batches.partition_point(|batch| base(batch) < from);
                     let after = self.batches.partition_point(|batch| base(batch) < to);

@@ -321,7 +321,9 @@ impl RecordHistory {
             }
         }
         if let Some(next) = self.cursors.insert((consumer, id), offset.next()) {
-            tally.expect(Check::NonmonotonicPoll, offset >= next, || {
+            // A consumer whose place was deleted is reset, and the next leader may not have heard
+            // of that deletion.
+            tally.expect(Check::NonmonotonicPoll, offset >= next || next < deleted, || {
                 format!(
                     "{} went back to {id} offset {offset} without a seek, when offset {next} was \
                      due",

@@ -209,6 +209,17 @@ impl Checkers {
         self.tally.expect(check, holds, detail);
     }
 
+    /// Where the batches begin that a replica has written from an offset on.
+    pub(crate) fn written(
+        &self,
+        node: NodeId,
+        id: PartitionId,
+        from: Offset,
+    ) -> impl Iterator<Item = Offset> {
+        let log = self.partitions.get(&id).and_then(|partition| partition.held(node));
+        log.into_iter().flat_map(move |log| log.from(from)).map(|batch| batch.base)
+    }
+
     /// The greatest timestamp of the whole batches that a replica has below an offset.
     pub(crate) fn newest_below(
         &self,

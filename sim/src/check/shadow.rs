@@ -239,13 +239,12 @@ impl Survivor {
         let mut survivor = Survivor::default();
         let mut is_whole = true;
         for batch in chunks.iter().flat_map(record::batches) {
-            let Some(batch) = batch.ok().and_then(|(_, bytes)| ShadowBatch::read(&bytes)) else {
-                break;
-            };
+            let Ok((_, stored)) = batch else { break };
+            let Some(batch) = ShadowBatch::read(&stored) else { break };
             if survivor.log.is_empty() {
                 survivor.log = ShadowLog::starting_at(batch.base);
             }
-            is_whole &= record::verify(&batch.bytes).is_ok();
+            is_whole &= record::verify(&stored).is_ok();
             if is_whole {
                 survivor.whole = batch.last.next();
             }

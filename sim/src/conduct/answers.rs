@@ -45,7 +45,7 @@ pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut C
         judge(answer, broker, court);
     }
     if step.is_audit && !broker.is_shutting_down() {
-        for (_, request) in requests.waiting() {
+        for (_, request) in requests.waiting().filter(|(conn, _)| !requests.has_new_log(*conn)) {
             let what = request.api().name();
             rule!(
                 court,
@@ -130,10 +130,8 @@ fn has_to_wait(request: &Request, broker: &Broker) -> bool {
     if let Request::Fetch(fetch) = request {
         fetch.partitions.iter().all(|ask| {
             replica(broker, &ask.topic, ask.partition).is_none_or(|it| {
-                // One that has come since the fetch did is not waited for.
-                it.leader_epoch() != ask.current_leader_epoch
-                    || it.leader_epoch() == LeaderEpoch(0)
-                    || (it.leads() && (fetch.min_bytes > 1 || !has_records(it, fetch, ask)))
+                fence(it, ask.current_leader_epoch).is_none()
+                    && (fetch.min_bytes > 1 || !has_records(it, fetch, ask))
             })
         })
     } else if let Request::Produce(produce @ ProduceRequest { transactional_id: None, .. }) =

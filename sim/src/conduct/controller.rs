@@ -6,6 +6,7 @@ use std::sync::Arc;
 use seedlog::controller::Controller;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, NodeId, PartitionId, QuorumEpoch};
+use seedlog::machine::Input;
 use seedlog::message::admin::Election;
 use seedlog::message::partition::AlterPartition;
 use seedlog::message::{Api, Request, Response};
@@ -63,7 +64,7 @@ impl Decisions {
         };
         match (old, &step.begun[..]) {
             (None, _) => *self = Decisions { since: step.now.mono, ..Decisions::default() },
-            (Some((_, old)), [] | [_]) => {
+            (Some((_, old)), [] | [_]) if step.begun.is_empty() || *step.input != Input::Wake => {
                 let request = step.begun.first();
                 self.decides(
                     &Change { step, request: request.map(|it| &**it), old: &old, new },
@@ -74,7 +75,7 @@ impl Decisions {
                 });
                 self.verdicts.extend(verdict);
             }
-            // What lay between two requests cannot be seen.
+            // What lay between two requests, or a timer and a request, cannot be seen.
             (Some(_), _) => {}
         }
         self.image = Some((epoch, Arc::clone(new)));
@@ -257,22 +258,18 @@ impl Change<'_> {
         is: &PartitionImage,
     ) -> Option<&'static str> {
         let serves = |node: &NodeId| self.new.is_active(*node);
+        let takes_any =
+            self.new.topic_config(id.topic).is_some_and(|it| it.unclean_leader_election);
         if is.leader == NodeId::NONE {
-            return is
-                .isr
-                .iter()
-                .chain(&*is.elr)
-                .any(serves)
-                .then_some("elects nobody, though a candidate serves");
+            let others = is.replicas.iter().filter(|_| takes_any && was.leader != NodeId::NONE);
+            let mut candidates = is.isr.iter().chain(&*is.elr).chain(others);
+            return candidates.any(serves).then_some("elects nobody, though a candidate serves");
         }
         let stays = is.leader == was.leader;
         let is_clean = was.isr.contains(&is.leader)
             || was.elr.contains(&is.leader)
             || self.proposal(id).is_some();
-        let is_allowed = self
-            .new
-            .topic_config(id.topic)
-            .is_some_and(|it| it.unclean_leader_election)
+        let is_allowed = takes_any
             || matches!(self.request, Some(Request::ElectLeaders(it)) if it.election == Election::Unclean)
             || (was.elr.iter().all(|node| self.is_unclean(*node))
                 && was.last_known_elr.contains(&is.leader));

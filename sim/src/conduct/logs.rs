@@ -39,6 +39,7 @@ impl Logs {
             // It takes a pass over the whole log.
             if turn.is_multiple_of(32) {
                 knows_its_batches(own, step, court);
+                has_indexed_its_disk(own, step, broker, court);
             }
         }
         // Until it has acted on the metadata, it keeps all. One is the metadata log.
@@ -74,6 +75,19 @@ impl Logs {
                     LogKeeping,
                     may,
                     "deletes {} below offset {start}, which neither its settings nor anybody asks for",
+                    own.id()
+                );
+            }
+            Effect::Trim { log, .. } if let Some(own) = of(log) => {
+                let mut before = step.effects.iter().take_while(|other| *other != effect);
+                let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == FileKey::Producers(*log));
+                let may =
+                    own.log().producers().is_empty() || before.any(saves) || step.begun.len() > 1;
+                rule!(
+                    court,
+                    LogKeeping,
+                    may,
+                    "deletes batches of {} without saving their producers",
                     own.id()
                 );
             }
@@ -181,6 +195,23 @@ fn may_begin_at(
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
     let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit);
     *step.input == Input::Wake && deletes(log) && (is_old || is_spare)
+}
+
+fn has_indexed_its_disk(own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    let (id, start) = (own.id(), own.log().start_offset());
+    // The checkers hear of this step's writes later, and forget a topic as soon as it is deleted.
+    let only_talks =
+        step.effects.iter().all(|it| matches!(it, Effect::Send { .. } | Effect::Respond { .. }));
+    if only_talks && court.checkers.image().partition(id).is_some() {
+        let indexed = own.log().batches().map(|batch| batch.base).filter(|base| *base >= start);
+        let is_same = indexed.eq(court.checkers.written(broker.setup().server.node, id, start));
+        rule!(
+            court,
+            LogKnowledge,
+            is_same,
+            "has other batches of {id} in its index than on its disk"
+        );
+    }
 }
 
 /// Whatever was truncated, compacted or recovered: epochs, segments, producers and transactions are

@@ -79,7 +79,10 @@ impl Voter {
             // Brokers have the lower ids.
             let is_voter =
                 u32::try_from(replica.node.0).is_ok_and(|id| id > step.scenario.cluster.brokers);
-            if is_voter && self.role == Some((RaftRole::Leader, epoch)) {
+            if is_voter
+                && raft.role() == RaftRole::Leader
+                && self.role == Some((RaftRole::Leader, epoch))
+            {
                 self.heard.insert(replica.node, step.now.mono);
             }
         };

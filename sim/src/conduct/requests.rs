@@ -33,6 +33,8 @@ struct Line {
     since: Instant,
     /// The first one needs no answer.
     is_dropped: bool,
+    /// A log was created since its turn came, which it does not wait for.
+    has_new_log: bool,
 }
 
 /// Between two audits: so many are a loop without a back-off.
@@ -49,6 +51,10 @@ impl Requests {
             .iter()
             .filter(|(_, line)| !line.is_dropped)
             .filter_map(|(conn, line)| Some((*conn, &line.requests.front()?.1)))
+    }
+
+    pub fn has_new_log(&self, conn: ConnId) -> bool {
+        self.lines.get(&conn).is_some_and(|line| line.has_new_log)
     }
 
     /// Whether it waits for such a response, or for a connection on which it might ask.
@@ -69,6 +75,10 @@ impl Requests {
                 self.dialled.push(*conn);
                 self.dials += 1;
                 *self.rare.entry(None).or_default() += 1;
+            } else if let Effect::Create { .. } = effect {
+                self.lines
+                    .values_mut()
+                    .for_each(|line| line.has_new_log = !line.requests.is_empty());
             } else if let Effect::Close { conn } = effect {
                 self.closed(*conn);
             }
@@ -145,7 +155,7 @@ impl Requests {
             let waited = (!is_new).then(|| step.now.mono.since(line.since));
             step.answers.push(Answer { request, response, waited });
         }
-        (line.since, line.is_dropped) = (step.now.mono, false);
+        (line.since, line.is_dropped, line.has_new_log) = (step.now.mono, false, false);
         step.begun.extend(line.requests.front().map(|(_, next)| Arc::clone(next)));
     }
 

@@ -213,7 +213,8 @@ impl Clients {
         let mut owner = None;
         for (record, offset) in &open.records {
             let Some(id) = self.owners.swap_remove(record) else { continue };
-            let same = *owner.get_or_insert(id) == id;
+            // Without a decision that was reported already, or the log of decisions was lost.
+            let same = *owner.get_or_insert(id) == id || decided.is_none();
             tally.expect(Check::MarkerAttribution, same, || {
                 let owner = owner.map(|owner| owner.to_string()).unwrap_or_default();
                 format!(

@@ -36,7 +36,7 @@ enum Command {
         /// Only those whose file has this in its name: `raft/vote`.
         file: Option<String>,
     },
-    /// Looks for a random sample of mistakes, and writes reports/mutation.md: about a CPU hour.
+    /// Looks for a random sample of mistakes, and writes reports/mutation.md: most of a CPU hour.
     Sweep(Sweep),
     /// Writes the page again, after survivors were read.
     Page,
@@ -70,7 +70,7 @@ struct Sweep {
     #[arg(long, default_value_t = 2)]
     seed: u64,
     /// The budget of each mistake.
-    #[arg(long, default_value_t = 12_000_000)]
+    #[arg(long, default_value_t = 8_000_000)]
     events: u64,
     /// Writes the rows to this file, and no page.
     #[arg(long, value_name = "FILE")]

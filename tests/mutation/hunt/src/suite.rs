@@ -72,7 +72,7 @@ fn folder(name: &str) -> Result<Vec<Arc<Scenario>>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-/// The standing scenarios in three lanes: the zoo's, the swarms that end in a calm, and the
+/// The standing scenarios in three lanes: the zoo's, the small swarms, and the
 /// others. Each lane goes round
 /// with one seed after the other, and has its share of the events.
 pub struct Suite {
@@ -89,7 +89,7 @@ struct Lane {
 impl Suite {
     pub fn standing() -> Result<Suite, String> {
         let (swarms, others) =
-            folder("scenarios")?.into_iter().partition(|it| !it.phases.calm.is_zero());
+            folder("scenarios")?.into_iter().partition(|it| it.name.starts_with("swarm_"));
         let lane = |(scenarios, share)| Lane { scenarios, share, runs: 0, events: 0 };
         let lanes = [(folder("scenarios/zoo")?, 1), (swarms, 12), (others, 7)];
         Ok(Suite { lanes: lanes.map(lane).into() })
