@@ -141,6 +141,8 @@ fn recorded_runs_are_carried_out_and_end_as_they_did() {
 fn itself(test: &str, folder: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().expect("it runs"));
     command.args([test, "--exact", "--ignored", "--nocapture"]).current_dir(folder);
+    // With more threads the harness prints a line of its own into a test that takes a minute.
+    command.arg("--test-threads=1");
     command.env_remove("SEED").env_remove("TRACE").stdin(Stdio::null());
     command
 }

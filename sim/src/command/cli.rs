@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use seedlog::time::Duration;
 
@@ -153,7 +154,7 @@ pub struct SweepArgs {
     pub shard: Option<ShardChoice>,
     /// Counts the seeds from a hash of this text, and not from 0: `--fresh $(git rev-parse HEAD)`
     /// tries new ones with each commit, and the same on every machine.
-    #[arg(long, value_name = "COMMIT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "COMMIT", value_parser = NonEmptyStringValueParser::new())]
     pub fresh: Option<String>,
     /// Also runs the scenarios in this folder, with `defects = "none"`; of `--set` they take only
     /// `conduct`. One of them that is undecided does not fail the sweep.

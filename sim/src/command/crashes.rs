@@ -182,8 +182,8 @@ impl Tally {
     fn told(&self, all: u64) -> String {
         let Tally { writes, whole, recovered, safe, .. } = self;
         let mut text = format!(
-            "crashes before {writes} of {all} writes, {whole} of them with every image of the disk\n\
-             {recovered:>7} recovered\n"
+            "crashes before {writes} of {all} writes, {whole} of them with every image of the \
+             disk\n{recovered:>7} recovered\n"
         );
         if *safe > 0 {
             let _ = writeln!(

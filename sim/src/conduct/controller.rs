@@ -7,7 +7,7 @@ use seedlog::controller::Controller;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, NodeId, PartitionId, QuorumEpoch};
 use seedlog::machine::Input;
-use seedlog::message::admin::Election;
+use seedlog::message::admin::{ElectLeadersRequest, Election};
 use seedlog::message::partition::AlterPartition;
 use seedlog::message::{Api, Request, Response};
 use seedlog::metadata::{BrokerImage, Image, PartitionImage};
@@ -269,8 +269,9 @@ impl Change<'_> {
         let is_clean = was.isr.contains(&is.leader)
             || was.elr.contains(&is.leader)
             || self.proposal(id).is_some();
+        let is_unclean = |it: &ElectLeadersRequest| it.election == Election::Unclean;
         let is_allowed = takes_any
-            || matches!(self.request, Some(Request::ElectLeaders(it)) if it.election == Election::Unclean)
+            || matches!(self.request, Some(Request::ElectLeaders(it)) if is_unclean(it))
             || (was.elr.iter().all(|node| self.is_unclean(*node))
                 && was.last_known_elr.contains(&is.leader));
         let is_preferred = is.leader == is.replicas[0]

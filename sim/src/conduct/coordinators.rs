@@ -198,11 +198,7 @@ impl Group {
         court: &mut Court<'_>,
     ) {
         let (epoch, instance) = match &*answer.request {
-            _ if answer.waited.is_some()
-                || !matches!(step.input, Input::Request { request, .. } if Arc::ptr_eq(request, &answer.request)) =>
-            {
-                return;
-            }
+            _ if answer.waited.is_some() || !step.brings(&answer.request) => return,
             Request::Heartbeat(beat) => (beat.generation, &beat.instance),
             Request::ConsumerGroupHeartbeat(beat) => (beat.member_epoch, &beat.instance),
             _ => return,

@@ -88,6 +88,11 @@ impl<'a> Step<'a> {
         Some((self.asked.as_ref()?, response))
     }
 
+    /// Whether that very request is its input.
+    pub fn brings(&self, request: &Arc<Request>) -> bool {
+        matches!(self.input, Input::Request { request: it, .. } if Arc::ptr_eq(it, request))
+    }
+
     /// The answer to a request whose turn has come in this step, unless it waits.
     pub fn answer_to(&self, request: &Arc<Request>) -> Option<&'a Response> {
         let mut at_once = self.answers.iter().filter(|answer| answer.waited.is_none());

@@ -80,7 +80,8 @@ impl Logs {
             }
             Effect::Trim { log, .. } if let Some(own) = of(log) => {
                 let mut before = step.effects.iter().take_while(|other| *other != effect);
-                let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == FileKey::Producers(*log));
+                let key = FileKey::Producers(*log);
+                let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == key);
                 let may =
                     own.log().producers().is_empty() || before.any(saves) || step.begun.len() > 1;
                 rule!(
@@ -264,7 +265,7 @@ fn knows_its_batches(own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
                 known.epoch >= last.producer_epoch
                     && match (known.transaction_start, open) {
                         (Some(start), Some(open)) => start <= *open,
-                        // Compaction may have removed its records, and a power loss its abort marker.
+                        // Compaction may have removed its records, and a power loss its marker.
                         (start, open) => {
                             open.is_none() && start.is_none_or(|start| start > last.last)
                         }

@@ -326,7 +326,10 @@ fn follows(
         let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
         let (id, log) = (own.id(), own.log());
         if ask.current_leader_epoch != own.leader_epoch() {
-            let changes = |it: &Effect| matches!(it, Effect::Append { log: to, .. } | Effect::Truncate { log: to, .. } if *to == log.id());
+            let changes = |it: &Effect| {
+                matches!(it, Effect::Append { log: to, .. } | Effect::Truncate { log: to, .. }
+                    if *to == log.id())
+            };
             rule!(
                 court,
                 JustReplica,

@@ -110,9 +110,9 @@ impl Scenario {
                 Ok(())
             }
             _ => {
-                let cure = "draw a setting of [broker], [controller], [quorum], [topic], [consumer] \
-                            or [producer], network.delay, a latency of [disk], group.static, \
-                            group.commit, group.work or app.static";
+                let cure = "draw a setting of [broker], [controller], [quorum], [topic], \
+                            [consumer] or [producer], network.delay, a latency of [disk], \
+                            group.static, group.commit, group.work or app.static";
                 Err(("cannot be drawn".into(), cure))
             }
         }

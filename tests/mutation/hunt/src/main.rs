@@ -36,6 +36,14 @@ enum Command {
         /// Only those whose file has this in its name: `raft/vote`.
         file: Option<String>,
     },
+    /// Lists the mistakes that no run comes to: what the scenarios lack. It tries none of them.
+    Unreached {
+        /// Only those whose file has this in its name: `raft/vote`.
+        file: Option<String>,
+        /// Of the standing scenarios.
+        #[arg(long, default_value_t = 2_000_000)]
+        events: u64,
+    },
     /// Looks for a random sample of mistakes, and writes reports/mutation.md: most of a CPU hour.
     Sweep(Sweep),
     /// Writes the page again, after survivors were read.
@@ -92,10 +100,9 @@ fn run(command: Command) -> Result<u8, String> {
     let all: Vec<Mistake> = read(&catalogue, |text| serde_json::from_str(text))
         .map_err(|error| format!("{error}; start this with `cargo mutation`"))?;
     match command {
-        Command::List { file } => {
-            for mistake in named(&all, &[file.unwrap_or_default()])? {
-                print_out(&format!("{}\n", row::told(&mistake)));
-            }
+        Command::List { file } => list(&named(&all, &[file.unwrap_or_default()])?),
+        Command::Unreached { file, events } => {
+            list(&search::unreached(named(&all, &[file.unwrap_or_default()])?, events)?);
         }
         Command::Sweep(args) => sweep(&all, &args)?,
         Command::Page => write_page()?,
@@ -108,6 +115,10 @@ fn run(command: Command) -> Result<u8, String> {
         }
     }
     Ok(0)
+}
+
+fn list(mistakes: &[Mistake]) {
+    mistakes.iter().for_each(|mistake| print_out(&format!("{}\n", row::told(mistake))));
 }
 
 fn read<T, E: Display>(file: &str, parse: impl Fn(&str) -> Result<T, E>) -> Result<T, String> {

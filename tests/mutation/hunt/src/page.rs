@@ -40,8 +40,8 @@ pub fn page(table: &Table, readings: &Readings) -> String {
     let mut kinds: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
     rows.iter().for_each(|row| kinds.entry(row.mistake.kind.words()).or_default().push(row));
     text += &fates("kind", kinds, readings);
-    text += "\nRules have the codes that `sim script` lists. `panic` is an assertion of the core or \
-             of the simulated world, or a step that never ends.\n";
+    text += "\nRules have the codes that `sim script` lists. `panic` is an assertion of the \
+             core or of the simulated world, or a step that never ends.\n";
     Fate::SURVIVED.iter().fold(text, |text, fate| text + &survivors(fate, &rows, readings))
 }
 
@@ -76,8 +76,9 @@ fn fates<'a>(
     readings: &Readings,
 ) -> String {
     let mut text = format!(
-        "\n## By {title}\n\n| {title} | found | same behaviour | never reached | reached and unseen \
-         | share of the bugs | events, median | by rule |\n|---|---:|---:|---:|---:|---:|---:|---|\n"
+        "\n## By {title}\n\n| {title} | found | same behaviour | never reached \
+         | reached and unseen | share of the bugs | events, median | by rule |\n\
+         |---|---:|---:|---:|---:|---:|---:|---|\n"
     );
     for (name, rows) in groups {
         let mut found: Vec<_> = rows.iter().filter_map(|row| row.found()).collect();

@@ -36,6 +36,16 @@ pub fn search(mistakes: &[Mistake], events: u64, threads: usize) -> Result<Vec<R
     Ok(locked(&rows).clone())
 }
 
+/// Those that no run comes to within so many events.
+pub fn unreached(mut mistakes: Vec<Mistake>, events: u64) -> Result<Vec<Mistake>, String> {
+    let mut suite = Suite::standing()?;
+    while suite.events() < events && !mistakes.is_empty() {
+        let (_, correct) = suite.advance();
+        mistakes.retain(|mistake| correct.reached.binary_search(&mistake.number).is_err());
+    }
+    Ok(mistakes)
+}
+
 fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().expect("a run's panic is caught")
 }

@@ -72,9 +72,8 @@ fn folder(name: &str) -> Result<Vec<Arc<Scenario>>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-/// The standing scenarios in three lanes: the zoo's, the small swarms, and the
-/// others. Each lane goes round
-/// with one seed after the other, and has its share of the events.
+/// The standing scenarios in three lanes: the zoo's, the small swarms, and the others. Each lane
+/// goes round with one seed after the other, and has its share of the events.
 pub struct Suite {
     lanes: Vec<Lane>,
 }

@@ -21,8 +21,8 @@ fn main() -> ExitCode {
 fn run() -> Result<ExitCode, String> {
     let words: Vec<_> = std::env::args_os().skip(1).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).expect("in the workspace");
-    // The others run so little that the compiler would take longer to optimise them.
-    let is_long = words.first().is_some_and(|word| word == "sweep" || word == "sim");
+    // The check runs so little that the compiler would take longer to optimise it.
+    let is_long = words.first().is_some_and(|word| word != "check");
     let hunt = build::hunt(root, if is_long { tree::OPTIMISED } else { tree::PLAIN })?;
     let status = Command::new(&hunt).args(words).current_dir(root).status();
     let status = status.map_err(|error| format!("{}: {error}", hunt.display()))?;
