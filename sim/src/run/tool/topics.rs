@@ -1,0 +1,106 @@
+//! What a tool asks of the controller.
+
+use std::sync::Arc;
+
+use seedlog::ids::{NodeId, TopicName, TopicRef};
+use seedlog::message::Request;
+use seedlog::message::admin::{self, ConfigChange, ConfigResource};
+use seedlog::time::Duration;
+
+use super::{TOPICS, Tool};
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Tool<'_> {
+    fn own_topic(&mut self) -> TopicName {
+        self.mostly(&TOPICS, &["tool_a", "", "tool?"]).into()
+    }
+
+    /// Two or three, so that they survive a fault; or none, one twice, or one that there is not.
+    fn replicas(&mut self) -> Vec<NodeId> {
+        let brokers: Vec<NodeId> = self.view.image.brokers.keys().copied().collect();
+        let (first, count) = (self.rng.index(brokers.len().max(1)), self.one(&[3, 3, 3, 2]));
+        let right =
+            brokers.iter().cycle().skip(first).take(count.min(brokers.len())).copied().collect();
+        self.mostly(&[right], &[vec![], vec![NodeId(1); 2], vec![NodeId(1), NodeId(100)]])
+    }
+
+    fn setting(&mut self) -> (Arc<str>, Arc<str>) {
+        let right =
+            [("retention.ms", "5000"), ("min.insync.replicas", "2"), ("cleanup.policy", "compact")];
+        let (name, value) = self.mostly(&right, &[("retention.ms", "soon"), ("colour", "red")]);
+        (name.into(), value.into())
+    }
+
+    pub(super) fn create(&mut self) -> Request {
+        let (name, value) = self.setting();
+        let mut topic = admin::CreatableTopic {
+            name: self.own_topic(),
+            num_partitions: self.mostly(&[1, 2, -1], &[0, -2]),
+            replication_factor: self.mostly(&[3], &[0, 100]),
+            assignments: Vec::new(),
+            configs: vec![(name, self.mostly(&[Some(value)], &[None]))],
+        };
+        if self.rng.chance(1, 2) {
+            (topic.num_partitions, topic.replication_factor) =
+                self.mostly(&[(-1, -1)], &[(1, -1), (-1, 3)]);
+            let indexes = self.mostly::<&[i32]>(&[&[0], &[1, 0]], &[&[1], &[0, 0]]);
+            topic.assignments = indexes.iter().map(|index| (*index, self.replicas())).collect();
+        }
+        let validate_only = self.rng.chance(1, 4);
+        Request::CreateTopics(admin::CreateTopicsRequest {
+            timeout: TIMEOUT,
+            validate_only,
+            topics: vec![topic],
+        })
+    }
+
+    pub(super) fn change(&mut self) -> Request {
+        let (name, validate_only, timeout) = (self.own_topic(), self.rng.chance(1, 4), TIMEOUT);
+        match self.rng.below(5) {
+            0 => {
+                let id = self.view.image.names.get(&name).copied().unwrap_or_default();
+                let topics = vec![self.one(&[TopicRef::Name(name), TopicRef::Id(id)])];
+                Request::DeleteTopics(admin::DeleteTopicsRequest { timeout, topics })
+            }
+            1 => {
+                let assignments = self.rng.chance(1, 2).then(|| vec![self.replicas()]);
+                let topics = vec![admin::CreatePartitionsTopic {
+                    name,
+                    count: self.one(&[1, 2, 3]),
+                    assignments,
+                }];
+                Request::CreatePartitions(admin::CreatePartitionsRequest {
+                    timeout,
+                    validate_only,
+                    topics,
+                })
+            }
+            2 => {
+                let (key, value) = self.setting();
+                let change = self.mostly(
+                    &[ConfigChange::Set(value), ConfigChange::Delete],
+                    &[ConfigChange::Invalid],
+                );
+                let resources = vec![(
+                    ConfigResource::Topic(name),
+                    vec![admin::AlterConfig { name: key, change }],
+                )];
+                Request::IncrementalAlterConfigs(admin::AlterConfigsRequest {
+                    validate_only,
+                    resources,
+                })
+            }
+            _ => {
+                let to = self.rng.chance(2, 3).then(|| self.replicas());
+                let (allow_factor_change, partitions) =
+                    (!validate_only, vec![(name, self.mostly(&[0], &[9]), to)]);
+                Request::AlterPartitionReassignments(admin::AlterReassignmentsRequest {
+                    timeout,
+                    allow_factor_change,
+                    partitions,
+                })
+            }
+        }
+    }
+}
