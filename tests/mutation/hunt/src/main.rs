@@ -59,8 +59,8 @@ enum Command {
     },
     /// `sim run` or `sim trace` with one mistake: `sim 1f2e3d4c run scenarios/swarm.toml`.
     Sim {
+        /// With `none`, any command of `sim` runs on the correct core of this build.
         mistake: String,
-        #[arg(value_parser = ["run", "trace"])]
         command: String,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
@@ -108,9 +108,15 @@ fn run(command: Command) -> Result<u8, String> {
         Command::Page => write_page()?,
         Command::Check { each, seed } => return check(&all, each, seed),
         Command::Sim { mistake, command, words } => {
+            let has_one_thread = ["run", "trace"].contains(&&*command);
+            let words = ["sim".into(), command.into()].into_iter().chain(words);
+            if mistake == "none" {
+                return command::run(words);
+            } else if !has_one_thread {
+                return Err("only `run` and `trace` take a mistake".into());
+            }
             let known =
                 all.iter().find(|it| it.name == mistake).ok_or_else(|| unknown(&mistake))?;
-            let words = ["sim".into(), command.into()].into_iter().chain(words);
             return switch::with(&[known.number], || command::run(words)).0;
         }
     }
