@@ -58,11 +58,6 @@ fn manifest(text: &str) -> String {
              debug = false\nincremental = true\ncodegen-units = 256\n"
         );
     }
-    // The compiler merges units that are too many, and after a change it merges others: then all
-    // of them are compiled again.
-    for package in ["seedlog", "seedlog-sim"] {
-        text += &format!("\n[profile.{OPTIMISED}.package.{package}]\ncodegen-units = 4096\n");
-    }
     text
 }
 
