@@ -48,6 +48,7 @@ impl Answer {
         }
     }
 
+    #[inline]
     fn add(&mut self, partition: FetchedPartition) {
         self.bytes = self.bytes.saturating_add(bytes_of(&partition.records));
         // The error for an unknown partition can wait: the others may still get records.
@@ -85,10 +86,10 @@ pub(super) fn fetch(
     let mut watched = Vec::with_capacity(request.partitions.len());
     for ask in &request.partitions {
         let budget = answer.budget(request);
-        match replicas.find(&ask.topic, ask.partition) {
-            Ok(id) => {
-                answer.add(replicas.touch(id).fetch(&ctx, ask, reader, budget, out));
-                watched.push((id, ()));
+        match replicas.touch_named(&ask.topic, ask.partition) {
+            Ok(replica) => {
+                answer.add(replica.fetch(&ctx, ask, reader, budget, out));
+                watched.push((replica.id(), ()));
             }
             Err(error) => answer.add(refused(replicas, ask, error)),
         }

@@ -1,7 +1,7 @@
 //! The replicas that a broker hosts, by partition and by log.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use crate::broker::room::Room;
 use crate::error::ErrorCode;
 use crate::ids::{LogId, PartitionId, TopicRef};
 use crate::log::Log;
-use crate::replica::{Context, Replica};
+use crate::replica::{Changes, Context, Replica};
 use crate::time::{Instant, Now, earliest};
 
 /// The hosted partitions with the context for their replicas, for the length of one step.
@@ -44,6 +44,21 @@ impl<'a> Replicas<'a> {
 
     /// The same, as its replica.
     pub(super) fn named(&self, topic: &TopicRef, partition: i32) -> Result<&Replica, ErrorCode> {
+        Ok(&self.partitions.hosted[self.place_of(topic, partition)?])
+    }
+
+    /// The same, for a call that may change something that requests wait for.
+    pub(super) fn touch_named(
+        &mut self,
+        topic: &TopicRef,
+        partition: i32,
+    ) -> Result<&mut Replica, ErrorCode> {
+        let place = self.place_of(topic, partition)?;
+        Ok(self.partitions.touch_at(place))
+    }
+
+    #[inline]
+    fn place_of(&self, topic: &TopicRef, partition: i32) -> Result<usize, ErrorCode> {
         let image = self.node.image();
         let unknown = match topic {
             TopicRef::Id(_) => ErrorCode::UnknownTopicId,
@@ -51,8 +66,8 @@ impl<'a> Replicas<'a> {
         };
         let topic = image.resolve(topic).ok_or(unknown)?;
         let id = PartitionId { topic, partition };
-        if let Some(replica) = self.partitions.get(id) {
-            return Ok(replica);
+        if let Some(place) = self.partitions.hosted.get_index_of(&id) {
+            return Ok(place);
         }
         if !image.topics.contains_key(&topic) {
             return Err(unknown);
@@ -81,11 +96,11 @@ pub(super) struct Partitions {
     hosted: IndexMap<PartitionId, Box<Replica>, FxBuildHasher>,
     by_log: BTreeMap<LogId, PartitionId>,
     next_log: LogId,
-    /// The partitions that the step has touched, in order. At its end they are settled, and after
-    /// that checked.
-    touched: Vec<PartitionId>,
-    /// How many of these are settled.
-    settled: usize,
+    /// The replicas that the step has touched and not yet settled, by their places in `hosted`: an
+    /// idle fetch touches many, and changes none.
+    touched: VecDeque<usize>,
+    /// Those that the step has changed. They are checked after it.
+    changed: Vec<PartitionId>,
     /// The earliest deadline of all replicas.
     due: Option<Instant>,
     /// The logs that were on the disk at the start. They wait here until the metadata says which
@@ -102,8 +117,8 @@ impl Partitions {
             hosted: IndexMap::default(),
             by_log: BTreeMap::new(),
             next_log,
-            touched: Vec::new(),
-            settled: 0,
+            touched: VecDeque::new(),
+            changed: Vec::new(),
             due: None,
             found,
             written_high_watermarks: Bytes::new(),
@@ -121,11 +136,13 @@ impl Partitions {
         let (id, log) = (replica.id(), replica.log().id());
         let other = self.by_log.insert(log, id);
         assert!(other.is_none(), "a log belongs to one replica");
-        let (_, old) = self.hosted.insert_sorted(id, Box::new(replica));
+        let (place, old) = self.hosted.insert_sorted(id, Box::new(replica));
         assert!(old.is_none(), "a partition has one replica on a broker");
+        self.touched.iter_mut().for_each(|other| *other += usize::from(*other >= place));
     }
 
     pub(super) fn remove(&mut self, id: PartitionId) -> Option<Replica> {
+        assert!(self.touched.is_empty(), "places change only when all replicas are settled");
         let replica = *self.hosted.shift_remove(&id)?;
         self.by_log.remove(&replica.log().id());
         Some(replica)
@@ -138,26 +155,31 @@ impl Partitions {
     /// A replica, for a call that may change something that requests wait for: it is settled at the
     /// end of the step.
     pub(super) fn touch(&mut self, id: PartitionId) -> Option<&mut Replica> {
-        let replica = self.hosted.get_mut(&id)?;
-        if !self.touched[self.settled..].contains(&id) {
-            self.touched.push(id);
+        let place = self.hosted.get_index_of(&id)?;
+        Some(self.touch_at(place))
+    }
+
+    fn touch_at(&mut self, place: usize) -> &mut Replica {
+        if !self.touched.contains(&place) {
+            self.touched.push_back(place);
         }
-        Some(replica)
+        &mut self.hosted[place]
     }
 
     /// A new step begins: forgets which replicas the last one has touched.
     pub(super) fn begin(&mut self) {
         self.touched.clear();
-        self.settled = 0;
+        self.changed.clear();
     }
 
     pub(super) fn log(&self, log: LogId) -> Option<&Log> {
         self.get(*self.by_log.get(&log)?).map(Replica::log)
     }
 
-    /// The replica of a log; it counts as touched.
+    /// The replica of a log; it counts as touched and as changed.
     pub(super) fn by_log(&mut self, log: LogId) -> Option<&mut Replica> {
         let id = *self.by_log.get(&log)?;
+        self.changed.push(id);
         self.touch(id)
     }
 
@@ -174,15 +196,17 @@ impl Partitions {
         self.hosted.keys().copied().collect()
     }
 
-    /// The next touched replica that has not been settled. Notes its new deadline.
-    pub(super) fn next_touched(&mut self) -> Option<(PartitionId, &mut Replica)> {
+    /// The next touched replica that has changed. Notes the new deadlines of all on the way.
+    pub(super) fn next_changed(&mut self) -> Option<(&mut Replica, Changes)> {
         loop {
-            let id = *self.touched.get(self.settled)?;
-            self.settled += 1;
-            let Some(index) = self.hosted.get_index_of(&id) else { continue };
-            let replica = &mut self.hosted[index];
+            let place = self.touched.pop_front()?;
+            let replica = &mut self.hosted[place];
             self.due = earliest([self.due, replica.deadline()]);
-            return Some((id, replica));
+            let changes = replica.take_changes();
+            if changes.any() {
+                self.changed.push(replica.id());
+                return Some((&mut self.hosted[place], changes));
+            }
         }
     }
 
@@ -209,11 +233,11 @@ impl Room for Partitions {
         self.due
     }
 
-    /// Looks at the replicas that the last step has touched. The others have not changed.
+    /// Looks at the replicas that the last step has changed.
     fn check(&self) {
-        assert_eq!(self.settled, self.touched.len(), "a step settles what it touched");
+        assert!(self.touched.is_empty(), "a step settles what it touched");
         assert_eq!(self.by_log.len(), self.hosted.len(), "each replica has a log of its own");
-        for id in &self.touched {
+        for id in &self.changed {
             let Some(replica) = self.hosted.get(id) else { continue };
             replica.check();
             assert!(replica.log().id() < self.next_log, "log ids are used once");

@@ -140,21 +140,19 @@ impl Broker {
     /// Asks the touched partitions what has changed, and completes the requests that waited for
     /// that.
     fn settle_partitions(&mut self, now: Now, out: &mut Effects) {
-        while let Some((id, replica)) = self.partitions.next_touched() {
-            let changes = replica.take_changes();
-            if changes.any() {
-                if changes.fetch
-                    && let Some(leader) = replica.follows()
-                {
-                    self.fetchers.wake(leader);
-                }
-                if changes.proposal
-                    && let Some(proposal) = replica.isr_proposal(&self.node.for_replicas(now))
-                {
-                    self.errands.isr_changes.propose(now.mono, proposal);
-                }
-                self.moved(now, id, changes, out);
+        while let Some((replica, changes)) = self.partitions.next_changed() {
+            let id = replica.id();
+            if changes.fetch
+                && let Some(leader) = replica.follows()
+            {
+                self.fetchers.wake(leader);
             }
+            if changes.proposal
+                && let Some(proposal) = replica.isr_proposal(&self.node.for_replicas(now))
+            {
+                self.errands.isr_changes.propose(now.mono, proposal);
+            }
+            self.moved(now, id, changes, out);
         }
     }
 

@@ -87,9 +87,10 @@ impl Producer {
     pub(super) fn drain(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let mut next = self.ensure_identity(now, out);
         let (order, readiness) = (self.order(), self.readiness());
-        let mut nodes: Vec<NodeId> = Vec::new();
+        let (mut nodes, mut later) = (Vec::new(), None);
         for queue in &self.accumulator.queues {
             let Some(candidate) = queue.candidate(order, readiness) else { continue };
+            later = earliest([later, (candidate.ready > now).then_some(candidate.ready)]);
             if !self.is_enrolled(queue) {
                 continue;
             }
@@ -101,6 +102,9 @@ impl Producer {
             if candidate.ready <= now && !nodes.contains(&leader.node) {
                 nodes.push(leader.node);
             }
+        }
+        if nodes.is_empty() {
+            return earliest([next, later]);
         }
         for node in nodes {
             while self.network.in_flight(node) < self.max_in_flight() {
