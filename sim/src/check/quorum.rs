@@ -23,6 +23,10 @@ pub struct Quorum {
     replicas: BTreeMap<NodeId, Replica>,
     /// What each node has made durable, up to here.
     flushed: BTreeMap<NodeId, Offset>,
+    /// The end of the snapshot with which each node has started.
+    restored: BTreeMap<NodeId, Offset>,
+    /// Nodes whose logs end in a part of a batch.
+    torn: BTreeSet<NodeId>,
     committed: ShadowLog,
     created: BTreeMap<(Offset, LeaderEpoch), u64>,
     leaders: BTreeMap<QuorumEpoch, NodeId>,
@@ -45,6 +49,11 @@ impl Quorum {
     }
 
     pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, tally: &mut Tally) {
+        if self.torn.remove(&node) {
+            tally.expect(Check::QuorumLogMatching, false, || {
+                format!("{} writes behind the torn end of its metadata log", words::server(node))
+            });
+        }
         if self.votes_here(node) {
             let created = *self.created.entry((batch.base, batch.epoch)).or_insert(batch.digest);
             tally.expect(Check::QuorumLogMatching, created == batch.digest, || {
@@ -61,13 +70,25 @@ impl Quorum {
 
     pub fn truncated(&mut self, node: NodeId, to: Offset) {
         let replica = self.replicas.entry(node).or_default();
-        // Recovery truncates what is left of a log that a snapshot has replaced.
+        self.torn.remove(&node);
+        // Recovery truncates what is left of a log that a snapshot has replaced. That may reach
+        // beyond the snapshot, and the log goes on at the snapshot's end all the same.
         if replica.log.is_empty() {
             return;
+        }
+        if let Some(end) = self.restored.get(&node).copied().filter(|end| to < *end) {
+            return self.begin_at(node, end);
         }
         replica.truncate(to);
         let flushed = self.flushed.entry(node).or_default();
         *flushed = (*flushed).min(to);
+    }
+
+    /// A snapshot takes the place of a node's log.
+    fn begin_at(&mut self, node: NodeId, start: Offset) {
+        let log = ShadowLog::starting_at(start);
+        self.flushed.insert(node, start);
+        self.replicas.insert(node, Replica { log, verified: start, ..Replica::default() });
     }
 
     pub fn trimmed(&mut self, node: NodeId, to: Offset) {
@@ -104,12 +125,28 @@ impl Quorum {
             Some(end) if end > log.end() => (ShadowLog::starting_at(end), end),
             Some(_) | None => (log, Offset::ZERO),
         };
+        self.restored.insert(node, snapshot.unwrap_or_default());
+        self.torn.remove(&node);
         self.flushed.insert(node, log.end());
         self.replicas.insert(node, Replica { log, verified, ..Replica::default() });
         self.roles.remove(&node);
     }
 
+    /// The log with which a node starts ends in a part of a batch.
+    pub fn found_torn(&mut self, node: NodeId) {
+        self.torn.insert(node);
+    }
+
+    /// K3: no fault does more to a metadata log than to lose or tear what was not flushed.
+    pub fn damaged(node: NodeId, what: &str, tally: &mut Tally) {
+        tally.expect(Check::QuorumLogMatching, what != "metadata log", || {
+            format!("{} does not start, as it takes its {what} for damaged", words::server(node))
+        });
+    }
+
     pub fn wiped(&mut self, node: NodeId) {
+        self.restored.remove(&node);
+        self.torn.remove(&node);
         self.replicas.remove(&node);
         self.flushed.remove(&node);
         self.roles.remove(&node);
@@ -282,10 +319,7 @@ impl Quorum {
                     words::server(node)
                 )
             });
-            let log = ShadowLog::starting_at(point.offset);
-            self.flushed.insert(node, point.offset);
-            self.replicas
-                .insert(node, Replica { log, verified: point.offset, ..Replica::default() });
+            self.begin_at(node, point.offset);
         }
     }
 

@@ -57,8 +57,12 @@ impl Checkers {
         for log in &survived.logs {
             match ShadowName::from(&*log.name) {
                 ShadowName::Metadata => {
-                    let log = Survivor::read(&log.chunks).log;
-                    self.quorum.survived(node, log, snapshot.map(|point| point.offset));
+                    let kept = Survivor::read(&log.chunks).log;
+                    self.quorum.survived(node, kept, snapshot.map(|point| point.offset));
+                    let mut last = log.chunks.last().into_iter().flat_map(seedlog::record::batches);
+                    if last.any(|batch| batch.is_err()) {
+                        self.quorum.found_torn(node);
+                    }
                 }
                 ShadowName::Partition(id) => self.with_partition(id, |partition, around, tally| {
                     let mut survivor = Survivor::read(&log.chunks);
@@ -283,6 +287,7 @@ impl Checkers {
                 }
             }
             Event::ControllerReplied { offset, .. } => quorum.replied(node, *offset, tally),
+            Event::Damaged { what } => super::quorum::Quorum::damaged(node, what, tally),
             Event::Transaction(note) => self.transaction_noted(note),
             Event::Group(note) => self.group_noted(note),
             Event::OffsetCommitted(note) => self.offset_noted(note),
@@ -292,8 +297,7 @@ impl Checkers {
             | Event::Application(_)
             | Event::Reset(_)
             | Event::Sometimes(_)
-            | Event::SettingWithoutEffect { .. }
-            | Event::Damaged { .. } => {}
+            | Event::SettingWithoutEffect { .. } => {}
         }
         self.applications.invariants.noted(event, &mut self.tally);
     }
