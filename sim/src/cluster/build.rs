@@ -33,10 +33,10 @@ pub struct Cluster {
     pub apps: u32,
 }
 
-/// The cluster id that every disk is formatted with.
-const CLUSTER_ID: &str = "seedlog";
-
 impl Cluster {
+    /// The cluster id that every disk is formatted with.
+    pub const ID: &str = "seedlog";
+
     #[must_use]
     pub fn of(scenario: &Scenario) -> Self {
         Cluster {
@@ -192,7 +192,7 @@ impl Cluster {
     pub fn format(&self, seed: Seed, process: ProcessId, times_formatted: u64) -> Option<Bytes> {
         let node = self.node(process)?;
         let directory = directory(seed, node, times_formatted);
-        Some(MetaProperties { cluster_id: CLUSTER_ID.into(), node, directory }.encode())
+        Some(MetaProperties { cluster_id: Self::ID.into(), node, directory }.encode())
     }
 }
 
@@ -354,7 +354,7 @@ fn server(
     };
     Arc::new(ServerConfig {
         node,
-        cluster_id: CLUSTER_ID.into(),
+        cluster_id: Cluster::ID.into(),
         endpoint: endpoint(&who.to_string()),
         listeners: Default::default(),
         rack,

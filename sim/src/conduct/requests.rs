@@ -24,13 +24,22 @@ pub struct Requests {
     pub dials: u64,
     /// Since the last audit: requests that should be rare, refusals, and attempts to connect.
     rare: BTreeMap<Option<Api>, u32>,
+    /// Of the step's `begun`, and of its `answers`.
+    begun: Vec<Turn>,
+    answered: Vec<Turn>,
+    turns: u64,
 }
+
+/// One turn of a request. The very same request may have several, as when it is sent again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Turn(u64);
 
 #[derive(Clone, Default)]
 struct Line {
     requests: VecDeque<(CorrelationId, Arc<Request>)>,
     /// When the first one's turn came.
     since: Instant,
+    turn: Turn,
     /// The first one needs no answer.
     is_dropped: bool,
     /// A log was created since its turn came, which it does not wait for.
@@ -53,6 +62,27 @@ impl Requests {
             .filter_map(|(conn, line)| Some((*conn, &line.requests.front()?.1)))
     }
 
+    pub fn is_waiting(&self, turn: Turn) -> bool {
+        self.lines.values().any(|line| line.turn == turn && !line.requests.is_empty())
+    }
+
+    /// The requests whose turn has come in this step.
+    pub fn begun<'a>(&self, step: &'a Step<'_>) -> impl Iterator<Item = (Turn, &'a Arc<Request>)> {
+        self.begun.iter().copied().zip(&step.begun)
+    }
+
+    pub fn answers<'a, 'b>(
+        &self,
+        step: &'a Step<'b>,
+    ) -> impl Iterator<Item = (Turn, &'a Answer<'b>)> {
+        self.answered.iter().copied().zip(&step.answers)
+    }
+
+    /// Forgets the requests whose turn has not come.
+    pub fn forget_queued(&mut self) {
+        self.lines.values_mut().for_each(|line| line.requests.truncate(1));
+    }
+
     pub fn has_new_log(&self, conn: ConnId) -> bool {
         self.lines.get(&conn).is_some_and(|line| line.has_new_log)
     }
@@ -63,6 +93,8 @@ impl Requests {
     }
 
     pub fn step(&mut self, step: &mut Step<'_>, court: &mut Court<'_>) {
+        self.begun.clear();
+        self.answered.clear();
         self.take(step);
         for effect in step.effects {
             if let Effect::Respond { to, correlation, .. } | Effect::Served { to, correlation } =
@@ -84,15 +116,14 @@ impl Requests {
             }
         }
         // A replica of the metadata log has one fetch at a time: the leader drops an earlier one.
-        for new in step.begun.iter().filter(|it| it.api() == Api::QuorumFetch) {
+        let begun = self.begun.iter().zip(&step.begun);
+        for (turn, new) in begun.filter(|(_, it)| it.api() == Api::QuorumFetch) {
             let fetcher = |it: &Request| {
                 if let Request::QuorumFetch(it) = it { Some(it.replica) } else { None }
             };
-            for line in self.lines.values_mut() {
-                line.is_dropped |= line
-                    .requests
-                    .front()
-                    .is_some_and(|(_, old)| !Arc::ptr_eq(old, new) && fetcher(old) == fetcher(new));
+            for line in self.lines.values_mut().filter(|line| line.turn < *turn) {
+                line.is_dropped |=
+                    line.requests.front().is_some_and(|(_, old)| fetcher(old) == fetcher(new));
             }
         }
         if self.sent.len() > IN_FLIGHT {
@@ -108,8 +139,7 @@ impl Requests {
             let line = self.lines.entry(*from).or_default();
             line.requests.push_back((*correlation, Arc::clone(request)));
             if line.requests.len() == 1 {
-                line.since = step.now.mono;
-                step.begun.push(Arc::clone(request));
+                self.begin(*from, step);
             }
         } else if let Input::Response { conn, correlation, response } = step.input {
             step.asked = self.sent.remove(&(*conn, *correlation));
@@ -121,6 +151,16 @@ impl Requests {
         } else if let Input::Closed { conn } = step.input {
             self.closed(*conn);
         }
+    }
+
+    /// It is the turn of the first request of a connection, if it has one.
+    fn begin(&mut self, conn: ConnId, step: &mut Step<'_>) {
+        let Some(line) = self.lines.get_mut(&conn) else { return };
+        let Some((_, request)) = line.requests.front() else { return };
+        self.turns += 1;
+        (line.since, line.turn) = (step.now.mono, Turn(self.turns));
+        self.begun.push(line.turn);
+        step.begun.push(Arc::clone(request));
     }
 
     fn sends(&mut self, key: (ConnId, CorrelationId), request: &Arc<Request>) {
@@ -151,12 +191,13 @@ impl Requests {
         rule!(court, AnsweredInTime, first.is_some(), "answers a request twice, or out of turn");
         let Some((_, request)) = first else { return };
         if let Effect::Respond { response, .. } = effect {
-            let is_new = step.begun.iter().any(|begun| Arc::ptr_eq(begun, &request));
+            let is_new = self.begun.contains(&line.turn);
             let waited = (!is_new).then(|| step.now.mono.since(line.since));
+            self.answered.push(line.turn);
             step.answers.push(Answer { request, response, waited });
         }
-        (line.since, line.is_dropped, line.has_new_log) = (step.now.mono, false, false);
-        step.begun.extend(line.requests.front().map(|(_, next)| Arc::clone(next)));
+        (line.is_dropped, line.has_new_log) = (false, false);
+        self.begin(conn, step);
     }
 
     fn audit(&mut self, step: &Step<'_>, court: &mut Court<'_>) {

@@ -22,7 +22,8 @@ pub fn request(number: u64, view: View<'_>) -> Request {
     let mut tool = Tool { view, rng: Seed(number).stream("tool", 0, 0) };
     match tool.rng.below(12) {
         0 | 1 => tool.create(),
-        2..=5 => tool.change(),
+        2..=4 => tool.change(),
+        5 => tool.oversee(),
         6 | 7 => tool.offsets(),
         8 => tool.look_up(),
         9 | 10 => tool.produce(),

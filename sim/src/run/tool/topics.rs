@@ -5,6 +5,7 @@ use std::sync::Arc;
 use seedlog::ids::{NodeId, TopicName, TopicRef};
 use seedlog::message::Request;
 use seedlog::message::admin::{self, ConfigChange, ConfigResource};
+use seedlog::message::overview::DescribeQuorumRequest;
 use seedlog::time::Duration;
 
 use super::{TOPICS, Tool};
@@ -53,6 +54,30 @@ impl Tool<'_> {
             validate_only,
             topics: vec![topic],
         })
+    }
+
+    /// Looks at the quorum and at reassignments, elects leaders, or changes a default of all
+    /// topics that no batch comes near.
+    pub(super) fn oversee(&mut self) -> Request {
+        let partitions = Some(vec![(self.own_topic(), 0)]);
+        let set = ConfigChange::Set("2000000".into());
+        let change = self.one(&[set, ConfigChange::Delete]);
+        let changes = vec![admin::AlterConfig { name: "message.max.bytes".into(), change }];
+        self.one(&[
+            Request::DescribeQuorum(DescribeQuorumRequest),
+            Request::ListPartitionReassignments(admin::ListReassignmentsRequest {
+                partitions: None,
+            }),
+            Request::ElectLeaders(admin::ElectLeadersRequest {
+                election: admin::Election::Preferred,
+                partitions,
+                timeout: Duration::ZERO,
+            }),
+            Request::IncrementalAlterConfigs(admin::AlterConfigsRequest {
+                validate_only: false,
+                resources: vec![(ConfigResource::Broker(None), changes)],
+            }),
+        ])
     }
 
     pub(super) fn change(&mut self) -> Request {

@@ -1,0 +1,129 @@
+//! D8: the controller does what an operator may ask for, and nothing of what they may not.
+
+mod configs;
+mod replicas;
+mod strays;
+mod topics;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{NodeId, PartitionId, TopicName};
+use seedlog::message::admin::ConfigResource;
+use seedlog::message::{Request, Response};
+use seedlog::metadata::{Image, PartitionImage};
+
+pub use self::configs::min_isr_of;
+pub use self::replicas::reassignments;
+pub use self::strays::Stray;
+use super::court::{Court, Step};
+
+/// The error for each part of a request.
+#[derive(Clone, Debug)]
+pub struct Errors(Vec<ErrorCode>);
+
+impl Errors {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others answer no orders of operators")]
+    pub fn are_those_of(&self, response: &Response) -> bool {
+        let told: Vec<ErrorCode> = match response {
+            Response::CreateTopics(it) => it.topics.iter().map(|it| it.error).collect(),
+            Response::DeleteTopics(it) => it.topics.iter().map(|it| it.error).collect(),
+            Response::CreatePartitions(it) => it.topics.iter().map(|it| it.1).collect(),
+            Response::IncrementalAlterConfigs(it) => it.resources.iter().map(|it| it.1).collect(),
+            Response::AlterPartitionReassignments(it) => {
+                it.partitions.iter().map(|it| it.2).collect()
+            }
+            Response::ElectLeaders(it) => it.partitions.iter().map(|it| it.2).collect(),
+            Response::DescribeQuorum(it) => vec![it.error],
+            _ => return false,
+        };
+        told == self.0
+    }
+}
+
+/// The metadata before and after a request.
+#[derive(Clone, Copy)]
+struct Order<'a> {
+    old: &'a Image,
+    new: &'a Image,
+    step: &'a Step<'a>,
+}
+
+/// One part of a request: what it is about, and its error or whether the metadata is as it asks.
+struct Part {
+    about: ConfigResource,
+    outcome: Result<bool, ErrorCode>,
+}
+
+impl Part {
+    fn of(topic: &TopicName, outcome: Result<bool, ErrorCode>) -> Self {
+        Part { about: ConfigResource::Topic(topic.clone()), outcome }
+    }
+}
+
+/// Judges what a request has changed, and tells how it has to be answered. None where its parts
+/// bear on each other.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no orders of operators")]
+pub fn judge(
+    request: &Request,
+    old: &Image,
+    new: &Image,
+    step: &Step<'_>,
+    court: &mut Court<'_>,
+) -> Option<Errors> {
+    let order = Order { old, new, step };
+    let (parts, is_trial) = match request {
+        Request::CreateTopics(it) => (order.create(&it.topics)?, it.validate_only),
+        Request::DeleteTopics(it) => (order.delete(&it.topics), false),
+        Request::CreatePartitions(it) => (order.grow(&it.topics), it.validate_only),
+        Request::AlterPartitionReassignments(it) => (order.reassign(it)?, false),
+        Request::ElectLeaders(it) => (order.elect(it)?, false),
+        Request::IncrementalAlterConfigs(it) => (order.configure(it)?, it.validate_only),
+        Request::DescribeQuorum(_) => return Some(Errors(vec![ErrorCode::None])),
+        _ => return None,
+    };
+    let is_done = is_trial || parts.iter().all(|part| part.outcome != Ok(false));
+    rule!(court, JustController, is_done, "does not carry out {request:?}");
+    let may_change = |about: &ConfigResource| {
+        !is_trial && parts.iter().any(|part| part.outcome.is_ok() && part.about == *about)
+    };
+    let has_same_settings =
+        |about| may_change(about) || old.configs.get(about) == new.configs.get(about);
+    let has_same_partitions = |topic: &TopicName| {
+        may_change(&ConfigResource::Topic(topic.clone()))
+            || may_change(&ConfigResource::Broker(None))
+            || partitions(old, topic).eq(partitions(new, topic))
+    };
+    let stays = old.configs.keys().chain(new.configs.keys()).all(has_same_settings)
+        && old.names.keys().chain(new.names.keys()).all(has_same_partitions);
+    rule!(court, JustController, stays, "changes other metadata for {request:?}");
+    Some(Errors(parts.iter().map(|part| part.outcome.err().unwrap_or_default()).collect()))
+}
+
+fn require(holds: bool, error: ErrorCode) -> Result<(), ErrorCode> {
+    if holds { Ok(()) } else { Err(error) }
+}
+
+/// A request names nothing twice.
+fn only_one<T>(all: &[T], is_same: impl Fn(&T) -> bool) -> Result<(), ErrorCode> {
+    require(all.iter().filter(|it| is_same(it)).count() == 1, ErrorCode::InvalidRequest)
+}
+
+fn partitions<'a>(
+    image: &'a Image,
+    topic: &TopicName,
+) -> impl Iterator<Item = &'a PartitionImage> + use<'a> {
+    let topic = image.names.get(topic).and_then(|id| image.topics.get(id));
+    topic.into_iter().flat_map(|topic| &topic.partitions).map(|it| &**it)
+}
+
+fn partition<'a>(
+    image: &'a Image,
+    topic: &TopicName,
+    partition: i32,
+) -> Option<&'a PartitionImage> {
+    image.partition(PartitionId { topic: *image.names.get(topic)?, partition }).map(|it| &**it)
+}
+
+fn are_replicas(nodes: &[NodeId], image: &Image) -> bool {
+    !nodes.is_empty()
+        && image.brokers.keys().filter(|node| nodes.contains(node)).count() == nodes.len()
+}

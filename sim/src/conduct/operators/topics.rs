@@ -1,0 +1,168 @@
+//! Topics are created, grow and are deleted.
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{NodeId, TopicName, TopicRef, topic_name_fault};
+use seedlog::message::admin::{ConfigResource, CreatableTopic, CreatePartitionsTopic};
+use seedlog::metadata::{Image, PartitionImage};
+
+use super::configs::{Settings, is_topic_setting};
+use super::{Order, Part, are_replicas, only_one, partitions, require};
+
+/// How many partitions one request may create.
+const MOST: usize = 10_000;
+
+/// Kafka's metrics cannot tell '.' from '_'.
+fn collide(one: &str, other: &str) -> bool {
+    one != other && one.replace('.', "_") == other.replace('.', "_")
+}
+
+/// Which replicas new partitions are to have.
+enum Replicas<'a> {
+    Named(Vec<&'a [NodeId]>),
+    Placed { count: usize, factor: usize },
+}
+
+impl Order<'_> {
+    pub(super) fn create(self, topics: &[CreatableTopic]) -> Option<Vec<Part>> {
+        let names = || topics.iter().map(|topic| &topic.name);
+        if names().any(|one| names().any(|other| collide(one, other))) {
+            return None;
+        }
+        let create = |topic: &CreatableTopic| {
+            only_one(topics, |other| other.name == topic.name)?;
+            self.create_one(topic, topics.len() == 1)
+        };
+        Some(topics.iter().map(|topic| Part::of(&topic.name, create(topic))).collect())
+    }
+
+    fn create_one(self, topic: &CreatableTopic, is_alone: bool) -> Result<bool, ErrorCode> {
+        let (name, names) = (&topic.name, &self.old.names);
+        require(topic_name_fault(name).is_none(), ErrorCode::InvalidTopicException)?;
+        require(!names.contains_key(name), ErrorCode::TopicAlreadyExists)?;
+        require(!names.keys().any(|it| collide(it, name)), ErrorCode::InvalidTopicException)?;
+        let mut settings = Settings::new();
+        for (name, value) in &topic.configs {
+            let value = value.as_ref().filter(|value| is_topic_setting(name, value));
+            settings.insert(name.clone(), value.ok_or(ErrorCode::InvalidConfig)?.clone());
+        }
+        let numbers = [topic.num_partitions, topic.replication_factor.into()];
+        let replicas = if let Some((_, first)) = topic.assignments.first() {
+            require(numbers == [-1, -1], ErrorCode::InvalidRequest)?;
+            let of = |index| topic.assignments.iter().find(|it| it.0 == index).map(|it| &it.1[..]);
+            let wanted: Vec<&[NodeId]> = (0..).map_while(of).collect();
+            let is_whole = wanted.len() == topic.assignments.len()
+                && wanted.iter().all(|nodes| nodes.len() == first.len());
+            require(is_whole, ErrorCode::InvalidReplicaAssignment)?;
+            Replicas::Named(wanted)
+        } else {
+            let config = &self.step.scenario.controller;
+            let or = |asked, default| usize::try_from(if asked == -1 { default } else { asked });
+            let count = or(numbers[0], config.num_partitions).unwrap_or(0);
+            let factor = or(numbers[1], config.default_replication_factor.into()).unwrap_or(0);
+            require((1..=MOST).contains(&count), ErrorCode::InvalidPartitions)?;
+            Replicas::Placed { count, factor }
+        };
+        let has = self.new.configs.get(&ConfigResource::Topic(name.clone()));
+        Ok(self.adds(name, &replicas, is_alone)? && has.into_iter().flatten().eq(&settings))
+    }
+
+    pub(super) fn grow(self, topics: &[CreatePartitionsTopic]) -> Vec<Part> {
+        let grow = |topic: &CreatePartitionsTopic| {
+            only_one(topics, |other| other.name == topic.name)?;
+            let had = || partitions(self.old, &topic.name);
+            let first = had().next().ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            let count = usize::try_from(topic.count).unwrap_or(0).saturating_sub(had().count());
+            require((1..=MOST).contains(&count), ErrorCode::InvalidPartitions)?;
+            let replicas = match &topic.assignments {
+                Some(all) => {
+                    require(all.len() == count, ErrorCode::InvalidReplicaAssignment)?;
+                    Replicas::Named(all.iter().map(|nodes| &nodes[..]).collect())
+                }
+                None => {
+                    let factor = (first.replicas.len() - first.adding.len()).max(1);
+                    Replicas::Placed { count, factor }
+                }
+            };
+            self.adds(&topic.name, &replicas, topics.len() == 1)
+        };
+        topics.iter().map(|topic| Part::of(&topic.name, grow(topic))).collect()
+    }
+
+    /// `is_alone`: no other topic's partitions are placed with them.
+    fn adds(
+        self,
+        topic: &TopicName,
+        replicas: &Replicas<'_>,
+        is_alone: bool,
+    ) -> Result<bool, ErrorCode> {
+        let old = self.old;
+        let made: Vec<&PartitionImage> =
+            partitions(self.new, topic).skip(partitions(old, topic).count()).collect();
+        let is_as_asked = match replicas {
+            Replicas::Named(wanted) => {
+                let can_begin = |nodes: &&[NodeId]| {
+                    are_replicas(nodes, old) && nodes.iter().any(|node| old.is_active(*node))
+                };
+                require(wanted.iter().all(can_begin), ErrorCode::InvalidReplicaAssignment)?;
+                made.iter().map(|it| &*it.replicas).eq(wanted.iter().copied())
+            }
+            Replicas::Placed { count, factor } => {
+                let fits = (1..=old.brokers.len()).contains(factor)
+                    && old.brokers.values().any(|broker| broker.is_active());
+                require(fits, ErrorCode::InvalidReplicationFactor)?;
+                made.len() == *count
+                    && made.iter().all(|it| it.replicas.len() == *factor)
+                    && made.iter().all(|it| are_replicas(&it.replicas, old))
+                    && (!is_alone || is_spread(&made, old))
+            }
+        };
+        let begins_in_sync = |state: &&PartitionImage| {
+            state.replicas.iter().filter(|node| old.is_active(**node)).eq(&*state.isr)
+                && state.isr.first() == Some(&state.leader)
+        };
+        Ok(is_as_asked && made.iter().all(begins_in_sync))
+    }
+
+    pub(super) fn delete(self, topics: &[TopicRef]) -> Vec<Part> {
+        let name_of =
+            |topic: &TopicRef| Some(&self.old.topics.get(&self.old.resolve(topic)?)?.name);
+        let delete = |topic: &TopicRef| {
+            require(self.step.scenario.controller.delete_topics, ErrorCode::TopicDeletionDisabled)?;
+            let name = name_of(topic).ok_or(match topic {
+                TopicRef::Id(_) => ErrorCode::UnknownTopicId,
+                TopicRef::Name(name) if name.is_empty() => ErrorCode::InvalidRequest,
+                TopicRef::Name(_) => ErrorCode::UnknownTopicOrPartition,
+            })?;
+            only_one(topics, |other| name_of(other) == Some(name))?;
+            let settings = ConfigResource::Topic(name.clone());
+            Ok(!self.new.names.contains_key(name) && !self.new.configs.contains_key(&settings))
+        };
+        let part = |topic| Part::of(&name_of(topic).cloned().unwrap_or_default(), delete(topic));
+        topics.iter().map(part).collect()
+    }
+}
+
+/// Each replica goes to an active broker first, then to another rack, then where there are fewest.
+fn is_spread(made: &[&PartitionImage], old: &Image) -> bool {
+    let staying = |state: &PartitionImage| -> Vec<NodeId> {
+        state.replicas.iter().copied().filter(|node| !state.removing.contains(node)).collect()
+    };
+    let mut placed: Vec<Vec<NodeId>> = old.partitions().map(|(_, state)| staying(state)).collect();
+    made.iter().all(|state| {
+        let is_best = |(place, node): (usize, &NodeId)| {
+            let taken = &state.replicas[..place];
+            let rank = |node: &NodeId| {
+                let rack = &old.brokers[node].rack;
+                let beside =
+                    taken.iter().filter(|it| rack.is_some() && old.brokers[it].rack == *rack);
+                let leads = placed.iter().filter(|it| place == 0 && it.first() == Some(node));
+                let hosts = placed.iter().filter(|it| it.contains(node));
+                (!old.is_active(*node), beside.count(), leads.count(), hosts.count())
+            };
+            old.brokers.keys().filter(|it| !taken.contains(it)).map(rank).min() == Some(rank(node))
+        };
+        let is_spread = state.replicas.iter().enumerate().all(is_best);
+        placed.push(state.replicas.to_vec());
+        is_spread
+    })
+}
