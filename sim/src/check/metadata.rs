@@ -13,7 +13,8 @@ use super::{Birth, Checkers};
 
 /// Whether a leader comes from outside of ISR and ELR where that is allowed: by the topic's config,
 /// or as the last known leader of a partition that has neither any more (KIP-966). `restarted` are
-/// those whose new incarnations registered in the same step: that takes them out of both.
+/// those whose new incarnations registered in the same step: that takes them out of both, as
+/// the end of their replicas does.
 fn elected_unclean(
     allowed: bool,
     old: &PartitionImage,
@@ -22,7 +23,8 @@ fn elected_unclean(
 ) -> bool {
     let elected = new.leader != NodeId::NONE && new.leader != old.leader;
     let candidate = old.isr.contains(&new.leader) || old.elr.contains(&new.leader);
-    let nobody = old.isr.iter().chain(&*old.elr).all(|node| restarted.contains(node));
+    let is_out = |node: &NodeId| restarted.contains(node) || !new.replicas.contains(node);
+    let nobody = old.isr.iter().chain(&*old.elr).all(is_out);
     let last_known = nobody && old.last_known_elr.first() == Some(&new.leader);
     elected && !candidate && (allowed || last_known)
 }

@@ -83,16 +83,27 @@ impl Chores {
             rule!(court, JustController, may, "does not give {id} back to its preferred leader");
         }
         if due.replica_moves && old.brokers == new.brokers {
-            let is_busy = old.partitions().any(|(_, state)| state.is_reassigning());
-            let has_to = !is_busy && !is_even(old);
-            let moves = new.partitions().any(|(id, is)| {
-                let was = old.partition(id);
-                was.is_some_and(|was| !staying(was).eq(staying(is)))
-            });
-            let may = if has_to { is_even(new) } else { !moves };
+            let may = spreads(old, new);
             rule!(court, JustController, may, "moves replicas without need, or leaves them uneven");
         }
     }
+}
+
+/// Whether replicas are evened out if that is needed and no reassignment is under way, and are
+/// left alone otherwise.
+fn spreads(old: &Image, new: &Image) -> bool {
+    let both = || old.partitions().filter_map(|(id, was)| Some((was, new.partition(id)?)));
+    let moves = both().any(|(was, is)| !staying(was).eq(staying(is)));
+    if both().any(|(was, _)| was.is_reassigning()) {
+        // An election in the same step may have ended the last one.
+        return !moves || both().all(|(was, is)| !was.is_reassigning() || was != is);
+    }
+    let is_gone = |node: &NodeId| !old.brokers.contains_key(node);
+    if both().any(|(was, _)| was.replicas.iter().any(is_gone)) {
+        // A partition may have nowhere to go.
+        return true;
+    }
+    if is_even(old) { !moves } else { is_even(new) }
 }
 
 /// The replicas that a partition has once it is not being reassigned.

@@ -132,7 +132,7 @@ impl Change<'_> {
         let is_unclean = |it: &ElectLeadersRequest| it.election == Election::Unclean;
         let is_allowed = takes_any
             || matches!(self.request, Some(Request::ElectLeaders(it)) if is_unclean(it))
-            || (was.elr.iter().all(|node| self.is_unclean(*node))
+            || (was.elr.iter().all(|node| self.is_unclean(*node) || !is.replicas.contains(node))
                 && was.last_known_elr.contains(&is.leader));
         let is_preferred = is.leader == is.replicas[0]
             && (self.due.preferred_elections

@@ -17,13 +17,14 @@ use seedlog::message::cluster::{
 use seedlog::message::partition::{AlterPartition, AlterPartitionRequest, LeaderRecovery};
 use seedlog::message::raft::QuorumFetchRequest;
 use seedlog::rng::Rng;
-use seedlog::time::Duration;
+use seedlog::time::{Duration, Now};
 
 use super::Term;
 use crate::cluster::Cluster;
 use crate::conduct::court::{Court, Step};
 use crate::conduct::operators::Stray;
 use crate::conduct::requests::Requests;
+use crate::scenario::Scenario;
 
 pub const EVERY: Duration = Duration::from_secs(2);
 
@@ -34,8 +35,8 @@ struct Trial<'a> {
     term: Term,
     controller: Controller,
     requests: Requests,
-    /// The step of the run after which the copy was made.
-    origin: &'a Step<'a>,
+    scenario: &'a Scenario,
+    now: Now,
     connections: u64,
 }
 
@@ -47,23 +48,30 @@ pub fn try_on_copy(
     court: &mut Court<'_>,
 ) {
     let (term, controller, requests) = (term.clone(), controller.clone(), requests.clone());
-    let mut trial = Trial { term, controller, requests, origin, connections: 0 };
-    let mut rng = Rng::from_number(origin.now.mono.as_nanos());
+    let Step { scenario, now, .. } = *origin;
+    let mut trial = Trial { term, controller, requests, scenario, now, connections: 0 };
+    let mut rng = Rng::from_number(now.mono.as_nanos());
     let name = format!("a copy of {}, given stray requests,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
     let is_operator = rng.chance(1, 2);
+    if rng.chance(1, 2) {
+        trial.outage(&mut rng, court);
+    }
     for _ in 0..REQUESTS {
         let mut stray = Stray { image: &trial.term.image, rng: &mut rng };
         let is_order = stray.rng.chance(if is_operator { 7 } else { 2 }, 8);
         let request = if is_order { Some(stray.order()) } else { of_broker(&mut stray) };
         request.into_iter().for_each(|request| trial.ask(request, court));
     }
+    if rng.chance(1, 4) {
+        trial.wait(scenario.controller.unclean_election_interval, &mut rng, court);
+    }
     trial.commit(court);
 }
 
 impl Trial<'_> {
     fn give(&mut self, input: &Input, court: &mut Court<'_>) {
-        let Step { scenario, now, .. } = *self.origin;
+        let (scenario, now) = (self.scenario, self.now);
         let mut out = Effects::new();
         self.controller.step(now, input.clone(), &mut out);
         let mut step = Step::new(scenario, now, input, out.as_slice(), false);
@@ -77,11 +85,44 @@ impl Trial<'_> {
         self.give(&Input::Request { from, correlation: CorrelationId(0), request }, court);
     }
 
+    /// All brokers go, one after the other, and some come back: with their logs, or without.
+    fn outage(&mut self, rng: &mut Rng, court: &mut Court<'_>) {
+        let mut nodes: Vec<NodeId> = self.term.image.brokers.keys().copied().collect();
+        let first = rng.index(nodes.len().max(1));
+        nodes.rotate_left(first);
+        nodes.iter().for_each(|node| self.beat(*node, true, court));
+        self.wait(self.scenario.controller.broker_session_timeout, rng, court);
+        for node in nodes {
+            let mut stray = Stray { image: &self.term.image, rng };
+            let request = registration(&mut stray, node).filter(|_| stray.rng.chance(3, 4));
+            request.into_iter().for_each(|request| self.ask(request, court));
+            self.beat(node, rng.chance(1, 3), court);
+        }
+    }
+
+    fn beat(&mut self, node: NodeId, want_fence: bool, court: &mut Court<'_>) {
+        let Some(epoch) = self.term.image.brokers.get(&node).map(|it| it.epoch) else { return };
+        let (metadata_offset, want_shutdown) = (Offset(epoch.0), false);
+        let beat =
+            BrokerHeartbeatRequest { node, epoch, metadata_offset, want_fence, want_shutdown };
+        self.ask(Request::BrokerHeartbeat(beat), court);
+    }
+
+    /// Time passes, in which it stays the active controller, and most brokers that serve go on.
+    fn wait(&mut self, time: Duration, rng: &mut Rng, court: &mut Court<'_>) {
+        self.now = Now { mono: self.now.mono + time, wall: self.now.wall.saturating_add(time) };
+        let image = Arc::clone(&self.term.image);
+        let alive = image.brokers.keys().filter(|it| image.is_active(**it) && rng.chance(7, 8));
+        alive.for_each(|node| self.beat(*node, false, court));
+        self.commit(court);
+        self.give(&Input::Wake, court);
+    }
+
     /// Its disk and the other voters take all that it has decided, so that it answers.
     fn commit(&mut self, court: &mut Court<'_>) {
         let raft = self.controller.raft();
         let (own, epoch, upto) = (raft.key(), raft.epoch(), raft.last());
-        let voters = raft.describe(self.origin.now).voters;
+        let voters = raft.describe(self.now).voters;
         self.give(&Input::Flushed { log: LogId(0), upto }, court);
         for voter in voters.into_iter().filter(|voter| voter.key != own) {
             let fetch = QuorumFetchRequest {
@@ -110,23 +151,31 @@ fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
             want_fence: stray.rng.chance(1, 2),
             want_shutdown: stray.rng.chance(1, 3),
         }),
-        4 | 5 => {
-            let new = Uuid::random(stray.rng);
-            Request::BrokerRegistration(BrokerRegistrationRequest {
-                node,
-                cluster_id: stray.mostly(&[Cluster::ID], &["another"]).into(),
-                incarnation: stray.mostly(&[new], &[broker.incarnation]),
-                directory: stray.one(&[broker.directory, new]),
-                endpoint: broker.endpoint.clone(),
-                listeners: broker.listeners.clone(),
-                rack: broker.rack.clone(),
-                previous_epoch: stray.one(&[epoch, epoch, BrokerEpoch::NONE]),
-            })
-        }
+        4 | 5 => registration(stray, node)?,
         6 => Request::UnregisterBroker(UnregisterBrokerRequest { node }),
         7 => Request::AllocateProducerIds(AllocateProducerIdsRequest { node, epoch }),
         _ => Request::AlterPartition(proposal(stray, node)?),
     })
+}
+
+/// Mostly of a new incarnation.
+fn registration(stray: &mut Stray<'_>, node: NodeId) -> Option<Request> {
+    let broker = stray.image.brokers.get(&node).or(stray.image.brokers.values().next())?;
+    let new = Uuid::random(stray.rng);
+    Some(Request::BrokerRegistration(BrokerRegistrationRequest {
+        node,
+        cluster_id: stray.mostly(&[Cluster::ID], &["another"]).into(),
+        incarnation: stray.mostly(&[new], &[broker.incarnation]),
+        directory: stray.one(&[broker.directory, broker.directory, new]),
+        endpoint: broker.endpoint.clone(),
+        listeners: broker.listeners.clone(),
+        rack: broker.rack.clone(),
+        previous_epoch: stray.one(&[
+            broker.epoch,
+            BrokerEpoch(broker.epoch.0 - 1),
+            BrokerEpoch::NONE,
+        ]),
+    }))
 }
 
 /// Mostly of a partition's leader, and otherwise of that broker.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog::config::{ServerConfig, Voter};
+use seedlog::event::RaftRole;
 use seedlog::ids::{Endpoint, Offset, Uuid};
 use seedlog::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
 use seedlog::message::raft::ReplicaKey;
@@ -136,8 +137,13 @@ pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
         true => copy.epoch().0 == entries[BATCHES - 1].epoch.0,
         false => copy.durable_vote() == at.raft.durable_vote(),
     };
-    let is_right = out.as_slice().contains(&Effect::Halt) == has_to_halt
-        && (has_to_halt || (keeps_its_word && copy.end_offset() == damage.end(&entries)));
+    // KAFKA-10527.
+    let has_led = is_voter && damage != Damage::NoVote && at.raft.role() == RaftRole::Leader;
+    let is_restored = keeps_its_word
+        && copy.end_offset() == damage.end(&entries)
+        && (!has_led || copy.role() == RaftRole::Resigned);
+    let is_right =
+        out.as_slice().contains(&Effect::Halt) == has_to_halt && (has_to_halt || is_restored);
     let who = if is_voter { "a voter" } else { "an observer" };
     rule!(court, JustVoter, is_right, "as {who} would start wrongly after this damage: {damage:?}");
 }
