@@ -126,7 +126,6 @@ impl Node {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not of the quorum")]
     fn hears(&mut self, asked: &Asked, told: &Response, at: Moment<'_>, court: &mut Court<'_>) {
         let standing = &mut self.standing;
         match (&*asked.request, told) {
