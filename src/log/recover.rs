@@ -238,7 +238,11 @@ impl Log {
     /// Whether the batches allow that `epoch` began at `start`.
     fn agrees(&self, epoch: LeaderEpoch, start: Offset) -> bool {
         let number = self.index.partition_point(|batch| batch.base < start);
-        let before = number > self.index.first() && self.index.get(number - 1).epoch >= epoch;
+        // A power loss may bring back a truncated batch, within which a later epoch had begun.
+        let before = number > self.index.first() && {
+            let batch = self.index.get(number - 1);
+            batch.epoch >= epoch || batch.last >= start
+        };
         let after = number < self.index.end() && self.index.get(number).epoch < epoch;
         !before && !after
     }

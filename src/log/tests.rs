@@ -374,6 +374,20 @@ fn an_empty_follower_takes_the_whole_batch_that_holds_the_leader_s_start() {
 }
 
 #[test]
+fn the_producer_of_a_batch_that_holds_the_log_s_start_outlives_a_truncation() {
+    let mut out = Effects::new();
+    let mut leader = new(config(&[]));
+    lead(&mut leader, 1, &sent(0, 0, 1)).unwrap();
+    let mut log = new(config(&[]));
+    log.reset_with(Offset(2), leader.producers().clone(), &mut out);
+    let holds_start = stamp(&sent(0, 1, 3), Offset(1), LeaderEpoch(1));
+    let next = stamp(&sent(0, 4, 1), Offset(4), LeaderEpoch(1));
+    log.append_as_follower(now(0), &[holds_start, next], &mut out).unwrap();
+    log.truncate(Offset(4), &mut out);
+    assert_eq!(lead(&mut log, 2, &sent(0, 1, 3)), Ok((1, true)));
+}
+
+#[test]
 fn a_fork_shares_and_does_not_see_the_other() {
     let mut log = new(config(&[("segment.records", "3")]));
     for sequence in 0..500 {

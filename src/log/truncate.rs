@@ -180,7 +180,8 @@ impl Log {
             Some(mark) => self.history.marks[mark].clone(),
             None => (Offset::ZERO, Producers::default()),
         };
-        let first = self.index.partition_point(|batch| batch.base < from);
+        // A log may begin within a batch. A mark there has nothing of that batch.
+        let first = self.index.holding(from);
         for batch in self.index.iter_from(first).take_while(|batch| batch.last < end) {
             producers.observe(batch, self.config().sequencing());
         }

@@ -290,3 +290,18 @@ fn a_log_that_comes_back_without_a_batch_is_durable() {
     assert_eq!(recovered.end_offset(), Offset(8));
     assert_eq!(recovered.flushed_offset(), Offset(8));
 }
+
+#[test]
+fn no_epoch_begins_within_a_batch_that_a_power_loss_has_brought_back() {
+    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut log = new(config(&[]));
+    log.append_as_leader(now(0), LeaderEpoch(0), &data(3, 5), &mut out).unwrap();
+    disk.apply(&mut out);
+    let before = disk.batches.clone();
+    log.truncate(Offset::ZERO, &mut out);
+    log.append_as_leader(now(0), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
+    log.append_as_leader(now(0), LeaderEpoch(4), &data(1, 5), &mut out).unwrap();
+    disk.apply(&mut out);
+    disk.batches = before;
+    assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 3));
+}
