@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use indexmap::{IndexMap, IndexSet};
 use rustc_hash::FxBuildHasher;
-use seedlog::ids::{Offset, PartitionId, TopicId};
+use seedlog::ids::{ConnId, CorrelationId, NodeId, Offset, PartitionId, TopicId};
 
 use super::payload::RecordId;
 use super::shadow::{ShadowBatch, ShadowLog};
@@ -16,6 +16,8 @@ use super::words;
 
 /// Failed sends remembered, oldest forgotten first: bounds memory in endless runs.
 const REMEMBERED: usize = 1 << 14;
+/// So many requests may come between the two copies of one.
+const RECENT: usize = 1 << 12;
 
 /// Where a record was committed.
 type LogPosition = (PartitionId, Offset);
@@ -29,6 +31,11 @@ pub struct RecordHistory {
     kept: IndexMap<PartitionId, KeptRecords, FxBuildHasher>,
     /// Records whose send failed for sure.
     failed: IndexSet<RecordId, FxBuildHasher>,
+    /// The Produce requests that have come to brokers last.
+    requests: IndexSet<(NodeId, ConnId, CorrelationId), FxBuildHasher>,
+    /// Records of a request that the network has delivered twice. The second copy may be appended
+    /// though the first was refused, and no producer can know of that.
+    copied: IndexSet<RecordId, FxBuildHasher>,
     /// Per source and partition, the number committed last, and where.
     order: BTreeMap<(PartitionId, u32), (u64, Offset)>,
     /// Per source and partition, the number and offset acknowledged last.
@@ -153,7 +160,7 @@ impl RecordHistory {
     }
 
     fn check_not_failed(&self, record: RecordId, place: LogPosition, tally: &mut Tally) {
-        let failed = self.failed.contains(&record);
+        let failed = self.failed.contains(&record) && !self.copied.contains(&record);
         tally.expect(Check::AbortedRead, !failed, || {
             format!(
                 "the send of record {record} was reported as definitely failed, but it is \
@@ -161,6 +168,23 @@ impl RecordHistory {
                 place.0, place.1
             )
         });
+    }
+
+    /// A request with these records has come to a broker.
+    pub fn requested(
+        &mut self,
+        request: (NodeId, ConnId, CorrelationId),
+        records: impl Iterator<Item = RecordId>,
+    ) {
+        if !self.requests.insert(request) {
+            self.copied.extend(records);
+        }
+        if self.requests.len() > 2 * RECENT {
+            self.requests.drain(..RECENT);
+        }
+        if self.copied.len() > 2 * REMEMBERED {
+            self.copied.drain(..REMEMBERED);
+        }
     }
 
     /// A send failed, and its client says that it surely had no effect.

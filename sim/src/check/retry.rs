@@ -13,6 +13,7 @@ use seedlog::message::produce::{ProducePartition, ProduceResponse};
 use seedlog::message::{Records, Request};
 use seedlog::record::BatchHeader;
 
+use super::payload::RecordId;
 use super::shadow::{ShadowBatch, ShadowLog};
 use super::tally::Check;
 use super::words;
@@ -42,7 +43,12 @@ impl Checkers {
     ) {
         self.transactions.ends.arrived(self.tally.event(), request);
         self.transactions.markers.arrived(self.tally.event(), request);
-        if matches!(**request, Request::Produce(_)) {
+        if let Request::Produce(produce) = &**request {
+            let batches = produce.partitions.iter().flat_map(|it| it.records.chunks());
+            let records = batches.filter_map(ShadowBatch::read).flat_map(|batch| {
+                RecordId::in_batch(&batch.bytes).map(|(record, _)| record).collect::<Vec<_>>()
+            });
+            self.history.requested((node, from, correlation), records);
             let (event, request) = (self.tally.event(), Arc::clone(request));
             self.asked = Some(LastProduce { event, node, from, correlation, request });
         } else {
