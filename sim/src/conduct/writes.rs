@@ -7,7 +7,7 @@ use seedlog::broker::Broker;
 use seedlog::config::{BrokerCompression, TimestampType, TopicConfig};
 use seedlog::coordinator::{group, kind_of};
 use seedlog::ids::{LogId, Offset};
-use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::machine::{Effect, Input};
 use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::produce::{Acks, ProducePartition, ProduceRequest};
@@ -26,8 +26,6 @@ pub struct Writes(BTreeMap<LogId, End>);
 struct End {
     /// The first offset that it has appended since it asked for a flush.
     unflushed: Option<Offset>,
-    /// Where the last flush that it has asked for ends, while that is under way.
-    flushing: Option<Offset>,
     /// The first batch of the active segment, or a later one, and the bytes from there on.
     segment: Option<(BatchHeader, usize)>,
 }
@@ -35,9 +33,6 @@ struct End {
 impl Writes {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log's end")]
     pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
-        if let Input::Flushed { log, upto } = step.input {
-            self.0.entry(*log).or_default().flushing.take_if(|end| *end <= upto.offset);
-        }
         for effect in step.effects {
             match effect {
                 Effect::Append { log, batch, .. } if let Some(own) = replica_of(broker, *log) => {
@@ -50,8 +45,8 @@ impl Writes {
                         stores(request, batch, own, (step, broker), court);
                     }
                 }
-                Effect::Flush { log, upto } if let Some(end) = self.0.get_mut(log) => {
-                    (end.unflushed, end.flushing) = (None, end.unflushed.map(|_| upto.offset));
+                Effect::Flush { log, .. } if let Some(end) = self.0.get_mut(log) => {
+                    end.unflushed = None
                 }
                 Effect::Roll { log } => self.0.entry(*log).or_default().segment = None,
                 Effect::Truncate { log, .. }
@@ -59,21 +54,12 @@ impl Writes {
                 | Effect::Remove { log } => {
                     self.0.remove(log);
                 }
-                Effect::Save { file: FileKey::CleanShutdown, .. } => {
-                    let is_clean = self.0.values().all(|it| it.unflushed.or(it.flushing).is_none());
-                    rule!(
-                        court,
-                        LogKeeping,
-                        is_clean,
-                        "calls its shutdown clean before its logs are flushed"
-                    );
-                }
                 _ => {}
             }
         }
         for effect in step.effects {
             if let Effect::Append { log, .. } = effect
-                && let Some(End { unflushed: Some(from), segment: Some((first, _)), .. }) =
+                && let Some(End { unflushed: Some(from), segment: Some((first, _)) }) =
                     self.0.get(log)
                 && let Some(own) = replica_of(broker, *log)
             {
@@ -92,9 +78,11 @@ impl End {
         self.unflushed.get_or_insert(header.base_offset);
         let (first, bytes) = self.segment.get_or_insert((header, 0));
         let is_first = std::mem::replace(bytes, *bytes + batch.len()) == 0;
-        let TopicConfig { segment_bytes, segment_age, .. } = *own.log().config().topic;
+        let TopicConfig { segment_bytes, segment_age, segment_records, .. } =
+            *own.log().config().topic;
         let begins = own.log().segments().any(|segment| segment.base == first.base_offset);
         let fits = u32::try_from(*bytes).is_ok_and(|bytes| bytes <= segment_bytes)
+            && header.last_offset() - first.base_offset < i64::from(segment_records)
             && (!begins || header.max_timestamp.0 - first.max_timestamp.0 <= millis(segment_age));
         rule!(court, LogKeeping, is_first || fits, "appends to a full segment of {}", own.id());
     }

@@ -1,0 +1,190 @@
+//! D1, D3: what a broker answers is true of its replicas, it refuses only with cause, and lets
+//! nobody wait whom it could answer.
+
+mod fetch;
+mod metadata;
+mod offsets;
+mod produce;
+pub mod strays;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::shard_of;
+use seedlog::error::ErrorCode;
+use seedlog::event::Event;
+use seedlog::ids::{LeaderEpoch, LogId, NodeId, Offset, PartitionId, TopicRef};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::fetch::Isolation;
+use seedlog::message::produce::ProduceRequest;
+use seedlog::message::{Request, Response};
+use seedlog::replica::Replica;
+
+use super::calm::error_of;
+use super::court::{Answer, Court, Step};
+use super::requests::Requests;
+
+pub use self::produce::is_valid;
+
+pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
+    // Otherwise an answer may be of a state that the broker has left since.
+    let mut after = step.effects.iter().skip_while(|it| !matches!(it, Effect::Respond { .. }));
+    let is_steady = is_single(step)
+        && !step.applies_metadata()
+        && !after.any(|it| {
+            matches!(
+                it,
+                Effect::Append { .. }
+                    | Effect::Save { .. }
+                    | Effect::Note(Event::HighWatermark { .. })
+            )
+        });
+    for answer in step.answers.iter().filter(|_| is_steady) {
+        judge(answer, broker, court);
+    }
+    if step.is_audit && !broker.is_shutting_down() {
+        for (_, request) in requests.waiting().filter(|(conn, _)| !requests.has_new_log(*conn)) {
+            let what = request.api().name();
+            rule!(
+                court,
+                AnsweredInTime,
+                has_to_wait(request, broker),
+                "lets {what} wait, which it could answer"
+            );
+        }
+    }
+}
+
+/// Whether no request has had its turn in a step but the one that the step brings.
+pub fn is_single(step: &Step<'_>) -> bool {
+    step.begun.len() <= usize::from(matches!(step.input, Input::Request { .. }))
+}
+
+pub fn replica<'a>(broker: &'a Broker, topic: &TopicRef, partition: i32) -> Option<&'a Replica> {
+    broker.replica(PartitionId { topic: broker.image().resolve(topic)?, partition })
+}
+
+pub fn replica_of(broker: &Broker, log: LogId) -> Option<&Replica> {
+    broker.replicas().map(|(_, own)| own).find(|own| own.log().id() == log)
+}
+
+/// The smallest ISR that takes records with acks=all.
+pub fn min_isr(replica: &Replica) -> usize {
+    let wanted = usize::try_from(replica.log().config().topic.min_insync_replicas);
+    wanted.unwrap_or(usize::MAX).min(replica.replicas().len())
+}
+
+/// Why a broker serves no request about a partition of which it has no replica.
+fn absence(broker: &Broker, topic: &TopicRef, partition: i32) -> ErrorCode {
+    let image = broker.image();
+    let known = image.resolve(topic).filter(|topic| image.topics.contains_key(topic));
+    match known.map(|topic| image.partition(PartitionId { topic, partition })) {
+        Some(Some(_)) => ErrorCode::NotLeaderOrFollower,
+        None if matches!(topic, TopicRef::Id(_)) => ErrorCode::UnknownTopicId,
+        Some(None) | None => ErrorCode::UnknownTopicOrPartition,
+    }
+}
+
+/// KIP-951: who leads a partition, for a client that has asked the wrong broker.
+fn leader_of(broker: &Broker, topic: &TopicRef, partition: i32) -> Option<(NodeId, LeaderEpoch)> {
+    let topic = broker.image().resolve(topic)?;
+    let state = broker.image().partition(PartitionId { topic, partition })?;
+    (state.leader != NodeId::NONE).then_some((state.leader, state.leader_epoch))
+}
+
+/// KIP-320: why a replica must not serve a request of that leader epoch.
+fn fence(replica: &Replica, epoch: LeaderEpoch) -> Option<ErrorCode> {
+    match epoch {
+        _ if epoch > replica.leader_epoch() => Some(ErrorCode::UnknownLeaderEpoch),
+        LeaderEpoch(0..) if epoch < replica.leader_epoch() => Some(ErrorCode::FencedLeaderEpoch),
+        _ => (!replica.leads()).then_some(ErrorCode::NotLeaderOrFollower),
+    }
+}
+
+fn readable_end(replica: &Replica, isolation: Isolation) -> Offset {
+    match isolation {
+        Isolation::ReadUncommitted => replica.high_watermark(),
+        Isolation::ReadCommitted => replica.last_stable_offset(),
+    }
+}
+
+/// Whether the broker leads the partition that has the state of a request's group or transaction.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no single coordinator")]
+fn coordinates(request: &Request, broker: &Broker) -> Option<bool> {
+    let (kind, key) = match request {
+        Request::JoinGroup(it) => (CoordinatorKind::Group, &it.group),
+        Request::SyncGroup(it) => (CoordinatorKind::Group, &it.group),
+        Request::Heartbeat(it) => (CoordinatorKind::Group, &it.group),
+        Request::ConsumerGroupHeartbeat(it) => (CoordinatorKind::Group, &it.group),
+        Request::OffsetCommit(it) => (CoordinatorKind::Group, &it.committer.group),
+        Request::EndTxn(it) => (CoordinatorKind::Transaction, &it.transactional_id),
+        _ => return None,
+    };
+    Some(
+        shard_of(broker.image(), kind, key)
+            .and_then(|id| broker.replica(id))
+            .is_some_and(Replica::leads),
+    )
+}
+
+fn has_to_wait(request: &Request, broker: &Broker) -> bool {
+    if let Request::Fetch(fetch) = request {
+        fetch.partitions.iter().all(|ask| {
+            replica(broker, &ask.topic, ask.partition).is_none_or(|it| {
+                fence(it, ask.current_leader_epoch).is_none()
+                    && (fetch.min_bytes > 1 || !fetch::has_records(it, fetch, ask))
+            })
+        })
+    } else if let Request::Produce(produce @ ProduceRequest { transactional_id: None, .. }) =
+        request
+    {
+        let mut replicas =
+            produce.partitions.iter().filter_map(|it| replica(broker, &it.topic, it.partition));
+        replicas.any(|it| it.leads() && it.high_watermark() < it.log().end_offset())
+    } else if let Request::DeleteRecords(delete) = request {
+        delete.partitions.iter().any(|ask| {
+            let own = replica(broker, &ask.topic, ask.partition);
+            own.is_some_and(|it| it.leads() && it.log().start_offset() >= ask.before)
+        })
+    } else {
+        coordinates(request, broker) != Some(false)
+    }
+}
+
+fn judge(answer: &Answer<'_>, broker: &Broker, court: &mut Court<'_>) {
+    let Answer { request, response, waited } = answer;
+    match (&**request, response) {
+        (Request::Fetch(asked), Response::Fetch(told)) => {
+            fetch::judge(asked, told, *waited, broker, court)
+        }
+        (Request::Produce(asked), Response::Produce(told)) => {
+            produce::judge(asked, told, *waited, broker, court)
+        }
+        (Request::DeleteRecords(asked), Response::DeleteRecords(told)) => {
+            offsets::deletion(asked, told, *waited, broker, court)
+        }
+        (Request::ListOffsets(asked), Response::ListOffsets(told)) if waited.is_none() => {
+            offsets::listed(asked, told, broker, court);
+        }
+        (Request::OffsetForLeaderEpoch(asked), Response::OffsetForLeaderEpoch(told)) => {
+            offsets::epoch_ends(asked, told, broker, court);
+        }
+        (Request::DescribeGroups(asked), Response::DescribeGroups(told)) => {
+            let is_whole =
+                asked.groups.iter().all(|name| told.groups.iter().any(|it| it.group == *name));
+            rule!(court, TrueAnswer, is_whole, "does not describe all of {:?}", asked.groups);
+        }
+        (Request::Metadata(asked), Response::Metadata(told)) => {
+            metadata::judge(asked, told, broker, court);
+        }
+        _ => {
+            let may = coordinates(request, broker) != Some(false) || error_of(response).is_some();
+            rule!(
+                court,
+                TrueAnswer,
+                may,
+                "accepts {}, and is not the coordinator",
+                request.api().name()
+            );
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! D5: a compaction leaves the newest record of each key, and the batches that others go by.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{CleanupPolicy, TopicConfig};
+use seedlog::ids::Offset;
+use seedlog::log::Log;
+use seedlog::machine::{Effect, Effects};
+use seedlog::record::{self, BatchHeader, Record};
+use seedlog::rng::Rng;
+use seedlog::time::Now;
+
+use super::history::misplaced;
+use super::restart::Image;
+use super::retention::active;
+use super::trial::{Stored, Trial};
+use crate::codecs::CODECS;
+
+/// Compacts a copy of the log, and once more when the time of its tombstones is up.
+pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
+    let (mut now, mut stored) = (trial.now, trial.stored.to_vec());
+    let topic = TopicConfig::clone(&trial.own.log().config().topic);
+    let topic = Arc::new(TopicConfig { cleanup_policy: CleanupPolicy::Compact, ..topic });
+    loop {
+        let mut log = Image::of(trial, &stored).open(trial, &mut Effects::new());
+        log.set_topic_config(Arc::clone(&topic));
+        let committed = trial.own.high_watermark().clamp(log.start_offset(), log.end_offset());
+        let upto = active(&log).min(log.last_stable_offset(committed));
+        if upto <= log.start_offset() || !Stored::are_indexed(&stored, &log) {
+            return Ok(());
+        }
+        let old = stored.clone();
+        drive(&mut log, committed, &mut stored, now, rng);
+        let wrong = match Stored::are_indexed(&stored, &log) && !log.is_compacting() {
+            true => misjudged(&log, (&old, &stored), upto, now).or_else(|| misplaced(&log)),
+            false => Some("its batches".into()),
+        };
+        if let Some(what) = wrong {
+            return Err(format!(
+                "that is compacted up to offset {upto}, and is wrong about {what}"
+            ));
+        }
+        if now != trial.now || stored.iter().all(|it| it.header.delete_horizon().is_none()) {
+            return Ok(());
+        }
+        now.wall = now.wall.saturating_add(topic.delete_retention);
+        if now == trial.now {
+            return Ok(());
+        }
+    }
+}
+
+/// Is the disk of a compaction, and gives it its batches in parts of any size.
+fn drive(log: &mut Log, committed: Offset, stored: &mut Vec<Stored>, now: Now, rng: &mut Rng) {
+    let mut out = Effects::new();
+    log.compact(committed, &mut out);
+    // Each of the two passes takes a batch at least from each part.
+    for _ in 0..=2 * stored.len() {
+        for effect in std::mem::take(&mut out).drain() {
+            let at = |offset: Offset| stored.partition_point(|it| it.header.base_offset < offset);
+            if let Effect::Rewrite { from, to, batches, .. } = effect {
+                let range = at(from)..at(to);
+                stored.splice(range, batches.iter().filter_map(Stored::of));
+            } else if let Effect::Load { from, .. } = effect {
+                let part = stored[at(from)..].iter().take(1 + rng.index(2 * stored.len()));
+                let chunks: Vec<Bytes> = part.map(|it| it.bytes.clone()).collect();
+                log.loaded(now, from, &chunks, &mut out);
+            }
+        }
+    }
+}
+
+fn records_of(batch: &Stored) -> Vec<Record> {
+    let plain = record::open_batch(&batch.bytes, Some(CODECS));
+    plain.and_then(|plain| record::records(&plain)).unwrap_or_default()
+}
+
+fn is_aborted(header: &BatchHeader, log: &Log) -> bool {
+    header.is_transactional()
+        && log.aborted(Offset::ZERO, Offset::MAX).any(|it| {
+            it.producer_id == header.producer_id
+                && (it.first..it.last).contains(&header.base_offset)
+        })
+}
+
+fn misjudged(
+    log: &Log,
+    (old, new): (&[Stored], &[Stored]),
+    upto: Offset,
+    now: Now,
+) -> Option<String> {
+    let is_cleaned = |it: &Stored| it.header.base_offset < upto && !it.header.is_control();
+    let counts = |it: &Stored| is_cleaned(it) && !is_aborted(&it.header, log);
+    let all: Vec<Vec<Record>> =
+        old.iter().map(|it| if counts(it) { records_of(it) } else { Vec::new() }).collect();
+    let newest: BTreeMap<&Bytes, Offset> =
+        all.iter().flatten().filter_map(|it| Some((it.key.as_ref()?, it.offset))).collect();
+    let mut new = new.iter().peekable();
+    let (_, wrong) = old.iter().enumerate().find(|(number, batch)| {
+        let header = &batch.header;
+        let left = new.next_if(|it| it.header.base_offset == header.base_offset);
+        if !is_cleaned(batch) {
+            return left.is_none_or(|left| left.bytes != batch.bytes);
+        }
+        // KIP-534.
+        let is_expired = header.delete_horizon().is_some_and(|horizon| horizon <= now.wall);
+        let stays = |it: &&Record| {
+            it.key.as_ref().is_some_and(|key| newest[key] == it.offset)
+                && (it.value.is_some() || !is_expired)
+        };
+        let kept: Vec<Record> = all[*number].iter().filter(stays).cloned().collect();
+        let Some(left) = left else { return !kept.is_empty() || is_needed(log, old, *number) };
+        let horizon = now.wall.saturating_add(log.config().topic.delete_retention);
+        let has_horizon = kept.iter().all(|it| it.value.is_some())
+            || left.header.delete_horizon() == header.delete_horizon().or(Some(horizon));
+        let is_packed = kept.is_empty() || left.header.compression() == header.compression();
+        !has_horizon || !is_packed || records_of(left) != kept
+    })?;
+    Some(format!("the batch at offset {}", wrong.header.base_offset))
+}
+
+/// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
+/// the log ends, or what its producer has to send next.
+fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
+    let header = &all[number].header;
+    let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());
+    number == 0
+        || number + 1 == all.len()
+        || all[number - 1].header.leader_epoch != header.leader_epoch
+        || newest.is_some_and(|newest| newest.base == header.base_offset)
+}

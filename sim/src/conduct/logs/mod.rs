@@ -1,0 +1,249 @@
+//! D5, D6: what a log knows is what its batches say, and it deletes what its settings say.
+
+mod cleaner;
+mod history;
+mod restart;
+mod retention;
+mod sessions;
+mod trial;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::event::Event;
+use seedlog::ids::{LogId, Offset};
+use seedlog::log::decode_offset;
+use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::message::Response;
+use seedlog::replica::Replica;
+use seedlog::time::{Duration, Timestamp};
+
+use self::history::History;
+use super::answers::{replica, replica_of};
+use super::court::{Court, Step};
+
+pub use self::sessions::sequence_after;
+pub use self::trial::Stored;
+
+/// The logs of a broker.
+#[derive(Clone, Default)]
+pub struct Logs {
+    histories: BTreeMap<LogId, History>,
+    /// Where the active segment began when a log was last read, as for a compaction.
+    compacted: BTreeMap<LogId, Offset>,
+    /// How often it has saved its high watermarks, and their sum at the last time.
+    checkpoints: (u64, Option<i64>),
+    /// The checkpoint of high watermarks that it has started with.
+    found: Option<Bytes>,
+    /// The latest time that its clock has shown.
+    latest: Timestamp,
+    /// Files that are not on the disk yet.
+    saving: usize,
+    inputs: u64,
+    audits: usize,
+}
+
+impl Logs {
+    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        self.latest = self.latest.max(step.now.wall);
+        if let Input::Saved { .. } = step.input {
+            self.saving = self.saving.saturating_sub(1);
+        } else if let Input::Flushed { log, upto } = step.input
+            && let Some((history, own)) = self.of(*log, broker)
+        {
+            history.flushed(*upto, own.log());
+        }
+        self.follow(step, broker, court);
+        for effect in step.effects {
+            self.effect(effect, step, broker, court);
+        }
+        if step.applies_metadata() {
+            broker.replicas().for_each(|(_, own)| self.hosts(own, step, court));
+        }
+        if step.is_audit && !broker.is_shutting_down() {
+            self.audit(step, broker, court);
+        }
+    }
+
+    fn of<'a>(&mut self, log: LogId, broker: &'a Broker) -> Option<(&mut History, &'a Replica)> {
+        Some((self.histories.get_mut(&log)?, replica_of(broker, log)?))
+    }
+
+    /// Tells the histories what the step has written.
+    fn follow(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        for effect in step.effects {
+            if let Effect::Truncate { log, to } = effect
+                && let Some((history, own)) = self.of(*log, broker)
+            {
+                let (id, may) = (own.id(), may_truncate(history, *to, own, step, broker));
+                rule!(court, JustReplica, may, "truncates {id} to offset {to} without cause");
+            }
+        }
+        let latest = self.latest;
+        for effect in step.effects {
+            if let Some((history, own)) = log_of(effect).and_then(|log| self.of(log, broker)) {
+                history.effect(effect, own, latest, court);
+            }
+        }
+        for effect in step.effects {
+            if let Effect::Append { log, .. } | Effect::Truncate { log, .. } = effect
+                && let Some((history, own)) = self.of(*log, broker)
+            {
+                history.written(own, court);
+            }
+        }
+    }
+
+    /// New metadata may have opened a log, or changed its settings.
+    fn hosts(&mut self, own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
+        let (id, log, run) = (own.id(), own.log(), step.scenario.phases.safety);
+        if let Some(history) = self.histories.get_mut(&log.id()) {
+            return history.configured(log, run);
+        }
+        self.histories.entry(log.id()).or_insert(History::opened(log, run)).judge(own, court);
+        let text = String::from_utf8_lossy(self.found.as_deref().unwrap_or_default());
+        let name = format!("{} {} ", id.topic, id.partition);
+        let saved = text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
+        let end = own.epoch_start().unwrap_or(log.end_offset());
+        let mark = Offset(saved.unwrap_or(0)).min(end).max(log.start_offset());
+        // A leader whose ISR is itself commits at once.
+        let has = own.high_watermark() == mark || (own.leads() && own.high_watermark() > mark);
+        rule!(court, LogKeeping, has, "opens {id} with another high watermark than it has saved");
+    }
+
+    fn audit(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        self.audits += 1;
+        for (turn, (_, own)) in (self.audits..).zip(broker.replicas()) {
+            let log = own.log().id();
+            let compacted = self.compacted.get(&log).copied().unwrap_or_default();
+            retention::chores(own, compacted, step, court);
+            let Some(history) = self.histories.get_mut(&log) else { continue };
+            history.audit(own, self.latest, court);
+            // It takes a pass over the whole log.
+            if turn.is_multiple_of(32) {
+                history.judge(own, court);
+                has_indexed_its_disk(own, step, broker, court);
+            }
+        }
+        // Until it has acted on the metadata, it keeps all. One is the metadata log.
+        let has_strays =
+            (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
+        let may = !has_strays || court.may_owe(("strays", step.logs_on_disk), Duration::ZERO);
+        rule!(court, LogKeeping, may, "keeps the log of a partition that it does not host");
+        let (count, saved) = &mut self.checkpoints;
+        if *saved.get_or_insert(high_watermarks(broker)) != high_watermarks(broker) {
+            let every = step.scenario.broker.high_watermark_checkpoint_interval;
+            let may = court.may_owe(("checkpoint", count), 2 * every);
+            rule!(court, LogKeeping, may, "has not saved its high watermarks within {every:?}");
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log")]
+    fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        let of = |log: &LogId| replica_of(broker, *log);
+        self.saving += usize::from(matches!(effect, Effect::Save { .. }));
+        match effect {
+            Effect::Remove { log } => {
+                self.compacted.remove(log);
+                self.histories.remove(log);
+            }
+            Effect::Save { file: FileKey::HighWatermarks, .. } => {
+                self.checkpoints = (self.checkpoints.0 + 1, Some(high_watermarks(broker)));
+            }
+            Effect::Save { file: FileKey::CleanShutdown, .. } => {
+                let is_clean = broker.replicas().map(|(_, own)| own.log()).all(|log| {
+                    let history = self.histories.get(&log.id());
+                    history.is_none_or(|it| it.durable(log) >= log.end_offset())
+                });
+                rule!(
+                    court,
+                    LogKeeping,
+                    is_clean,
+                    "calls its shutdown clean before all is flushed"
+                );
+            }
+            Effect::Load { log, .. } if let Some(own) = of(log) => {
+                let upto = self.compacted.entry(*log).or_default();
+                *upto = retention::active(own.log()).max(*upto);
+            }
+            Effect::Save { file: FileKey::LogStart(log), value } if let Some(own) = of(log) => {
+                let (id, start) = (own.id(), decode_offset(value).unwrap_or_default());
+                let may = retention::may_begin_at(start, own, step, broker, court);
+                rule!(court, LogKeeping, may, "deletes {id} below offset {start} without cause");
+            }
+            Effect::Trim { log, .. } if let Some(own) = of(log) => {
+                let mut before = step.effects.iter().take_while(|other| *other != effect);
+                let (id, key) = (own.id(), FileKey::Producers(*log));
+                let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == key);
+                let may =
+                    own.log().producers().is_empty() || before.any(saves) || step.begun.len() > 1;
+                rule!(court, LogKeeping, may, "deletes batches of {id} without saving producers");
+            }
+            Effect::Rewrite { log, .. } => self.judge(*log, broker, court),
+            Effect::Note(
+                Event::LeaderStarted { partition, .. } | Event::FollowerStarted { partition, .. },
+            ) if let Some(own) = broker.replica(*partition) => {
+                self.judge(own.log().id(), broker, court);
+            }
+            _ => {}
+        }
+    }
+
+    fn judge(&mut self, log: LogId, broker: &Broker, court: &mut Court<'_>) {
+        let latest = self.latest;
+        if let Some((history, own)) = self.of(log, broker) {
+            history.audit(own, latest, court);
+            history.judge(own, court);
+        }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no history needs the others")]
+fn log_of(effect: &Effect) -> Option<LogId> {
+    match effect {
+        Effect::Append { log, .. }
+        | Effect::Truncate { log, .. }
+        | Effect::Rewrite { log, .. }
+        | Effect::Save { file: FileKey::LogStart(log) | FileKey::LeaderEpochs(log), .. } => {
+            Some(*log)
+        }
+        _ => None,
+    }
+}
+
+fn high_watermarks(broker: &Broker) -> i64 {
+    broker.replicas().map(|(_, own)| own.high_watermark().0).sum()
+}
+
+/// Once a log is open, only its leader's answer truncates it.
+fn may_truncate(
+    history: &History,
+    to: Offset,
+    own: &Replica,
+    step: &Step<'_>,
+    broker: &Broker,
+) -> bool {
+    let Some((_, Response::Fetch(told))) = step.heard() else { return false };
+    told.partitions.iter().any(|told| {
+        replica(broker, &told.topic, told.partition).is_some_and(|it| it.id() == own.id())
+            && history.may_truncate(to, told)
+    })
+}
+
+fn has_indexed_its_disk(own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    let (id, start) = (own.id(), own.log().start_offset());
+    // The checkers hear of this step's writes later, and forget a topic as soon as it is deleted.
+    let only_talks =
+        step.effects.iter().all(|it| matches!(it, Effect::Send { .. } | Effect::Respond { .. }));
+    if only_talks && court.checkers.image().partition(id).is_some() {
+        let indexed = own.log().batches().map(|batch| batch.base).filter(|base| *base >= start);
+        let is_same = indexed.eq(court.checkers.written(broker.setup().server.node, id, start));
+        rule!(
+            court,
+            LogKnowledge,
+            is_same,
+            "has other batches of {id} in its index than on its disk"
+        );
+    }
+}

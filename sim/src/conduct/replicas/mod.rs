@@ -1,0 +1,209 @@
+//! D4: a replica has the role that the metadata gives it. A leader goes by its followers' fetches,
+//! and a follower by its leader's answers.
+
+mod follower;
+mod isr;
+mod leader;
+
+use std::collections::BTreeMap;
+
+use seedlog::broker::Broker;
+use seedlog::event::Event;
+use seedlog::ids::{NodeId, Offset, PartitionId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::fetch::FetchRequest;
+use seedlog::message::{Request, Response};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+
+use self::follower::Backoffs;
+use self::leader::Leadership;
+use super::answers::replica_of;
+use super::court::{Court, Step};
+use super::requests::Requests;
+
+/// The roles of a broker's replicas.
+#[derive(Clone, Default)]
+pub struct Leaderships {
+    led: BTreeMap<PartitionId, Leadership>,
+    /// Those that may have something to commit after this step, each with who has fetched.
+    moved: Vec<(PartitionId, Option<NodeId>)>,
+    backoffs: Backoffs,
+}
+
+impl Leaderships {
+    pub fn step(
+        &mut self,
+        step: &Step<'_>,
+        broker: &Broker,
+        requests: &Requests,
+        court: &mut Court<'_>,
+    ) {
+        if step.applies_metadata() {
+            self.take_roles(step, broker);
+        }
+        if let Some((Request::AlterPartition(request), _)) = step.heard() {
+            for asked in &request.partitions {
+                if let Some((leadership, own)) = self.of(asked.partition, broker) {
+                    leadership.answered(asked, own, step);
+                }
+            }
+        }
+        for request in &step.begun {
+            if let Request::Fetch(fetch) = &**request {
+                self.fetched(fetch, step.answer_to(request), step, broker, court);
+            }
+        }
+        step.effects.iter().for_each(|effect| self.effect(effect, step, broker, court));
+        self.backoffs.step(step, broker, court);
+        if !broker.is_shutting_down() {
+            self.duties(step, broker, court);
+        }
+        self.moved.clear();
+        if step.is_audit && !broker.is_shutting_down() && is_registered(broker) {
+            roles(broker, court);
+            for (id, leadership) in &self.led {
+                let Some(own) = broker.replica(*id) else { continue };
+                leadership.audit(own, step, broker, court);
+                leadership.insists(own, broker, requests, court);
+            }
+        }
+    }
+
+    fn take_roles(&mut self, step: &Step<'_>, broker: &Broker) {
+        self.led.retain(|id, leadership| {
+            let Some(own) = broker.replica(*id) else { return false };
+            leadership.followers.retain(|node, _| own.replicas().contains(node));
+            own.leads() && own.leader_epoch() == leadership.epoch
+        });
+        for note in step.notes() {
+            if let Event::LeaderStarted { partition, .. } = note
+                && let Some(own) = broker.replica(*partition)
+                && let Some(isr) = own.isr_view()
+            {
+                self.led.insert(*partition, Leadership::begin(own, &isr, step.now.mono));
+            }
+        }
+    }
+
+    fn of<'a>(
+        &mut self,
+        id: PartitionId,
+        broker: &'a Broker,
+    ) -> Option<(&mut Leadership, &'a Replica)> {
+        Some((self.led.get_mut(&id)?, broker.replica(id)?))
+    }
+
+    fn fetched(
+        &mut self,
+        fetch: &FetchRequest,
+        told: Option<&Response>,
+        step: &Step<'_>,
+        broker: &Broker,
+        court: &mut Court<'_>,
+    ) {
+        let Some((node, incarnation)) = fetch.replica else { return };
+        let told = if let Some(Response::Fetch(told)) = told { &told.partitions[..] } else { &[] };
+        let registered = broker.image().brokers.get(&node).map(|it| it.epoch);
+        for (index, ask) in fetch.partitions.iter().enumerate() {
+            let Some(topic) = broker.image().resolve(&ask.topic) else { continue };
+            let id = PartitionId { topic, partition: ask.partition };
+            let Some((leadership, own)) = self.of(id, broker) else { continue };
+            if told.get(index).is_some_and(|it| !it.error.is_ok() || it.diverging.is_some()) {
+                continue;
+            }
+            // KIP-903. A broker that is about to stop answers no fetch, and counts none.
+            let may = Some(incarnation) >= registered || broker.is_shutting_down();
+            rule!(court, JustReplica, may, "counts a fetch of {id} by an earlier life of b{node}");
+            leadership.fetched((node, incarnation), ask.fetch_offset, own, step);
+            self.moved.push((id, Some(node)));
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no leadership")]
+    fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        match effect {
+            Effect::Append { log, .. } if let Some(own) = replica_of(broker, *log) => {
+                if let Some(leadership) = self.led.get_mut(&own.id()) {
+                    leadership.appended(own, step.now.mono);
+                    self.moved.push((own.id(), None));
+                }
+            }
+            Effect::Note(Event::Isr { partition, view }) => {
+                if let Some((leadership, own)) = self.of(*partition, broker) {
+                    leadership.noted(view, own, (step, broker), court);
+                    self.moved.push((*partition, None));
+                }
+            }
+            Effect::Note(Event::HighWatermark { partition, offset, leads: true, .. }) => {
+                if let Some((leadership, own)) = self.of(*partition, broker) {
+                    leadership.commits(*offset, own, (step, broker), court);
+                }
+            }
+            Effect::Send { request, .. } if let Request::AlterPartition(request) = &**request => {
+                for asked in &request.partitions {
+                    if let Some((leadership, own)) = self.of(asked.partition, broker) {
+                        leadership.sends(asked, own, step, court);
+                    }
+                }
+            }
+            Effect::Send { request, .. } if let Request::BrokerHeartbeat(beat) = &**request => {
+                let is_true = beat.metadata_offset
+                    < broker.raft().high_watermark().max(Offset::ZERO)
+                    && (beat.want_shutdown == broker.is_shutting_down()
+                        || !broker.setup().broker.controlled_shutdown
+                        || !broker.image().is_active(beat.node));
+                rule!(court, JustReplica, is_true, "tells the controller what is not so: {beat:?}");
+            }
+            _ => {}
+        }
+    }
+
+    /// What a leader has to do in the very step that makes it possible.
+    fn duties(&self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        for (id, fetcher) in &self.moved {
+            let Some((leadership, own)) = self.led.get(id).zip(broker.replica(*id)) else {
+                continue;
+            };
+            leadership.has_committed(own, (step, broker), court);
+            if let Some(node) = fetcher {
+                leadership.has_expanded(*node, own, broker, court);
+            }
+        }
+        if *step.input == Input::Wake
+            && let Some((id, node)) =
+                self.led.iter().find_map(|(id, it)| Some((id, it.overlooked(step)?)))
+        {
+            rule!(court, JustReplica, false, "keeps b{node} in the ISR of {id}, which lags");
+        }
+    }
+}
+
+/// Whether its metadata has this life of it. Until then it does not act on that.
+pub(super) fn is_registered(broker: &Broker) -> bool {
+    let registered = broker.image().brokers.get(&broker.setup().server.node);
+    registered.is_some_and(|it| it.epoch == broker.epoch())
+}
+
+fn roles(broker: &Broker, court: &mut Court<'_>) {
+    let (me, image) = (broker.setup().server.node, broker.image());
+    let assigned = || image.partitions().filter(|(_, state)| state.replicas.contains(&me));
+    let hosts = assigned().map(|(id, _)| id).eq(broker.replicas().map(|(id, _)| id));
+    rule!(court, JustReplica, hosts, "hosts other partitions than its metadata says");
+    for ((id, state), (_, own)) in assigned().zip(broker.replicas()) {
+        let leader = if own.leads() { me } else { own.follows().unwrap_or(NodeId::NONE) };
+        let is_ahead = own.partition_epoch() > state.partition_epoch;
+        let agrees = (leader, own.leader_epoch()) == (state.leader, state.leader_epoch)
+            && Some(&own.log().config().topic) == image.topic_config(id.topic)
+            && (is_ahead
+                || (*own.replicas() == state.replicas
+                    && own.isr_view().is_none_or(|isr| isr.committed == state.isr)));
+        let may = agrees || court.may_owe(("role", id), Duration::ZERO);
+        rule!(
+            court,
+            JustReplica,
+            may,
+            "has another leader, ISR or setting of {id} than its metadata"
+        );
+    }
+}
