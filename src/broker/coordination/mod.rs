@@ -37,11 +37,18 @@ pub(super) struct Coordinators {
     groups: Host<GroupCoordinator>,
     transactions: Host<TransactionCoordinator>,
     gathers: Gathers,
+    /// The outcome of a marker was passed on since the last markers were taken.
+    has_new_outcomes: bool,
 }
 
 impl Coordinators {
     pub(super) fn new() -> Self {
-        Coordinators { groups: Host::new(), transactions: Host::new(), gathers: Gathers::default() }
+        Coordinators {
+            groups: Host::new(),
+            transactions: Host::new(),
+            gathers: Gathers::default(),
+            has_new_outcomes: false,
+        }
     }
 
     /// A new step begins: forgets which coordinators the last one has called.
@@ -52,7 +59,12 @@ impl Coordinators {
 
     /// Takes the markers that the transaction coordinators have to write to their partitions.
     pub(super) fn take_markers(&mut self) -> Vec<PendingMarker> {
+        self.has_new_outcomes = false;
         self.transactions.take(TransactionCoordinator::take_markers)
+    }
+
+    pub(super) fn has_new_outcomes(&self) -> bool {
+        self.has_new_outcomes
     }
 
     /// Joins the answers to requests that were divided among coordinators.
@@ -108,6 +120,14 @@ impl Coordinators {
     ) -> Option<Offset> {
         let shard = shard_of(image, CoordinatorKind::Group, group)?;
         self.groups.served_by(shard)?.committed(group, topic, partition)
+    }
+
+    pub(super) fn of_groups(&self, id: PartitionId) -> Option<&GroupCoordinator> {
+        self.groups.served_by(id)
+    }
+
+    pub(super) fn of_transactions(&self, id: PartitionId) -> Option<&TransactionCoordinator> {
+        self.transactions.served_by(id)
     }
 
     /// Serves a request to a coordinator.
@@ -262,6 +282,7 @@ impl Coordinators {
         delivery: MarkerOutcome,
         out: &mut Effects,
     ) {
+        self.has_new_outcomes = true;
         let topic = CoordinatorKind::Transaction.topic();
         let Some(topic) = resources.replicas.node.image().names.get(topic) else { return };
         let id = PartitionId { topic: *topic, partition: errand.shard };

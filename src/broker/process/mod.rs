@@ -28,6 +28,8 @@ use crate::broker::shutdown::Shutdown;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
 use crate::broker::{BrokerSetup, controller_channel, lookup};
 use crate::channel::Turns;
+use crate::coordinator::group::GroupCoordinator;
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::error::ErrorCode;
 use crate::format;
 use crate::ids::{BrokerEpoch, CallId, ConnId, LogId, Offset, PartitionId, TopicName, Uuid};
@@ -206,6 +208,18 @@ impl Broker {
         partition: i32,
     ) -> Option<Offset> {
         self.coordinators.committed(self.image(), group, topic, partition)
+    }
+
+    /// The coordinator of a partition of `__consumer_offsets`, if it serves here.
+    #[must_use]
+    pub fn group_coordinator(&self, id: PartitionId) -> Option<&GroupCoordinator> {
+        self.coordinators.of_groups(id)
+    }
+
+    /// The coordinator of a partition of `__transaction_state`, if it serves here.
+    #[must_use]
+    pub fn transaction_coordinator(&self, id: PartitionId) -> Option<&TransactionCoordinator> {
+        self.coordinators.of_transactions(id)
     }
 
     /// What this broker knows of a user's password.
@@ -423,6 +437,11 @@ impl Broker {
             Input::Identified { from, who } => self.access.identified(from, who),
         }
         self.settle(now, out);
+        // A marker for a deleted partition is done while the step settles. That may complete its
+        // transaction, and the followers' fetches have to hear of that record, too.
+        while self.coordinators.has_new_outcomes() {
+            self.settle(now, out);
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::time::Instant;
 
 /// What a timer is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {
+pub enum Timer {
     /// Look for expired offsets and empty groups.
     Expire,
     /// The records under a waiting answer should be committed by now.
@@ -32,7 +32,7 @@ pub(super) enum Timer {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Deadlines {
     ordered: Arc<BTreeSet<(Instant, Timer)>>,
-    by_timer: Arc<BTreeMap<Timer, Instant>>,
+    pub by_timer: Arc<BTreeMap<Timer, Instant>>,
 }
 
 impl Deadlines {

@@ -13,20 +13,20 @@ use crate::error::ErrorCode;
 use crate::ids::{Offset, ProducerId};
 use crate::message::commit::Committer;
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct Group {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Group {
     pub offsets: Offsets,
     pub kind: Kind,
     /// The offset after the last record about this group.
     pub end: Offset,
     /// The group has had committed offsets. As in Kafka it stays after the last one is gone, until
     /// the next check for expired offsets.
-    had_offsets: bool,
+    pub had_offsets: bool,
 }
 
 /// The protocol that a group's members speak. A group that only has offsets is a classic one.
-#[derive(Clone, Debug)]
-pub(super) enum Kind {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind {
     Classic(ClassicGroup),
     /// KIP-848.
     Consumer(ConsumerGroup),
@@ -35,7 +35,7 @@ pub(super) enum Kind {
 /// All groups of a coordinator.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Groups {
-    by_name: Arc<BTreeMap<Arc<str>, Arc<Group>>>,
+    pub by_name: Arc<BTreeMap<Arc<str>, Arc<Group>>>,
     /// The groups for which each producer's open transaction is about to commit offsets.
     open: Arc<BTreeMap<ProducerId, BTreeSet<Arc<str>>>>,
 }
@@ -72,7 +72,7 @@ impl Group {
     ///
     /// # Errors
     /// The error that the committer gets.
-    pub fn check_commit(
+    pub(super) fn check_commit(
         &self,
         by: &Committer,
         transactional: bool,
@@ -86,7 +86,7 @@ impl Group {
 
     /// Whether the group has no members, and none is joining.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         match &self.kind {
             Kind::Classic(classic) => classic.state == State::Empty,
             Kind::Consumer(consumer) => consumer.members.is_empty(),
@@ -95,7 +95,7 @@ impl Group {
 
     /// Whether a member subscribes to the topic, as far as the coordinator can tell.
     #[must_use]
-    pub fn is_subscribed(&self, topic: &str) -> bool {
+    pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         match &self.kind {
             Kind::Classic(classic) => classic.is_subscribed(topic),
             Kind::Consumer(consumer) => consumer.is_subscribed(topic),

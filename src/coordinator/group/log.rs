@@ -20,7 +20,7 @@ pub(super) struct CoordinatorLog {
     /// The offset after the last record that was replayed or appended.
     end: Offset,
     high_watermark: Offset,
-    waiting: WaitingList,
+    pub waiting: WaitingList,
     /// How many member ids this coordinator has made in its epoch.
     ids_made: u32,
     /// The members whose offsets open transactions are about to commit, for checkers.

@@ -21,6 +21,7 @@ mod embedded;
 mod expire;
 mod fetch;
 mod groups;
+pub mod inside;
 mod log;
 mod offsets;
 mod read;

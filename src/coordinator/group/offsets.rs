@@ -13,7 +13,7 @@ pub(super) type Partition = (TopicName, i32);
 
 /// A committed offset, as its record in the coordinator's log says it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Commit {
+pub struct Commit {
     /// The id of the topic; [`TopicId::ZERO`] if an older broker has written the record without it.
     pub topic_id: TopicId,
     pub offset: Offset,
@@ -28,14 +28,14 @@ pub(super) struct Commit {
 impl Commit {
     /// Whether the commit is about the topic that has this name now, not about a deleted one.
     #[must_use]
-    pub fn is_of(&self, topic: &TopicName, image: &Image) -> bool {
+    pub(super) fn is_of(&self, topic: &TopicName, image: &Image) -> bool {
         let now = image.names.get(topic);
         now.is_some_and(|id| self.topic_id == TopicId::ZERO || self.topic_id == *id)
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Offsets {
+pub struct Offsets {
     pub committed: BTreeMap<Partition, Commit>,
     /// Offsets that count once the producer's transaction is committed.
     pub pending: BTreeMap<ProducerId, BTreeMap<Partition, Commit>>,
@@ -43,41 +43,41 @@ pub(super) struct Offsets {
 
 impl Offsets {
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.committed.is_empty() && self.pending.is_empty()
     }
 
     /// Whether an open transaction is about to commit an offset for the partition.
     #[must_use]
-    pub fn is_unstable(&self, partition: &Partition) -> bool {
+    pub(super) fn is_unstable(&self, partition: &Partition) -> bool {
         self.pending.values().any(|staged| staged.contains_key(partition))
     }
 
     /// Whether an offset of the partition is committed, or about to be.
     #[must_use]
-    pub fn knows(&self, partition: &Partition) -> bool {
+    pub(super) fn knows(&self, partition: &Partition) -> bool {
         self.committed.contains_key(partition) || self.is_unstable(partition)
     }
 
     /// Partitions whose offsets, committed and pending, all belong to deleted topics.
-    pub fn of_deleted(&self, image: &Image) -> BTreeSet<Partition> {
+    pub(super) fn of_deleted(&self, image: &Image) -> BTreeSet<Partition> {
         let all = || self.committed.iter().chain(self.pending.values().flatten());
         let is_of = |(partition, commit): &(&Partition, &Commit)| commit.is_of(&partition.0, image);
         let living: BTreeSet<&Partition> = all().filter(is_of).map(|(key, _)| key).collect();
         all().map(|(key, _)| key).filter(|key| !living.contains(key)).cloned().collect()
     }
 
-    pub fn commit(&mut self, partition: Partition, commit: Commit) {
+    pub(super) fn commit(&mut self, partition: Partition, commit: Commit) {
         self.committed.insert(partition, commit);
     }
 
-    pub fn stage(&mut self, producer: ProducerId, partition: Partition, commit: Commit) {
+    pub(super) fn stage(&mut self, producer: ProducerId, partition: Partition, commit: Commit) {
         self.pending.entry(producer).or_default().insert(partition, commit);
     }
 
     /// Removes the partition's offset. Pending ones go, too: their records are older than this
     /// tombstone.
-    pub fn remove(&mut self, partition: &Partition) {
+    pub(super) fn remove(&mut self, partition: &Partition) {
         self.committed.remove(partition);
         self.pending.retain(|_, staged| {
             staged.remove(partition);
@@ -86,7 +86,7 @@ impl Offsets {
     }
 
     /// A producer's transaction ends. Gives the offsets that it has committed.
-    pub fn end_transaction(
+    pub(super) fn end_transaction(
         &mut self,
         producer: ProducerId,
         commit: bool,

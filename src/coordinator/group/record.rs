@@ -16,10 +16,8 @@ use crate::record::schema::{Corrupt, Reader, Writer};
 use crate::time::Timestamp;
 
 pub(super) use classic::{ClassicMemberValue, ClassicValue};
-pub(super) use consumer::{
-    ClassicMetadata, ConsumerRecord, CurrentValue, Held, MemberState, MemberValue, Partitions,
-    PatternValue, by_topic,
-};
+pub use consumer::{ClassicMetadata, CurrentValue, MemberState, MemberValue, PatternValue};
+pub(super) use consumer::{ConsumerRecord, Held, Partitions, by_topic};
 
 /// One record about a group.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use crate::message::{Request, Response};
 
 /// What to do once everything below an offset is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Waiting {
+pub enum Waiting {
     /// Send an answer. The request is kept to be able to refuse it instead.
     Answer {
         to: Requester,
@@ -34,7 +34,7 @@ pub(super) enum Waiting {
 #[derive(Clone, Debug, Default)]
 pub(super) struct WaitingList {
     next: u64,
-    entries: BTreeMap<(Offset, u64), Waiting>,
+    pub entries: BTreeMap<(Offset, u64), Waiting>,
 }
 
 impl WaitingList {

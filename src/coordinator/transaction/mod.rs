@@ -27,6 +27,7 @@ use bytes::Bytes;
 
 pub use entry::Entry;
 pub use markers::{MarkerKey, MarkerOutcome, PendingMarker};
+pub use pending::Transition;
 
 use crate::coordinator::transaction::decide::Rules;
 use crate::coordinator::transaction::markers::Markers;

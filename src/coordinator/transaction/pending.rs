@@ -68,7 +68,25 @@ pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
+/// A pending transition, for checkers.
+#[derive(Clone, Copy, Debug)]
+pub struct Transition<'a> {
+    /// None if the transactional id is removed.
+    pub entry: Option<&'a Entry>,
+    /// The answer that waits for it.
+    pub response: Option<&'a Response>,
+}
+
 impl TransactionCoordinator {
+    /// What is appended for a transactional id and not committed yet.
+    #[must_use]
+    pub fn transition(&self, id: &str) -> Option<Transition<'_>> {
+        self.pending.get(id).map(|pending| Transition {
+            entry: pending.entry.as_ref(),
+            response: pending.waiting.as_ref().map(|waiting| &waiting.response),
+        })
+    }
+
     /// Appends the record of a transition, and makes that the pending one.
     ///
     /// # Errors

@@ -10,8 +10,8 @@ use crate::coordinator::group::record::ClassicMemberValue;
 use crate::message::group::JoinGroupRequest;
 use crate::time::Duration;
 
-#[derive(Clone, Debug)]
-pub(in crate::coordinator::group) struct ClassicMember {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClassicMember {
     pub instance: Option<Arc<str>>,
     pub client_id: Arc<str>,
     pub client_host: Arc<str>,
@@ -31,7 +31,7 @@ pub(in crate::coordinator::group) struct ClassicMember {
 }
 
 impl ClassicMember {
-    pub fn new(asked: &JoinGroupRequest, to: Requester) -> Self {
+    pub(super) fn new(asked: &JoinGroupRequest, to: Requester) -> Self {
         ClassicMember {
             instance: asked.instance.clone(),
             client_id: asked.client_id.clone(),
@@ -47,7 +47,7 @@ impl ClassicMember {
         }
     }
 
-    pub fn load(value: &ClassicMemberValue, protocol: Option<&Arc<str>>) -> Self {
+    pub(super) fn load(value: &ClassicMemberValue, protocol: Option<&Arc<str>>) -> Self {
         let protocol = protocol.map(|name| (name.clone(), value.subscription.clone()));
         ClassicMember {
             instance: value.instance.clone(),
@@ -65,26 +65,26 @@ impl ClassicMember {
     }
 
     /// Takes over the settings and subscriptions of a new JoinGroup.
-    pub fn update(&mut self, asked: &JoinGroupRequest) {
+    pub(super) fn update(&mut self, asked: &JoinGroupRequest) {
         self.session_timeout = asked.session_timeout;
         self.rebalance_timeout = asked.rebalance_timeout;
         self.protocols = asked.protocols.clone();
     }
 
-    pub fn is_joining(&self) -> bool {
+    pub(super) fn is_joining(&self) -> bool {
         self.joining.is_some()
     }
 
-    pub fn is_syncing(&self) -> bool {
+    pub(super) fn is_syncing(&self) -> bool {
         self.syncing.is_some()
     }
 
-    pub fn speaks(&self, protocol: &str) -> bool {
+    pub(super) fn speaks(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|(name, _)| **name == *protocol)
     }
 
     /// The member's subscription for an assignor.
-    pub fn subscription(&self, protocol: Option<&str>) -> Bytes {
+    pub(in crate::coordinator::group) fn subscription(&self, protocol: Option<&str>) -> Bytes {
         let mut protocols = self.protocols.iter();
         let found = protocols.find(|(name, _)| Some(&**name) == protocol);
         found.map(|(_, subscription)| subscription.clone()).unwrap_or_default()

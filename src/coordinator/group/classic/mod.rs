@@ -28,12 +28,12 @@ use crate::message::commit::Committer;
 use crate::message::group::JoinedMember;
 use crate::time::{Duration, Timestamp};
 
-pub(super) use member::ClassicMember;
+pub use member::ClassicMember;
 
 /// Kafka's states, but for Dead: a dead group has no entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
 #[strum(const_into_str)]
-pub(super) enum State {
+pub enum State {
     #[default]
     Empty,
     /// A rebalance has begun, and the members join.
@@ -45,13 +45,13 @@ pub(super) enum State {
 }
 
 impl State {
-    pub const fn name(self) -> &'static str {
+    pub(super) const fn name(self) -> &'static str {
         self.into_str()
     }
 }
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct ClassicGroup {
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClassicGroup {
     pub state: State,
     pub since: Timestamp,
     /// None for a group that never had a member.
@@ -71,7 +71,7 @@ pub(super) struct ClassicGroup {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FirstRound {
+pub struct FirstRound {
     /// Another member has joined since the wait began.
     pub grew: bool,
     /// How much longer the wait may get in all.
@@ -80,7 +80,7 @@ pub(super) struct FirstRound {
 
 impl ClassicGroup {
     /// The group as its record in the log describes it.
-    pub fn load(value: &ClassicValue) -> Self {
+    pub(super) fn load(value: &ClassicValue) -> Self {
         let empty = value.members.is_empty();
         let protocol = value.protocol.clone().or_else(|| (!empty).then(Arc::default));
         let mut classic = ClassicGroup {
@@ -103,7 +103,7 @@ impl ClassicGroup {
     }
 
     /// The record that describes the group with these assignments.
-    pub fn value(&self, assignments: &BTreeMap<Arc<str>, Bytes>) -> ClassicValue {
+    pub(super) fn value(&self, assignments: &BTreeMap<Arc<str>, Bytes>) -> ClassicValue {
         let members = self.members.iter().map(|(id, member)| ClassicMemberValue {
             member: id.clone(),
             instance: member.instance.clone(),
@@ -125,21 +125,21 @@ impl ClassicGroup {
     }
 
     /// The present assignment of each member.
-    pub fn assignments(&self) -> BTreeMap<Arc<str>, Bytes> {
+    pub(super) fn assignments(&self) -> BTreeMap<Arc<str>, Bytes> {
         self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect()
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
     /// Whether the group has no members, nobody is joining, and the log has no record of it.
-    pub fn is_unused(&self) -> bool {
+    pub(super) fn is_unused(&self) -> bool {
         self.is_empty() && self.pending.is_empty() && self.generation == 0
     }
 
     /// Adds a member. The first one becomes the leader.
-    pub fn insert(&mut self, id: Arc<str>, member: ClassicMember) {
+    pub(super) fn insert(&mut self, id: Arc<str>, member: ClassicMember) {
         self.pending.remove(&id);
         if let Some(instance) = &member.instance {
             self.statics.insert(instance.clone(), id.clone());
@@ -149,7 +149,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member. If it was the leader, another one becomes it.
-    pub fn remove(&mut self, id: &str) -> Option<ClassicMember> {
+    pub(super) fn remove(&mut self, id: &str) -> Option<ClassicMember> {
         self.pending.remove(id);
         let member = self.members.remove(id)?;
         if let Some(instance) = &member.instance {
@@ -161,18 +161,18 @@ impl ClassicGroup {
         Some(member)
     }
 
-    pub fn leads(&self, id: &str) -> bool {
+    pub(super) fn leads(&self, id: &str) -> bool {
         self.leader.as_deref() == Some(id)
     }
 
     /// Whether every member has joined this rebalance, and so has everyone who was given a member
     /// id.
-    pub fn has_all_joined(&self) -> bool {
+    pub(super) fn has_all_joined(&self) -> bool {
         self.pending.is_empty() && self.members.values().all(ClassicMember::is_joining)
     }
 
     /// The longest rebalance timeout of any member.
-    pub fn rebalance_timeout(&self) -> Duration {
+    pub(super) fn rebalance_timeout(&self) -> Duration {
         self.members.values().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }
 
@@ -180,7 +180,7 @@ impl ClassicGroup {
     ///
     /// # Errors
     /// UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another process has taken the instance id over.
-    pub fn check_member(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
+    pub(super) fn check_member(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         let Some(instance) = instance else {
             let known = self.members.contains_key(id);
             return if known { Ok(()) } else { Err(ErrorCode::UnknownMemberId) };
@@ -194,7 +194,11 @@ impl ClassicGroup {
     }
 
     /// [`super::groups::Group::check_commit`].
-    pub fn check_commit(&self, by: &Committer, transactional: bool) -> Result<(), ErrorCode> {
+    pub(super) fn check_commit(
+        &self,
+        by: &Committer,
+        transactional: bool,
+    ) -> Result<(), ErrorCode> {
         if by.generation < 0 && self.state == State::Empty {
             return Ok(());
         }
@@ -215,21 +219,21 @@ impl ClassicGroup {
     }
 
     /// Whether the members are consumers, so that the coordinator can read their subscriptions.
-    pub fn is_of_consumers(&self) -> bool {
+    pub(super) fn is_of_consumers(&self) -> bool {
         self.protocol_type.as_deref() == Some(embedded::CONSUMER)
     }
 
     /// Whether the group once had members, and it is known when the last one left.
-    pub fn had_members(&self) -> bool {
+    pub(super) fn had_members(&self) -> bool {
         self.protocol_type.is_some() && self.since.0 >= 0
     }
 
     /// Whether the coordinator knows now which topics the members subscribe to.
-    pub fn tells_its_topics(&self) -> bool {
+    pub(super) fn tells_its_topics(&self) -> bool {
         self.is_of_consumers() && self.state == State::Stable
     }
 
-    pub fn is_subscribed(&self, topic: &str) -> bool {
+    pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         let protocol = self.protocol.as_deref();
         self.is_of_consumers()
             && self.members.values().any(|member| {
@@ -246,7 +250,7 @@ impl ClassicGroup {
     }
 
     /// Whether a consumer with these assignors can join the group.
-    pub fn accepts(&self, protocol_type: &str, protocols: &[(Arc<str>, Bytes)]) -> bool {
+    pub(super) fn accepts(&self, protocol_type: &str, protocols: &[(Arc<str>, Bytes)]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -256,7 +260,7 @@ impl ClassicGroup {
 
     /// The assignor of the next generation. Each member votes for its favourite among those that
     /// all members support; a tie goes to the first by name.
-    pub fn elect_protocol(&self) -> Option<Arc<str>> {
+    pub(super) fn elect_protocol(&self) -> Option<Arc<str>> {
         let common = self.common();
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
         for member in self.members.values() {
@@ -270,7 +274,7 @@ impl ClassicGroup {
     }
 
     /// The members, as the answer to the leader's JoinGroup lists them.
-    pub fn joined_members(&self) -> Vec<JoinedMember> {
+    pub(super) fn joined_members(&self) -> Vec<JoinedMember> {
         let members = self.members.iter().map(|(id, member)| JoinedMember {
             member: id.clone(),
             instance: member.instance.clone(),
@@ -280,7 +284,7 @@ impl ClassicGroup {
     }
 
     /// The assignment of each member, for checkers; empty if the members are not consumers.
-    pub fn notes(&self) -> Vec<GroupMemberNote> {
+    pub(super) fn notes(&self) -> Vec<GroupMemberNote> {
         let members = self.members.iter().map(|(id, member)| GroupMemberNote {
             member: id.clone(),
             epoch: self.generation,
@@ -294,7 +298,7 @@ impl ClassicGroup {
     ///
     /// # Panics
     /// If one is broken.
-    pub fn check(&self) {
+    pub(super) fn check(&self) {
         let empty = self.members.is_empty();
         assert!(empty == self.leader.is_none(), "somebody leads a group that is not empty");
         if let Some(leader) = &self.leader {

@@ -36,24 +36,24 @@ use crate::metadata::Image;
 const AWAY: i32 = -2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ConsumerGroup {
+pub struct ConsumerGroup {
     pub epoch: i32,
     /// The subscribed topics, as they were when this epoch began.
-    topics: BTreeMap<TopicName, (TopicId, i32)>,
+    pub topics: BTreeMap<TopicName, (TopicId, i32)>,
     /// The group epoch of the target assignment.
     pub target_epoch: i32,
     pub members: BTreeMap<Arc<str>, Arc<ConsumerMember>>,
-    statics: BTreeMap<Arc<str>, Arc<str>>,
+    pub statics: BTreeMap<Arc<str>, Arc<str>>,
     /// For each topic: how many members subscribe to it by name, plus how many patterns match it.
-    subscribed: BTreeMap<TopicName, usize>,
+    pub subscribed: BTreeMap<TopicName, usize>,
     /// The topics that each subscribed pattern matches, once that was looked up.
-    patterns: BTreeMap<Arc<str>, PatternValue>,
+    pub patterns: BTreeMap<Arc<str>, PatternValue>,
     /// The member that holds a partition, or may still hold it.
-    owners: BTreeMap<(TopicId, i32), Arc<str>>,
+    pub owners: BTreeMap<(TopicId, i32), Arc<str>>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ConsumerMember {
+pub struct ConsumerMember {
     /// The member's subscription and settings.
     pub about: MemberValue,
     pub current: CurrentValue,
@@ -74,7 +74,7 @@ impl ConsumerMember {
 }
 
 impl ConsumerGroup {
-    pub fn apply(&mut self, record: &ConsumerRecord, defects: Defects) {
+    pub(super) fn apply(&mut self, record: &ConsumerRecord, defects: Defects) {
         match record {
             ConsumerRecord::Epoch(epoch) => self.epoch = epoch.unwrap_or_default(),
             ConsumerRecord::Topics(topics) => self.topics = topics.clone().unwrap_or_default(),
@@ -215,12 +215,12 @@ impl ConsumerGroup {
         !self.owners.contains_key(partition)
     }
 
-    pub fn is_subscribed(&self, topic: &str) -> bool {
+    pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         self.subscribed.contains_key(topic)
     }
 
     /// [`super::groups::Group::check_commit`].
-    pub fn check_commit(
+    pub(super) fn check_commit(
         &self,
         by: &Committer,
         transactional: bool,
@@ -250,13 +250,13 @@ impl ConsumerGroup {
     ///
     /// # Errors
     /// UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH; for a classic member ILLEGAL_GENERATION instead.
-    pub fn check_epoch(&self, member: &str, epoch: i32) -> Result<(), ErrorCode> {
+    pub(super) fn check_epoch(&self, member: &str, epoch: i32) -> Result<(), ErrorCode> {
         let member = self.members.get(member).ok_or(ErrorCode::UnknownMemberId)?;
         if member.current.epoch == epoch { Ok(()) } else { Err(member.stale()) }
     }
 
     /// The partitions of each member, for checkers.
-    pub fn notes(&self, image: &Image) -> Vec<GroupMemberNote> {
+    pub(super) fn notes(&self, image: &Image) -> Vec<GroupMemberNote> {
         let named = |partitions: &Held| -> Arc<[(TopicName, i32)]> {
             let named = partitions
                 .keys()
@@ -274,7 +274,7 @@ impl ConsumerGroup {
 
     /// The records that remove the group. The tombstone of the epoch comes last, since it removes
     /// the rest.
-    pub fn tombstones(&self, group: &Arc<str>) -> Vec<Record> {
+    pub(super) fn tombstones(&self, group: &Arc<str>) -> Vec<Record> {
         let members = self.members.keys().flat_map(|id| {
             [
                 ConsumerRecord::Current(id.clone(), None),
@@ -306,7 +306,7 @@ impl ConsumerGroup {
     ///
     /// # Panics
     /// If one is broken.
-    pub fn check(&self) {
+    pub(super) fn check(&self) {
         assert!(self.target_epoch <= self.epoch, "a target is made for an epoch that there was");
         for (id, member) in &self.members {
             let current = &member.current;

@@ -37,7 +37,7 @@ pub(in crate::coordinator::group) enum ConsumerRecord {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator::group) struct MemberValue {
+pub struct MemberValue {
     pub instance: Option<Arc<str>>,
     pub rack: Option<Arc<str>>,
     pub client_id: Arc<str>,
@@ -53,14 +53,14 @@ pub(in crate::coordinator::group) struct MemberValue {
 
 /// What a member has said in the classic protocol, while it is in a KIP-848 group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator::group) struct ClassicMetadata {
+pub struct ClassicMetadata {
     pub session_timeout: Duration,
     /// Assignors with the member's subscription for each, the best first.
     pub protocols: Vec<(Arc<str>, Bytes)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator::group) struct PatternValue {
+pub struct PatternValue {
     pub topics: BTreeSet<TopicName>,
     /// When the topics were looked up.
     pub timestamp: Timestamp,
@@ -68,7 +68,7 @@ pub(in crate::coordinator::group) struct PatternValue {
 
 /// How far a member is with its target assignment (KIP-848).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::coordinator::group) enum MemberState {
+pub enum MemberState {
     /// The member has its target assignment of this epoch.
     #[default]
     Stable,
@@ -79,7 +79,7 @@ pub(in crate::coordinator::group) enum MemberState {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::coordinator::group) struct CurrentValue {
+pub struct CurrentValue {
     pub epoch: i32,
     pub previous_epoch: i32,
     pub state: MemberState,
@@ -306,7 +306,7 @@ impl MemberState {
 
 impl CurrentValue {
     /// All partitions that the member has or may still have.
-    pub fn held(&self) -> impl Iterator<Item = &(TopicId, i32)> {
+    pub(in crate::coordinator::group) fn held(&self) -> impl Iterator<Item = &(TopicId, i32)> {
         self.assigned.keys().chain(self.revoking.keys())
     }
 
