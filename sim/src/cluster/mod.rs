@@ -5,6 +5,7 @@ mod coordinators;
 mod edge;
 mod process;
 mod state;
+pub mod stray;
 mod timer;
 mod view;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use seedlog::broker::{Broker, BrokerSetup};
-use seedlog::client::{Admin, AdminSetup, Consumer, ConsumerSetup, Producer, ProducerSetup};
+use seedlog::client::{AdminSetup, Consumer, ConsumerSetup, Producer, ProducerSetup};
 use seedlog::controller::{Controller, ControllerSetup};
 use seedlog::machine::{Effects, Input, Machine, Survived};
 use seedlog::record::Compression;
@@ -11,6 +11,7 @@ use seedlog::time::{Instant, Now};
 
 use crate::app::{Begin, HostSetup, HostedApp};
 use crate::cluster::edge::{Compressing, compress, opened};
+use crate::cluster::stray::Operator;
 use crate::codecs::CODECS;
 use crate::world::Node;
 
@@ -21,7 +22,7 @@ pub enum Process {
     Controller(Box<Controller>),
     Producer(Box<Producer>),
     Consumer(Box<Consumer>),
-    Admin(Box<Admin>),
+    Admin(Box<Operator>),
     /// An application, or the store that applications use.
     App(Box<dyn HostedApp>),
 }
@@ -99,7 +100,7 @@ impl Node for Process {
             Setup::Consumer(setup) => {
                 Process::Consumer(Box::new(Consumer::start(setup, seed, now, out)))
             }
-            Setup::Admin(setup) => Process::Admin(Box::new(Admin::start(setup, seed, now, out))),
+            Setup::Admin(setup) => Process::Admin(Box::new(Operator::start(setup, seed, now, out))),
             Setup::App(setup) => {
                 let begin = Begin { seed, now, survived };
                 let app = setup.table.kind.start(setup, begin, out);

@@ -4,6 +4,7 @@ use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
 
 use super::{PlannedFault, Source, Survivors};
+use crate::cluster::stray;
 use crate::scenario::script::{
     Action, ClockAct, DiskAct, LinkAct, Part, ProcessAct, Role, Unflushed,
 };
@@ -52,7 +53,7 @@ impl Survivors<'_> {
             }
             F::Grow => self.grow_in_use(source),
             F::Configure => self.configure(source),
-            F::Tool => Some(PlannedFault::of(Action::Tool(source.rng.below(100_000)))),
+            F::Tool => Some(PlannedFault::of(Action::Tool(tool(source)))),
             F::Trim => self.trim(source),
         }
     }
@@ -196,4 +197,15 @@ impl Survivors<'_> {
         let act = if is_forward { ClockAct::Forward(by) } else { ClockAct::Back(by) };
         Some(PlannedFault::of(Action::Clock(process, act)))
     }
+}
+
+/// The number of a tool's request. A tool that is aimed at coordinators is a stray client.
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other is an operator")]
+fn tool(source: &mut Source) -> u64 {
+    let first = match source.settings.target {
+        Target::GroupCoordinator => stray::NUMBERS,
+        Target::TransactionCoordinator => 2 * stray::NUMBERS,
+        _ => 0,
+    };
+    first + source.rng.below(stray::NUMBERS)
 }

@@ -7,6 +7,7 @@ use seedlog::message::{Request, admin, offsets};
 use seedlog::time::Duration;
 
 use super::Evaluator;
+use crate::cluster::stray;
 use crate::scenario::Topic;
 use crate::scenario::script::{Action, NodeExpr, Number, Part};
 
@@ -54,6 +55,7 @@ impl Evaluator<'_> {
                 })
             }
             Action::SetConfig(topic, name, value) => set_config(topic, name, value.as_ref()),
+            Action::Tool(number) if *number >= stray::NUMBERS => stray::request(*number, self.view),
             Action::Tool(number) => super::tool::request(*number, self.view),
             Action::Trim(part, to) => self.trim_request(part, to)?,
             Action::Process(..)

@@ -11,6 +11,7 @@ use seedlog::record::schema::{Corrupt, Reader};
 
 use super::super::shadow::ShadowBatch;
 use super::super::tally::{Check, Tally};
+use crate::cluster::stray::is_stray;
 
 /// The epoch of a static member that is away and will come back.
 const AWAY: i32 = -2;
@@ -59,6 +60,7 @@ impl Generations {
             let Some(key) = record.key else { continue };
             let Ok(Some((group, change))) = read(&key, record.value.as_deref()) else { continue };
             match change {
+                _ if is_stray(&group) => {}
                 GroupRecord::Classic(None) => {
                     self.classic.remove(&group);
                 }

@@ -19,6 +19,7 @@ use seedlog::record::BatchHeader;
 use super::Checkers;
 use super::shadow::ShadowBatch;
 use super::transaction::Closed;
+use crate::cluster::stray::is_stray;
 use epochs::CoordinatorEpochs;
 use generations::Generations;
 use membership::Membership;
@@ -98,8 +99,12 @@ impl Checkers {
         self.groups.offsets.acknowledged(client, group, positions, &mut self.tally);
     }
 
-    /// Whether the log that a group is kept in has lost more than it promises to survive.
+    /// Whether nothing is promised to a group: its members do not keep to the protocol, or the log
+    /// that it is kept in has lost more than it promises to survive.
     fn is_shard_excused(&self, group: &str) -> bool {
+        if is_stray(group) {
+            return true;
+        }
         let shard = seedlog::coordinator::shard_of(&self.image, CoordinatorKind::Group, group);
         shard.is_none_or(|shard| self.partitions.get(&shard).is_none_or(|shadow| shadow.excused))
     }
@@ -115,9 +120,10 @@ impl Checkers {
             return;
         }
         // If the partition has lost records, its committed offsets may go back.
-        let read = self.partition_id(&note.topic, note.partition);
-        let read = read.and_then(|id| self.partitions.get(&id));
-        let is_cut = read.is_some_and(|partition| partition.excused);
+        let id = self.partition_id(&note.topic, note.partition);
+        let read = id.and_then(|id| self.partitions.get(&id));
+        let is_cut = read.is_some_and(|partition| partition.excused)
+            || id.is_some_and(|id| self.groups.resets.may_go_back(id, note.offset));
         let exists =
             self.image.names.get(&note.topic).is_some_and(|id| !self.reborn.contains_key(id));
         let Checkers { groups, tally, .. } = self;

@@ -17,6 +17,7 @@ use super::super::transaction::Closed;
 use super::super::words;
 use super::Named;
 use super::epochs::ByEpoch;
+use crate::cluster::stray::is_stray;
 
 /// Commits remembered of each partition of each group.
 const REMEMBERED: usize = 64;
@@ -100,13 +101,16 @@ impl PartitionOffsets {
     }
 }
 
-/// Reads OffsetCommitKey and OffsetCommitValue; none for records of other kinds.
+/// Reads OffsetCommitKey and OffsetCommitValue; none for records of other kinds, or of strays.
 fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<(Key, Offset)>, Corrupt> {
     let mut key = Reader::new(key);
     if !matches!(key.i16()?, 0 | 1) {
         return Ok(None);
     }
     let (group, topic, partition) = (key.string()?, key.string()?, key.i32()?);
+    if is_stray(&group) {
+        return Ok(None);
+    }
     let offset = match value {
         None => Offset::NONE,
         Some(value) => {

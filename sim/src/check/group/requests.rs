@@ -97,6 +97,9 @@ impl Checkers {
         correlation: CorrelationId,
         request: &Request,
     ) {
+        if let Request::OffsetForLeaderEpoch(asked) = request {
+            return self.epochs_requested(node, asked);
+        }
         let mut kind = RequestKind::Fetch;
         let asked = if let Request::OffsetFetch(_) = request {
             None

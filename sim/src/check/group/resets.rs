@@ -1,10 +1,11 @@
-//! Where consumers start that have no committed offset: G7.
+//! Where consumers start that have no committed offset (G7), and when they go back.
 
 use std::collections::BTreeMap;
 
 use seedlog::config::OffsetReset;
 use seedlog::event::ResetNote;
-use seedlog::ids::{Offset, PartitionId};
+use seedlog::ids::{NodeId, Offset, PartitionId};
+use seedlog::message::offsets::OffsetForLeaderEpochRequest;
 
 use super::super::Checkers;
 use super::super::tally::Check;
@@ -15,9 +16,40 @@ use super::super::words;
 #[derive(Clone, Debug, Default)]
 pub struct Resets {
     asked: BTreeMap<(u32, PartitionId), Offset>,
+    /// The lowest offset to which a former leader may have sent a consumer back.
+    misled: BTreeMap<PartitionId, Offset>,
+}
+
+impl Resets {
+    /// Whether a member may have gone back so far, though no committed record was lost.
+    pub fn may_go_back(&self, id: PartitionId, to: Offset) -> bool {
+        self.misled.get(&id).is_some_and(|lowest| *lowest <= to)
+    }
 }
 
 impl Checkers {
+    /// A consumer asks where an epoch ends (KIP-320). A leader that does not know of its successor
+    /// may lack records of that epoch which were committed later. Then it tells of a truncation
+    /// that never was, and the consumer reads them again.
+    pub(super) fn epochs_requested(&mut self, node: NodeId, asked: &OffsetForLeaderEpochRequest) {
+        for part in asked.partitions.iter().filter(|_| asked.replica.is_none()) {
+            let Some(topic) = self.image.resolve(&part.topic) else { continue };
+            let id = PartitionId { topic, partition: part.partition };
+            let newest = self.image.partition(id).map(|state| state.leader_epoch);
+            let is_replaced = newest.is_some_and(|newest| part.current_leader_epoch < newest);
+            let Some(partition) = self.partitions.get(&id).filter(|_| is_replaced) else {
+                continue;
+            };
+            let Some(own) = partition.replicas.get(&node) else { continue };
+            let last = own.log.latest().find(|batch| batch.epoch <= part.leader_epoch);
+            let end = last.map_or(own.log.start(), |batch| batch.last.next());
+            if partition.committed.at(end).is_some_and(|next| next.epoch <= part.leader_epoch) {
+                let lowest = self.groups.resets.misled.entry(id).or_insert(end);
+                *lowest = end.min(*lowest);
+            }
+        }
+    }
+
     /// A consumer asks where to begin, or is told.
     pub(in super::super) fn reset(&mut self, consumer: u32, note: &ResetNote) {
         let Some(id) = self.partition_id(&note.topic, note.partition) else { return };

@@ -10,6 +10,8 @@ use seedlog::ids::ProducerId;
 use seedlog::message::Request;
 use seedlog::message::transaction::TransactionVersion;
 
+use crate::cluster::stray::is_stray;
+
 /// How many requests are remembered. One that is overtaken by more is not recognised as late.
 const REMEMBERED: usize = 256;
 
@@ -28,7 +30,8 @@ impl Ends {
     /// A client sends a request.
     pub fn sent(&mut self, request: &Arc<Request>) {
         if let Request::EndTxn(end) = &**request {
-            if end.version != TransactionVersion::V1 {
+            // Strays have no records that a late end could harm.
+            if end.version != TransactionVersion::V1 || is_stray(&end.transactional_id) {
                 return;
             }
             let (number, asked) = self.begun.entry(end.producer_id).or_default();

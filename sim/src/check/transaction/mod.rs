@@ -67,7 +67,8 @@ impl Transactions {
         if !header.is_transactional() {
             return None;
         }
-        if !header.is_control() {
+        // A coordinator whose log has lost an epoch gives it out again.
+        if !header.is_control() && !self.coordinators.is_blind(header.producer_id) {
             self.fences.appended(id, batch, header, tally);
         }
         let mut closed = {

@@ -1,0 +1,179 @@
+//! Stray members of the classic protocol, of any version.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::coordinator::group::inside::{ClassicGroup, Kind, State};
+use seedlog::ids::TopicName;
+use seedlog::message::Request;
+use seedlog::message::group::{
+    HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, LeavingMember, SyncGroupRequest,
+};
+use seedlog::record::schema::Writer;
+use seedlog::time::Duration;
+
+use super::{Member, Stray};
+
+/// Assignors, each with the member's subscription.
+type Protocols = Vec<(Arc<str>, Bytes)>;
+
+fn write_partitions(out: &mut Writer, partitions: &[(TopicName, i32)]) {
+    out.length(partitions.len());
+    for (topic, index) in partitions {
+        out.string(topic);
+        out.length(1);
+        out.i32(*index);
+    }
+}
+
+impl<'a> Stray<'a> {
+    pub(super) fn classic(&mut self, group: Arc<str>) -> Request {
+        let mut members = self.members(&group);
+        let is_crowded = members.len() > 3;
+        let state = self.classic_group(&group).map(|it| it.state);
+        if self.rng.chance(3, 4) {
+            members.retain(|member| self.is_awaited(&group, &member.id));
+        }
+        let member = self.member(&members);
+        match (self.rng.below(16), state) {
+            (0, _) => self.leave(group, member),
+            (1, _) if is_crowded => self.leave(group, member),
+            (1, _) => self.newcomer(group),
+            (2..=9, _) if members.is_empty() && !is_crowded => self.newcomer(group),
+            (2 | 3, _) | (4..=12, Some(State::PreparingRebalance | State::Empty)) => {
+                self.join(group, member)
+            }
+            (4..=6, None) => self.join(group, member),
+            (7 | 8 | 13, _) | (4..=12, Some(State::CompletingRebalance)) => {
+                self.sync(group, member)
+            }
+            _ => {
+                let Member { id: member, instance, generation } = member;
+                Request::Heartbeat(HeartbeatRequest { group, generation, member, instance })
+            }
+        }
+    }
+
+    fn classic_group(&self, name: &str) -> Option<&'a ClassicGroup> {
+        if let Kind::Classic(group) = &self.group(name)?.kind { Some(group) } else { None }
+    }
+
+    /// Whether a request of that member would bring its group on.
+    fn is_awaited(&self, name: &str, id: &str) -> bool {
+        match self.group(name).map(|group| &group.kind) {
+            Some(Kind::Classic(group)) => {
+                group.members.get(id).is_none_or(|it| it.joining.or(it.syncing).is_none())
+            }
+            Some(Kind::Consumer(group)) => {
+                group.members.get(id).is_some_and(|it| it.about.classic.is_some())
+            }
+            None => false,
+        }
+    }
+
+    fn newcomer(&mut self, group: Arc<str>) -> Request {
+        let instance = self.instance();
+        // A group of KIP-848 does not remember the ids that it gives out.
+        let id = self.mostly("", &["late"]).into();
+        self.join(group, Member { id, instance, generation: -1 })
+    }
+
+    fn join(&mut self, group: Arc<str>, member: Member) -> Request {
+        let known = self.classic_group(&group);
+        let old = known.and_then(|known| known.members.get(&member.id));
+        let protocols = match old.filter(|_| self.rng.chance(3, 4)) {
+            Some(old) => old.protocols.clone(),
+            None => self.protocols(member.generation),
+        };
+        let config = &self.view.scenario.broker;
+        let (least, most) = (config.group_min_session_timeout, config.group_max_session_timeout);
+        let session = (least + self.millis(&[0, 300, 1_000])).min(most);
+        let moment = Duration::from_millis(1);
+        let usual =
+            known.filter(|it| !it.members.is_empty()).and_then(|it| it.protocol_type.clone());
+        Request::JoinGroup(JoinGroupRequest {
+            group,
+            member: member.id,
+            instance: member.instance,
+            client_id: self.one(&["s1", "s2"]).into(),
+            client_host: "here".into(),
+            session_timeout: self.mostly(session, &[least - moment, most + moment]),
+            rebalance_timeout: self.millis(&[100, 250, 600]),
+            protocol_type: self
+                .mostly(usual.unwrap_or_else(|| "consumer".into()), &["connect".into(), "".into()]),
+            protocols,
+            knows_member_id_required: self.rng.chance(1, 2),
+        })
+    }
+
+    fn protocols(&mut self, generation: i32) -> Protocols {
+        let usual: [&[&str]; 3] = [&["range"], &["range", "sticky"], &["sticky", "range"]];
+        let usual = self.one(&usual);
+        let names = self.mostly(usual, &[&["sticky"], &[]]);
+        let subscription = self.embedded_subscription(generation);
+        names.iter().map(|name| (Arc::from(*name), subscription.clone())).collect()
+    }
+
+    /// A ConsumerProtocolSubscription, or bytes that are none.
+    fn embedded_subscription(&mut self, generation: i32) -> Bytes {
+        if self.rng.chance(1, 40) {
+            return Bytes::from_static(b"?");
+        }
+        let (version, topics) = (self.one(&[0, 1, 2, 3]), self.subscription());
+        let mut out = Writer::new();
+        out.i16(version);
+        out.length(topics.len());
+        topics.iter().for_each(|topic| out.string(topic));
+        out.blob(self.one(&["", "own"]).as_bytes());
+        if version >= 1 {
+            let owned: Vec<_> = (0..self.rng.below(3)).map(|_| self.partition()).collect();
+            write_partitions(&mut out, &owned);
+        }
+        if version >= 2 {
+            out.i32(generation);
+        }
+        if version >= 3 {
+            out.nullable(self.one(&[None, Some("east")]));
+        }
+        out.finish().into()
+    }
+
+    fn sync(&mut self, group: Arc<str>, member: Member) -> Request {
+        let known = self.classic_group(&group);
+        let mut ids: Vec<_> = self.members(&group).into_iter().map(|it| it.id).collect();
+        if self.rng.chance(1, 8) {
+            ids.pop();
+            ids.push("nobody".into());
+        }
+        let assignments = (0..).zip(ids).map(|(index, id)| {
+            let mut out = Writer::new();
+            out.i16(0);
+            write_partitions(&mut out, &self.topics().map(|topic| (topic, index)));
+            out.blob(self.mostly("", &["", "own"]).as_bytes());
+            (id, out.finish().into())
+        });
+        let assignments = assignments.collect();
+        let protocol = known.map_or_else(|| Some("range".into()), |it| it.protocol.clone());
+        let kind = known.map_or_else(|| Some("consumer".into()), |it| it.protocol_type.clone());
+        Request::SyncGroup(SyncGroupRequest {
+            group,
+            generation: member.generation,
+            member: member.id,
+            instance: member.instance,
+            protocol_type: self.mostly(kind, &[None, Some("other".into())]),
+            protocol: self.mostly(protocol, &[None, Some("other".into())]),
+            assignments,
+        })
+    }
+
+    /// An operator may name static members by their instance ids alone (KIP-345).
+    fn leave(&mut self, group: Arc<str>, member: Member) -> Request {
+        let other = self.member(&self.members(&group));
+        let mut members = vec![LeavingMember { member: member.id, instance: member.instance }];
+        if self.rng.chance(1, 3) {
+            let member = self.one(&["".into(), other.id]);
+            members.push(LeavingMember { member, instance: other.instance });
+        }
+        Request::LeaveGroup(LeaveGroupRequest { group, members })
+    }
+}

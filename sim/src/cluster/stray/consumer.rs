@@ -1,0 +1,86 @@
+//! Stray members of KIP-848: they change their subscriptions, use patterns, and are slow to give
+//! partitions up.
+
+use std::sync::Arc;
+
+use seedlog::coordinator::group::inside::{CurrentValue, Kind};
+use seedlog::message::Request;
+use seedlog::message::consumer_group::{ConsumerGroupHeartbeatRequest, TopicPartitions};
+
+use super::{Member, Stray};
+
+/// The last is none, and the one before it is not valid.
+const PATTERNS: [&str; 5] = ["str.*", r"\Qstr\E.*", "orders", "(", ""];
+
+impl Stray<'_> {
+    pub(super) fn consumer(&mut self, group: Arc<str>) -> Request {
+        let members = self.members(&group);
+        let mut member = self.member(&members);
+        match self.rng.below(24) {
+            0 => member.generation = -1,
+            1 if member.instance.is_some() || self.rng.chance(1, 4) => member.generation = -2,
+            2 => member.generation = 0,
+            turn if members.is_empty() || turn == 3 || (turn == 4 && members.len() < 3) => {
+                let id = self.one(&["m1", "m2", "m3", "m4"]).into();
+                member = Member { id, instance: self.instance(), generation: 0 };
+            }
+            _ => {}
+        }
+        let current = self.current(&group, &member.id);
+        if self.rng.chance(1, 10) && current.previous_epoch > 0 {
+            member.generation = current.previous_epoch;
+        }
+        let joins = member.generation == 0;
+        let is_full = joins || self.rng.chance(1, 8);
+        let mut says = |of_8| is_full || self.rng.chance(of_8, 8);
+        let (says_timeout, says_topics, says_owned) = (says(1), says(1), says(5));
+        let mut beat = ConsumerGroupHeartbeatRequest {
+            group,
+            member: member.id,
+            member_epoch: member.generation,
+            instance: member.instance,
+            rack: self.mostly(None, &[Some("east".into())]),
+            client_id: self.mostly("s1", &["s2"]).into(),
+            client_host: "here".into(),
+            rebalance_timeout: says_timeout.then(|| self.millis(&[100, 250, 600])),
+            subscribed_topics: says_topics.then(|| self.subscription()),
+            subscribed_regex: self.rng.chance(1, 10).then(|| self.one(&PATTERNS).into()),
+            assignor: self.rng.chance(1, 8).then(|| self.one(&["uniform", "range"]).into()),
+            owned: says_owned.then(|| if joins { Vec::new() } else { self.owned(&current) }),
+        };
+        if self.rng.chance(1, if is_full { 4 } else { 16 }) {
+            self.spoil(&mut beat);
+        }
+        Request::ConsumerGroupHeartbeat(beat)
+    }
+
+    fn current(&self, group: &str, id: &str) -> CurrentValue {
+        let Some(Kind::Consumer(group)) = self.group(group).map(|group| &group.kind) else {
+            return CurrentValue::default();
+        };
+        group.members.get(id).map(|member| member.current.clone()).unwrap_or_default()
+    }
+
+    /// What it was given, with or without what it has to give up; or nothing.
+    fn owned(&mut self, current: &CurrentValue) -> TopicPartitions {
+        let kept = current.revoking.keys().take(self.one(&[0, 1, usize::MAX]));
+        let all = current.assigned.keys().chain(kept).take(self.mostly(usize::MAX, &[0]));
+        all.map(|(topic, index)| (*topic, vec![*index])).collect()
+    }
+
+    /// Leaves one field out, or gives it a value that it may not have.
+    fn spoil(&mut self, beat: &mut ConsumerGroupHeartbeatRequest) {
+        match self.rng.below(10) {
+            0 => beat.member = "".into(),
+            1 => beat.member_epoch = -3,
+            2 => beat.instance = Some("".into()),
+            3 => beat.rack = Some("".into()),
+            4 => beat.assignor = Some("other".into()),
+            5 => beat.rebalance_timeout = None,
+            6 => beat.subscribed_topics = None,
+            7 => (beat.subscribed_topics, beat.subscribed_regex) = (None, Some(PATTERNS[0].into())),
+            8 => beat.owned = None,
+            _ => beat.owned = Some(vec![Default::default()]),
+        }
+    }
+}

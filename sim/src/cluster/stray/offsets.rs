@@ -1,0 +1,99 @@
+//! Strays commit, read and delete offsets, and ask about their groups.
+
+use std::sync::Arc;
+
+use seedlog::ids::{LeaderEpoch, Offset, TopicRef};
+use seedlog::message::Request;
+use seedlog::message::commit::{
+    CommittedPartition, Committer, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchGroup,
+    OffsetFetchRequest,
+};
+use seedlog::message::consumer_group::ConsumerGroupDescribeRequest;
+use seedlog::message::group::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
+
+use super::{GROUPS, Stray};
+
+impl Stray<'_> {
+    pub(super) fn offsets(&mut self, group: Arc<str>) -> Request {
+        match self.rng.below(12) {
+            0 => Request::DeleteGroups(DeleteGroupsRequest { groups: self.with_others(group) }),
+            1 | 2 => {
+                let partitions = vec![self.partition(), self.partition()];
+                Request::OffsetDelete(OffsetDeleteRequest { group, partitions })
+            }
+            3..=5 => {
+                let groups = self.with_others(group).into_iter().map(|it| self.fetch(it)).collect();
+                let require_stable = self.rng.chance(1, 2);
+                Request::OffsetFetch(OffsetFetchRequest { groups, require_stable })
+            }
+            _ => Request::OffsetCommit(OffsetCommitRequest {
+                committer: self.committer(group),
+                partitions: self.positions(),
+            }),
+        }
+    }
+
+    fn with_others(&mut self, group: Arc<str>) -> Vec<Arc<str>> {
+        let others = GROUPS.into_iter().filter(|other| **other != *group).map(Arc::from);
+        let others: Vec<_> = others.take(self.one(&[0, 0, 1, 2])).collect();
+        [group].into_iter().chain(others).collect()
+    }
+
+    fn fetch(&mut self, group: Arc<str>) -> OffsetFetchGroup {
+        let member = self.member(&self.members(&group));
+        let member = self.one(&[None, Some((member.id, member.generation))]);
+        let partitions = vec![self.named_partition(), self.named_partition()];
+        OffsetFetchGroup { group, member, partitions: self.one(&[None, Some(partitions)]) }
+    }
+
+    /// By its topic's name or id.
+    fn named_partition(&mut self) -> (TopicRef, i32) {
+        let (name, index) = self.partition();
+        let id = self.view.image.names.get(&name).copied().unwrap_or_default();
+        (self.one(&[TopicRef::Name(name), TopicRef::Id(id)]), index)
+    }
+
+    /// A member, or somebody who names none or only a part of one.
+    pub(super) fn committer(&mut self, group: Arc<str>) -> Committer {
+        let members = self.members(&group);
+        let mut member = self.member(&members);
+        if self.rng.chance(if members.is_empty() { 3 } else { 1 }, 4) {
+            member.generation = -1;
+            member.id = self.one(&["".into(), "".into(), member.id]);
+            member.instance = self.one(&[None, None, member.instance]);
+        }
+        let (instance, generation) = (member.instance, member.generation);
+        Committer { group, member: member.id, instance, generation }
+    }
+
+    pub(super) fn positions(&mut self) -> Vec<CommittedPartition> {
+        let limit = self.view.scenario.broker.offset_metadata_max_bytes;
+        let limit = usize::try_from(limit).unwrap_or(0);
+        let positions = (0..=self.rng.below(2)).map(|_| {
+            let (topic, partition) = self.named_partition();
+            let length = self.mostly(None, &[Some(limit), Some(limit + 1)]);
+            CommittedPartition {
+                topic,
+                partition,
+                offset: Offset(self.one(&[0, 1, 7, 99, i64::MAX])),
+                leader_epoch: LeaderEpoch(self.one(&[-1, 3])),
+                metadata: length.map(|length| "m".repeat(length).into()),
+            }
+        });
+        positions.collect()
+    }
+
+    pub(super) fn describe(&mut self, group: Arc<str>) -> Request {
+        let groups = self.with_others(group);
+        self.one(&[
+            Request::DescribeGroups(DescribeGroupsRequest { groups: groups.clone() }),
+            Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups }),
+        ])
+    }
+
+    pub(super) fn list_groups(&mut self) -> Request {
+        let states = self.one(&[vec![], vec!["stable".into()], vec!["Empty".into()]]);
+        let types = self.one(&[vec![], vec!["Classic".into()], vec!["consumer".into()]]);
+        Request::ListGroups(ListGroupsRequest { states, types })
+    }
+}

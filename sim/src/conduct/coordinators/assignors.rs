@@ -1,0 +1,63 @@
+//! What the assignors of KIP-848 promise of a new target assignment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog::ids::TopicId;
+
+use super::model::Partitions;
+
+/// A member, with its old target and its new one.
+pub struct Share<'a> {
+    /// Its instance id, or else its member id.
+    pub place: &'a str,
+    pub wants: BTreeSet<TopicId>,
+    pub had: &'a Partitions,
+    pub has: &'a Partitions,
+}
+
+/// What is wrong with the targets of these members; `topics` has the numbers of partitions.
+pub fn flaw(
+    assignor: &str,
+    shares: &mut [Share<'_>],
+    topics: &BTreeMap<TopicId, i32>,
+) -> Option<&'static str> {
+    let wanted = topics.iter().filter(|(id, _)| shares.iter().any(|it| it.wants.contains(id)));
+    let all: Vec<_> = wanted.flat_map(|(id, count)| (0..*count).map(|at| (*id, at))).collect();
+    let mut given: Vec<_> = shares.iter().flat_map(|share| share.has.iter().copied()).collect();
+    given.sort_unstable();
+    if given != all {
+        return Some("does not give each partition to one member");
+    }
+    if shares.iter().any(|it| it.has.iter().any(|(topic, _)| !it.wants.contains(topic))) {
+        return Some("gives a member a topic that it does not subscribe to");
+    }
+    if assignor == "range" {
+        shares.sort_by_key(|share| share.place);
+        let is_right = topics.keys().all(|topic| is_in_ranges(*topic, shares));
+        return (!is_right).then_some("is not one of equal ranges");
+    }
+    let could_take = |light: &Share<'_>, heavy: &Share<'_>| {
+        light.has.len() + 2 <= heavy.has.len()
+            && heavy.has.iter().any(|(topic, _)| light.wants.contains(topic))
+    };
+    if shares.iter().any(|light| shares.iter().any(|heavy| could_take(light, heavy))) {
+        return Some("is not balanced");
+    }
+    let is_alike = shares.windows(2).all(|pair| pair[0].wants == pair[1].wants);
+    let trades = |it: &Share<'_>| {
+        it.had.difference(it.has).any(|lost| all.contains(lost)) && !it.has.is_subset(it.had)
+    };
+    (is_alike && shares.iter().any(trades)).then_some("moves more partitions than it has to")
+}
+
+/// The members have the partitions in their order, and the first ones one more than the others.
+fn is_in_ranges(topic: TopicId, shares: &[Share<'_>]) -> bool {
+    let own = |share: &Share<'_>| -> Vec<i32> {
+        share.has.iter().filter(|(its, _)| *its == topic).map(|(_, at)| *at).collect()
+    };
+    let ranges: Vec<_> = shares.iter().filter(|it| it.wants.contains(&topic)).map(own).collect();
+    let most = ranges.first().map_or(0, Vec::len);
+    ranges.iter().flatten().is_sorted()
+        && ranges.iter().rev().map(Vec::len).is_sorted()
+        && ranges.iter().all(|range| range.len() + 1 >= most)
+}

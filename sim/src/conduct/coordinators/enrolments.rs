@@ -1,0 +1,43 @@
+//! A broker asks a transaction's coordinator before the first record of a partition (KIP-890), and
+//! keeps to what it hears.
+
+use seedlog::broker::Broker;
+use seedlog::error::ErrorCode;
+use seedlog::ids::PartitionId;
+use seedlog::machine::Effect;
+use seedlog::message::{Request, Response};
+use seedlog::record::BatchHeader;
+
+use crate::cluster::stray::errors;
+use crate::conduct::calm::error_of;
+use crate::conduct::court::{Court, Step};
+
+pub fn step(step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    let Some((Request::AddPartitionsToTxn(asked), heard)) = step.heard() else { return };
+    let [added] = &asked.transactions[..] else { return };
+    let session = (added.producer_id, added.producer_epoch);
+    let id = &added.transactional_id;
+    let verdicts = errors(heard);
+    if verdicts.iter().all(|error| !error.is_ok()) && step.begun.is_empty() {
+        let writes = step.effects.iter().any(|effect| {
+            matches!(effect, Effect::Append { batch, .. } if BatchHeader::parse(batch)
+                .is_ok_and(|it| !it.is_control() && (it.producer_id, it.producer_epoch) == session))
+        });
+        rule!(court, JustCoordinator, !writes, "writes for {id}, whose coordinator has refused");
+    }
+    let is_ended = |answer: &Response| error_of(answer) == Some(ErrorCode::InvalidTxnState);
+    let ends = step.answers.iter().any(|it| it.waited.is_some() && is_ended(it.response));
+    if ends && !added.verify_only && verdicts.iter().all(|error| error.is_ok()) {
+        // KAFKA-18575: a marker of the present epoch has ended the transaction before.
+        let has_marker = added.partitions.iter().any(|(topic, partition)| {
+            let topic = broker.image().names.get(topic);
+            let own = topic.and_then(|topic| {
+                broker.replica(PartitionId { topic: *topic, partition: *partition })
+            });
+            let known =
+                own.filter(|own| own.leads()).and_then(|own| own.log().producers().get(session.0));
+            known.is_none_or(|known| known.epoch > session.1)
+        });
+        rule!(court, JustCoordinator, has_marker, "takes the open transaction of {id} for ended");
+    }
+}

@@ -1,0 +1,251 @@
+//! The requests of members to a classic group.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::coordinator::Requester;
+use seedlog::coordinator::group::inside::{ClassicMember, State, Timer, Waiting};
+use seedlog::error::ErrorCode;
+use seedlog::message::Response;
+use seedlog::message::group::{
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, LeaveGroupRequest, LeaveGroupResponse,
+    LeavingMember, SyncGroupRequest,
+};
+use seedlog::time::Duration;
+
+use super::rounds::{elected, join_refused, sync_refused};
+use super::{Id, Model, Verdict};
+
+/// The session of a member whose first JoinGroup is not answered yet.
+const NEWCOMER: Duration = Duration::from_secs(300);
+
+pub fn require(holds: bool, otherwise: ErrorCode) -> Result<(), ErrorCode> {
+    if holds { Ok(()) } else { Err(otherwise) }
+}
+
+pub(super) fn is_below(count: usize, limit: u32) -> bool {
+    u32::try_from(count).is_ok_and(|count| count < limit)
+}
+
+fn take_over(member: &mut ClassicMember, asked: &JoinGroupRequest) {
+    member.session_timeout = asked.session_timeout;
+    member.rebalance_timeout = asked.rebalance_timeout;
+    member.protocols.clone_from(&asked.protocols);
+}
+
+impl Model<'_> {
+    /// KIP-345: an instance id belongs to the member that has joined with it last.
+    pub(super) fn identify(&self, id: &Id, instance: Option<&Id>) -> Result<(), ErrorCode> {
+        let members = &self.classic.members;
+        let Some(instance) = instance else {
+            return require(members.contains_key(id), ErrorCode::UnknownMemberId);
+        };
+        let holder = self.classic.statics.get(instance).ok_or(ErrorCode::UnknownMemberId)?;
+        require(holder == id, ErrorCode::FencedInstanceId)
+    }
+
+    pub(super) fn join(&mut self, to: Requester, asked: &JoinGroupRequest) -> Verdict {
+        let (least, most) =
+            (self.config.group_min_session_timeout, self.config.group_max_session_timeout);
+        require((least..=most).contains(&asked.session_timeout), ErrorCode::InvalidSessionTimeout)?;
+        if self.is_mixed() {
+            return self.join_mixed(asked);
+        }
+        let is_classic = self.exists() && self.consumer.is_none();
+        require(is_classic || asked.member.is_empty(), ErrorCode::UnknownMemberId)?;
+        require(self.has_room(&asked.member), ErrorCode::GroupMaxSizeReached)?;
+        require(self.understands(asked), ErrorCode::InconsistentGroupProtocol)?;
+        if let Some(epoch) = self.consumer.as_ref().map(|group| group.epoch) {
+            self.write()?;
+            self.remove_group();
+            self.classic.generation = epoch;
+        }
+        if !asked.member.is_empty() {
+            return self.join_again(to, asked);
+        }
+        let id = self.new_id.clone();
+        let holder = asked.instance.as_ref().and_then(|it| self.classic.statics.get(it));
+        if let Some(old) = holder.cloned() {
+            return self.come_back(to, asked, &old);
+        }
+        if asked.instance.is_some() || !asked.knows_member_id_required {
+            return self.add(to, asked, id);
+        }
+        // KIP-394.
+        self.classic.pending.insert(id.clone());
+        self.set(self.session(&id), asked.session_timeout);
+        Ok(Some(join_refused(id, ErrorCode::MemberIdRequired)))
+    }
+
+    /// In a rebalance only those count that have joined.
+    fn has_room(&self, id: &Id) -> bool {
+        let is_preparing = self.classic.state == State::PreparingRebalance;
+        let members = self.classic.members.iter();
+        let counted: Vec<_> =
+            members.filter(|(_, it)| !is_preparing || it.joining.is_some()).collect();
+        counted.iter().any(|(other, _)| *other == id)
+            || is_below(counted.len(), self.config.group_max_size)
+    }
+
+    fn understands(&self, asked: &JoinGroupRequest) -> bool {
+        let group = &self.classic;
+        let is_shared = |name: &Id| {
+            group.members.values().all(|it| it.protocols.iter().any(|(own, _)| own == name))
+        };
+        let has_type = match group.members.is_empty() {
+            true => !asked.protocol_type.is_empty(),
+            false => group.protocol_type.as_ref() == Some(&asked.protocol_type),
+        };
+        has_type && asked.protocols.iter().any(|(name, _)| is_shared(name))
+    }
+
+    fn add(&mut self, to: Requester, asked: &JoinGroupRequest, id: Id) -> Verdict {
+        self.set(self.session(&id), NEWCOMER);
+        let group = &mut self.classic;
+        group.first_round.iter_mut().for_each(|first| first.grew = true);
+        group.protocol_type = Some(asked.protocol_type.clone());
+        group.pending.remove(&id);
+        group.statics.extend(asked.instance.clone().map(|instance| (instance, id.clone())));
+        group.leader.get_or_insert_with(|| id.clone());
+        let member = ClassicMember {
+            instance: asked.instance.clone(),
+            client_id: asked.client_id.clone(),
+            client_host: asked.client_host.clone(),
+            session_timeout: asked.session_timeout,
+            rebalance_timeout: asked.rebalance_timeout,
+            protocols: asked.protocols.clone(),
+            assignment: Bytes::new(),
+            joining: Some(to),
+            syncing: None,
+            synced: false,
+            is_new: true,
+        };
+        group.members.insert(id, member);
+        self.rebalance();
+        Ok(None)
+    }
+
+    fn join_again(&mut self, to: Requester, asked: &JoinGroupRequest) -> Verdict {
+        let id = &asked.member;
+        if asked.instance.is_none() && self.classic.pending.contains(id) {
+            return self.add(to, asked, id.clone());
+        }
+        self.identify(id, asked.instance.as_ref())?;
+        // Who has only missed the answer gets it again; a leader's join is a wish to assign anew.
+        let leads = self.classic.leader.as_ref() == Some(id);
+        let has_generation = self.classic.state == State::CompletingRebalance
+            || (self.classic.state == State::Stable && !leads);
+        if has_generation && self.classic.members[id].protocols == asked.protocols {
+            self.renew(id);
+            return Ok(Some(self.joined(id, false)));
+        }
+        self.await_round(to, asked, id)
+    }
+
+    fn await_round(&mut self, to: Requester, asked: &JoinGroupRequest, id: &Id) -> Verdict {
+        let member = self.classic.members.get_mut(id).expect("it was identified");
+        take_over(member, asked);
+        if let Some(earlier) = member.joining.replace(to).filter(|earlier| *earlier != to) {
+            self.answers.push((earlier, join_refused(id.clone(), ErrorCode::RebalanceInProgress)));
+        }
+        self.renew(id);
+        self.rebalance();
+        Ok(None)
+    }
+
+    /// KIP-345: a static member gets a new id, and a stable group goes on without a rebalance.
+    fn come_back(&mut self, to: Requester, asked: &JoinGroupRequest, old: &Id) -> Verdict {
+        let (id, mut next) = (self.new_id.clone(), self.classic.clone());
+        let former = next.members.remove(old).expect("an instance id is a member's");
+        let mut member = ClassicMember { joining: None, syncing: None, ..former.clone() };
+        take_over(&mut member, asked);
+        next.members.insert(id.clone(), member);
+        next.statics.extend(asked.instance.clone().map(|instance| (instance, id.clone())));
+        let leads = next.leader.as_ref() == Some(old);
+        if leads {
+            next.leader = Some(id.clone());
+        }
+        if next.state != State::Stable || elected(&next) != next.protocol {
+            self.send_away(old, &former, ErrorCode::FencedInstanceId);
+            self.classic = next;
+            return self.await_round(to, asked, &id);
+        }
+        self.write()?;
+        self.classic = next;
+        self.renew(&id);
+        // KIP-814: the leader need not assign.
+        self.durable(self.joined(&id, leads))
+    }
+
+    pub(super) fn sync(&mut self, to: Requester, asked: &SyncGroupRequest) -> Verdict {
+        let id = &asked.member;
+        self.identify(id, asked.instance.as_ref())?;
+        let group = &mut self.classic;
+        require(asked.generation == group.generation, ErrorCode::IllegalGeneration)?;
+        // KIP-559.
+        let pairs =
+            [(&asked.protocol_type, &group.protocol_type), (&asked.protocol, &group.protocol)];
+        let agrees = pairs.iter().all(|(its, own)| its.is_none() || own.is_none() || its == own);
+        require(agrees, ErrorCode::InconsistentGroupProtocol)?;
+        require(group.state != State::PreparingRebalance, ErrorCode::RebalanceInProgress)?;
+        let is_stable = group.state == State::Stable;
+        let member = group.members.get_mut(id).expect("it was identified");
+        member.synced = true;
+        let earlier = std::mem::replace(&mut member.syncing, (!is_stable).then_some(to));
+        if let Some(earlier) = earlier.filter(|earlier| *earlier != to) {
+            self.answers.push((earlier, sync_refused(ErrorCode::RebalanceInProgress)));
+        }
+        if group.members.values().all(|member| member.synced) {
+            self.timers.remove(&Timer::Sync(self.name.clone()));
+        }
+        self.renew(id);
+        if is_stable {
+            return Ok(Some(self.synced(id)));
+        }
+        if self.classic.leader.as_ref() == Some(id) {
+            self.assign(asked);
+        }
+        Ok(None)
+    }
+
+    fn assign(&mut self, asked: &SyncGroupRequest) {
+        if let Err(error) = self.write() {
+            return self.fail_assignment(error);
+        }
+        let given: BTreeMap<_, _> = asked.assignments.iter().cloned().collect();
+        let part = |id: &Id| (id.clone(), given.get(id).cloned().unwrap_or_default());
+        let assignments = Arc::new(self.classic.members.keys().map(part).collect());
+        let (group, generation) = (self.name.clone(), asked.generation);
+        let waiting = Waiting::Assigned { group, generation, assignments };
+        self.assigning.insert((self.end, u64::MAX), waiting);
+    }
+
+    pub(super) fn heartbeat(&mut self, asked: &HeartbeatRequest) -> Verdict {
+        self.identify(&asked.member, asked.instance.as_ref())?;
+        require(asked.generation == self.classic.generation, ErrorCode::IllegalGeneration)?;
+        self.renew(&asked.member);
+        require(self.classic.state != State::PreparingRebalance, ErrorCode::RebalanceInProgress)?;
+        Ok(Some(Response::Heartbeat(HeartbeatResponse { error: ErrorCode::None })))
+    }
+
+    pub(super) fn leave(&mut self, asked: &LeaveGroupRequest) -> Verdict {
+        let members = asked.members.iter().map(|leaving| {
+            let left = self.leaver(leaving).map(|id| self.remove(&id));
+            (leaving.clone(), left.err().unwrap_or_default())
+        });
+        let response = LeaveGroupResponse { error: ErrorCode::None, members: members.collect() };
+        Ok(Some(Response::LeaveGroup(response)))
+    }
+
+    fn leaver(&self, LeavingMember { member, instance }: &LeavingMember) -> Result<Id, ErrorCode> {
+        if member.is_empty() {
+            let holder = instance.as_ref().and_then(|it| self.classic.statics.get(it));
+            return holder.cloned().ok_or(ErrorCode::UnknownMemberId);
+        }
+        match self.classic.pending.contains(member) {
+            true => Ok(member.clone()),
+            false => self.identify(member, instance.as_ref()).map(|()| member.clone()),
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! The heartbeats of KIP-848, and the timers of such a group.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use seedlog::coordinator::group::inside::{
+    ConsumerGroup, CurrentValue, MemberState, MemberValue, PatternValue, Timer,
+};
+use seedlog::error::ErrorCode;
+use seedlog::message::Response;
+use seedlog::message::consumer_group::{
+    ConsumerGroupHeartbeatRequest as Beat, ConsumerGroupHeartbeatResponse,
+};
+use seedlog::time::Duration;
+
+use super::super::pattern;
+use super::classic::{is_below, require};
+use super::reconcile::{by_topic, forget_patterns, index, member_mut};
+use super::{Id, Model, Partitions, Verdict};
+
+/// The epoch of a static member that will come back.
+const AWAY: i32 = -2;
+/// After the log has refused to remove a member.
+const RETRY: Duration = Duration::from_millis(500);
+/// Between two look-ups of patterns.
+const REFRESH: Duration = Duration::from_secs(10);
+
+/// Whether it has all fields that a member need not repeat.
+fn is_full(asked: &Beat) -> bool {
+    let subscribes = asked.subscribed_topics.is_some() || asked.subscribed_regex.is_some();
+    subscribes && asked.rebalance_timeout.is_some() && asked.owned.is_some()
+}
+
+fn is_valid(asked: &Beat) -> bool {
+    let names =
+        [Some(&asked.group), Some(&asked.member), asked.instance.as_ref(), asked.rack.as_ref()];
+    let fits_epoch = match asked.member_epoch {
+        0 => is_full(asked) && asked.owned.as_ref().is_some_and(Vec::is_empty),
+        AWAY => asked.instance.is_some(),
+        epoch => epoch > AWAY,
+    };
+    fits_epoch && names.into_iter().flatten().all(|name| !name.is_empty())
+}
+
+fn about(asked: &Beat, old: MemberValue) -> MemberValue {
+    let topics = asked.subscribed_topics.as_ref().map(|topics| topics.iter().cloned().collect());
+    MemberValue {
+        instance: asked.instance.clone().or(old.instance),
+        rack: asked.rack.clone().or(old.rack),
+        client_id: asked.client_id.clone(),
+        client_host: asked.client_host.clone(),
+        topics: topics.unwrap_or(old.topics),
+        pattern: asked.subscribed_regex.clone().or(old.pattern).filter(|it| !it.is_empty()),
+        rebalance_timeout: asked.rebalance_timeout.unwrap_or(old.rebalance_timeout),
+        assignor: asked.assignor.clone().or(old.assignor),
+        classic: None,
+    }
+}
+
+pub(super) fn identify(
+    group: &ConsumerGroup,
+    id: &Id,
+    instance: Option<&Id>,
+) -> Result<(), ErrorCode> {
+    if let Some(instance) = instance {
+        let holder = group.statics.get(instance).ok_or(ErrorCode::UnknownMemberId)?;
+        require(holder == id, ErrorCode::FencedInstanceId)?;
+    }
+    require(group.members.contains_key(id), ErrorCode::UnknownMemberId)
+}
+
+/// A static member's successor has its partitions, and begins in epoch 0.
+pub(super) fn succeed(group: &mut ConsumerGroup, old: &Id, id: &Id) {
+    let member = group.members.remove(old).expect("an instance id is a member's");
+    group.members.insert(id.clone(), member);
+    let current = &mut member_mut(group, id).current;
+    (current.epoch, current.previous_epoch) = (0, 0);
+    current.assigned.values_mut().chain(current.revoking.values_mut()).for_each(|it| *it = 0);
+}
+
+/// Whether the member takes the place of another.
+fn admit(
+    group: &mut ConsumerGroup,
+    asked: &Beat,
+    owned: Option<&Partitions>,
+) -> Result<bool, ErrorCode> {
+    let (id, epoch) = (&asked.member, asked.member_epoch);
+    if epoch == 0 {
+        let holder = asked.instance.as_ref().and_then(|it| group.statics.get(it));
+        let Some(old) = holder.cloned() else { return Ok(false) };
+        let former = &group.members[&old];
+        let is_free = former.about.classic.is_some() || former.current.epoch == AWAY;
+        require(is_free, ErrorCode::UnreleasedInstanceId)?;
+        succeed(group, &old, id);
+        return Ok(true);
+    }
+    identify(group, id, asked.instance.as_ref())?;
+    let now = &group.members[id].current;
+    let has_no_more = owned.is_some_and(|it| it.iter().all(|it| now.assigned.contains_key(it)));
+    let has_missed = epoch == now.previous_epoch && epoch < now.epoch && has_no_more;
+    require(epoch == now.epoch || has_missed, ErrorCode::FencedMemberEpoch).map(|()| false)
+}
+
+fn answer(asked: &Beat) -> ConsumerGroupHeartbeatResponse {
+    ConsumerGroupHeartbeatResponse {
+        error: ErrorCode::None,
+        message: None,
+        member: Some(asked.member.clone()),
+        member_epoch: asked.member_epoch,
+        heartbeat_interval: Duration::ZERO,
+        assignment: None,
+    }
+}
+
+impl Model<'_> {
+    pub(super) fn consumer_heartbeat(&mut self, asked: &Beat) -> Verdict {
+        require(is_valid(asked), ErrorCode::InvalidRequest)?;
+        let is_known =
+            asked.assignor.as_deref().is_none_or(|it| ["uniform", "range"].contains(&it));
+        require(is_known, ErrorCode::UnsupportedAssignor)?;
+        let id = &asked.member;
+        let mut group = match &self.consumer {
+            Some(group) => group.clone(),
+            None if asked.member_epoch == 0 => self.upgraded().ok_or(ErrorCode::GroupIdNotFound)?,
+            None => return Err(ErrorCode::GroupIdNotFound),
+        };
+        if asked.member_epoch < 0 {
+            return self.consumer_leave(group, asked);
+        }
+        self.require_room(&group, id)?;
+        let owned: Option<Partitions> = asked.owned.as_ref().map(|topics| {
+            topics.iter().flat_map(|(topic, all)| all.iter().map(|it| (*topic, *it))).collect()
+        });
+        let before = group.members.get(id).map(|member| member.current.clone());
+        let succeeds = admit(&mut group, asked, owned.as_ref())?;
+        let about =
+            about(asked, group.members.get(id).map(|it| it.about.clone()).unwrap_or_default());
+        let assigns = self.reconcile(&mut group, (id, about), owned.as_ref())?;
+        let member = Arc::clone(&group.members[id]);
+        self.store(group, succeeds, assigns)?;
+        let now = &member.current;
+        self.set(self.session(id), self.config.group_consumer_session_timeout);
+        if now.state != MemberState::UnrevokedPartitions {
+            self.timers.remove(&self.revoke(id));
+        } else if before.as_ref() != Some(now) {
+            self.set(self.revoke(id), member.about.rebalance_timeout);
+        }
+        self.expect_patterns();
+        let knows = before.is_some_and(|before| before.assigned.keys().eq(now.assigned.keys()));
+        self.durable(Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
+            member_epoch: now.epoch,
+            heartbeat_interval: self.config.group_consumer_heartbeat_interval,
+            assignment: (is_full(asked) || !knows).then(|| by_topic(now.assigned.keys())),
+            ..answer(asked)
+        }))
+    }
+
+    pub(super) fn require_room(&self, group: &ConsumerGroup, id: &Id) -> Result<(), ErrorCode> {
+        let has_room = is_below(group.members.len(), self.config.group_consumer_max_size);
+        require(has_room || group.members.contains_key(id), ErrorCode::GroupMaxSizeReached)
+    }
+
+    /// Writes the group if it has changed, or if a member has taken the place of another.
+    pub(super) fn store(
+        &mut self,
+        group: ConsumerGroup,
+        succeeds: bool,
+        assigns: bool,
+    ) -> Result<(), ErrorCode> {
+        if succeeds || self.consumer.as_ref() != Some(&group) {
+            self.write()?;
+        }
+        if self.consumer.is_none() && self.exists() {
+            self.leave_classic_protocol();
+        }
+        if assigns {
+            let interval = self.config.group_consumer_assignment_interval;
+            self.set(Timer::Assigned(self.name.clone()), interval);
+        }
+        self.consumer = Some(group);
+        Ok(())
+    }
+
+    fn consumer_leave(&mut self, mut group: ConsumerGroup, asked: &Beat) -> Verdict {
+        let id = &asked.member;
+        identify(&group, id, asked.instance.as_ref())?;
+        if asked.member_epoch == AWAY {
+            self.write()?;
+            let now = &mut member_mut(&mut group, id).current;
+            let assigned = now.assigned.keys().map(|partition| (*partition, 0)).collect();
+            let previous_epoch = now.epoch;
+            *now =
+                CurrentValue { epoch: AWAY, previous_epoch, assigned, ..CurrentValue::default() };
+            index(&mut group);
+            self.consumer = Some(group);
+            self.timers.remove(&self.revoke(id));
+        } else {
+            self.fence(std::slice::from_ref(id))?;
+        }
+        self.durable(Response::ConsumerGroupHeartbeat(answer(asked)))
+    }
+
+    pub(super) fn fence(&mut self, ids: &[Id]) -> Result<(), ErrorCode> {
+        let group = self.consumer.as_ref().filter(|_| ids.iter().any(|id| self.has(id)));
+        let Some(mut group) = group.cloned() else { return Ok(()) };
+        self.write()?;
+        for id in ids {
+            group.members.remove(id);
+            self.timers.remove(&self.session(id));
+            self.timers.remove(&self.revoke(id));
+        }
+        forget_patterns(&mut group);
+        self.renew_epoch(&mut group, true);
+        self.consumer = Some(group);
+        self.downgrade();
+        Ok(())
+    }
+
+    pub(super) fn time_out(&mut self, id: &Id) {
+        if self.fence(std::slice::from_ref(id)).is_err() {
+            self.set(self.session(id), RETRY);
+        }
+    }
+
+    fn patterns(&self) -> BTreeSet<Id> {
+        let members = self.consumer.iter().flat_map(|group| group.members.values());
+        members.filter_map(|member| member.about.pattern.clone()).collect()
+    }
+
+    pub(super) fn expect_patterns(&mut self) {
+        if !self.patterns().is_empty() {
+            self.timers.entry(Timer::Patterns(self.name.clone())).or_insert(self.now.mono);
+        }
+    }
+
+    pub(super) fn look_up_patterns(&mut self) {
+        let patterns = self.patterns();
+        let Some(mut group) = self.consumer.clone().filter(|_| !patterns.is_empty()) else {
+            return;
+        };
+        self.set(Timer::Patterns(self.name.clone()), REFRESH);
+        for name in patterns {
+            let topics = self.image.names.keys().filter(|topic| pattern::matches(&name, topic));
+            let topics = topics.cloned().collect();
+            if group.patterns.get(&name).is_none_or(|known| known.topics != topics) {
+                group.patterns.insert(name, PatternValue { topics, timestamp: self.now.wall });
+            }
+        }
+        if self.consumer.as_ref() != Some(&group) && self.write().is_ok() {
+            self.renew_epoch(&mut group, true);
+            self.consumer = Some(group);
+        }
+    }
+}

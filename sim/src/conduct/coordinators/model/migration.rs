@@ -1,0 +1,155 @@
+//! A group changes its protocol, and its members keep their partitions (KIP-848).
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog::config::MigrationPolicy;
+use seedlog::coordinator::group::inside::{
+    ClassicGroup, ClassicMember, ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState,
+    MemberValue, State, Timer,
+};
+use seedlog::error::ErrorCode;
+
+use super::Model;
+use super::classic::is_below;
+use super::embedded::{self, CONSUMER};
+use super::reconcile::{by_topic, index, member_mut, name_of};
+use super::rounds::{elected, subscription};
+
+impl Model<'_> {
+    /// Whether so many members, at least one, may go that way.
+    fn may_migrate(&self, way: MigrationPolicy, members: usize, limit: u32) -> bool {
+        let policy = self.config.group_consumer_migration_policy;
+        [way, MigrationPolicy::Bidirectional].contains(&policy)
+            && members.checked_sub(1).is_some_and(|others| is_below(others, limit))
+    }
+
+    /// The classic group as one of KIP-848, if it can be one. A partition goes to the member that
+    /// is assigned it, or else to the one whose JoinGroup has the newest claim.
+    pub(super) fn upgraded(&self) -> Option<ConsumerGroup> {
+        let ClassicGroup { members, generation, protocol_type, protocol, .. } = &self.classic;
+        let mut group = ConsumerGroup { epoch: *generation, ..ConsumerGroup::default() };
+        if members.is_empty() {
+            return Some(group);
+        }
+        let limit = self.config.group_consumer_max_size;
+        let may = self.may_migrate(MigrationPolicy::Upgrade, members.len(), limit);
+        if !may || protocol_type.as_deref() != Some(CONSUMER) {
+            return None;
+        }
+        group.target_epoch = *generation;
+        let protocol = protocol.clone().or_else(|| elected(&self.classic));
+        let mut claims = Vec::new();
+        for (id, old) in members {
+            let said = embedded::subscription(&subscription(old, protocol.as_ref())).ok()?;
+            claims.extend(said.owned.into_iter().map(|it| (said.generation, id, it)));
+            claims.extend(
+                embedded::assigned(&old.assignment)?.into_iter().map(|it| (i32::MAX, id, it)),
+            );
+            let member = member_mut(&mut group, id);
+            let (session_timeout, protocols) = (old.session_timeout, old.protocols.clone());
+            member.about = MemberValue {
+                instance: old.instance.clone(),
+                client_id: old.client_id.clone(),
+                client_host: old.client_host.clone(),
+                topics: said.topics,
+                rebalance_timeout: old.rebalance_timeout,
+                classic: Some(ClassicMetadata { session_timeout, protocols }),
+                ..MemberValue::default()
+            };
+            (member.current.epoch, member.current.previous_epoch) = (*generation, *generation);
+        }
+        claims.sort();
+        let owners: BTreeMap<_, _> = claims.into_iter().map(|(_, id, it)| (it, id)).collect();
+        for ((name, partition), id) in owners {
+            let Some(topic) = self.image.names.get(&name) else { continue };
+            let member = member_mut(&mut group, id);
+            member.target.insert((*topic, partition));
+            member.current.assigned.insert((*topic, partition), *generation);
+        }
+        index(&mut group);
+        Some(group)
+    }
+
+    /// Nobody waits for a round any more.
+    pub(super) fn leave_classic_protocol(&mut self) {
+        self.timers.remove(&Timer::Join(self.name.clone()));
+        self.timers.remove(&Timer::Sync(self.name.clone()));
+        for (id, member) in &self.classic.members.clone() {
+            self.send_away(id, member, ErrorCode::RebalanceInProgress);
+            self.renew(id);
+        }
+        self.remove_group();
+    }
+
+    /// In the version of the member's subscription.
+    pub(super) fn classic_assignment(
+        &self,
+        group: &ConsumerGroup,
+        member: &ConsumerMember,
+    ) -> Bytes {
+        let first = member.about.classic.as_ref().and_then(|it| it.protocols.first());
+        let said = first.and_then(|(_, bytes)| embedded::subscription(bytes).ok());
+        let topics = by_topic(member.current.assigned.keys()).into_iter();
+        let named = topics.filter_map(|(id, all)| Some((name_of(id, group, self.image)?, all)));
+        embedded::assignment(said.map_or(0, |said| said.version), &named.collect::<Vec<_>>())
+    }
+
+    /// A group that has only classic members left becomes a classic one.
+    pub(super) fn downgrade(&mut self) {
+        let Some(group) = &self.consumer else { return };
+        let Some(classic) = self.downgraded(group) else { return };
+        let is_there = |it: &ConsumerMember| {
+            it.current.state == MemberState::Stable && it.current.epoch == group.epoch
+        };
+        let is_settled = group.members.values().all(|member| is_there(member));
+        if self.write().is_err() {
+            return;
+        }
+        self.remove_group();
+        self.classic = classic;
+        for id in self.classic.members.clone().keys() {
+            self.timers.remove(&self.revoke(id));
+            self.renew(id);
+        }
+        if !is_settled {
+            self.rebalance();
+        }
+    }
+
+    fn downgraded(&self, group: &ConsumerGroup) -> Option<ClassicGroup> {
+        let limit = self.config.group_max_size;
+        if !self.may_migrate(MigrationPolicy::Downgrade, group.members.len(), limit) {
+            return None;
+        }
+        let members = group.members.iter().map(|(id, member)| {
+            let (about, said) = (&member.about, member.about.classic.as_ref()?);
+            let member = ClassicMember {
+                instance: about.instance.clone(),
+                client_id: about.client_id.clone(),
+                client_host: about.client_host.clone(),
+                session_timeout: said.session_timeout,
+                rebalance_timeout: about.rebalance_timeout,
+                protocols: said.protocols.clone(),
+                assignment: self.classic_assignment(group, member),
+                joining: None,
+                syncing: None,
+                synced: true,
+                is_new: false,
+            };
+            Some((id.clone(), member))
+        });
+        let mut classic = ClassicGroup {
+            state: State::Stable,
+            since: self.now.wall,
+            protocol_type: Some(CONSUMER.into()),
+            generation: group.epoch,
+            leader: group.members.keys().next().cloned(),
+            members: members.collect::<Option<_>>()?,
+            statics: group.statics.clone(),
+            ..ClassicGroup::default()
+        };
+        classic.protocol = Some(elected(&classic)?);
+        Some(classic)
+    }
+}

@@ -1,0 +1,162 @@
+//! The requests of classic members to a KIP-848 group.
+
+use std::sync::Arc;
+
+use seedlog::coordinator::group::inside::{
+    ClassicMetadata, ConsumerGroup, ConsumerMember, MemberState, MemberValue,
+};
+use seedlog::error::ErrorCode;
+use seedlog::message::Response;
+use seedlog::message::group::{
+    HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest,
+    LeaveGroupResponse, LeavingMember, SyncGroupRequest, SyncGroupResponse,
+};
+
+use super::classic::require;
+use super::consumer::{identify, succeed};
+use super::embedded::{self, CONSUMER, Subscription};
+use super::rounds::join_refused;
+use super::{Id, Model, Partitions, Verdict};
+
+fn understands(group: &ConsumerGroup, asked: &JoinGroupRequest) -> bool {
+    let others = || group.members.values().filter_map(|member| member.about.classic.as_ref());
+    let is_shared = |name: &Id| others().all(|it| it.protocols.iter().any(|it| it.0 == *name));
+    *asked.protocol_type == *CONSUMER && asked.protocols.iter().any(|(name, _)| is_shared(name))
+}
+
+fn about(asked: &JoinGroupRequest, subscription: Subscription) -> MemberValue {
+    let (session_timeout, protocols) = (asked.session_timeout, asked.protocols.clone());
+    MemberValue {
+        instance: asked.instance.clone(),
+        rack: subscription.rack,
+        client_id: asked.client_id.clone(),
+        client_host: asked.client_host.clone(),
+        topics: subscription.topics,
+        rebalance_timeout: asked.rebalance_timeout,
+        classic: Some(ClassicMetadata { session_timeout, protocols }),
+        ..MemberValue::default()
+    }
+}
+
+impl Model<'_> {
+    fn mixed(&self) -> &ConsumerGroup {
+        self.consumer.as_ref().expect("the group is mixed")
+    }
+
+    pub(super) fn join_mixed(&mut self, asked: &JoinGroupRequest) -> Verdict {
+        let (mut group, is_new) = (self.mixed().clone(), asked.member.is_empty());
+        let id = if is_new { self.new_id.clone() } else { asked.member.clone() };
+        self.require_room(&group, &id)?;
+        require(understands(&group, asked), ErrorCode::InconsistentGroupProtocol)?;
+        if is_new && asked.instance.is_none() && asked.knows_member_id_required {
+            return Ok(Some(join_refused(id, ErrorCode::MemberIdRequired)));
+        }
+        let (protocol, bytes) = &asked.protocols[0];
+        let subscription =
+            embedded::subscription(bytes).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
+        let owned = subscription.owned.iter();
+        let owned: Partitions =
+            owned.filter_map(|(name, at)| Some((*self.image.names.get(name)?, *at))).collect();
+        // Who has partitions from before it was put out has to learn that.
+        if !is_new && (asked.instance.is_some() || !owned.is_empty()) {
+            identify(&group, &id, asked.instance.as_ref())?;
+        }
+        let holder = asked.instance.as_ref().and_then(|it| group.statics.get(it));
+        let former = holder.filter(|_| is_new).cloned();
+        former.iter().for_each(|old| succeed(&mut group, old, &id));
+        let assigns =
+            self.reconcile(&mut group, (&id, about(asked, subscription)), Some(&owned))?;
+        let generation = group.members[&id].current.epoch;
+        self.store(group, former.is_some(), assigns)?;
+        self.set(self.session(&id), asked.session_timeout);
+        self.set(self.revoke(&id), asked.rebalance_timeout);
+        self.downgrade();
+        self.durable(Response::JoinGroup(JoinGroupResponse {
+            error: ErrorCode::None,
+            generation,
+            protocol_type: Some(CONSUMER.into()),
+            protocol: Some(protocol.clone()),
+            leader: Id::default(),
+            skip_assignment: false,
+            member: id,
+            members: Vec::new(),
+        }))
+    }
+
+    fn classic_member(
+        &self,
+        (id, instance): (&Id, Option<&Id>),
+        generation: i32,
+    ) -> Result<(Arc<ConsumerMember>, ClassicMetadata), ErrorCode> {
+        identify(self.mixed(), id, instance)?;
+        let member = &self.mixed().members[id];
+        let classic = member.about.classic.clone().ok_or(ErrorCode::UnknownMemberId)?;
+        require(member.current.epoch == generation, ErrorCode::IllegalGeneration)?;
+        Ok((Arc::clone(member), classic))
+    }
+
+    /// To be told so again gives a member no more time.
+    fn expect_join(&mut self, id: &Id, member: &ConsumerMember) {
+        let until = self.now.mono + member.about.rebalance_timeout;
+        self.timers.entry(self.revoke(id)).or_insert(until);
+    }
+
+    pub(super) fn sync_mixed(&mut self, asked: &SyncGroupRequest) -> Verdict {
+        let id = &asked.member;
+        let (member, classic) =
+            self.classic_member((id, asked.instance.as_ref()), asked.generation)?;
+        let own = classic.protocols.first().map(|(name, _)| name);
+        let agrees = asked.protocol_type.as_deref().is_none_or(|it| it == CONSUMER)
+            && asked.protocol.as_ref().is_none_or(|it| Some(it) == own);
+        require(agrees, ErrorCode::InconsistentGroupProtocol)?;
+        let revokes = member.current.state == MemberState::UnrevokedPartitions;
+        if !revokes && member.current.epoch < self.mixed().target_epoch {
+            self.expect_join(id, &member);
+            return Err(ErrorCode::RebalanceInProgress);
+        }
+        self.timers.remove(&self.revoke(id));
+        self.set(self.session(id), classic.session_timeout);
+        self.durable(Response::SyncGroup(SyncGroupResponse {
+            error: ErrorCode::None,
+            protocol_type: asked.protocol_type.clone(),
+            protocol: asked.protocol.clone(),
+            assignment: self.classic_assignment(self.mixed(), &member),
+        }))
+    }
+
+    /// A member is told to join again when that brings it closer to its target.
+    pub(super) fn heartbeat_mixed(&mut self, asked: &HeartbeatRequest) -> Verdict {
+        let id = &asked.member;
+        let (member, classic) =
+            self.classic_member((id, asked.instance.as_ref()), asked.generation)?;
+        let (group, now) = (self.mixed(), &member.current);
+        let is_there = |it| now.assigned.contains_key(it) || !group.owners.contains_key(it);
+        let gains = match now.state {
+            MemberState::Stable => false,
+            MemberState::UnrevokedPartitions => true,
+            MemberState::UnreleasedPartitions => member.target.iter().all(is_there),
+        };
+        let mut error = ErrorCode::None;
+        if gains || now.epoch < group.target_epoch {
+            error = ErrorCode::RebalanceInProgress;
+            self.expect_join(id, &member);
+        }
+        self.set(self.session(id), classic.session_timeout);
+        self.durable(Response::Heartbeat(HeartbeatResponse { error }))
+    }
+
+    pub(super) fn leave_mixed(&mut self, asked: &LeaveGroupRequest) -> Verdict {
+        let group = self.mixed();
+        let leaver = |LeavingMember { member, instance }: &LeavingMember| {
+            let holder = instance.as_ref().and_then(|it| group.statics.get(it));
+            let id = holder.filter(|_| member.is_empty()).unwrap_or(member);
+            identify(group, id, instance.as_ref()).map(|()| id.clone())
+        };
+        let ids: Vec<_> = asked.members.iter().filter_map(|it| leaver(it).ok()).collect();
+        let members =
+            asked.members.iter().map(|it| (it.clone(), leaver(it).err().unwrap_or_default()));
+        let response = LeaveGroupResponse { error: ErrorCode::None, members: members.collect() };
+        self.fence(&ids)?;
+        self.durable(Response::LeaveGroup(response))
+    }
+}

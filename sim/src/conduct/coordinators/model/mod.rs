@@ -1,0 +1,295 @@
+//! What becomes of one group by the protocol. It has the coordinator's data types, but calls
+//! nothing of the coordinator.
+//!
+//! Where a coordinator may choose, a new member id or a target assignment, the model takes what it
+//! has chosen, and asks only that it is allowed.
+
+mod classic;
+mod consumer;
+mod embedded;
+mod migration;
+mod mixed;
+mod offsets;
+mod reconcile;
+mod rounds;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use seedlog::config::BrokerConfig;
+use seedlog::coordinator::Requester;
+use seedlog::coordinator::group::inside::{
+    ClassicGroup, ConsumerGroup, Group, Inside, Kind, MemberState, Offsets, Timer, Waiting,
+};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{Offset, TopicId};
+use seedlog::message::{Request, Response};
+use seedlog::metadata::Image;
+use seedlog::time::{Duration, Instant, Now};
+
+pub use self::classic::require;
+pub use self::offsets::{existing, is_of_living_topic};
+pub use self::reconcile::{assignor, by_topic, name_of, stale};
+pub use self::rounds::subscription;
+use super::{Turn, refused};
+
+pub type Partitions = BTreeSet<(TopicId, i32)>;
+type Id = Arc<str>;
+/// None: the request waits for other members.
+type Verdict = Result<Option<Response>, ErrorCode>;
+
+pub struct Model<'a> {
+    pub name: &'a Id,
+    turn: Turn<'a>,
+    now: Now,
+    config: &'a BrokerConfig,
+    image: &'a Image,
+    /// The coordinator after the step.
+    after: Inside<'a>,
+    /// Empty while the group is one of KIP-848.
+    classic: ClassicGroup,
+    consumer: Option<ConsumerGroup>,
+    offsets: Offsets,
+    had_offsets: bool,
+    /// The offset after the last record about the group, or after all if there is no group.
+    end: Offset,
+    timers: BTreeMap<Timer, Instant>,
+    /// The assignments of classic generations that are not committed yet.
+    assigning: BTreeMap<(Offset, u64), Waiting>,
+    /// The id that the coordinator has made in this step.
+    new_id: Id,
+    /// To requests that have waited for other members.
+    pub answers: Vec<(Requester, Response)>,
+    /// What has to be committed before the request of this step is answered.
+    pub rests_on: Offset,
+    pub has_written: bool,
+    /// A choice of the coordinator cannot be seen any more after the step.
+    pub is_blind: bool,
+    flaw: Option<String>,
+}
+
+/// The member of that group whom a timer is for, if any; none for the timers of others.
+fn owner<'a>(timer: &'a Timer, name: &str) -> Option<Option<&'a Id>> {
+    match timer {
+        Timer::Expire | Timer::Write(..) => None,
+        Timer::Join(group)
+        | Timer::Sync(group)
+        | Timer::Patterns(group)
+        | Timer::Assigned(group) => (**group == *name).then_some(None),
+        Timer::Session(group, id) | Timer::Revoke(group, id) => {
+            (**group == *name).then_some(Some(id))
+        }
+    }
+}
+
+fn assigning(inside: Inside<'_>, name: &Id) -> BTreeMap<(Offset, u64), Waiting> {
+    let is_own = |it: &Waiting| matches!(it, Waiting::Assigned { group, .. } if group == name);
+    inside.waiting.iter().filter(|(_, it)| is_own(it)).map(|(key, it)| (*key, it.clone())).collect()
+}
+
+fn ids(group: &Group) -> Vec<&Id> {
+    match &group.kind {
+        Kind::Classic(classic) => classic.members.keys().chain(&classic.pending).collect(),
+        Kind::Consumer(consumer) => consumer.members.keys().collect(),
+    }
+}
+
+fn differs<T: PartialEq + Debug>(what: &str, found: T, due: T) -> Option<String> {
+    (found != due).then(|| format!("has {what} {found:?}, not {due:?}"))
+}
+
+impl<'a> Model<'a> {
+    pub(super) fn of(name: &'a Id, turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Self {
+        let known = before.groups.get(name);
+        let group = known.map(|group| Group::clone(group)).unwrap_or_default();
+        let old = ids(&group);
+        let now = after.groups.get(name).map(|group| ids(group)).unwrap_or_default();
+        let new_id = now.into_iter().find(|id| !old.contains(id)).cloned();
+        let assigning = assigning(before, name);
+        let is_own = |timer: &Timer| {
+            matches!(timer, Timer::Write(end, number) if assigning.contains_key(&(*end, *number)))
+                || *timer == Timer::Expire
+                || owner(timer, name).is_some()
+        };
+        let timers = before.timers.iter().filter(|(timer, _)| is_own(timer));
+        let timers = timers.map(|(timer, at)| (timer.clone(), *at)).collect();
+        let (classic, consumer) = match group.kind {
+            Kind::Classic(classic) => (classic, None),
+            Kind::Consumer(consumer) => (ClassicGroup::default(), Some(consumer)),
+        };
+        Model {
+            name,
+            turn,
+            now: turn.step.now,
+            config: &turn.step.scenario.broker,
+            image: turn.broker.image(),
+            after,
+            classic,
+            consumer,
+            offsets: group.offsets,
+            had_offsets: group.had_offsets,
+            end: known.map_or(before.end, |group| group.end),
+            timers,
+            assigning,
+            new_id: new_id.unwrap_or_else(|| "(a new id)".into()),
+            answers: Vec::new(),
+            rests_on: Offset::ZERO,
+            has_written: false,
+            is_blind: false,
+            flaw: None,
+        }
+    }
+
+    /// An id that an answer names is the new one, unless somebody had it before.
+    pub fn learn_id(&mut self, id: &Id) {
+        if !id.is_empty() && !self.has(id) {
+            self.new_id = id.clone();
+        }
+    }
+
+    fn has(&self, id: &str) -> bool {
+        self.classic.members.contains_key(id)
+            || self.classic.pending.contains(id)
+            || self.consumer.as_ref().is_some_and(|group| group.members.contains_key(id))
+    }
+
+    fn exists(&self) -> bool {
+        let ClassicGroup { members, pending, generation, .. } = &self.classic;
+        let is_used = !members.is_empty() || !pending.is_empty() || *generation != 0;
+        is_used || self.had_offsets || self.consumer.is_some()
+    }
+
+    fn is_mixed(&self) -> bool {
+        self.consumer.as_ref().is_some_and(|group| !group.members.is_empty())
+    }
+
+    fn set(&mut self, timer: Timer, after: Duration) {
+        self.timers.insert(timer, self.now.mono + after);
+    }
+
+    fn session(&self, id: &Id) -> Timer {
+        Timer::Session(self.name.clone(), id.clone())
+    }
+
+    fn revoke(&self, id: &Id) -> Timer {
+        Timer::Revoke(self.name.clone(), id.clone())
+    }
+
+    /// Appends what is decided. A log that refuses leaves all as it was.
+    fn write(&mut self) -> Result<(), ErrorCode> {
+        if !self.turn.can_write() {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        (self.has_written, self.end) = (true, self.after.end);
+        Ok(())
+    }
+
+    /// An answer that tells of the group's records, and so waits until they are committed.
+    fn durable(&mut self, response: Response) -> Verdict {
+        self.rests_on = self.end;
+        Ok(Some(response))
+    }
+
+    /// The group's records get tombstones; its offsets are another matter.
+    fn remove_group(&mut self) {
+        self.had_offsets &= self.offsets != Offsets::default();
+        (self.classic, self.consumer) = (ClassicGroup::default(), None);
+    }
+
+    /// The answer, unless the request has to wait for other members.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no group")]
+    pub fn serve(&mut self, to: Requester, request: &Request) -> Option<Response> {
+        let verdict = match request {
+            Request::ConsumerGroupHeartbeat(asked) => self.consumer_heartbeat(asked),
+            Request::OffsetCommit(asked) => self.offset_commit(asked),
+            Request::DeleteGroups(_) => self.delete(),
+            // A group without a name has only the offsets of old clients.
+            _ if self.name.is_empty() => Err(ErrorCode::InvalidGroupId),
+            Request::TxnOffsetCommit(asked) => self.txn_offset_commit(asked),
+            Request::OffsetDelete(asked) => self.offset_delete(asked),
+            Request::JoinGroup(asked) => self.join(to, asked),
+            Request::SyncGroup(asked) if self.is_mixed() => self.sync_mixed(asked),
+            Request::SyncGroup(asked) => self.sync(to, asked),
+            Request::Heartbeat(asked) if self.is_mixed() => self.heartbeat_mixed(asked),
+            Request::Heartbeat(asked) => self.heartbeat(asked),
+            Request::LeaveGroup(asked) if self.is_mixed() => self.leave_mixed(asked),
+            Request::LeaveGroup(asked) => self.leave(asked),
+            _ => Ok(None),
+        };
+        verdict.unwrap_or_else(|error| Some(refused(request, error)))
+    }
+
+    /// Does what is due, the earliest first.
+    pub fn wake(&mut self) {
+        loop {
+            let first = self.timers.iter().map(|(timer, at)| (*at, timer)).min();
+            let Some((_, timer)) = first.filter(|(at, _)| *at <= self.now.mono) else { return };
+            let timer = timer.clone();
+            self.timers.remove(&timer);
+            match timer {
+                Timer::Expire => self.expire(),
+                Timer::Write(end, number) => self.assignment_timed_out((end, number)),
+                Timer::Session(_, id) | Timer::Revoke(_, id) if self.consumer.is_some() => {
+                    self.time_out(&id);
+                }
+                Timer::Session(_, id) => self.session_ended(&id),
+                Timer::Join(_) => self.join_timed_out(),
+                Timer::Sync(_) => self.sync_timed_out(),
+                Timer::Patterns(_) => self.look_up_patterns(),
+                Timer::Revoke(..) | Timer::Assigned(_) => {}
+            }
+        }
+    }
+
+    /// The timers of a coordinator that has just read the group from the log.
+    pub fn lead(&mut self) {
+        self.timers.clear();
+        self.classic.members.clone().keys().for_each(|id| self.renew(id));
+        if self.turn.can_write() && !self.of_deleted_topics().is_empty() {
+            self.flaw = Some("keeps offsets of deleted topics".into());
+        }
+        let Some(mut group) = self.consumer.take() else { return };
+        for (id, member) in &group.members {
+            let classic = member.about.classic.as_ref().map(|it| it.session_timeout);
+            self.set(
+                self.session(id),
+                classic.unwrap_or(self.config.group_consumer_session_timeout),
+            );
+            if classic.is_none() && member.current.state == MemberState::UnrevokedPartitions {
+                self.set(self.revoke(id), member.about.rebalance_timeout);
+            }
+        }
+        reconcile::index(&mut group);
+        self.consumer = Some(group);
+        self.expect_patterns();
+    }
+
+    /// How the coordinator's group differs from this one.
+    pub fn difference(&self) -> Option<String> {
+        let found = self.after.groups.get(self.name);
+        let none = Arc::default();
+        let group = found.unwrap_or(&none);
+        let members = match (&group.kind, &self.consumer) {
+            (Kind::Classic(found), None) => differs("the group", found, &self.classic),
+            (Kind::Consumer(found), Some(due)) => differs("the group", found, due),
+            (Kind::Classic(_), Some(_)) | (Kind::Consumer(_), None) => {
+                Some("has the other protocol".into())
+            }
+        };
+        // The timers of former members do nothing.
+        let timers = |all: &BTreeMap<Timer, Instant>| -> Vec<(Timer, Instant)> {
+            let counts = |it: &Timer| {
+                owner(it, self.name).is_some_and(|id| id.is_none_or(|id| self.has(id)))
+            };
+            all.iter().filter(|(it, _)| counts(it)).map(|(it, at)| (it.clone(), *at)).collect()
+        };
+        let assigning = assigning(self.after, self.name);
+        let assigning: [Vec<_>; 2] = [&assigning, &self.assigning].map(|it| it.values().collect());
+        (self.flaw.clone().or(members))
+            .or_else(|| differs("the offsets", &group.offsets, &self.offsets))
+            .or_else(|| differs("an entry:", found.is_some(), self.exists()))
+            .or_else(|| differs("the timers", timers(self.after.timers), timers(&self.timers)))
+            .or_else(|| differs("to commit", &assigning[0], &assigning[1]))
+    }
+}

@@ -1,0 +1,254 @@
+//! Who may commit and delete a group's offsets, and when they expire.
+
+use std::collections::BTreeSet;
+
+use seedlog::coordinator::group::inside::{Commit, ConsumerGroup, Offsets, State};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{ProducerId, TopicId, TopicName, TopicRef};
+use seedlog::message::Response;
+use seedlog::message::commit::{
+    CommittedPartition, Committer, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
+    OffsetDeleteResponse, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
+use seedlog::message::group::DeleteGroupsResponse;
+use seedlog::metadata::Image;
+use seedlog::time::Duration;
+
+use super::classic::require;
+use super::embedded::{self, CONSUMER};
+use super::{Model, Verdict, stale, subscription};
+
+type Named = (TopicName, i32);
+
+/// The id and the name of a partition's topic.
+pub fn existing(
+    image: &Image,
+    topic: &TopicRef,
+    index: i32,
+) -> Result<(TopicId, TopicName), ErrorCode> {
+    let found = match topic {
+        TopicRef::Name(name) => image.names.get(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
+        TopicRef::Id(id) => id,
+    };
+    let known = image.topics.get(found).ok_or(ErrorCode::UnknownTopicId)?;
+    let has_it = usize::try_from(index).is_ok_and(|index| known.partitions.get(index).is_some());
+    require(has_it, ErrorCode::UnknownTopicOrPartition).map(|()| (*found, known.name.clone()))
+}
+
+pub fn is_of_living_topic(commit: &Commit, image: &Image) -> bool {
+    image.topics.contains_key(&commit.topic_id)
+}
+
+impl Model<'_> {
+    fn is_empty(&self) -> bool {
+        self.classic.state == State::Empty && !self.is_mixed()
+    }
+
+    fn is_of_consumers(&self) -> bool {
+        self.classic.protocol_type.as_deref() == Some(CONSUMER)
+    }
+
+    /// A subscription that cannot be read may be one to any topic.
+    fn is_subscribed(&self, topic: &TopicName) -> bool {
+        if let Some(group) = &self.consumer {
+            return group.subscribed.contains_key(topic);
+        }
+        let members = self.classic.members.values().filter(|_| self.is_of_consumers());
+        let mut all = members.map(|member| subscription(member, self.classic.protocol.as_ref()));
+        all.any(|bytes| {
+            embedded::subscription(&bytes).ok().is_none_or(|it| it.topics.contains(topic))
+        })
+    }
+
+    fn all_commits(&self) -> impl Iterator<Item = (&Named, &Commit)> {
+        self.offsets.committed.iter().chain(self.offsets.pending.values().flatten())
+    }
+
+    /// Producers from before KIP-447 name no member.
+    fn may_commit(
+        &self,
+        by: &Committer,
+        partitions: &[CommittedPartition],
+        in_transaction: bool,
+    ) -> Result<(), ErrorCode> {
+        let is_unnamed = by.generation < 0 && by.member.is_empty() && by.instance.is_none();
+        if (by.generation < 0 && self.is_empty()) || (is_unnamed && in_transaction) {
+            return Ok(());
+        }
+        require(self.exists(), ErrorCode::GroupIdNotFound)?;
+        if let Some(group) = &self.consumer {
+            return self.owns(group, by, partitions);
+        }
+        self.identify(&by.member, by.instance.as_ref())?;
+        require(by.generation == self.classic.generation, ErrorCode::IllegalGeneration)?;
+        let is_assigning = self.classic.state == State::CompletingRebalance;
+        require(in_transaction || !is_assigning, ErrorCode::RebalanceInProgress)
+    }
+
+    /// KIP-1251: an older epoch will do for partitions that the member has had since then.
+    fn owns(
+        &self,
+        group: &ConsumerGroup,
+        by: &Committer,
+        partitions: &[CommittedPartition],
+    ) -> Result<(), ErrorCode> {
+        let member = group.members.get(&by.member).ok_or(ErrorCode::UnknownMemberId)?;
+        let now = &member.current;
+        let has_had = |asked: &CommittedPartition| {
+            let Ok((topic, _)) = existing(self.image, &asked.topic, asked.partition) else {
+                return true;
+            };
+            let mut held = now.assigned.iter().chain(&now.revoking);
+            held.any(|(it, since)| *it == (topic, asked.partition) && *since <= by.generation)
+        };
+        let is_late = by.generation < now.epoch && partitions.iter().all(has_had);
+        require(by.generation == now.epoch || is_late, stale(member))
+    }
+
+    pub(super) fn offset_commit(&mut self, asked: &OffsetCommitRequest) -> Verdict {
+        self.may_commit(&asked.committer, &asked.partitions, false)?;
+        self.renew(&asked.committer.member);
+        let partitions = self.take_offsets(None, &asked.partitions)?;
+        Ok(Some(Response::OffsetCommit(OffsetCommitResponse { partitions })))
+    }
+
+    pub(super) fn txn_offset_commit(&mut self, asked: &TxnOffsetCommitRequest) -> Verdict {
+        let unheard_of = [ErrorCode::StaleMemberEpoch, ErrorCode::GroupIdNotFound];
+        self.may_commit(&asked.committer, &asked.partitions, true).map_err(|error| {
+            if unheard_of.contains(&error) { ErrorCode::IllegalGeneration } else { error }
+        })?;
+        let partitions = self.take_offsets(Some(asked.producer_id), &asked.partitions)?;
+        Ok(Some(Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions })))
+    }
+
+    fn take_offsets(
+        &mut self,
+        producer: Option<ProducerId>,
+        partitions: &[CommittedPartition],
+    ) -> Result<Vec<(TopicRef, i32, ErrorCode)>, ErrorCode> {
+        let (image, limit) = (self.image, self.config.offset_metadata_max_bytes);
+        let verdict = |asked: &CommittedPartition| {
+            let topic = existing(image, &asked.topic, asked.partition)?;
+            let length = asked.metadata.as_ref().map_or(0, |metadata| metadata.len());
+            let fits = u32::try_from(length).is_ok_and(|length| length <= limit);
+            require(fits, ErrorCode::OffsetMetadataTooLarge).map(|()| topic)
+        };
+        let taken: Vec<_> =
+            partitions.iter().filter_map(|it| Some((it, verdict(it).ok()?))).collect();
+        if !taken.is_empty() {
+            self.write()?;
+            (self.rests_on, self.had_offsets) = (self.end, true);
+        }
+        let first = -i64::try_from(taken.len()).expect("a request is small");
+        for (back, (asked, (topic_id, topic))) in (first..).zip(taken) {
+            let commit = Commit {
+                topic_id,
+                offset: asked.offset,
+                leader_epoch: asked.leader_epoch,
+                metadata: asked.metadata.clone().unwrap_or_default(),
+                timestamp: self.now.wall,
+                at: self.end + back,
+            };
+            let Offsets { committed, pending } = &mut self.offsets;
+            let kept = producer.map_or(committed, |producer| pending.entry(producer).or_default());
+            kept.insert((topic, asked.partition), commit);
+        }
+        let outcome = |it: &CommittedPartition| {
+            (it.topic.clone(), it.partition, verdict(it).err().unwrap_or_default())
+        };
+        Ok(partitions.iter().map(outcome).collect())
+    }
+
+    /// KAFKA-14505: the later record counts, wherever the marker is.
+    pub fn end_transaction(&mut self, producer: ProducerId, commits: bool) {
+        let staged = self.offsets.pending.remove(&producer).filter(|_| commits);
+        for (partition, commit) in staged.into_iter().flatten() {
+            if self.offsets.committed.get(&partition).is_none_or(|old| old.at < commit.at) {
+                self.offsets.committed.insert(partition, commit);
+            }
+        }
+    }
+
+    /// Also what open transactions are about to commit.
+    fn forget(&mut self, partitions: &BTreeSet<Named>) -> Result<(), ErrorCode> {
+        if self.all_commits().any(|(partition, _)| partitions.contains(partition)) {
+            self.write()?;
+        }
+        let Offsets { committed, pending } = &mut self.offsets;
+        for kept in pending.values_mut().chain([committed]) {
+            kept.retain(|partition, _| !partitions.contains(partition));
+        }
+        pending.retain(|_, staged| !staged.is_empty());
+        Ok(())
+    }
+
+    pub(super) fn offset_delete(&mut self, asked: &OffsetDeleteRequest) -> Verdict {
+        require(self.exists(), ErrorCode::GroupIdNotFound)?;
+        let knows_topics = self.consumer.is_some() || self.is_empty() || self.is_of_consumers();
+        require(knows_topics, ErrorCode::NonEmptyGroup)?;
+        let verdict = |(topic, index): &Named| {
+            let verdict =
+                existing(self.image, &TopicRef::Name(topic.clone()), *index).and_then(|_| {
+                    require(!self.is_subscribed(topic), ErrorCode::GroupSubscribedToTopic)
+                });
+            (topic.clone(), *index, verdict.err().unwrap_or_default())
+        };
+        let partitions: Vec<_> = asked.partitions.iter().map(verdict).collect();
+        let gone = partitions.iter().filter(|it| it.2.is_ok()).map(|it| (it.0.clone(), it.1));
+        self.forget(&gone.collect())?;
+        let response = OffsetDeleteResponse { error: ErrorCode::None, partitions };
+        self.durable(Response::OffsetDelete(response))
+    }
+
+    pub(super) fn delete(&mut self) -> Verdict {
+        let deleted = require(self.exists(), ErrorCode::GroupIdNotFound)
+            .and_then(|()| require(self.is_empty(), ErrorCode::NonEmptyGroup))
+            .and_then(|()| self.write());
+        if deleted.is_ok() {
+            self.offsets = Offsets::default();
+            self.remove_group();
+        }
+        let groups = vec![(self.name.clone(), deleted.err().unwrap_or_default())];
+        self.durable(Response::DeleteGroups(DeleteGroupsResponse { groups }))
+    }
+
+    /// The partitions that have offsets, and none for the topic that has their name now.
+    pub fn of_deleted_topics(&self) -> BTreeSet<Named> {
+        let lives = |partition: &Named| {
+            self.all_commits()
+                .any(|(its, it)| its == partition && is_of_living_topic(it, self.image))
+        };
+        self.all_commits()
+            .map(|(partition, _)| partition)
+            .filter(|it| !lives(it))
+            .cloned()
+            .collect()
+    }
+
+    /// KIP-211: the offsets of an empty classic group age from when its last member left, others
+    /// from their commit; those of subscribed topics stay.
+    pub(super) fn expire(&mut self) {
+        if !self.exists() || !self.turn.can_write() {
+            return;
+        }
+        let _written = self.forget(&self.of_deleted_topics());
+        let (group, is_empty) = (&self.classic, self.is_empty());
+        let is_stable = group.state == State::Stable && self.is_of_consumers();
+        if self.consumer.is_none() && !is_empty && !is_stable {
+            return;
+        }
+        let emptied = (is_empty && group.protocol_type.is_some()).then_some(group.since);
+        let retention = Duration::from_secs(60) * self.config.offsets_retention_minutes;
+        let is_due = |(partition, commit): &(&Named, &Commit)| {
+            emptied.unwrap_or(commit.timestamp).saturating_add(retention) <= self.now.wall
+                && self.offsets.pending.values().all(|staged| !staged.contains_key(*partition))
+                && !self.is_subscribed(&partition.0)
+        };
+        let due = self.offsets.committed.iter().filter(is_due).map(|(it, _)| it.clone()).collect();
+        let _written = self.forget(&due);
+        if is_empty && self.offsets == Offsets::default() && self.classic.pending.is_empty() {
+            let _written = self.write();
+            self.remove_group();
+        }
+    }
+}

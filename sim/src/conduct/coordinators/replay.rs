@@ -1,0 +1,56 @@
+//! What a group coordinator has in memory is what a replay of its log gives.
+
+use std::sync::Arc;
+
+use seedlog::coordinator::group::inside::{ClassicGroup, Group, Inside, Kind, State, Waiting};
+
+use super::model::subscription;
+
+/// In what a group differs from its replay. `was` is the replay before this step, if the group
+/// cannot have gone on since the records of this step.
+pub fn difference(
+    name: &Arc<str>,
+    live: Inside<'_>,
+    replayed: Inside<'_>,
+    was: Option<Inside<'_>>,
+) -> Option<&'static str> {
+    let none = Arc::<Group>::default();
+    let (own, read) = (live.groups.get(name), replayed.groups.get(name));
+    if own.zip(read).is_some_and(|(own, read)| own.end != read.end) {
+        return Some("the place of its last record");
+    }
+    let (own, read) = (own.unwrap_or(&none), read.unwrap_or(&none));
+    if own.offsets != read.offsets {
+        return Some("its offsets");
+    }
+    let (Kind::Classic(own), Kind::Classic(classic)) = (&own.kind, &read.kind) else {
+        return (own.kind != read.kind).then_some("its members");
+    };
+    // The log has only the outcome of a rebalance.
+    let is_new = was.is_some_and(|was| was.groups.get(name).unwrap_or(&none).kind != read.kind);
+    let is_due = is_new && classic.generation > 0 && classic.generation == own.generation;
+    (is_due && *classic != stored(name, own, live)).then_some("its generation")
+}
+
+/// A classic group as its record has to have it.
+fn stored(name: &Arc<str>, group: &ClassicGroup, live: Inside<'_>) -> ClassicGroup {
+    let parts = live.waiting.values().rev().find_map(|waiting| match waiting {
+        Waiting::Assigned { group: its, generation, assignments } => {
+            (its == name && *generation == group.generation).then_some(assignments)
+        }
+        Waiting::Answer { .. } | Waiting::Note(_) => None,
+    });
+    let parts = parts.filter(|_| group.state == State::CompletingRebalance);
+    let mut stored = group.clone();
+    stored.state = if group.members.is_empty() { State::Empty } else { State::Stable };
+    stored.pending.clear();
+    for (id, member) in &mut stored.members {
+        let own = subscription(member, group.protocol.as_ref());
+        member.protocols = group.protocol.iter().map(|name| (name.clone(), own.clone())).collect();
+        (member.joining, member.syncing, member.synced) = (None, None, true);
+        if let Some(part) = parts.and_then(|parts| parts.get(id)) {
+            member.assignment = part.clone();
+        }
+    }
+    stored
+}

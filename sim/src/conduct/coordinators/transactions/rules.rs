@@ -1,0 +1,306 @@
+//! What becomes of one transactional id by the protocol (KIP-98, KIP-360, KIP-890).
+
+use std::sync::Arc;
+
+use seedlog::coordinator::shard_of;
+use seedlog::coordinator::transaction::Entry;
+use seedlog::error::ErrorCode;
+use seedlog::event::TransactionState as State;
+use seedlog::ids::{ProducerEpoch, ProducerId, TopicName, TopicRef};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::produce::{InitProducerIdRequest, InitProducerIdResponse};
+use seedlog::message::transaction::{
+    AddOffsetsToTxnRequest, AddPartitionsToTxnResponse, AddedTransaction, EndTxnRequest,
+    EndTxnResponse, TransactionVersion,
+};
+use seedlog::message::{Request, Response};
+use seedlog::time::Timestamp;
+
+use super::super::model::{existing, require};
+use super::super::{Turn, refused};
+
+type Session = (ProducerId, ProducerEpoch);
+type Named = (TopicName, i32);
+/// The session that the client is told, and the entry to write before that.
+type Verdict = Result<(Session, Option<Entry>), ErrorCode>;
+
+pub(super) struct Rules<'a> {
+    pub turn: Turn<'a>,
+    /// As it is committed.
+    pub entry: Option<&'a Entry>,
+    /// A record of the id is not committed yet.
+    pub is_busy: bool,
+    /// The producer id that the coordinator has taken, if it needs one and has any.
+    pub new_id: Option<ProducerId>,
+}
+
+fn session(entry: &Entry) -> Session {
+    (entry.producer_id, entry.producer_epoch)
+}
+
+fn claim(entry: &Entry, (id, epoch): Session) -> Result<(), ErrorCode> {
+    require(id == entry.producer_id, ErrorCode::InvalidProducerIdMapping)?;
+    require(epoch == entry.producer_epoch, ErrorCode::ProducerFenced)
+}
+
+/// The session after a decided transaction.
+fn next_session(entry: &Entry) -> Session {
+    match entry.next_producer_id {
+        ProducerId::NONE => session(entry),
+        next => (next, ProducerEpoch(0)),
+    }
+}
+
+impl<'a> Rules<'a> {
+    /// The answer to a request, and the record that it causes; none if it only reads.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing")]
+    pub fn serve(&self, id: &Arc<str>, request: &Request) -> Option<(Response, Option<Entry>)> {
+        let error = ErrorCode::None;
+        let verdict = match request {
+            Request::DescribeTransactions(_) => return None,
+            _ if id.is_empty() => Err(ErrorCode::InvalidRequest),
+            Request::InitProducerId(asked) => self.init(asked),
+            Request::AddOffsetsToTxn(asked) => self.add_offsets(asked),
+            Request::EndTxn(asked) => self.end(asked),
+            Request::AddPartitionsToTxn(asked) => {
+                let own = asked.transactions.iter().find(|it| it.transactional_id == *id)?;
+                return Some(self.add_partitions(own));
+            }
+            _ => return None,
+        };
+        let ((producer_id, producer_epoch), entry) = match self.written(verdict) {
+            Ok(taken) => taken,
+            Err(error) => return Some((refused(request, error), self.fenced_by(request))),
+        };
+        let response = match request {
+            Request::InitProducerId(_) => Response::InitProducerId(InitProducerIdResponse {
+                error,
+                producer_id,
+                producer_epoch,
+            }),
+            Request::EndTxn(_) => {
+                Response::EndTxn(EndTxnResponse { error, producer_id, producer_epoch })
+            }
+            _ => refused(request, error),
+        };
+        Some((response, entry))
+    }
+
+    fn written(&self, verdict: Verdict) -> Verdict {
+        let (told, entry) = verdict?;
+        require(entry.is_none() || self.turn.can_write(), ErrorCode::CoordinatorNotAvailable)?;
+        Ok((told, entry))
+    }
+
+    /// The greatest epoch is kept for the end of a transaction.
+    pub fn is_last(&self, epoch: ProducerEpoch) -> bool {
+        epoch.0.saturating_add(1) >= self.turn.step.scenario.broker.producer_epoch_max
+    }
+
+    fn wall(&self) -> Timestamp {
+        self.turn.step.now.wall
+    }
+
+    pub fn is_overdue(&self, entry: &Entry) -> bool {
+        entry.state == State::Ongoing && self.wall().saturating_sub(entry.timeout) > entry.start
+    }
+
+    pub fn is_unused(&self, entry: &Entry) -> bool {
+        let expiration = self.turn.step.scenario.broker.transactional_id_expiration;
+        let is_idle = entry.state != State::Ongoing && entry.state.decision().is_none();
+        is_idle && self.wall().saturating_sub(expiration) >= entry.last_update
+    }
+
+    /// The entry that follows, as far as every record changes it.
+    fn next(&self, entry: &Entry, state: State) -> Entry {
+        let (previous_producer_id, last_update) = (entry.producer_id, self.wall());
+        Entry { state, previous_producer_id, last_update, ..entry.clone() }
+    }
+
+    fn new_id(&self) -> Result<ProducerId, ErrorCode> {
+        self.new_id.ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    /// The entry, unless it is about to change.
+    fn settled(&self) -> Result<&'a Entry, ErrorCode> {
+        require(!self.is_busy, ErrorCode::ConcurrentTransactions)?;
+        let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        require(entry.state.decision().is_none(), ErrorCode::ConcurrentTransactions)?;
+        Ok(entry)
+    }
+
+    /// The entry that an InitProducerId may act on; none for a new transactional id.
+    fn initialised(&self, asked: &InitProducerIdRequest) -> Result<Option<&'a Entry>, ErrorCode> {
+        let (timeout, config) = (asked.transaction_timeout, &self.turn.step.scenario.broker);
+        let fits = !timeout.is_zero() && timeout <= config.transaction_max_timeout;
+        require(fits, ErrorCode::InvalidTransactionTimeout)?;
+        if self.entry.is_none() && !self.is_busy {
+            return Ok(None);
+        }
+        let entry = self.settled()?;
+        let is_own = [ProducerId::NONE, entry.producer_id].contains(&asked.producer_id)
+            || (asked.producer_id == entry.previous_producer_id
+                && self.is_last(asked.producer_epoch));
+        require(is_own, ErrorCode::ProducerFenced).map(|()| Some(entry))
+    }
+
+    /// A new producer has to wait until the transaction of the last one is aborted.
+    fn fenced_by(&self, request: &Request) -> Option<Entry> {
+        let Request::InitProducerId(asked) = request else { return None };
+        let entry = self.initialised(asked).ok()??;
+        self.aborted(entry).filter(|_| entry.state == State::Ongoing && self.turn.can_write())
+    }
+
+    fn init(&self, asked: &InitProducerIdRequest) -> Verdict {
+        let known = self.initialised(asked)?;
+        let begun = |(producer_id, producer_epoch), last_producer_epoch| {
+            let entry = Entry {
+                producer_id,
+                previous_producer_id: known.map_or(producer_id, |it| it.producer_id),
+                next_producer_id: ProducerId::NONE,
+                producer_epoch,
+                last_producer_epoch,
+                timeout: asked.transaction_timeout,
+                state: State::Empty,
+                partitions: Arc::default(),
+                start: Timestamp::NONE,
+                last_update: self.wall(),
+                version: known.map_or(TransactionVersion::V2, |it| it.version),
+            };
+            Ok((session(&entry), Some(entry)))
+        };
+        let Some(entry) = known else {
+            return begun((self.new_id()?, ProducerEpoch(0)), ProducerEpoch::NONE);
+        };
+        require(entry.state != State::Ongoing, ErrorCode::ConcurrentTransactions)?;
+        let (id, epoch) = session(entry);
+        let given = (asked.producer_id != ProducerId::NONE).then_some(asked.producer_epoch);
+        let last = given.unwrap_or(ProducerEpoch::NONE);
+        match given {
+            // KIP-360: the producer has missed the answer.
+            Some(given) if given != epoch => {
+                require(given == entry.last_producer_epoch, ErrorCode::ProducerFenced)?;
+                if entry.state == State::Empty {
+                    Ok(((id, epoch), None))
+                } else {
+                    begun((id, epoch), last)
+                }
+            }
+            _ if self.is_last(epoch) => begun((self.new_id()?, ProducerEpoch(0)), last),
+            _ => begun((id, ProducerEpoch(epoch.0 + 1)), last),
+        }
+    }
+
+    fn add(&self, given: Session, partitions: &[Named]) -> Verdict {
+        let entry = self.settled()?;
+        claim(entry, given)?;
+        let mut next = self.next(entry, State::Ongoing);
+        Arc::make_mut(&mut next.partitions).extend(partitions.iter().cloned());
+        if entry.state != State::Ongoing {
+            next.start = self.wall();
+        }
+        let is_news = entry.state != State::Ongoing || next.partitions != entry.partitions;
+        Ok((given, is_news.then_some(next)))
+    }
+
+    fn add_offsets(&self, asked: &AddOffsetsToTxnRequest) -> Verdict {
+        let kind = CoordinatorKind::Group;
+        let shard = shard_of(self.turn.broker.image(), kind, &asked.group);
+        let partition = shard.ok_or(ErrorCode::CoordinatorNotAvailable)?.partition;
+        self.add((asked.producer_id, asked.producer_epoch), &[(kind.topic().into(), partition)])
+    }
+
+    /// All partitions are added, or none.
+    fn add_partitions(&self, asked: &AddedTransaction) -> (Response, Option<Entry>) {
+        let given = (asked.producer_id, asked.producer_epoch);
+        let fault = |(topic, index): &Named| {
+            let is_open = !asked.by_client || !CoordinatorKind::owns(topic);
+            let found = existing(self.turn.broker.image(), &TopicRef::Name(topic.clone()), *index);
+            require(is_open, ErrorCode::TopicAuthorizationFailed).and(found).err()
+        };
+        let is_faulty = asked.partitions.iter().any(|it| fault(it).is_some());
+        let added = self.written(self.add(given, &asked.partitions));
+        let outcome = |it: &Named| match (is_faulty, asked.verify_only) {
+            (true, _) => fault(it).or(Some(ErrorCode::OperationNotAttempted)),
+            (false, true) => self.verify(given, it).err(),
+            (false, false) => added.as_ref().err().copied(),
+        };
+        let each =
+            asked.partitions.iter().map(|it| (it.0.clone(), it.1, outcome(it).unwrap_or_default()));
+        let transactions = vec![(asked.transactional_id.clone(), each.collect())];
+        let response = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
+        let entry = added.ok().filter(|_| !is_faulty && !asked.verify_only).and_then(|it| it.1);
+        (Response::AddPartitionsToTxn(response), entry)
+    }
+
+    fn verify(&self, given: Session, partition: &Named) -> Result<(), ErrorCode> {
+        let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        claim(entry, given)?;
+        require(entry.state.decision().is_none(), ErrorCode::ConcurrentTransactions)?;
+        require(entry.partitions.contains(partition), ErrorCode::TransactionAbortable)
+    }
+
+    fn end(&self, asked: &EndTxnRequest) -> Verdict {
+        let (id, epoch) = (asked.producer_id, asked.producer_epoch);
+        let bumps = asked.version == TransactionVersion::V2;
+        let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
+        if !bumps {
+            claim(entry, (id, epoch))?;
+        }
+        self.settled()?;
+        let is_over = [State::CompleteCommit, State::CompleteAbort].contains(&entry.state);
+        let is_of_last = !bumps
+            || (id == entry.producer_id && epoch.0.checked_add(1) == Some(entry.producer_epoch.0))
+            || (id == entry.previous_producer_id
+                && entry.producer_epoch.0 == 0
+                && self.is_last(epoch));
+        if is_over && is_of_last {
+            let agrees = asked.commit == (entry.state == State::CompleteCommit);
+            return require(agrees, ErrorCode::InvalidTxnState).map(|()| (session(entry), None));
+        }
+        claim(entry, (id, epoch))?;
+        // KIP-890: a client cannot know whether a send has begun the transaction that it aborts.
+        let is_open = entry.state == State::Ongoing;
+        require(is_open || (bumps && !asked.commit), ErrorCode::InvalidTxnState)?;
+        let mut next = self.decided(entry, asked.commit, bumps)?;
+        if !is_open {
+            next.start = self.wall();
+        }
+        Ok((next_session(&next), Some(next)))
+    }
+
+    fn decided(&self, entry: &Entry, commits: bool, bumps: bool) -> Result<Entry, ErrorCode> {
+        let state = if commits { State::PrepareCommit } else { State::PrepareAbort };
+        let mut next = Entry { version: TransactionVersion::V1, ..self.next(entry, state) };
+        if bumps {
+            next.version = TransactionVersion::V2;
+            next.last_producer_epoch = entry.producer_epoch;
+            next.producer_epoch.0 += 1;
+            if self.is_last(entry.producer_epoch) {
+                next.next_producer_id = self.new_id()?;
+            }
+        }
+        Ok(next)
+    }
+
+    /// On the coordinator's own account, with an epoch that fences the producer. None if that needs
+    /// a producer id which the coordinator has not taken.
+    pub fn aborted(&self, entry: &Entry) -> Option<Entry> {
+        let has_id = self.new_id.is_some_and(|id| id != ProducerId::NONE);
+        self.decided(entry, false, true)
+            .ok()
+            .filter(|_| has_id || !self.is_last(entry.producer_epoch))
+    }
+
+    pub fn completed(&self, entry: &Entry) -> Entry {
+        let commits = entry.state == State::PrepareCommit;
+        let (producer_id, producer_epoch) = next_session(entry);
+        Entry {
+            producer_id,
+            producer_epoch,
+            next_producer_id: ProducerId::NONE,
+            partitions: Arc::default(),
+            ..self.next(entry, if commits { State::CompleteCommit } else { State::CompleteAbort })
+        }
+    }
+}
