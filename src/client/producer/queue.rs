@@ -199,6 +199,9 @@ impl Queue {
                 self.next = number.base;
             } else {
                 self.unresolved = true;
+                // The rest of a split batch must not be the first of its session: a leader that
+                // does not know the session takes any number, and would not find the gap.
+                self.gap |= !last && self.last_acked.is_none();
             }
         }
         batch

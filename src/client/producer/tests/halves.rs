@@ -49,6 +49,19 @@ fn without_numbers_the_halves_keep_their_order_too() {
 }
 
 #[test]
+fn no_session_begins_with_the_half_behind_one_that_is_given_up() {
+    let mut script = producer(config(), &[(1, 3)]);
+    script.call(0, record("too large"));
+    script.call(1, record("a"));
+    script.pass(ms(5));
+    for _whole_and_first_half in 0..2 {
+        let asked = script.asked();
+        script.answer(&asked, no(ErrorCode::MessageTooLarge));
+    }
+    assert_eq!(batches(&script.asked()), [(0, 1, 0, 1)]);
+}
+
+#[test]
 fn numbers_of_the_halves_wrap() {
     let short = ProducerConfig { sequence_max: 39, ..config() };
     let mut script = producer(short, &[(1, 3)]);
