@@ -366,6 +366,7 @@ impl Classic {
         // KIP-429: another member gets what this one gives up in the next rebalance, so this one
         // joins again. It does so, too, if the leader has assigned a topic that it no longer wants.
         self.rejoin |= !leaving.is_empty() || target.len() < given;
+        self.rejoin |= embedded::is_interim(&response.assignment);
         holding.give_up(&leaving);
         self.state = State::Reconciling(target);
     }

@@ -97,6 +97,26 @@ pub(crate) fn encode_assignment(partitions: &[Partition]) -> Bytes {
     out.finish().into()
 }
 
+/// The user data of an assignment after which its member has to join again.
+const REJOIN: &[u8] = b"rejoin";
+
+/// An assignment that tells its member to join again. Kafka's consumers pass over its user data.
+pub(crate) fn encode_interim_assignment(partitions: &[Partition]) -> Bytes {
+    let mut out = Writer::new();
+    out.i16(0);
+    write_partitions(&mut out, partitions);
+    out.blob(REJOIN);
+    out.finish().into()
+}
+
+/// Whether [`encode_interim_assignment`] has written these bytes.
+pub(crate) fn is_interim(bytes: &[u8]) -> bool {
+    let mut reader = Reader::new(bytes);
+    let partitions = reader.i16().and_then(|_| read_partitions(&mut reader));
+    let user_data = partitions.and_then(|_| nullable_blob(&mut reader));
+    user_data.is_ok_and(|data| data.as_deref() == Some(REJOIN))
+}
+
 /// Reads an assignment of any version. No bytes mean no partitions.
 ///
 /// # Errors
@@ -166,6 +186,15 @@ mod tests {
         ];
         assert_eq!(subscription.encode(), expected.concat());
         assert_eq!(Subscription::decode(&subscription.encode()), Ok(subscription));
+    }
+
+    #[test]
+    fn an_interim_assignment_says_so_and_reads_as_any_other() {
+        let partitions = vec![("t".into(), 1)];
+        let interim = encode_interim_assignment(&partitions);
+        assert!(is_interim(&interim));
+        assert!(!is_interim(&encode_assignment(&partitions)) && !is_interim(&[]));
+        assert_eq!(decode_assignment(&interim), Ok(partitions));
     }
 
     #[test]

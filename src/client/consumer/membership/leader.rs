@@ -48,7 +48,16 @@ pub(super) fn assign(
     let members: Vec<Member> = members.iter().map(|joined| member(joined, assignor)).collect();
     let assigned = assignor.assign(&members, &counts, ctx.setup.defects);
     let encoded = assigned.into_iter().map(|(id, partitions)| {
-        let bytes = embedded::encode_assignment(&partitions);
+        // KIP-429: what a member gives up is assigned only after it has joined again. A static one
+        // may restart before that, and get this assignment once more without a rebalance (KIP-345).
+        // It no longer knows that it has given something up, so the assignment has to say it.
+        let gives_up = |member: &Member| member.owned.iter().any(|it| !partitions.contains(it));
+        let is_interim = assignor.is_cooperative()
+            && members.iter().any(|it| it.id == id && it.instance.is_some() && gives_up(it));
+        let bytes = match is_interim {
+            true => embedded::encode_interim_assignment(&partitions),
+            false => embedded::encode_assignment(&partitions),
+        };
         (id, bytes)
     });
     (encoded.collect(), counts)
