@@ -2,7 +2,7 @@
 //! processed, transactions that are open, and applications that did nothing.
 
 use seedlog::config::{AcksSetting, OffsetReset};
-use seedlog::ids::{NodeId, Offset, TopicName};
+use seedlog::ids::{NodeId, Offset, PartitionId, TopicName};
 use seedlog::message::coordinator::CoordinatorKind;
 
 use super::Watch;
@@ -110,7 +110,8 @@ impl Judge<'_> {
             let group = self.view.scenario.group.as_ref()?;
             // With auto.offset.reset=latest a group may skip records; the account reports them.
             let may_skip = self.view.scenario.consumer.auto_offset_reset == OffsetReset::Latest;
-            let can_read = !may_skip && self.survivors.can_coordinate(&group.id);
+            let can_read =
+                !may_skip && self.survivors.can_coordinate(&group.id) && !self.may_any_hang();
             can_read.then(|| self.workload.unread_by_group(&due, gone))?
         })
     }
@@ -151,10 +152,27 @@ impl Judge<'_> {
     /// replicas the high watermark does not advance, and a transaction that cannot end holds back
     /// the last stable offset.
     fn visible(&self, part: &Part, highest: i64) -> i64 {
-        if self.survivors.can_end_transactions() {
+        let hangs = self.view.id(part).is_some_and(|id| self.may_hang(id));
+        if self.survivors.can_end_transactions() && !hangs {
             return highest;
         }
         highest.min(self.last_visible(part).unwrap_or(-1))
+    }
+
+    /// Whether a transaction is open in a log that has lost committed records. If its marker was
+    /// among them, only an operator can end it (KIP-664).
+    fn may_hang(&self, id: PartitionId) -> bool {
+        let view = self.view;
+        let has_lost = self.watch.checkers.as_ref().is_some_and(|it| it.has_lost_records(id));
+        let leader = view.image.partition(id).and_then(|state| view.process(state.leader));
+        let replica = leader.filter(|_| has_lost).and_then(|leader| view.replica(leader, id));
+        replica.is_some_and(|replica| replica.last_stable < replica.high_watermark)
+    }
+
+    /// Whether such a transaction may keep a group's offsets or an application's changelog from
+    /// being read.
+    fn may_any_hang(&self) -> bool {
+        self.view.image.partitions().any(|(id, _)| self.may_hang(id))
     }
 
     fn last_visible(&self, part: &Part) -> Option<i64> {
@@ -169,6 +187,9 @@ impl Judge<'_> {
     /// An input that an application has not finished: records of producers, or of other
     /// applications.
     pub fn unprocessed(&self) -> Option<String> {
+        if self.may_any_hang() {
+            return None;
+        }
         let topics = self.view.scenario.topics.iter().zip(&self.workload.acked);
         let acked = topics.flat_map(|(topic, highest)| {
             let highest = (0..).zip(highest).filter(|(_, highest)| **highest >= 0);

@@ -163,6 +163,12 @@ impl Checkers {
         self.last_visible_below(id, Offset(i64::MAX))
     }
 
+    /// Whether a partition has lost more than the protocol promises to survive.
+    #[must_use]
+    pub fn has_lost_records(&self, id: PartitionId) -> bool {
+        self.partitions.get(&id).is_some_and(|shadow| shadow.excused)
+    }
+
     /// The last one below an offset.
     #[must_use]
     pub fn last_visible_below(&self, id: PartitionId, end: Offset) -> Option<Offset> {
