@@ -13,20 +13,35 @@ use seedlog::time::{Duration, Instant};
 use super::court::{Court, Step};
 use crate::cluster::Process;
 
-/// The calls that a process has not answered yet, and when they came.
+/// The calls that a process has not answered yet.
 #[derive(Clone, Default)]
-pub struct Calls(BTreeMap<CallId, (Arc<Op>, Instant)>);
+pub struct Calls(BTreeMap<CallId, Call>);
+
+#[derive(Clone)]
+pub struct Call {
+    pub id: CallId,
+    pub op: Arc<Op>,
+    pub since: Instant,
+}
 
 impl Calls {
-    pub fn step(&mut self, step: &mut Step<'_>, machine: &Process, court: &mut Court<'_>) {
+    /// Takes the step's input, if that is a call.
+    pub fn take(&mut self, step: &Step<'_>) {
         if let Input::Call { call, op } = step.input {
-            self.0.insert(*call, (Arc::clone(op), step.now.mono));
+            self.0.insert(*call, Call { id: *call, op: Arc::clone(op), since: step.now.mono });
         }
+    }
+
+    pub fn get(&self, id: CallId) -> Option<&Call> {
+        self.0.get(&id)
+    }
+
+    pub fn step(&mut self, step: &mut Step<'_>, machine: &Process, court: &mut Court<'_>) {
         for effect in step.effects {
             let Effect::Return { call, outcome } = effect else { continue };
             let known = self.0.remove(call);
             rule!(court, JustClient, known.is_some(), "answers a call twice");
-            let Some((op, since)) = known else { continue };
+            let Some(Call { op, since, .. }) = known else { continue };
             let took = step.now.mono.since(since);
             if let (Op::Poll { max_records, .. }, Outcome::Polled(records)) = (&*op, outcome) {
                 rule!(
@@ -43,7 +58,7 @@ impl Calls {
             step.sent().for_each(|request| batches(request, step, court));
         }
         // The oldest ones are enough.
-        for (call, (op, _)) in self.0.iter().take(if step.is_audit { 4 } else { 0 }) {
+        for (call, Call { op, .. }) in self.0.iter().take(if step.is_audit { 4 } else { 0 }) {
             let Some((what, limit)) = limit(op, step) else { continue };
             rule!(
                 court,
@@ -63,6 +78,7 @@ fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
     Some(match op {
         Op::Poll { timeout, .. } => ("a poll", *timeout),
         Op::Send(_) => ("a send", send),
+        Op::Flush => ("a flush", send),
         Op::InitTransactions | Op::CommitTransaction | Op::AbortTransaction => {
             ("a call about a transaction", send)
         }

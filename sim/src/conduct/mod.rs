@@ -16,6 +16,7 @@ macro_rules! rule {
 mod answers;
 mod calls;
 mod calm;
+mod clients;
 mod controller;
 mod coordinators;
 mod court;
@@ -34,6 +35,7 @@ use seedlog::machine::{Effect, Input};
 use seedlog::time::Instant;
 
 use self::calls::Calls;
+use self::clients::Clients;
 use self::controller::Decisions;
 use self::coordinators::Coordinators;
 use self::court::{Court, Debts, Step};
@@ -43,7 +45,7 @@ use self::replicas::Leaderships;
 use self::requests::Requests;
 use self::writes::Writes;
 use crate::check::Checkers;
-use crate::cluster::Process;
+use crate::cluster::{Cluster, Process};
 use crate::scenario::Scenario;
 use crate::world::{ProcessId, World};
 
@@ -66,6 +68,7 @@ struct Seen {
     debts: Debts,
     requests: Requests,
     calls: Calls,
+    clients: Clients,
     voter: Voter,
     leaderships: Leaderships,
     logs: Logs,
@@ -108,6 +111,11 @@ impl Conduct {
         }
         let court = &mut Court { name, checkers, debts: &mut seen.debts };
         seen.requests.step(&mut step, court);
+        if machine.broker().is_none() && machine.controller().is_none() {
+            let who = Cluster::of(&self.scenario).who(process);
+            seen.calls.take(&step);
+            seen.clients.step(&step, (who, machine), &seen.calls, court);
+        }
         seen.calls.step(&mut step, machine, court);
         if let Some(broker) = machine.broker() {
             seen.voter.step(&step, broker.raft(), &seen.requests, court);
