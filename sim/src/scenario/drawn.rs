@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::config::TopicConfig;
+use seedlog::config::{AppConfig, TopicConfig};
 use seedlog::rng::Rng;
 
 use super::draw::DrawnSetting;
@@ -10,6 +10,7 @@ use super::group::{CommitMode, MemberDelivery};
 use super::model::Scenario;
 use super::read::Table;
 use super::text::Error;
+use crate::app::AppTable;
 use crate::value::Span;
 use crate::world::Seed;
 
@@ -109,13 +110,22 @@ impl Scenario {
                 all.for_each(|app| Arc::make_mut(app).is_static = is_static);
                 Ok(())
             }
+            ("app", _) => self.set_of_apps(name, value).map_err(plain),
             _ => {
                 let cure = "draw a setting of [broker], [controller], [quorum], [topic], \
-                            [consumer] or [producer], network.delay, a latency of [disk], \
-                            group.static, group.commit, group.work or app.static";
+                            [consumer], [producer] or [[app]], network.delay, a latency of \
+                            [disk], group.static, group.commit, group.work or app.static";
                 Err(("cannot be drawn".into(), cure))
             }
         }
+    }
+
+    /// An application keeps its delivery if its kind or its changelog needs that one.
+    fn set_of_apps(&mut self, name: &str, value: &str) -> Result<(), String> {
+        AppConfig::default().set(name, value)?;
+        let is_free = |app: &AppTable| app.kind.delivery().is_none() && app.changelog.is_none();
+        let mut apps = self.apps.iter_mut().filter(|app| name != "delivery" || is_free(app));
+        apps.try_for_each(|app| Arc::make_mut(app).config.set(name, value))
     }
 
     fn set_of_topics(&mut self, name: &str, value: &str) -> Result<(), String> {

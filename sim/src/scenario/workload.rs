@@ -7,7 +7,7 @@ use seedlog::time::Duration;
 use super::client::Client;
 use super::read::{Table, ms, pace, u32_of};
 use super::text::Error;
-use crate::value::{Range, Span};
+use crate::value::{Range, Ratio, Span};
 
 /// What the clients do.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub struct WorkloadSettings {
     pub automatic: bool,
     /// The most records that a poll takes.
     pub poll_records: u64,
+    /// How often a send or a poll comes with a call that applications seldom make.
+    pub whims: Ratio,
     /// What producers send to: all topics but those that feeds and applications write.
     pub topics: Vec<Arc<str>>,
 }
@@ -49,6 +51,7 @@ pub(super) fn workload(
         records: 0,
         automatic: true,
         poll_records: client.map_or(500, Client::poll_records),
+        whims: Ratio::NEVER,
         topics: Vec::new(),
     };
     let Some(mut table) = root.table("workload")? else { return Ok(workload) };
@@ -68,6 +71,7 @@ pub(super) fn workload(
     workload.automatic = table.boolean("automatic")?.unwrap_or(workload.automatic);
     let poll_records = table.number("poll-records", 1, limit)?;
     workload.poll_records = poll_records.unwrap_or(workload.poll_records);
+    workload.whims = table.ratio("whims")?.unwrap_or(workload.whims);
     if workload.padding.high > 1 << 20 {
         return Err(table.error("padding", paddings, "values above a mebibyte", "pad less"));
     }

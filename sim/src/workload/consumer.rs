@@ -6,6 +6,7 @@ use seedlog::ids::{CallId, TopicName};
 use seedlog::op::{ConsumedRecord, Op, Outcome};
 use seedlog::time::Duration;
 
+use super::whims::Whims;
 use crate::cluster::Process;
 use crate::scenario::Scenario;
 use crate::world::{ProcessId, World};
@@ -22,7 +23,10 @@ pub struct ConsumerClient {
     topics: Arc<[TopicName]>,
     /// The next offset to read, by topic and partition, in this life.
     positions: Vec<Vec<i64>>,
+    /// All that it reads.
+    partitions: Vec<(TopicName, i32)>,
     max_records: usize,
+    whims: Option<Whims>,
     pub consumed: u64,
 }
 
@@ -35,6 +39,9 @@ impl ConsumerClient {
         let positions = |topic: &crate::scenario::Topic| {
             vec![0; usize::try_from(topic.partitions).expect("few partitions")]
         };
+        let partitions = scenario.topics.iter().flat_map(|topic| {
+            (0..).zip(0..topic.partitions).map(|(partition, _)| (topic.name.clone(), partition))
+        });
         ConsumerClient {
             process,
             number,
@@ -44,8 +51,14 @@ impl ConsumerClient {
             topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
             positions: scenario.topics.iter().map(positions).collect(),
             max_records: usize::try_from(scenario.workload.poll_records).unwrap_or(usize::MAX),
+            partitions: partitions.collect(),
+            whims: None,
             consumed: 0,
         }
+    }
+
+    pub(super) fn with_whims(self, whims: Whims) -> Self {
+        ConsumerClient { whims: Some(whims), ..self }
     }
 
     fn call(&mut self, world: &mut World<Process>, op: Op) -> CallId {
@@ -57,13 +70,7 @@ impl ConsumerClient {
 
     /// Takes all partitions and begins to poll; also after a restart.
     pub fn started(&mut self, world: &mut World<Process>) {
-        let mut all = Vec::new();
-        for (topic, positions) in self.topics.iter().zip(&self.positions) {
-            for partition in 0..positions.len() {
-                all.push((topic.clone(), i32::try_from(partition).expect("few partitions")));
-            }
-        }
-        self.call(world, Op::Assign(all));
+        self.call(world, Op::Assign(self.partitions.clone()));
         self.poll(world);
     }
 
@@ -76,6 +83,7 @@ impl ConsumerClient {
     pub fn gone(&mut self) {
         self.life += 1;
         self.polling = None;
+        self.whims.iter_mut().for_each(Whims::forget);
         for positions in &mut self.positions {
             positions.fill(0);
         }
@@ -95,6 +103,10 @@ impl ConsumerClient {
             self.call(world, seek);
         }
         self.poll(world);
+        let whims = self.whims.as_mut();
+        if let Some(whim) = whims.and_then(|it| it.of_consumer(world.now(), &self.partitions)) {
+            self.call(world, whim);
+        }
         let Outcome::Polled(records) = outcome else { return None };
         self.consumed += u64::try_from(records.len()).expect("a length fits u64");
         for record in records.iter() {

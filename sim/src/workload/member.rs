@@ -12,6 +12,7 @@ use seedlog::time::{Duration, Instant, earliest};
 
 use super::ClientEvent;
 use super::pool::Pool;
+use super::whims::Whims;
 use crate::cluster::Process;
 use crate::scenario::{CommitMode, GroupWork, MemberDelivery, Scenario};
 use crate::world::{ProcessId, Seed, World};
@@ -46,6 +47,7 @@ pub struct MemberClient {
     /// Whether it was asked to close.
     closing: bool,
     rng: Rng,
+    whims: Whims,
     /// The highest offset read by topic and partition, in all lives.
     pub reached: Vec<Vec<i64>>,
     pub consumed: u64,
@@ -122,6 +124,7 @@ impl MemberClient {
             leaves_at: None,
             closing: false,
             rng: seed.stream("member", u64::from(number), 0),
+            whims: Whims::new(scenario, seed, process),
             reached: scenario.topics.iter().map(reached).collect(),
             consumed: 0,
             fenced: 0,
@@ -176,6 +179,7 @@ impl MemberClient {
     }
 
     pub fn subscribe(&mut self, world: &mut World<Process>) {
+        self.whims.forget();
         let topics = self.topics.to_vec();
         self.call(world, Op::Subscribe(topics));
         let stay = self.work.stay;
@@ -463,6 +467,9 @@ impl MemberClient {
             self.leaves_at = None;
             self.stage = MemberStage::Leave(self.unsubscribe(world));
             return None;
+        }
+        if let Some(whim) = self.whims.of_member(world.now(), &self.topics) {
+            self.call(world, whim);
         }
         self.poll(world);
         None

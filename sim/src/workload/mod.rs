@@ -14,6 +14,7 @@ mod pace;
 mod pool;
 mod producer;
 mod transactor;
+mod whims;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use seedlog::ids::{CallId, TopicName};
 use seedlog::op::{Op, Outcome, SeekTo};
 use seedlog::time::Instant;
 
+use self::whims::Whims;
 use crate::check::Decision;
 use crate::cluster::{Cluster, Process};
 use crate::scenario::Scenario;
@@ -100,7 +102,10 @@ impl Workload {
                 Some(group) if number < group.members => {
                     members.push(MemberClient::new(scenario, group, seed, number, process));
                 }
-                Some(_) | None => consumers.push(ConsumerClient::new(scenario, number, process)),
+                Some(_) | None => consumers.push(
+                    ConsumerClient::new(scenario, number, process)
+                        .with_whims(Whims::new(scenario, seed, process)),
+                ),
             }
         }
         let feeders = (0..).zip(cluster.all(Role::Feed)).zip(&scenario.feeds);
@@ -218,6 +223,9 @@ impl Workload {
         outcome: &Outcome,
     ) {
         let producer = &mut self.producers[index];
+        if producer.is_closed_by(call) && !self.closing.contains(&process) {
+            return self.closing.push(process);
+        }
         let next = match producer.controlled(call, outcome, &mut self.events) {
             Some(next) => {
                 self.note_ended(index);

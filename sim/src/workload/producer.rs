@@ -10,6 +10,7 @@ use seedlog::time::{Duration, Instant};
 
 use super::event::{ClientEvent, Sent};
 use super::transactor::{Due, TransactionTotals, Transactor};
+use super::whims::{SendWhim, Whims};
 use crate::check::{RecordId, TransactionRef};
 use crate::cluster::Process;
 use crate::scenario::Scenario;
@@ -35,6 +36,8 @@ pub struct ProducerClient {
     rng: Rng,
     /// Draws when and where to. A stream of its own: a replay draws nothing from it.
     pace: Rng,
+    whims: Whims,
+    is_closing: bool,
     pub totals: Totals,
     /// Of a producer that sends everything in transactions.
     pub transactor: Option<Transactor>,
@@ -66,6 +69,8 @@ pub fn source(producer: u32, life: u32) -> u32 {
 const LIFE: u64 = 1 << 40;
 /// A call that is no send.
 const FLUSH: u64 = 1 << 39;
+/// The call to close. Those to flush follow it.
+const CLOSE: u64 = FLUSH + 1;
 /// Calls about transactions.
 const CONTROL: u64 = 1 << 38;
 
@@ -88,6 +93,8 @@ impl ProducerClient {
             padding: workload.padding,
             rng: seed.stream("producer", u64::from(number), 0),
             pace: seed.stream("producer pace", u64::from(number), 0),
+            whims: Whims::new(scenario, seed, process),
+            is_closing: false,
             totals: Totals::default(),
             transactor: Transactor::new(scenario, seed, number),
         }
@@ -133,6 +140,8 @@ impl ProducerClient {
             Some(partition) => Bytes::from(format!("p{}-to-{partition}", self.number + 1)),
         });
         let size = usize::try_from(self.padding.draw(&mut dice)).expect("a small padding");
+        let whim = self.whims.of_producer(world.now());
+        let size = if let Some(SendWhim::Large(size)) = whim { size } else { size };
         let op = Op::Send(SendRecord {
             topic: topic.clone(),
             partition,
@@ -151,7 +160,23 @@ impl ProducerClient {
         if let Some(transaction) = self.in_transaction() {
             events.push(ClientEvent::Joined(transaction, record));
         }
+        let first = u64::from(self.life) * LIFE + CLOSE;
+        match whim {
+            Some(SendWhim::Flush) => {
+                world.call(self.process, CallId(first + self.sent), Arc::new(Op::Flush));
+            }
+            Some(SendWhim::Close) if !std::mem::replace(&mut self.is_closing, true) => {
+                world.call(self.process, CallId(first), Arc::new(Op::Close));
+            }
+            Some(SendWhim::Close | SendWhim::Large(_)) | None => {}
+        }
         record
+    }
+
+    /// Whether that is the call with which its application has closed it.
+    #[must_use]
+    pub fn is_closed_by(&self, call: CallId) -> bool {
+        call.0 == u64::from(self.life) * LIFE + CLOSE
     }
 
     /// Asks for everything buffered to be sent at once.
@@ -216,6 +241,7 @@ impl ProducerClient {
         self.pending.clear();
         self.life += 1;
         self.sent = 0;
+        self.is_closing = false;
         lost
     }
 
