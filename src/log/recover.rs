@@ -216,6 +216,11 @@ impl Log {
         let mut starts: BTreeMap<LeaderEpoch, Offset> = BTreeMap::new();
         let mut last = LeaderEpoch::NONE;
         for batch in self.index.iter() {
+            // A log keeps its last batch when all records are deleted. After an unclean election
+            // the batches behind that one may be of an earlier epoch.
+            if batch.epoch < last {
+                starts.clear();
+            }
             if batch.epoch != last {
                 starts.entry(batch.epoch).or_insert(batch.base);
                 last = batch.epoch;

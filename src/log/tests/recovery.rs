@@ -305,3 +305,16 @@ fn no_epoch_begins_within_a_batch_that_a_power_loss_has_brought_back() {
     disk.batches = before;
     assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 3));
 }
+
+#[test]
+fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
+    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    let mut log = new(config(&[]));
+    log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
+    log.trim(Offset(1), &mut out);
+    log.truncate(Offset(1), &mut out);
+    let older = stamp(&data(1, 5), Offset(1), LeaderEpoch(0));
+    log.append_as_follower(now(0), &[older], &mut out).unwrap();
+    disk.apply(&mut out);
+    assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 2));
+}
