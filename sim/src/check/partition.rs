@@ -619,7 +619,17 @@ impl Partition {
         self.unclean = Some(epoch);
         let wanted = self.true_high_watermark();
         let complete = self.verify(leader, wanted).is_ok_and(|upto| upto >= wanted);
-        self.excused |= !complete;
+        self.excused |= !complete || self.holds_others(leader);
+    }
+
+    /// Whether readers of a replica get other batches than were committed, be it at offsets that
+    /// another replica has deleted.
+    fn holds_others(&self, node: NodeId) -> bool {
+        let is_other = |batch: &ShadowBatch| {
+            let committed = self.committed.at(batch.base);
+            committed.is_some_and(|it| it.base <= batch.last && !it.same(batch))
+        };
+        self.held(node).is_some_and(|log| log.holding(log.start()).any(is_other))
     }
 }
 
