@@ -27,6 +27,8 @@ claims! {
     a_changelog_survives_leaders_that_come_back = "swarm_applications" over 0..8,
     a_store_that_stalls_has_each_effect_once = "swarm_store" over 0..8,
     who_has_lost_their_place_changes_nothing = "swarm_zombies" over 0..8,
+    clients_with_whims_keep_to_the_protocol = "swarm_clients" over 0..8,
+    stray_clients_get_the_protocols_answers = "swarm_strays" over 0..8,
     a_coordinator_loads_nothing_that_was_truncated = "stale_read" over 19..24,
     what_is_acknowledged_survives_broker_failover = "broker_failover" over 0..3,
     two_replicas_survive_broker_failover = "broker_failover_rf2" over 0..3,
@@ -166,6 +168,14 @@ fn what_the_small_swarms_have_found_stays_mended() {
         ("quorum", 10321),
         ("mixed_groups", 11125),
         ("quorum", 11160),
+        // A log begins within a batch; a power loss brings one back in which an epoch had begun.
+        ("replicas", 238),
+        ("replicas", 836),
+        // An unclean leader has other records where another replica has deleted them.
+        ("replicas", 600_026),
+        // A static member restarts between giving a partition up and joining again.
+        ("store", 95),
+        ("applications", 94),
     ] {
         let file = format!("{}/scenarios/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
         seedlog_sim::check(file.as_str(), seed..seed + 1);

@@ -29,7 +29,7 @@ impl<'a> Stray<'a> {
         let (producer_id, producer_epoch) = self.session(id);
         let (transactional_id, group) = (Arc::from(id), Arc::from(self.one(&GROUPS)));
         match self.rng.below(20) {
-            0..=9 if self.entry(id).is_none() => self.init(id),
+            number if number < 10 && self.entry(id).is_none() => self.init(id),
             0..=2 => self.init(id),
             3..=6 => {
                 let mut transactions = vec![self.added(id)];

@@ -1,4 +1,4 @@
-//! A follower or an observer fetches, and does with its log what the answer says (KIP-595, KIP-630).
+//! A follower or observer fetches, and does with its log what the answer says (KIP-595, KIP-630).
 
 use seedlog::error::ErrorCode;
 use seedlog::event::RaftRole;
