@@ -176,6 +176,8 @@ fn what_the_small_swarms_have_found_stays_mended() {
         // A static member restarts between giving a partition up and joining again.
         ("store", 95),
         ("applications", 94),
+        // The last commit before a member joins again runs out of time.
+        ("clients", 20127),
     ] {
         let file = format!("{}/scenarios/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
         seedlog_sim::check(file.as_str(), seed..seed + 1);

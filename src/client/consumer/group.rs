@@ -171,6 +171,10 @@ impl Consumer {
         let group = self.group.as_ref()?;
         let leaving = group.leaving.map(|leaving| leaving.until);
         let membership = group.membership.as_ref().filter(|_| leaving.is_none());
+        // The last commit for revoked partitions has just been given up: the member can go on.
+        if membership.is_some() && group.holding.is_acknowledged() && group.commits.is_empty() {
+            return Some(now);
+        }
         let membership = membership.and_then(|own| own.deadline(&group.holding));
         let own = [group.commit_deadline(now), self.committed_deadline(now), membership, leaving];
         let own = own.into_iter().flatten();

@@ -17,7 +17,7 @@ use seedlog::time::{Duration, Instant, Now, earliest};
 use super::{errors, is_stray, subject};
 
 /// The connection space of stray clients.
-const SPACE: u8 = 9;
+pub const SPACE: u8 = 9;
 /// For one more, the connection that has waited longest is closed.
 const LINES: usize = 12;
 /// Between two searches for a coordinator, and after a connection has failed.
@@ -64,6 +64,12 @@ fn key_of(request: &Request) -> Option<Key> {
 }
 
 impl Operator {
+    /// Whether a call is a stray client's, and not the admin client's.
+    #[must_use]
+    pub fn is_of_stray(op: &Op) -> bool {
+        matches!(op, Op::Admin(request) if key_of(request).is_some())
+    }
+
     #[must_use]
     pub fn start(setup: &Arc<AdminSetup>, seed: [u8; 32], now: Now, out: &mut Effects) -> Self {
         Operator {

@@ -23,7 +23,7 @@ use seedlog::message::{Request, admin};
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-pub use self::lines::Operator;
+pub use self::lines::{Operator, SPACE};
 pub use self::subject::{errors, subject};
 use super::View;
 use crate::world::Seed;

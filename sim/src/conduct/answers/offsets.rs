@@ -109,7 +109,9 @@ fn is_listed(
         _ if told.error == ErrorCode::OffsetNotAvailable => lags,
         OffsetSpec::Latest => !lags && told.offset == end,
         OffsetSpec::At(time) => match batches.find(|batch| batch.max_timestamp >= time) {
-            Some(batch) if batch.base < end => (batch.base..=batch.last).contains(&told.offset),
+            Some(batch) if batch.base.max(log.start_offset()) < end => {
+                (batch.base..=batch.last).contains(&told.offset)
+            }
             Some(_) | None => told.offset == Offset::NONE,
         },
         OffsetSpec::MaxTimestamp => {

@@ -43,6 +43,7 @@ use super::calls::Calls;
 use super::court::{Court, Step};
 use crate::app::AppTable;
 use crate::cluster::Process;
+use crate::cluster::stray::{self, Operator};
 use crate::scenario::script::{Role, Who};
 
 /// The clients of one process.
@@ -139,7 +140,9 @@ impl Clients {
             self.links(*conn).into_iter().for_each(|links| links.opened(*conn));
         } else if let Input::Closed { conn } = input {
             self.closed(*conn, scene, court);
-        } else if let (Input::Call { call, op }, None) = (input, scene.app) {
+        } else if let (Input::Call { call, op }, None) = (input, scene.app)
+            && !Operator::is_of_stray(op)
+        {
             self.tell(SPACE, Deed::Called(*call, op), scene, court);
         }
         if scene.role == Role::Consumer {
@@ -157,6 +160,10 @@ impl Clients {
                 self.tell(conn.space(), Deed::Sent(&flight), scene, court);
             }
         } else if let Effect::Connect { conn, to } = effect {
+            // Stray clients are the simulator's, and are meant to keep to no rule.
+            if scene.role == Role::Admin && conn.space() == stray::SPACE {
+                return;
+            }
             // An application has one producer at a time.
             if scene.kind(conn.space()) == Kind::Producer {
                 self.spaces
