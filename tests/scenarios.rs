@@ -178,6 +178,10 @@ fn what_the_small_swarms_have_found_stays_mended() {
         ("applications", 94),
         // The last commit before a member joins again runs out of time.
         ("clients", 20127),
+        // A request has a partition that is in its transaction, and one that is refused.
+        ("clients", 8),
+        // A log begins within a batch that is not stable.
+        ("transactions", 20284),
     ] {
         let file = format!("{}/scenarios/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
         seedlog_sim::check(file.as_str(), seed..seed + 1);

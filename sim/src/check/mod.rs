@@ -54,6 +54,7 @@ use cycle::Cycles;
 pub(crate) use cycle::{Cycle, Dependency, Graph};
 pub use found::Found;
 use group::Groups;
+pub(crate) use group::is_stray;
 pub use hole::Hole;
 use partition::{Partition, Surroundings};
 pub use payload::{RecordId, Tag};

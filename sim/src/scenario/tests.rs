@@ -159,8 +159,8 @@ const REFUSED: &[(&str, &str)] = &[
     (
         "\"one\\nkey\" = 1",
         "s.toml:1: one key: unknown key; one of: admin, app, atlas, broker, claims, client, clock, \
-         cluster, consumer, controller, defects, disk, draw, fault, feed, group, network, phases, \
-         producer, quorum, require, seed, step, swarm, topic, topics, transaction, \
+         cluster, conduct, consumer, controller, defects, disk, draw, fault, feed, group, network, \
+         phases, producer, quorum, require, seed, step, swarm, topic, topics, transaction, \
          transactions, violates, workload",
     ),
     (

@@ -11,7 +11,7 @@ use seedlog::record::schema::{Corrupt, Reader};
 
 use super::super::shadow::ShadowBatch;
 use super::super::tally::{Check, Tally};
-use crate::cluster::stray::is_stray;
+use crate::check::is_stray;
 
 /// The epoch of a static member that is away and will come back.
 const AWAY: i32 = -2;

@@ -19,13 +19,18 @@ use seedlog::record::BatchHeader;
 use super::Checkers;
 use super::shadow::ShadowBatch;
 use super::transaction::Closed;
-use crate::cluster::stray::is_stray;
 use epochs::CoordinatorEpochs;
 use generations::Generations;
 use membership::Membership;
 use offsets::Offsets;
 use requests::Requests;
 use resets::Resets;
+
+/// Whether a group or a transactional id is one of the stray clients of the fault `tool`. They keep
+/// to no protocol, so nothing is promised to them.
+pub(crate) fn is_stray(key: &str) -> bool {
+    key.is_empty() || key.starts_with("stray.")
+}
 
 /// A group's partition, by name as the group knows it.
 type Named = (TopicName, i32);

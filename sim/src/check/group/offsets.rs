@@ -17,7 +17,7 @@ use super::super::transaction::Closed;
 use super::super::words;
 use super::Named;
 use super::epochs::ByEpoch;
-use crate::cluster::stray::is_stray;
+use crate::check::is_stray;
 
 /// Commits remembered of each partition of each group.
 const REMEMBERED: usize = 64;

@@ -10,7 +10,7 @@ use seedlog::ids::ProducerId;
 use seedlog::message::Request;
 use seedlog::message::transaction::TransactionVersion;
 
-use crate::cluster::stray::is_stray;
+use crate::check::is_stray;
 
 /// How many requests are remembered. One that is overtaken by more is not recognised as late.
 const REMEMBERED: usize = 256;

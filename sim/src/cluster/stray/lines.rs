@@ -14,7 +14,8 @@ use seedlog::message::{Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::{Duration, Instant, Now, earliest};
 
-use super::{errors, is_stray, subject};
+use super::{errors, subject};
+use crate::check::is_stray;
 
 /// The connection space of stray clients.
 pub const SPACE: u8 = 9;

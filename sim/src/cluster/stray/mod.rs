@@ -37,12 +37,6 @@ const STRAY: &str = "stray";
 /// Mostly with classic members, mostly with those of KIP-848, and mostly without any.
 const GROUPS: [&str; 3] = ["stray.classic", "stray.consumer", "stray.idle"];
 
-/// Whether a group or a transactional id is one of stray clients.
-#[must_use]
-pub fn is_stray(key: &str) -> bool {
-    key.is_empty() || key.starts_with(STRAY)
-}
-
 struct Stray<'a> {
     view: View<'a>,
     rng: Rng,

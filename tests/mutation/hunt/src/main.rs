@@ -44,7 +44,7 @@ enum Command {
         #[arg(long, default_value_t = 2_000_000)]
         events: u64,
     },
-    /// Looks for a random sample of mistakes, and writes reports/mutation.md: most of a CPU hour.
+    /// Looks for a random sample of mistakes, and writes reports/mutation.md: half a CPU hour.
     Sweep(Sweep),
     /// Writes the page again, after survivors were read.
     Page,
@@ -75,10 +75,10 @@ struct Sweep {
     #[arg(long, default_value_t = 72)]
     each: usize,
     /// Draws the sample.
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 3)]
     seed: u64,
     /// The budget of each mistake.
-    #[arg(long, default_value_t = 8_000_000)]
+    #[arg(long, default_value_t = 2_000_000)]
     events: u64,
     /// Writes the rows to this file, and no page.
     #[arg(long, value_name = "FILE")]
