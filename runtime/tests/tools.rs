@@ -86,7 +86,9 @@ fn topics_and_records(at: &Cluster<'_>) {
     at.refused("topic alter @t --set retention.ms=soon", "@t: INVALID_CONFIG");
     at.refused("topic alter @t --partitions 1", "@t: INVALID_PARTITIONS");
     at.refused("topic describe @none", "@none: UNKNOWN_TOPIC_OR_PARTITION");
-    at.done("topic alter @t --partitions 3 --delete retention.ms --set segment.ms=100000");
+    // The retention stays: with any other, Kafka soon deletes the records, which are of 1970.
+    at.done("topic alter @t --set delete.retention.ms=5000");
+    at.done("topic alter @t --partitions 3 --delete delete.retention.ms --set segment.ms=100000");
     assert!(at.done("topic list").lines().any(|line| line.split_whitespace().eq(["@t", "3", "1"])));
     let values = [
         (json!("é\n"), json!([])),
@@ -105,7 +107,7 @@ fn topics_and_records(at: &Cluster<'_>) {
 fn topics_as_kafka_sees_them(at: &Cluster<'_>) {
     let topic = at.json("topic describe @t")["topics"][0].clone();
     assert_eq!(topic["configs"]["segment.ms"], "100000");
-    assert_eq!(topic["configs"]["retention.ms"], Value::Null);
+    assert_eq!(topic["configs"]["delete.retention.ms"], Value::Null);
     let Some(lines) = at.kafkas("TopicCommand", "--describe --topic @t") else { return };
     let after = |line: &[String], head: &str| {
         line.iter().skip_while(|word| *word != head).nth(1).cloned().unwrap_or_default()
