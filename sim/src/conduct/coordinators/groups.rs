@@ -230,6 +230,10 @@ fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Co
 }
 
 fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
+    // Such a log may give two members one partition: the protocol says nothing of that group.
+    if court.checkers.has_lost_records(turn.replica.id()) {
+        return;
+    }
     if model.is_blind {
         return;
     }
