@@ -147,8 +147,10 @@ impl Producer {
             let Some(leader) = leader.filter(|leader| leader.node == node) else { continue };
             let bytes = queue.batches[candidate.index].wire_size();
             let fits = picked.is_empty() || size + bytes <= limit;
+            // A ready batch counts even if lingering ones have filled the request. Otherwise it
+            // would wait for them, with nothing to wake the producer for it.
+            any_ready |= candidate.ready <= now;
             if candidate.sendable <= now && fits {
-                any_ready |= candidate.ready <= now;
                 size += bytes;
                 picked.push((index, candidate.index, leader.epoch));
             }

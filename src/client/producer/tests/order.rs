@@ -78,3 +78,16 @@ fn one_in_flight_is_one_whoever_leads_but_for_the_defect() {
     let defect = Defects::NONE.with(crate::defect::Defect::ReorderInflight);
     assert_eq!(overtakes(defect), cfg!(feature = "defects"));
 }
+
+#[test]
+fn a_ready_batch_does_not_wait_for_a_lingering_one_that_fills_the_request() {
+    let config =
+        ProducerConfig { linger: secs(1), batch_size: 100, max_request_size: 150, ..plain(5) };
+    let mut script = producer(config, &[(1, 3), (1, 3)]);
+    script.call(1, to_partition(0, "lingers"));
+    script.pass(ms(5));
+    assert!(script.unanswered.is_empty());
+    script.call(2, to_partition(1, "this value alone is long enough to fill a whole batch"));
+    script.pass(ms(5));
+    assert_eq!(script.unanswered.len(), 2, "each goes in a request of its own");
+}
