@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use seedlog::client::app::journal::Entry;
 use seedlog::machine::{Effects, Input, Machine};
 use seedlog::time::{Instant, Now};
 
@@ -9,6 +10,11 @@ use seedlog::time::{Instant, Now};
 pub trait Application: Machine + Send + Sync + 'static {
     /// Panics if its state contradicts itself. Called after each of its steps in tests.
     fn check(&self) {}
+
+    /// What its last step has asked of the clients inside it, if it keeps a journal.
+    fn journal(&self) -> Option<&[Entry]> {
+        None
+    }
 }
 
 /// An [`Application`] without its type, so that a world can run machines that users have written.
@@ -18,6 +24,11 @@ pub trait HostedApp: Send + Sync {
     fn listens(&self) -> bool;
     fn check(&self);
     fn clone_box(&self) -> Box<dyn HostedApp>;
+
+    /// As [`Application::journal`].
+    fn journal(&self) -> Option<&[Entry]> {
+        None
+    }
 }
 
 impl<A: Application> HostedApp for A {
@@ -39,6 +50,10 @@ impl<A: Application> HostedApp for A {
 
     fn clone_box(&self) -> Box<dyn HostedApp> {
         Box::new(self.clone())
+    }
+
+    fn journal(&self) -> Option<&[Entry]> {
+        Application::journal(self)
     }
 }
 

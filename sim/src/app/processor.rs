@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use seedlog::client::app::journal::Entry;
 use seedlog::client::app::{App, AppSetup, Context, Processor};
 use seedlog::event::{ApplicationNote, AstrayNote, WorkedNote};
 use seedlog::ids::TopicName;
@@ -16,6 +17,10 @@ use crate::panics::blaming;
 impl<P: Processor + Send + Sync + 'static> Application for App<P> {
     fn check(&self) {
         App::check(self);
+    }
+
+    fn journal(&self) -> Option<&[Entry]> {
+        App::journal(self)
     }
 }
 
@@ -177,5 +182,6 @@ pub fn host<P: Processor + Send + Sync + 'static>(
         topics: Arc::clone(&table.topics),
         has_store: setup.store.is_some(),
     };
-    Box::new(App::start(&Arc::new(client), processor, begin.seed, begin.now, out))
+    let app = App::start(&Arc::new(client), processor, begin.seed, begin.now, out);
+    Box::new(if setup.keeps_journal { app.with_journal() } else { app })
 }

@@ -283,6 +283,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
                 store: store.map(|store| endpoint(&cluster.who(store).to_string())),
                 defects,
                 table: Arc::clone(table),
+                keeps_journal: scenario.conduct,
             }))
         }
         Role::Admin => Setup::Admin(Arc::new(AdminSetup {

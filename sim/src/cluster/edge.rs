@@ -1,5 +1,6 @@
 //! Compresses the batches that clients send, and decompresses those that they fetch.
 
+use seedlog::client::app::journal::Entry;
 use seedlog::client::compression::{compress_produced, open_fetched};
 use seedlog::machine::{Effect, Effects, Input};
 use seedlog::record::Compression;
@@ -60,5 +61,9 @@ impl HostedApp for Compressing {
 
     fn clone_box(&self) -> Box<dyn HostedApp> {
         Box::new(self.clone())
+    }
+
+    fn journal(&self) -> Option<&[Entry]> {
+        self.app.journal()
     }
 }

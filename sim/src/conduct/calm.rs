@@ -104,6 +104,8 @@ pub fn error_of(response: &Response) -> Option<ErrorCode> {
         Response::IncrementalAlterConfigs(it) => first(none, &it.resources, |it| it.1),
         Response::AlterPartitionReassignments(it) => first(it.error, &it.partitions, |it| it.2),
         Response::ElectLeaders(it) => first(it.error, &it.partitions, |it| it.2),
+        Response::FindCoordinator(it) => first(none, &it.coordinators, |it| it.error),
+        Response::InitProducerId(it) => it.error,
         Response::JoinGroup(it) => it.error,
         Response::SyncGroup(it) => it.error,
         Response::Heartbeat(it) => it.error,

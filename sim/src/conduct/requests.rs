@@ -221,6 +221,19 @@ impl Requests {
     }
 }
 
+/// Whether a member sends it to change its place in its group, to keep it, or to commit.
+pub fn is_of_member(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::JoinGroup(_)
+            | Request::SyncGroup(_)
+            | Request::Heartbeat(_)
+            | Request::LeaveGroup(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::OffsetCommit(_)
+    )
+}
+
 /// Whether a process sends it by the clock or after a change, and not for each record.
 fn is_rare(api: Api) -> bool {
     const RARE: [Api; 15] = [

@@ -30,7 +30,7 @@ pub(super) type Partition = (TopicName, i32);
 
 /// Why a client was called: it comes back with the outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub enum Purpose {
     Subscribe,
     Poll,
     /// The committed positions, each with its partition and ownership.
@@ -67,7 +67,7 @@ pub(super) enum Purpose {
 
 /// What the engine asks of the clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ask {
+pub enum Ask {
     Consumer(Purpose, Op),
     Producer(Purpose, Op),
     /// The consumer of changelogs.

@@ -14,6 +14,7 @@
 //! - [`format`](mod@format): how values are written and read. A processor has a
 //!   [`Format`](format::Format) for each type that it reads ([`Context::read`]) or emits. JSON is
 //!   built in; other formats implement [`Codec`](format::Codec).
+//! - [`journal`]: the calls to the clients inside, for checkers.
 //! - [`trial`]: runs a processor without a cluster, for its unit tests.
 //! - [`copy`], [`ledger`], [`tickets`], [`retry`]: ready-made processors.
 
@@ -23,6 +24,7 @@ mod commit;
 pub mod copy;
 mod engine;
 pub mod format;
+pub mod journal;
 mod lane;
 pub mod ledger;
 mod membership;
@@ -45,6 +47,7 @@ use alloc::vec::Vec;
 
 use crate::client::app::clients::{Clients, Inbox};
 use crate::client::app::engine::{Closing, Engine, Todo};
+use crate::client::app::journal::{Cause, Entry, Journal};
 pub use crate::client::app::processor::{Context, Processor};
 use crate::config::{AppConfig, ConsumerConfig, ProducerConfig};
 use crate::defect::Defects;
@@ -88,6 +91,7 @@ pub struct App<P> {
     rng: Rng,
     clients: Clients,
     engine: Engine<P>,
+    journal: Journal,
     /// The call to close, until the application has stopped.
     closing: Option<CallId>,
     closed: bool,
@@ -113,7 +117,20 @@ impl<P: Processor> App<P> {
         let copartitioned = setup.changelog.is_none() || setup.inputs.len() == 1;
         assert!(copartitioned, "a changelog follows the partitions of one input");
         let engine = Engine::new(setup, processor, own);
-        App { rng, clients, engine, closing: None, closed: false, wake: Some(now.mono) }
+        let (journal, wake) = (Journal::default(), Some(now.mono));
+        App { rng, clients, engine, journal, closing: None, closed: false, wake }
+    }
+
+    /// Makes it keep a [journal](Self::journal).
+    #[must_use]
+    pub fn with_journal(self) -> Self {
+        App { journal: Journal::kept(), ..self }
+    }
+
+    /// What its last step has asked of the clients inside, and why; none unless it keeps that.
+    #[must_use]
+    pub fn journal(&self) -> Option<&[Entry]> {
+        self.journal.entries.as_deref()
     }
 
     /// The user's processor.
@@ -166,10 +183,14 @@ impl<P: Processor> App<P> {
             assert!(turn < TURNS, "an answer that comes at once does not ask the same again");
             let mut todo = Todo::default();
             while let Some((purpose, outcome)) = inbox.pop_front() {
+                let cause = self.journal.cause(|| Cause::Outcome(purpose.clone(), outcome.clone()));
                 self.engine.returned(now, purpose, &outcome, &mut todo);
+                self.journal.write(cause, &todo);
             }
-            self.engine.restored_to(&self.clients.restored());
+            let restored = self.clients.restored();
+            self.engine.restored_to(&restored);
             self.engine.work(now, &mut todo);
+            self.journal.write(Some(Cause::Work { restored, wake: self.engine.wake }), &todo);
             for note in todo.notes {
                 out.note(Event::Application(Arc::new(note)));
             }
@@ -199,6 +220,7 @@ impl<P: Processor> App<P> {
 
 impl<P: Processor> Machine for App<P> {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
+        self.journal.entries.iter_mut().for_each(Vec::clear);
         let mut inbox = Inbox::new();
         if let Input::Call { call, op } = input {
             self.called(call, &op, out);

@@ -21,7 +21,7 @@ use crate::time::{Instant, Now};
 
 /// A record that is being worked on.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct TaskRef {
+pub struct TaskRef {
     pub partition: Partition,
     pub ownership: u64,
     pub offset: Offset,

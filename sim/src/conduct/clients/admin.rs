@@ -9,8 +9,9 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
-use super::turn::{Deed, Turn, error_in, is_elsewhere};
+use super::turn::{Deed, Turn, is_elsewhere};
 use crate::conduct::calls::Call;
+use crate::conduct::calm::error_of;
 
 #[derive(Clone, Default)]
 pub struct Admin {
@@ -89,7 +90,7 @@ impl Admin {
 /// Whether an answer only tells the client to ask again.
 #[expect(clippy::wildcard_enum_match_arm, reason = "it hands the others over as they come")]
 fn is_for_client(request: &Request, response: &Response) -> bool {
-    let error = error_in(response);
+    let error = error_of(response).unwrap_or_default();
     match request {
         Request::CreateTopics(_)
         | Request::DeleteTopics(_)

@@ -13,8 +13,9 @@ use seedlog::op::Rebalance;
 
 use super::leaders::Leaders;
 use super::store::fence_of;
-use super::turn::{Deed, Partition, Turn, error_in};
+use super::turn::{Deed, Partition, Turn};
 use crate::app::AppTable;
+use crate::conduct::calm::error_of;
 use crate::conduct::court::Court;
 
 #[derive(Clone, Default)]
@@ -116,7 +117,7 @@ impl Application {
     }
 
     fn answered(&mut self, request: &Request, response: &Response) {
-        let is_ok = error_in(response).is_ok();
+        let is_ok = error_of(response).is_none();
         match (request, response) {
             (Request::OffsetCommit(_), _) if is_ok => {
                 self.is_confirmed = true;

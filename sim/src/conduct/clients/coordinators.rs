@@ -6,7 +6,9 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 
 use super::links::{Flight, Links};
-use super::turn::{Deed, Kind, Retry, Turn, error_in, is_elsewhere, passes};
+use super::turn::{Deed, Kind, Retry, Turn, is_elsewhere, passes};
+use crate::conduct::calm::error_of;
+use crate::conduct::requests::is_of_member;
 
 #[derive(Clone, Default)]
 pub struct Coordinators {
@@ -66,14 +68,8 @@ impl Coordinators {
             Request::AddPartitionsToTxn(_) | Request::AddOffsetsToTxn(_) | Request::EndTxn(_) => {
                 CoordinatorKind::Transaction
             }
-            Request::JoinGroup(_)
-            | Request::SyncGroup(_)
-            | Request::Heartbeat(_)
-            | Request::LeaveGroup(_)
-            | Request::ConsumerGroupHeartbeat(_)
-            | Request::OffsetCommit(_)
-            | Request::OffsetFetch(_)
-            | Request::TxnOffsetCommit(_) => CoordinatorKind::Group,
+            Request::OffsetFetch(_) | Request::TxnOffsetCommit(_) => CoordinatorKind::Group,
+            request if is_of_member(request) => CoordinatorKind::Group,
             _ => return None,
         };
         Some(match kind {
@@ -95,7 +91,7 @@ impl Coordinator {
     }
 
     fn answered(&mut self, flight: &Flight, response: &Response, turn: &Turn<'_, '_>) {
-        let error = error_in(response);
+        let error = error_of(response).unwrap_or_default();
         if let Response::FindCoordinator(answer) = response {
             self.found = answer.coordinators.first().filter(|_| error.is_ok()).map(|it| it.node);
             match self.found {

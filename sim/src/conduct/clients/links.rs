@@ -9,7 +9,8 @@ use seedlog::message::{Api, Request};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::{Duration, Instant};
 
-use super::turn::{Deed, Kind, Turn, error_in};
+use super::turn::{Deed, Kind, Turn};
+use crate::conduct::calm::error_of;
 
 /// `socket.connection.setup.timeout.ms`
 const SETUP: Duration = Duration::from_secs(10);
@@ -96,6 +97,7 @@ impl Links {
         let flights = self.flights.iter().filter(|flight| flight.conn == conn);
         let dial = self.links.get(&conn).and_then(|link| link.until);
         let is_overdue = flights.map(|flight| flight.until).chain(dial).any(|at| at <= turn.now);
+        must!(turn, self.is_open(conn), "closes a connection that it does not have");
         let may = is_overdue || self.is_closing || !turn.shows_calls();
         must!(turn, may, "gives a connection up on which nothing is overdue");
     }
@@ -109,7 +111,7 @@ impl Links {
     pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
         match deed {
             Deed::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
-            Deed::Answered(_, response) if error_in(response).is_ok() => {}
+            Deed::Answered(_, response) if error_of(response).is_none() => {}
             Deed::Answered(..)
             | Deed::Disconnected
             | Deed::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => self.trouble(turn),

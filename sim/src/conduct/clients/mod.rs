@@ -2,7 +2,8 @@
 //! tells its application what it was answered.
 //!
 //! Each part keeps a small model, which learns only from what crosses the client's edge. The calls
-//! to the clients inside an application do not cross it: these are held to their requests alone.
+//! to the clients inside an application do not cross it: these clients are held to their requests
+//! alone, and the application to its journal.
 
 /// Judges a step of a client. The words follow the name of the process.
 macro_rules! must {
@@ -15,6 +16,7 @@ mod admin;
 mod application;
 mod consumer;
 mod coordinators;
+mod engine;
 mod leaders;
 mod links;
 mod producer;
@@ -34,6 +36,7 @@ use self::admin::Admin;
 use self::application::Application;
 use self::consumer::Consumer;
 use self::coordinators::Coordinators;
+use self::engine::Engine;
 use self::leaders::Leaders;
 use self::links::Links;
 use self::producer::Producer;
@@ -52,8 +55,14 @@ pub struct Clients {
     /// By the space of their connections.
     spaces: BTreeMap<u8, Client>,
     application: Application,
+    engine: Engine,
     tokens: Tokens,
+    /// Wake-ups in a row in which it has done nothing, and has wanted the next one at once.
+    spins: u32,
 }
+
+/// So many idle wake-ups are a loop in which time stands still.
+const SPINS: u32 = 16;
 
 #[derive(Clone, Default)]
 struct Client {
@@ -127,6 +136,14 @@ impl Clients {
         for (space, client) in &mut self.spaces {
             client.settled(&mut scene.turn(*space, court));
         }
+        if let (Some(app), Process::App(hosted)) = (app, machine)
+            && let Some(journal) = hosted.journal()
+        {
+            self.engine.step(app, journal, &mut scene.turn(SPACE, court));
+        }
+        let is_idle = matches!(step.input, Input::Wake) && step.effects.is_empty();
+        self.spins = if is_idle && scene.wake <= step.now.mono { self.spins + 1 } else { 0 };
+        rule!(court, NoFlood, self.spins < SPINS, "wakes again and again for nothing");
     }
 
     fn take(&mut self, scene: &Scene<'_>, court: &mut Court<'_>) {
@@ -166,8 +183,11 @@ impl Clients {
             }
             // An application has one producer at a time.
             if scene.kind(conn.space()) == Kind::Producer {
-                self.spaces
-                    .retain(|it, _| *it == conn.space() || scene.kind(*it) != Kind::Producer);
+                let is_old = |it: u8| it != conn.space() && scene.kind(it) == Kind::Producer;
+                for (_, old) in self.spaces.extract_if(.., |it, _| is_old(*it)) {
+                    let is_shut = old.known.links.is_shut();
+                    rule!(court, JustClient, is_shut, "keeps a connection of its last producer");
+                }
             }
             self.spaces.entry(conn.space()).or_default().known.links.dials(*conn, to, now);
         } else if let Effect::Close { conn } = effect {

@@ -13,7 +13,6 @@ use seedlog::time::{Duration, Instant};
 use super::links::Flight;
 use crate::app::AppTable;
 use crate::conduct::calls::Call;
-use crate::conduct::calm::error_of;
 use crate::conduct::court::{Court, Step};
 use crate::scenario::Scenario;
 use crate::scenario::script::Role;
@@ -175,15 +174,4 @@ pub fn is_outdated(error: ErrorCode) -> bool {
             | ErrorCode::UnknownTopicId
             | ErrorCode::UnknownTopicOrPartition
     )
-}
-
-/// The first error in an answer to a client.
-pub fn error_in(response: &Response) -> ErrorCode {
-    if let Response::InitProducerId(answer) = response {
-        answer.error
-    } else if let Response::FindCoordinator(answer) = response {
-        answer.coordinators.first().map(|found| found.error).unwrap_or_default()
-    } else {
-        error_of(response).unwrap_or_default()
-    }
 }

@@ -17,6 +17,7 @@ use super::model::Model;
 use super::{Cause, Turn, answer_to, replay};
 use crate::cluster::stray::{errors, subject};
 use crate::conduct::court::Court;
+use crate::conduct::requests::is_of_member;
 
 #[derive(Clone)]
 pub struct GroupShard {
@@ -172,17 +173,11 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
     let (response, committed) = (answer_to(turn.step, to), turn.replica.high_watermark());
     let asked = Asked { to, request, response, committed };
     let answered = response.map(|_| asked);
+    let is_deletion = matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_));
     match request {
         Request::TxnOffsetCommit(_) => answered.filter(is_of_group).or_else(waiting),
         Request::DeleteGroups(it) if it.groups.len() > 1 => Some(asked),
-        Request::JoinGroup(_)
-        | Request::SyncGroup(_)
-        | Request::Heartbeat(_)
-        | Request::LeaveGroup(_)
-        | Request::ConsumerGroupHeartbeat(_)
-        | Request::OffsetCommit(_)
-        | Request::OffsetDelete(_)
-        | Request::DeleteGroups(_) => answered.or_else(waiting).or(Some(asked)),
+        _ if is_of_member(request) || is_deletion => answered.or_else(waiting).or(Some(asked)),
         _ => None,
     }
 }

@@ -112,6 +112,8 @@ impl Member {
         // It may ask a new coordinator at once to confirm its partitions.
         if self.accepted >= CONFIRMED || self.beats.failures > 0 {
             self.beats.tries("a heartbeat", turn);
+            let may = self.silent.is_none_or(|since| self.beats.earliest <= since);
+            must!(turn, may, "sends a heartbeat while its application works");
         }
         let due = turn.now + turn.settings.consumer.heartbeat_interval;
         self.beats = Retry { failures: self.beats.failures, ..Retry::at(due) };

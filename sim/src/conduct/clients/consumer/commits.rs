@@ -13,8 +13,9 @@ use seedlog::time::Instant;
 
 use super::member::{Member, Stage};
 use crate::conduct::calls::Call;
+use crate::conduct::calm::error_of;
 use crate::conduct::clients::Known;
-use crate::conduct::clients::turn::{Deed, Retry, Turn, error_in, is_elsewhere, passes};
+use crate::conduct::clients::turn::{Deed, Retry, Turn, is_elsewhere, passes};
 
 #[derive(Clone, Default)]
 pub struct Commits {
@@ -68,7 +69,7 @@ impl Commits {
                 }
             }
             Deed::Answered(_, response @ Response::OffsetCommit(_)) => {
-                self.ended(error_in(response), turn);
+                self.ended(error_of(response).unwrap_or_default(), turn);
             }
             Deed::Unanswered(flight) if matches!(*flight.request, Request::OffsetCommit(_)) => {
                 self.ended(ErrorCode::NetworkException, turn);

@@ -10,11 +10,13 @@ use seedlog::message::commit::Committer;
 use seedlog::message::consumer_group::TopicPartitions;
 use seedlog::message::{Request, Response};
 use seedlog::op::{Outcome, Rebalance};
+use seedlog::time::Instant;
 
 use super::classic::Round;
+use crate::conduct::calm::error_of;
 use crate::conduct::clients::leaders::Leaders;
 use crate::conduct::clients::links::Flight;
-use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn, error_in, passes};
+use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn, passes};
 
 /// After so many heartbeats that were accepted, a member is surely done with finding out what a
 /// new coordinator knows of it.
@@ -40,6 +42,8 @@ pub struct Member {
     /// The heartbeat whose answer counts.
     pub beating: Option<CorrelationId>,
     pub beats: Retry,
+    /// Since when its application works, if no heartbeat becomes due meanwhile.
+    pub silent: Option<Instant>,
     /// Heartbeats accepted in a row, by the same coordinator.
     pub accepted: u32,
     pub round: Round,
@@ -115,7 +119,8 @@ impl Member {
 
     /// A request has this answer, or none.
     fn ended(&mut self, flight: &Flight, response: Option<&Response>, turn: &Turn<'_, '_>) {
-        let error = response.map_or(ErrorCode::NetworkException, error_in);
+        let error =
+            response.map_or(ErrorCode::NetworkException, |it| error_of(it).unwrap_or_default());
         let own = flight.correlation;
         if self.beating.take_if(|beating| *beating == own).is_some() {
             self.accepted = if error.is_ok() { self.accepted + 1 } else { 0 };

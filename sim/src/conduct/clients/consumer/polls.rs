@@ -59,6 +59,7 @@ impl Polls {
         let config = turn.settings.consumer;
         if let (Op::Poll { timeout, .. }, None) = (op, self.open) {
             (self.open, self.next) = (Some((id, turn.now + *timeout)), None);
+            member.silent = None;
             if member.stage == Stage::Away {
                 member.stage = Stage::Out;
             }
@@ -66,6 +67,7 @@ impl Polls {
             if member.topics.is_empty() || member.stage == Stage::Failed {
                 self.next = Some(turn.now + config.max_poll_interval);
                 member.begin(Stage::Out);
+                member.silent = None;
             }
             member.subscribes(topics);
         } else if let (Op::Unsubscribe | Op::Close, None) = (op, self.leaving) {
@@ -108,6 +110,7 @@ impl Polls {
             must!(turn, may, "ends a poll without records before its time");
             let next = turn.now + turn.settings.consumer.max_poll_interval;
             self.next = (!member.topics.is_empty()).then_some(next);
+            member.silent = (!turn.settings.consumer.heartbeat_while_working).then_some(turn.now);
         } else if let Some((_, until)) = self.leaving.take_if(|(id, _)| *id == call.id) {
             let owes = self.farewell == Farewell::Must && member.stage == Stage::Stable;
             must!(turn, !owes || until <= turn.now, "leaves its group without a word");

@@ -6,9 +6,10 @@ mod sends;
 mod transactions;
 
 use seedlog::config::ProducerCompression;
-use seedlog::message::Response;
+use seedlog::message::{Request, Response};
 use seedlog::time::Instant;
 
+use self::batches::header_of;
 use self::sends::Sends;
 use self::transactions::Transactions;
 use super::Known;
@@ -40,6 +41,13 @@ impl Producer {
             {
                 known.links.trouble(turn);
             }
+        }
+        if let Deed::Sent(flight) = deed
+            && let Request::Produce(request) = &*flight.request
+        {
+            let codec = turn.settings.producer.compression_type.into();
+            let mut all = request.partitions.iter().filter_map(|it| header_of(it.records.chunks()));
+            must!(turn, all.all(|it| it.compression() == codec), "compresses against its settings");
         }
         if shows_records(turn) {
             self.sends.take(deed, known, &self.transactions, turn);

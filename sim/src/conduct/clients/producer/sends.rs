@@ -244,7 +244,10 @@ impl Sends {
             let index = usize::try_from(send.record().partition.unwrap_or(0)).unwrap_or(0);
             leaders.counts(&send.record().topic).is_some_and(|counts| index < *counts.start())
         };
-        let hurries = self.flushes.values().any(|last| Some(*id) <= *last);
+        let limit = usize::try_from(turn.settings.producer.batch_size).expect("32 bits fit");
+        let is_full = |send: &Pending| send.size() - OVERHEAD >= limit;
+        let hurries = self.flushes.values().any(|last| Some(*id) <= *last)
+            || self.sends.values().any(is_full);
         Some(match self.sends.values().all(is_placed) {
             false => Instant::FAR,
             true if hurries || transactions.is_called_to_end() => turn.now,

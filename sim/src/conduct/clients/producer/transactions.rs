@@ -13,8 +13,9 @@ use seedlog::time::Instant;
 
 use super::batches::{Session, header_of};
 use crate::conduct::calls::Call;
+use crate::conduct::calm::error_of;
 use crate::conduct::clients::leaders::Leaders;
-use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn, error_in, passes};
+use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn, passes};
 
 #[derive(Clone, Default)]
 pub struct Transactions {
@@ -163,7 +164,8 @@ impl Transactions {
             return;
         }
         self.is_asking = false;
-        let error = response.map_or(ErrorCode::NetworkException, error_in);
+        let error =
+            response.map_or(ErrorCode::NetworkException, |it| error_of(it).unwrap_or_default());
         if let Some(response) = response.filter(|_| error.is_ok()) {
             self.retry = Retry::default();
             return self.accepted(request, response);
