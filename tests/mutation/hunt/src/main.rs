@@ -201,9 +201,10 @@ fn check(all: &[Mistake], each: usize, seed: u64) -> Result<u8, String> {
     for mistake in sample(&known, each, seed) {
         let then = found(&mistake).expect("it is known");
         let trial = Trial { scenario: suite::load(Path::new(&then.scenario))?, seed: then.seed };
-        let correct = trial.correct().report;
+        let correct = trial.correct();
         let tried = trial.with(&[mistake.number], &correct);
-        match search::broken_rule(&trial, mistake.number, &tried).filter(|_| !correct.is_red()) {
+        let broken = search::broken_rule(&trial, mistake.number, &tried);
+        match broken.filter(|_| !correct.report.is_red()) {
             Some(rule) => print_out(&format!("{}\n    {rule} again\n", row::told(&mistake))),
             None => moved.push(mistake),
         }

@@ -101,7 +101,7 @@ impl<'a> Turn<'a> {
             return;
         }
         let correct = &self.correct.report;
-        let tried = self.trial.with(mistakes, correct);
+        let tried = self.trial.with(mistakes, &self.correct);
         if (&tried.report.digest, tried.report.verdict) == (&correct.digest, correct.verdict) {
             mistakes.iter().for_each(|number| self.learn(*number, Fate::SameBehaviour, &tried));
         } else if let [number] = *mistakes {
@@ -141,9 +141,10 @@ pub fn broken_rule(trial: &Trial, mistake: u16, tried: &Tried) -> Option<String>
     }
     let is_undecided = |seed| {
         let trial = Trial { seed, ..trial.clone() };
-        let correct = trial.correct().report;
+        let correct = trial.correct();
         let wrong = trial.with(&[mistake], &correct);
-        correct.verdict == Verdict::Held && wrong.has_ended && wrong.report.verdict != Verdict::Held
+        let is_held = |tried: &Tried| tried.report.verdict == Verdict::Held;
+        is_held(&correct) && wrong.has_ended && !is_held(&wrong)
     };
     match tried.report.verdict {
         Verdict::Held => None,

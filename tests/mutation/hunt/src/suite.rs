@@ -9,6 +9,9 @@ use seedlog_sim::command::advance;
 use seedlog_sim::run::{Report, Run};
 use seedlog_sim::scenario::Scenario;
 
+/// So many times as long as with the correct core an event may take, on a busy machine too.
+const DEAREST: u64 = 8;
+
 /// A scenario with a seed.
 #[derive(Clone)]
 pub struct Trial {
@@ -23,38 +26,47 @@ pub struct Tried {
     pub has_ended: bool,
     /// The switches of the other mistakes that would have made a difference, in order.
     pub reached: Vec<u16>,
+    /// By the clock.
+    took: Duration,
 }
 
 impl Trial {
     /// With the correct core.
     pub fn correct(&self) -> Tried {
-        self.run(&[], |_| true)
+        self.run(&[], Duration::MAX, |_| true)
     }
 
     /// With mistakes. A run that takes many times as long as the `correct` one is given up: by its
     /// events, or by the clock where a mistake makes each event dearer than the one before.
-    #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "no run sees it")]
-    pub fn with(&self, mistakes: &[u16], correct: &Report) -> Tried {
-        let mut left = 5 * correct.events + 50_000;
-        let end = std::time::Instant::now() + Duration::from_micros(100 * left);
+    pub fn with(&self, mistakes: &[u16], correct: &Tried) -> Tried {
+        let events = correct.report.events;
+        let mut left = 5 * events + 50_000;
+        let times = u32::try_from(DEAREST * left / events.max(1)).unwrap_or(u32::MAX);
         let mut last = None;
-        self.run(mistakes, |run| {
+        self.run(mistakes, correct.took.saturating_mul(times), |run| {
             // Where time stands still, the world itself ends the run.
             left -= u64::from(last.replace(run.world.now()) != last);
-            left > 0 && (!run.world.events().is_multiple_of(256) || std::time::Instant::now() < end)
+            left > 0
         })
     }
 
-    fn run(&self, mistakes: &[u16], mut goes_on: impl FnMut(&Run) -> bool) -> Tried {
-        let mut has_ended = true;
+    #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "no run sees it")]
+    fn run(
+        &self,
+        mistakes: &[u16],
+        limit: Duration,
+        mut goes_on: impl FnMut(&Run) -> bool,
+    ) -> Tried {
+        let (mut has_ended, began) = (true, std::time::Instant::now());
         let (report, reached) = switch::with(mistakes, || {
             advance(&mut Run::new(&self.scenario, self.seed, true), |run| {
                 switch::next_event();
-                has_ended = goes_on(run);
+                let is_late = run.world.events().is_multiple_of(256) && began.elapsed() > limit;
+                has_ended = goes_on(run) && !is_late;
                 has_ended
             })
         });
-        Tried { report, has_ended, reached }
+        Tried { report, has_ended, reached, took: began.elapsed() }
     }
 }
 
