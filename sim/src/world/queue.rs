@@ -1,16 +1,17 @@
 //! The event queue: a calendar.
 //!
-//! Time is cut into days of some microseconds. A ring holds the days to come and a map those beyond
-//! it, each as the plain list of its events: to push is to append to a list, whatever the number of
-//! nodes. When a day comes, one pass over its list makes a small key of each event, the keys are
-//! sorted, and then read off. So the many messages that are in flight are fetched list by list, as
-//! they were written, and not one by one from all over the memory.
+//! Time is cut into days of some microseconds. A ring holds the days to come, each as the plain
+//! list of its events: to push is to append to a list, whatever the number of nodes. When a day
+//! comes, one pass over its list makes a small key of each event, the keys are sorted, and then
+//! read off. So the many messages that are in flight are fetched list by list, as they were
+//! written, and not one by one from all over the memory. Timers beyond the ring seldom share a day,
+//! and wait in a heap.
 //!
 //! Order is by time and then by the order of pushes, which is the order within a list: when a day
-//! enters the ring, its events move there from the map before another one can be pushed.
+//! enters the ring, its events move there from the heap before another one can be pushed.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::BinaryHeap;
 
 /// A day is 2^14 ns: about sixteen microseconds.
 const SHIFT: u32 = 14;
@@ -40,10 +41,43 @@ pub(super) struct Queue<T> {
     /// The days after it, by their number modulo [`DAYS`], and a bit for each that has events.
     ring: Vec<List<T>>,
     occupied: u128,
-    /// The days beyond the ring that have events.
-    far: BTreeMap<u64, List<T>>,
+    far: Far<T>,
     /// Empty lists of days that are over.
     spare: Vec<List<T>>,
+}
+
+/// The events beyond the ring. They stay in their places while their keys move in the heap.
+#[derive(Clone, Debug)]
+struct Far<T> {
+    /// Of each event: its time, the number of its push, and its place.
+    keys: BinaryHeap<Reverse<(u64, u64, usize)>>,
+    places: Vec<Option<T>>,
+    free: Vec<usize>,
+    pushes: u64,
+}
+
+impl<T> Far<T> {
+    fn push(&mut self, at: u64, item: T) {
+        let place = self.free.pop().unwrap_or_else(|| {
+            self.places.push(None);
+            self.places.len() - 1
+        });
+        self.places[place] = Some(item);
+        self.pushes += 1;
+        self.keys.push(Reverse((at, self.pushes, place)));
+    }
+
+    fn next_at(&self) -> Option<u64> {
+        self.keys.peek().map(|Reverse((at, ..))| *at)
+    }
+
+    /// The earliest event, if its day is before that one.
+    fn pop_before(&mut self, day: u64) -> Option<Entry<T>> {
+        self.next_at().filter(|at| at >> SHIFT < day)?;
+        let Reverse((at, _, place)) = self.keys.pop()?;
+        self.free.push(place);
+        Some(Entry { at, item: self.places[place].take().expect("a key has its event") })
+    }
 }
 
 /// The place of a day in the ring.
@@ -67,7 +101,7 @@ impl<T> Queue<T> {
             order: Vec::new(),
             ring: (0..DAYS).map(|_| Vec::new()).collect(),
             occupied: 0,
-            far: BTreeMap::new(),
+            far: Far { keys: BinaryHeap::new(), places: Vec::new(), free: Vec::new(), pushes: 0 },
             spare: Vec::new(),
         }
     }
@@ -91,32 +125,27 @@ impl<T> Queue<T> {
     pub(super) fn push_with(&mut self, at: u64, make: impl FnOnce() -> T) {
         assert!(at >= self.last, "time does not go back");
         self.len += 1;
-        self.list_of(at).extend(std::iter::once_with(|| Entry { at, item: make() }));
-    }
-
-    /// The list that an event at that time belongs to.
-    #[inline(always)]
-    fn list_of(&mut self, at: u64) -> &mut List<T> {
         let day = at >> SHIFT;
-        match day - self.day {
+        let list = match day - self.day {
             0 => {
                 self.expect_today(at);
                 &mut self.today
             }
-            1..DAYS => {
-                let list = &mut self.ring[place(day)];
-                if list.is_empty() {
-                    self.occupied |= 1 << place(day);
-                    *list = self.spare.pop().unwrap_or_default();
-                }
-                list
-            }
-            DAYS.. => self.far_list(day),
-        }
+            1..DAYS => self.list_of(day),
+            DAYS.. => return self.far.push(at, make()),
+        };
+        list.extend(std::iter::once_with(|| Entry { at, item: make() }));
     }
 
-    fn far_list(&mut self, day: u64) -> &mut List<T> {
-        self.far.entry(day).or_insert_with(|| self.spare.pop().unwrap_or_default())
+    /// The list of a day in the ring, for an event that is about to be pushed.
+    #[inline(always)]
+    fn list_of(&mut self, day: u64) -> &mut List<T> {
+        let list = &mut self.ring[place(day)];
+        if list.is_empty() {
+            self.occupied |= 1 << place(day);
+            *list = self.spare.pop().unwrap_or_default();
+        }
+        list
     }
 
     /// Makes room in the order of today for an event that is about to be pushed.
@@ -158,13 +187,8 @@ impl<T> Queue<T> {
         let Some(next) = self.next_day().filter(|day| self.begins_by(*day, end)) else {
             return false;
         };
-        while let Some(far) = self.far.first_entry()
-            && far.key() - next < DAYS
-        {
-            let place = place(*far.key());
-            assert!(self.ring[place].is_empty(), "the ring has not come to that day");
-            self.ring[place] = far.remove();
-            self.occupied |= 1 << place;
+        while let Some(entry) = self.far.pop_before(next + DAYS) {
+            self.list_of(entry.at >> SHIFT).push(entry);
         }
         self.day = next;
         self.occupied &= !(1 << place(next));
@@ -172,8 +196,11 @@ impl<T> Queue<T> {
         let mut over = std::mem::replace(&mut self.today, list);
         over.clear();
         self.spare.push(over);
-        self.order.extend(self.today.iter().zip(0..).map(|(entry, place)| key(entry.at, place)));
-        if self.order.len() > 1 {
+        if let [only] = &self.today[..] {
+            self.order.push(key(only.at, 0));
+        } else {
+            let entries = self.today.iter().enumerate();
+            self.order.extend(entries.map(|(place, entry)| key(entry.at, place)));
             self.order.sort_unstable_by_key(|key| Reverse(*key));
         }
         true
@@ -182,22 +209,22 @@ impl<T> Queue<T> {
     /// The first day after the current one that has events.
     fn next_day(&self) -> Option<u64> {
         if self.occupied == 0 {
-            return self.far.first_key_value().map(|(day, _)| *day);
+            return self.far.next_at().map(|at| at >> SHIFT);
         }
         let tomorrow = self.day + 1;
         let turned = u32::try_from(tomorrow % DAYS).expect("a small number fits");
         Some(tomorrow + u64::from(self.occupied.rotate_right(turned).trailing_zeros()))
     }
 
-    /// Whether the first event of a later day is due by `end`.
+    /// Whether the first event of that day is due by `end`.
     fn begins_by(&self, day: u64, end: u64) -> bool {
         day < end >> SHIFT || (day == end >> SHIFT && self.first_of(day) <= end)
     }
 
-    /// The time of the first event of a later day that has some.
+    /// The time of the first event of the next day that has some.
     fn first_of(&self, day: u64) -> u64 {
-        let list = if day - self.day < DAYS { &self.ring[place(day)] } else { &self.far[&day] };
-        list.iter().map(|entry| entry.at).min().expect("the day has events")
+        let near = self.ring[place(day)].iter().map(|entry| entry.at).min();
+        near.or_else(|| self.far.next_at()).expect("the day has events")
     }
 
     /// The time of the earliest event.
