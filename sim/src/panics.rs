@@ -20,6 +20,7 @@ impl<W: Fn() -> String> Drop for OnPanic<W> {
 }
 
 /// Runs code of somebody; `who` names them if it panics.
+#[inline]
 pub fn blaming<R>(who: impl Fn() -> String, code: impl FnOnce() -> R) -> R {
     let _on_panic = OnPanic(who);
     code()

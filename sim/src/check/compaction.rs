@@ -42,7 +42,7 @@ impl Compactions {
         created: &BTreeMap<BatchPosition, u64>,
     ) -> ShadowBatch {
         let version = (batch.base, batch.epoch, batch.digest);
-        if self.is_empty() || !self.versions.contains(&version) {
+        if !self.versions.contains(&version) {
             return batch;
         }
         let digest = created.get(&(batch.base, batch.epoch)).copied().unwrap_or(batch.digest);

@@ -220,7 +220,9 @@ impl Partition {
         if log.is_empty() || begins <= log.end() {
             log.begin_at(begins);
         }
-        log.recall(|batch| self.compactions.as_created(batch, &self.created));
+        if !self.compactions.is_empty() {
+            log.recall(|batch| self.compactions.as_created(batch, &self.created));
+        }
         let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
         let replica = Replica { log, begins, anew, verified: Offset::ZERO };
         let old = self.replicas.insert(node, replica);

@@ -6,7 +6,7 @@ use std::hash::BuildHasher as _;
 use bytes::{BufMut, Bytes, BytesMut};
 use rustc_hash::FxBuildHasher;
 use seedlog::ids::Offset;
-use seedlog::record::{self, BatchHeader};
+use seedlog::record::{BatchHeader, Records};
 
 use super::words;
 
@@ -50,10 +50,8 @@ impl RecordId {
     /// The identities in an uncompressed data batch, with their offsets.
     pub fn in_batch(batch: &Bytes) -> impl Iterator<Item = (RecordId, Offset)> {
         let data = BatchHeader::parse(batch).is_ok_and(|header| !header.is_control());
-        let records = if data { record::records(batch).unwrap_or_default() } else { Vec::new() };
-        records
-            .into_iter()
-            .filter_map(|record| Some((RecordId::of(record.value.as_ref()?)?, record.offset)))
+        let records = Records::new(batch).into_iter().filter(move |_| data).flatten().flatten();
+        records.filter_map(|record| Some((RecordId::of(record.value?)?, record.offset)))
     }
 }
 

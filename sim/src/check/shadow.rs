@@ -7,7 +7,7 @@ use std::hash::Hasher as _;
 use bytes::Bytes;
 use rustc_hash::FxHasher;
 use seedlog::ids::{LeaderEpoch, Offset};
-use seedlog::record::{self, BatchHeader};
+use seedlog::record::{self, BatchHeader, Compression};
 
 use super::payload::RecordId;
 use crate::codecs::CODECS;
@@ -32,14 +32,19 @@ impl ShadowBatch {
     /// Reads what was appended. Damaged bytes make a batch too: one that equals no other.
     #[must_use]
     pub fn read(bytes: &Bytes) -> Option<Self> {
-        let header = BatchHeader::parse(bytes).ok()?;
-        Some(ShadowBatch {
+        Some(ShadowBatch::of(&BatchHeader::parse(bytes).ok()?, bytes.clone()))
+    }
+
+    fn of(header: &BatchHeader, bytes: Bytes) -> Self {
+        let is_compressed = header.compression() != Compression::None;
+        let opened = is_compressed.then(|| record::open_batch(&bytes, Some(CODECS)).ok());
+        ShadowBatch {
             base: header.base_offset,
             last: header.last_offset(),
             epoch: header.leader_epoch,
-            digest: digest(bytes),
-            bytes: record::open_batch(bytes, Some(CODECS)).unwrap_or_else(|_| bytes.clone()),
-        })
+            digest: digest(&bytes),
+            bytes: opened.flatten().unwrap_or(bytes),
+        }
     }
 
     /// Same content at the same place; the epoch is part of it.
@@ -239,12 +244,13 @@ impl Survivor {
         let mut survivor = Survivor::default();
         let mut is_whole = true;
         for batch in chunks.iter().flat_map(record::batches) {
-            let Ok((_, stored)) = batch else { break };
-            let Some(batch) = ShadowBatch::read(&stored) else { break };
+            let Ok((header, stored)) = batch else { break };
+            is_whole &= record::verify(&stored).is_ok();
+            let batch = ShadowBatch::of(&header, stored);
             if survivor.log.is_empty() {
                 survivor.log = ShadowLog::starting_at(batch.base);
+                survivor.log.batches.reserve(chunks.len());
             }
-            is_whole &= record::verify(&stored).is_ok();
             if is_whole {
                 survivor.whole = batch.last.next();
             }

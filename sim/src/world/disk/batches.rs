@@ -86,10 +86,14 @@ impl Batches {
     /// Batches from the first whose base is at or above `from`. Bases grow, unless a defect
     /// appended behind a torn batch.
     pub(super) fn from(&self, from: Offset) -> impl Iterator<Item = &Stored> {
-        let segment = self
-            .sealed
-            .partition_point(|segment| segment.first().is_some_and(|first| first.base <= from))
-            .saturating_sub(1);
+        let begins_by =
+            |segment: &Arc<Vec<Stored>>| segment.first().is_some_and(|first| first.base <= from);
+        // Nearly every fetch is for the tail.
+        let segment = if begins_by(&self.tail) {
+            self.sealed.len()
+        } else {
+            self.sealed.partition_point(begins_by).saturating_sub(1)
+        };
         let skip = if segment == 0 { self.skip } else { 0 };
         let sealed = self.sealed.get(segment..).unwrap_or_default();
         sealed
