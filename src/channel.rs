@@ -9,7 +9,7 @@ mod turns;
 
 pub use turns::Turns;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -17,7 +17,7 @@ use crate::ids::{ConnId, CorrelationId, Endpoint};
 use crate::machine::{Effect, Effects};
 use crate::message::Request;
 use crate::rng::Rng;
-use crate::time::{Duration, Instant};
+use crate::time::{Duration, Instant, earliest};
 
 /// One owner's connections by peer, in a connection space of their own (see [`ConnId::outbound`]).
 /// `P` names a peer. The owner gives a `T` with each request, and gets it back with the answer.
@@ -27,7 +27,8 @@ pub struct Channels<P, T> {
     backoff: Backoff,
     next_conn: u64,
     next_correlation: u32,
-    channels: BTreeMap<P, Channel<T>>,
+    /// In the order of their peers. They are few, and every step asks for their deadline.
+    channels: Vec<(P, Channel<T>)>,
 }
 
 /// An exponential backoff with jitter (KIP-580): `base * 2^failures` up to `max`, times 0.8 to 1.2.
@@ -89,7 +90,16 @@ struct InFlight<T> {
 impl<P: Ord + Clone, T> Channels<P, T> {
     #[must_use]
     pub fn new(space: u8, backoff: Backoff) -> Self {
-        Channels { space, backoff, next_conn: 0, next_correlation: 0, channels: BTreeMap::new() }
+        Channels { space, backoff, next_conn: 0, next_correlation: 0, channels: Vec::new() }
+    }
+
+    /// Where a peer's channel is, or else where it belongs.
+    fn place(&self, peer: &P) -> Result<usize, usize> {
+        self.channels.binary_search_by(|(other, _)| other.cmp(peer))
+    }
+
+    fn get(&self, peer: &P) -> Option<&Channel<T>> {
+        Some(&self.channels[self.place(peer).ok()?].1)
     }
 
     /// Whether a connection belongs to this pool.
@@ -103,11 +113,13 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     ///
     /// [`Ready`]: Channels::opened
     pub fn ready(&mut self, now: Instant, peer: &P, to: &Endpoint, out: &mut Effects) -> bool {
-        let channel = self.channels.entry(peer.clone()).or_insert_with(|| Channel {
-            state: State::Down { until: now },
-            failures: 0,
-            in_flight: VecDeque::new(),
+        let place = self.place(peer).unwrap_or_else(|place| {
+            let state = State::Down { until: now };
+            let channel = Channel { state, failures: 0, in_flight: VecDeque::new() };
+            self.channels.insert(place, (peer.clone(), channel));
+            place
         });
+        let (_, channel) = &mut self.channels[place];
         match channel.state {
             State::Open { .. } => true,
             State::Dialling { .. } => false,
@@ -125,26 +137,24 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     /// Requests without an answer yet.
     #[must_use]
     pub fn in_flight(&self, peer: &P) -> usize {
-        self.channels.get(peer).map_or(0, |channel| channel.in_flight.len())
+        self.get(peer).map_or(0, |channel| channel.in_flight.len())
     }
 
     /// Whether a request can be sent now. Opens no connection.
     #[must_use]
     pub fn is_open(&self, peer: &P) -> bool {
-        self.channels.get(peer).is_some_and(|channel| matches!(channel.state, State::Open { .. }))
+        self.get(peer).is_some_and(|channel| matches!(channel.state, State::Open { .. }))
     }
 
     /// Whether a connection is being opened.
     #[must_use]
     pub fn is_dialling(&self, peer: &P) -> bool {
-        self.channels
-            .get(peer)
-            .is_some_and(|channel| matches!(channel.state, State::Dialling { .. }))
+        self.get(peer).is_some_and(|channel| matches!(channel.state, State::Dialling { .. }))
     }
 
     /// Closes all connections, and drops the requests in flight.
     pub fn close_all(&mut self, out: &mut Effects) {
-        for channel in core::mem::take(&mut self.channels).into_values() {
+        for (_, channel) in core::mem::take(&mut self.channels) {
             if let State::Open { conn } | State::Dialling { conn, .. } = channel.state {
                 out.push(Effect::Close { conn });
             }
@@ -154,7 +164,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     /// When [`Channels::ready`] may connect again, if it must back off.
     #[must_use]
     pub fn blocked_until(&self, peer: &P) -> Option<Instant> {
-        match self.channels.get(peer)?.state {
+        match self.get(peer)?.state {
             State::Down { until } => Some(until),
             State::Dialling { .. } | State::Open { .. } => None,
         }
@@ -172,12 +182,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         tag: T,
         out: &mut Effects,
     ) {
-        let (conn, correlation) = self.transmit(peer, request, out);
-        let channel = self.channels.get_mut(peer).expect("a channel that just sent exists");
-        assert!(
-            matches!(channel.state, State::Open { conn: open } if open == conn),
-            "sent on an open channel"
-        );
+        let (channel, correlation) = self.transmit(peer, request, out);
         channel.in_flight.push_back(InFlight { correlation, deadline, tag });
     }
 
@@ -194,13 +199,14 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         peer: &P,
         request: Arc<Request>,
         out: &mut Effects,
-    ) -> (ConnId, CorrelationId) {
+    ) -> (&mut Channel<T>, CorrelationId) {
         let correlation = CorrelationId(self.next_correlation);
         self.next_correlation = self.next_correlation.wrapping_add(1);
-        let channel = self.channels.get(peer).expect("only an open channel sends");
+        let place = self.place(peer).expect("only an open channel sends");
+        let (_, channel) = &mut self.channels[place];
         let State::Open { conn } = channel.state else { panic!("only an open channel sends") };
         out.push(Effect::Send { conn, correlation, request });
-        (conn, correlation)
+        (channel, correlation)
     }
 
     /// Takes `Input::Opened`. Gives the peer, which is ready now.
@@ -214,22 +220,13 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     /// Takes `Input::Closed`. Gives the peer and the requests that were in flight, oldest first;
     /// none for a connection that is not among these any more.
     pub fn closed(&mut self, now: Instant, conn: ConnId, rng: &mut Rng) -> Option<(P, Vec<T>)> {
-        let peer = self.peer_of(conn)?;
-        let channel = self.channels.get_mut(&peer).expect("the peer was just found");
+        let (peer, channel) = self.channels.iter_mut().find(|(_, channel)| {
+            channel.state.dials(conn) || channel.state == State::Open { conn }
+        })?;
         let wait = self.backoff.after(channel.failures, rng);
         channel.failures = channel.failures.saturating_add(1);
         channel.state = State::Down { until: now + wait };
-        Some((peer, channel.in_flight.drain(..).map(|request| request.tag).collect()))
-    }
-
-    fn peer_of(&self, conn: ConnId) -> Option<P> {
-        self.channels
-            .iter()
-            .find(|(_, channel)| match channel.state {
-                State::Dialling { conn: own, .. } | State::Open { conn: own } => own == conn,
-                State::Down { .. } => false,
-            })
-            .map(|(peer, _)| peer.clone())
+        Some((peer.clone(), channel.in_flight.drain(..).map(|request| request.tag).collect()))
     }
 
     /// Takes `Input::Response`. Gives the peer and the request's tag; none if the request is not in
@@ -249,8 +246,8 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     pub fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<(P, Vec<T>)> {
         let late: Vec<ConnId> = self
             .channels
-            .values()
-            .filter_map(|channel| match channel.state {
+            .iter()
+            .filter_map(|(_, channel)| match channel.state {
                 State::Dialling { conn, until } => (until <= now).then_some(conn),
                 State::Open { conn } => {
                     channel.in_flight.iter().any(|request| request.deadline <= now).then_some(conn)
@@ -268,27 +265,29 @@ impl<P: Ord + Clone, T> Channels<P, T> {
 
     /// Closes the connection to a peer. Gives the requests that were in flight.
     pub fn close(&mut self, peer: &P, out: &mut Effects) -> Vec<T> {
-        let Some(channel) = self.channels.remove(peer) else { return Vec::new() };
+        let Ok(place) = self.place(peer) else { return Vec::new() };
+        let (_, channel) = self.channels.remove(place);
         if let State::Open { conn } | State::Dialling { conn, .. } = channel.state {
             out.push(Effect::Close { conn });
         }
         channel.in_flight.into_iter().map(|request| request.tag).collect()
     }
 
-    /// The next timeout of a request or a dial. (The end of a backoff is not included: an owner
-    /// that has something
-    /// to send asks [`Channels::blocked_until`].)
+    /// The next timeout of a request or a dial. The end of a backoff is not included: an owner that
+    /// has something to send asks [`Channels::blocked_until`].
     #[must_use]
+    #[inline]
     pub fn deadline(&self) -> Option<Instant> {
-        self.channels
-            .values()
-            .filter_map(|channel| match channel.state {
-                State::Dialling { until, .. } => Some(until),
-                State::Open { .. } | State::Down { .. } => {
-                    channel.in_flight.iter().map(|request| request.deadline).min()
-                }
-            })
-            .min()
+        let mut first = None;
+        for (_, channel) in &self.channels {
+            if let State::Dialling { until, .. } = channel.state {
+                first = earliest([first, Some(until)]);
+            }
+            for request in &channel.in_flight {
+                first = earliest([first, Some(request.deadline)]);
+            }
+        }
+        first
     }
 }
 

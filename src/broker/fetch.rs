@@ -14,7 +14,6 @@ use crate::machine::Effects;
 use crate::message::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchedPartition};
 use crate::message::{Records, Request, Response};
 use crate::replica::{Budget, Reader};
-use crate::time::Duration;
 
 /// How many bytes of records an answer carries.
 fn bytes_of(records: &Records) -> u32 {
@@ -48,7 +47,7 @@ impl Answer {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add(&mut self, partition: FetchedPartition) {
         self.bytes = self.bytes.saturating_add(bytes_of(&partition.records));
         // The error for an unknown partition can wait: the others may still get records.
@@ -82,22 +81,33 @@ pub(super) fn fetch(
 ) {
     let reader = Reader::of(request.replica, request.isolation);
     let ctx = replicas.ctx();
-    let mut answer = Answer::new(request);
+    let mut arrivals = Vec::with_capacity(request.partitions.len());
     let mut watched = Vec::with_capacity(request.partitions.len());
+    let mut is_idle = true;
     for ask in &request.partitions {
-        let budget = answer.budget(request);
-        match replicas.touch_named(&ask.topic, ask.partition) {
-            Ok(replica) => {
-                answer.add(replica.fetch(&ctx, ask, reader, budget, out));
-                watched.push((replica.id(), ()));
-            }
-            Err(error) => answer.add(refused(replicas, ask, error)),
-        }
+        let arrival = replicas.touch_named(&ask.topic, ask.partition).map(|replica| {
+            let arrival = replica.arrive(&ctx, ask, reader, out);
+            is_idle &= replica.is_idle(arrival, ask, reader);
+            watched.push((replica.id(), ()));
+            (replica.id(), arrival)
+        });
+        is_idle &= arrival.is_ok();
+        arrivals.push(arrival);
     }
-    let enough = answer.urgent || watched.is_empty() || answer.bytes >= request.min_bytes;
-    if enough || request.max_wait == Duration::ZERO {
-        answer.send(client, out);
-        return;
+    let may_wait = !watched.is_empty() && request.min_bytes > 0 && !request.max_wait.is_zero();
+    // Most fetches find nothing, and wait: their answer is made only then.
+    if !(is_idle && may_wait) {
+        let mut answer = Answer::new(request);
+        for (ask, arrival) in request.partitions.iter().zip(arrivals) {
+            let budget = answer.budget(request);
+            answer.add(match arrival {
+                Ok((id, arrival)) => replicas.get(id).answer(&ctx, arrival, ask, reader, budget),
+                Err(error) => refused(replicas, ask, error),
+            });
+        }
+        if !may_wait || answer.urgent || answer.bytes >= request.min_bytes {
+            return answer.send(client, out);
+        }
     }
     let deadline = replicas.now.mono + request.max_wait;
     fetches.park(client, deadline, Arc::clone(shared), watched);

@@ -18,6 +18,8 @@ use crate::metadata::{Changed, Home, Image, MetadataRecord};
 #[derive(Clone, Debug)]
 pub(super) struct Metadata {
     image: Arc<Image>,
+    /// Of the image, for checkers.
+    digest: u64,
     /// The offset of the last record in the image; -1 before any.
     applied: Offset,
     changes: Changes,
@@ -42,8 +44,10 @@ pub(super) struct Changes {
 
 impl Metadata {
     pub(super) fn new(home: Home) -> Self {
+        let image = Image::default().at(&Arc::new(home));
         Metadata {
-            image: Arc::new(Image::default().at(&Arc::new(home))),
+            digest: image.digest(),
+            image: Arc::new(image),
             applied: Offset::NONE,
             changes: Changes { all: true, ..Changes::default() },
             published: false,
@@ -85,19 +89,25 @@ impl Metadata {
     pub(super) fn commit(&mut self, batch: &bytes::Bytes, last: Offset, out: &mut Effects) {
         let records = MetadataRecord::read_batch(batch)
             .expect("a committed batch passed its checksum and holds what a controller wrote");
-        let image = Arc::make_mut(&mut self.image);
-        for (offset, record) in &records {
-            assert!(*offset > self.applied, "the metadata log is applied once and in order");
-            self.changes.add(&image.apply(record, *offset));
+        let is_new = records.iter().all(|(offset, _)| *offset > self.applied);
+        assert!(is_new, "the metadata log is applied once and in order");
+        // Most batches only show that the controller lives.
+        if records.iter().any(|(_, record)| *record != MetadataRecord::NoOp) {
+            let image = Arc::make_mut(&mut self.image);
+            for (offset, record) in &records {
+                self.changes.add(&image.apply(record, *offset));
+            }
+            self.digest = image.digest();
         }
         self.applied = last;
-        out.note(Event::MetadataApplied { offset: last, state: self.image.digest() });
+        out.note(Event::MetadataApplied { offset: last, state: self.digest });
     }
 
     pub(super) fn load(&mut self, upto: Offset, image: Image, out: &mut Effects) {
         self.image = Arc::new(image.at(&self.image.home));
         self.applied = upto + -1;
-        out.note(Event::MetadataApplied { offset: self.applied, state: self.image.digest() });
+        self.digest = self.image.digest();
+        out.note(Event::MetadataApplied { offset: self.applied, state: self.digest });
         self.changes.any = true;
         self.changes.all = true;
     }

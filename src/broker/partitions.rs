@@ -44,7 +44,7 @@ impl<'a> Replicas<'a> {
 
     /// The same, as its replica.
     pub(super) fn named(&self, topic: &TopicRef, partition: i32) -> Result<&Replica, ErrorCode> {
-        Ok(&self.partitions.hosted[self.place_of(topic, partition)?])
+        Ok(&self.partitions.hosted[self.place_of(topic, partition)?].replica)
     }
 
     /// The same, for a call that may change something that requests wait for.
@@ -89,11 +89,18 @@ impl<'a> Replicas<'a> {
     }
 }
 
+#[derive(Clone, Debug)]
+struct Hosted {
+    replica: Box<Replica>,
+    /// Whether it is in [`Partitions::touched`].
+    is_touched: bool,
+}
+
 /// All replicas, and which of them the present step has touched.
 #[derive(Clone, Debug)]
 pub(super) struct Partitions {
     /// In the order of their ids.
-    hosted: IndexMap<PartitionId, Box<Replica>, FxBuildHasher>,
+    hosted: IndexMap<PartitionId, Hosted, FxBuildHasher>,
     by_log: BTreeMap<LogId, PartitionId>,
     next_log: LogId,
     /// The replicas that the step has touched and not yet settled, by their places in `hosted`: an
@@ -136,20 +143,21 @@ impl Partitions {
         let (id, log) = (replica.id(), replica.log().id());
         let other = self.by_log.insert(log, id);
         assert!(other.is_none(), "a log belongs to one replica");
-        let (place, old) = self.hosted.insert_sorted(id, Box::new(replica));
+        let hosted = Hosted { replica: Box::new(replica), is_touched: false };
+        let (place, old) = self.hosted.insert_sorted(id, hosted);
         assert!(old.is_none(), "a partition has one replica on a broker");
         self.touched.iter_mut().for_each(|other| *other += usize::from(*other >= place));
     }
 
     pub(super) fn remove(&mut self, id: PartitionId) -> Option<Replica> {
         assert!(self.touched.is_empty(), "places change only when all replicas are settled");
-        let replica = *self.hosted.shift_remove(&id)?;
+        let replica = *self.hosted.shift_remove(&id)?.replica;
         self.by_log.remove(&replica.log().id());
         Some(replica)
     }
 
     pub(super) fn get(&self, id: PartitionId) -> Option<&Replica> {
-        self.hosted.get(&id).map(Box::as_ref)
+        self.hosted.get(&id).map(|hosted| &*hosted.replica)
     }
 
     /// A replica, for a call that may change something that requests wait for: it is settled at the
@@ -160,15 +168,15 @@ impl Partitions {
     }
 
     fn touch_at(&mut self, place: usize) -> &mut Replica {
-        if !self.touched.contains(&place) {
+        let Hosted { replica, is_touched } = &mut self.hosted[place];
+        if !core::mem::replace(is_touched, true) {
             self.touched.push_back(place);
         }
-        &mut self.hosted[place]
+        replica
     }
 
-    /// A new step begins: forgets which replicas the last one has touched.
+    /// A new step begins: forgets which replicas the last one has changed.
     pub(super) fn begin(&mut self) {
-        self.touched.clear();
         self.changed.clear();
     }
 
@@ -184,12 +192,12 @@ impl Partitions {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (PartitionId, &Replica)> {
-        self.hosted.iter().map(|(id, replica)| (*id, &**replica))
+        self.hosted.iter().map(|(id, hosted)| (*id, &*hosted.replica))
     }
 
     /// All replicas, for calls that change nothing that requests wait for.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Replica> {
-        self.hosted.values_mut().map(Box::as_mut)
+        self.hosted.values_mut().map(|hosted| &mut *hosted.replica)
     }
 
     pub(super) fn ids(&self) -> Vec<PartitionId> {
@@ -200,12 +208,13 @@ impl Partitions {
     pub(super) fn next_changed(&mut self) -> Option<(&mut Replica, Changes)> {
         loop {
             let place = self.touched.pop_front()?;
-            let replica = &mut self.hosted[place];
+            let Hosted { replica, is_touched } = &mut self.hosted[place];
+            *is_touched = false;
             self.due = earliest([self.due, replica.deadline()]);
             let changes = replica.take_changes();
             if changes.any() {
                 self.changed.push(replica.id());
-                return Some((&mut self.hosted[place], changes));
+                return Some((&mut self.hosted[place].replica, changes));
             }
         }
     }
@@ -218,7 +227,7 @@ impl Partitions {
         let Partitions { hosted, due, .. } = self;
         *due = None;
         let mut late = Vec::new();
-        for (id, replica) in hosted.iter() {
+        for (id, Hosted { replica, .. }) in hosted.iter() {
             match replica.deadline() {
                 Some(at) if at <= now => late.push(*id),
                 at => *due = earliest([*due, at]),
@@ -238,7 +247,7 @@ impl Room for Partitions {
         assert!(self.touched.is_empty(), "a step settles what it touched");
         assert_eq!(self.by_log.len(), self.hosted.len(), "each replica has a log of its own");
         for id in &self.changed {
-            let Some(replica) = self.hosted.get(id) else { continue };
+            let Some(replica) = self.get(*id) else { continue };
             replica.check();
             assert!(replica.log().id() < self.next_log, "log ids are used once");
         }

@@ -93,7 +93,7 @@ fn starts() -> [(&'static str, Pool); 6] {
 }
 
 fn told(pool: &Pool) -> String {
-    let Some(channel) = pool.channels.get(&PEER) else { return "Unknown".into() };
+    let Some(channel) = pool.get(&PEER) else { return "Unknown".into() };
     let state = match channel.state {
         State::Down { until } if until > NOW => "Down, backs off",
         State::Down { .. } => "Down",

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::ids::Offset;
 use crate::metadata::{Corrupt, MetadataRecord};
-use crate::record::records;
+use crate::record::{BatchError, RecordView, Records};
 
 impl MetadataRecord {
     /// The metadata records of a committed data batch, each with its offset.
@@ -14,14 +14,11 @@ impl MetadataRecord {
     /// # Errors
     /// If the batch or a record in it cannot be read.
     pub fn read_batch(batch: &Bytes) -> Result<Vec<(Offset, MetadataRecord)>, Corrupt> {
-        let records = records(batch).map_err(|_| Corrupt)?;
-        records
-            .into_iter()
-            .map(|record| {
-                let value = record.value.ok_or(Corrupt)?;
-                Ok((record.offset, MetadataRecord::decode(&value)?))
-            })
-            .collect()
+        let read = |record: Result<RecordView<'_>, BatchError>| {
+            let record = record.map_err(|_| Corrupt)?;
+            Ok((record.offset, MetadataRecord::decode(record.value.ok_or(Corrupt)?)?))
+        };
+        Records::new(batch).map_err(|_| Corrupt)?.map(read).collect()
     }
 }
 

@@ -127,7 +127,8 @@ impl<'a> Iterator for Records<'a> {
 /// `Compressed`, or `Invalid` for anything that is not what the header says.
 pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     let views = Records::new(batch)?;
-    let mut records = Vec::new();
+    // The count may be nonsense.
+    let mut records = Vec::with_capacity(usize::try_from(views.left).unwrap_or(0).min(1024));
     for view in views {
         let view = view?;
         let headers = decode_headers(batch, view.headers).ok_or(BatchError::Invalid)?;

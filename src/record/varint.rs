@@ -22,6 +22,7 @@ pub fn size(value: i64) -> usize {
 
 /// Reads a zigzag varint at `*at` and moves past it; none if it does not end or is too long.
 #[must_use]
+#[inline]
 pub fn read(bytes: &[u8], at: &mut usize) -> Option<i64> {
     let mut value = 0_u64;
     for index in 0..10_u32 {

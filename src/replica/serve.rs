@@ -27,6 +27,15 @@ enum Position {
     LookedUp,
 }
 
+/// What a fetch has met when it arrived, which is all that its answer needs beside the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Arrival {
+    position: Result<Position, ErrorCode>,
+    /// As in Kafka, the log is read first. So a follower learns from its next fetch what this one
+    /// has committed.
+    high_watermark: Offset,
+}
+
 /// Whether a follower's fetch only asks where the logs diverge. Since KIP-595 every fetch is
 /// checked, so this is only for the defect: it brings back the separate lookup, once per leader
 /// epoch.
@@ -56,28 +65,42 @@ impl Replica {
         budget: Budget,
         out: &mut Effects,
     ) -> FetchedPartition {
-        let Reader::Replica(node, epoch) = reader else {
-            return self.read(ctx, ask, reader, budget);
-        };
-        // As in Kafka, the log is read first. So a follower learns from its next fetch what this
-        // one has committed.
-        let high_watermark = self.high_watermark;
-        let position = match self.check_fetch(ctx, ask, reader) {
-            Ok(position) => position,
-            Err(error) => return self.refused(ctx, ask, reader, error),
-        };
-        if counts(ctx, position)
+        let arrival = self.arrive(ctx, ask, reader, out);
+        self.answer(ctx, arrival, ask, reader, budget)
+    }
+
+    /// The first half of [`Self::fetch`]: takes note of a follower's position.
+    pub(crate) fn arrive(
+        &mut self,
+        ctx: &Context<'_>,
+        ask: &FetchPartition,
+        reader: Reader,
+        out: &mut Effects,
+    ) -> Arrival {
+        let mut arrival = self.look(ctx, ask, reader);
+        if let (Reader::Replica(node, epoch), Ok(position)) = (reader, arrival.position)
+            && counts(ctx, position)
             && let Err(error) = self.record_fetch(ctx, (node, epoch), ask, out)
         {
-            return self.refused(ctx, ask, reader, error);
+            arrival.position = Err(error);
         }
-        let mut answer = self.read_at(position, ask, reader, budget);
-        answer.high_watermark = high_watermark;
-        answer
+        arrival
+    }
+
+    fn look(&self, ctx: &Context<'_>, ask: &FetchPartition, reader: Reader) -> Arrival {
+        let position = self.check_fetch(ctx, ask, reader);
+        Arrival { position, high_watermark: self.high_watermark }
+    }
+
+    /// Whether the answer would have neither records nor an error, so that it need not be made for
+    /// a fetch that may wait.
+    pub(crate) fn is_idle(&self, arrival: Arrival, ask: &FetchPartition, reader: Reader) -> bool {
+        arrival.position == Ok(Position::Within) && ask.fetch_offset >= self.end_for(reader)
     }
 
     /// Answers a fetch that has waited. The follower's position was noted when the fetch arrived.
     #[must_use]
+    #[inline(always)]
     pub fn read(
         &self,
         ctx: &Context<'_>,
@@ -85,40 +108,44 @@ impl Replica {
         reader: Reader,
         budget: Budget,
     ) -> FetchedPartition {
-        match self.check_fetch(ctx, ask, reader) {
-            Ok(position) => self.read_at(position, ask, reader, budget),
-            Err(error) => self.refused(ctx, ask, reader, error),
-        }
+        self.answer(ctx, self.look(ctx, ask, reader), ask, reader, budget)
     }
 
-    fn read_at(
+    /// The second half of [`Self::fetch`].
+    #[inline(always)]
+    pub(crate) fn answer(
         &self,
-        position: Position,
+        ctx: &Context<'_>,
+        Arrival { position, high_watermark }: Arrival,
         ask: &FetchPartition,
         reader: Reader,
         budget: Budget,
     ) -> FetchedPartition {
-        let mut answer = self.blank(ask);
+        let (mut diverging, mut aborted, mut records) = (None, Vec::new(), Records::EMPTY);
         match position {
-            Position::Within => {}
-            Position::PartsAt(point) => {
-                answer.diverging = Some(point);
-                return answer;
+            Err(error) => return self.refused(ctx, ask, reader, error),
+            Ok(Position::PartsAt(point)) => diverging = Some(point),
+            Ok(Position::LookedUp) => {}
+            Ok(Position::Within) => {
+                let (from, bytes) = (ask.fetch_offset, ask.max_bytes.min(budget.bytes));
+                let range = self.log.read(from, self.end_for(reader), bytes, budget.at_least_one);
+                if let Some(range) = range {
+                    if reader == Reader::Consumer(Isolation::ReadCommitted) {
+                        aborted = self.aborted(from, range.to);
+                    }
+                    records = Records::Stored(range);
+                }
             }
-            Position::LookedUp => return answer,
         }
-        let upper = match reader {
+        FetchedPartition { high_watermark, diverging, aborted, records, ..self.blank(ask) }
+    }
+
+    /// The offset up to which a fetcher may read.
+    fn end_for(&self, reader: Reader) -> Offset {
+        match reader {
             Reader::Replica(..) => self.log.end_offset(),
             Reader::Consumer(isolation) => self.readable_end(isolation),
-        };
-        let bytes = ask.max_bytes.min(budget.bytes);
-        if let Some(range) = self.log.read(ask.fetch_offset, upper, bytes, budget.at_least_one) {
-            if reader == Reader::Consumer(Isolation::ReadCommitted) {
-                answer.aborted = self.aborted(ask.fetch_offset, range.to);
-            }
-            answer.records = Records::Stored(range);
         }
-        answer
     }
 
     /// The offset up to which clients may read.
@@ -147,6 +174,7 @@ impl Replica {
     }
 
     /// An answer with this replica's offsets and no records.
+    #[inline]
     fn blank(&self, ask: &FetchPartition) -> FetchedPartition {
         FetchedPartition {
             topic: ask.topic.clone(),

@@ -73,6 +73,9 @@ impl Transactions {
         for errand in new {
             self.deliveries.add(now, None, errand);
         }
+        if self.deliveries.due().is_none_or(|due| due > now) {
+            return Vec::new();
+        }
         let mut by_leader: BTreeMap<NodeId, Vec<u64>> = BTreeMap::new();
         let mut gone = Vec::new();
         for number in self.deliveries.take_due(now) {

@@ -78,6 +78,9 @@ impl Buffer {
         aborted: &[AbortedTransaction],
         how: Reading,
     ) -> Result<(), BatchError> {
+        if chunks.is_empty() {
+            return Ok(());
+        }
         let mut filter = Filter::new(aborted, how);
         for chunk in chunks {
             for batch in batches(chunk) {
@@ -127,7 +130,7 @@ impl Buffer {
             && let Some(batch) = &piece.batch
         {
             match records(batch) {
-                Ok(records) => self.open.extend(records),
+                Ok(records) => self.open = records.into(),
                 Err(error) => {
                     self.pieces.clear();
                     self.bad = Some(error);

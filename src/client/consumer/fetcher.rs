@@ -1,6 +1,5 @@
 //! Asks leaders for records, offsets and the ends of epochs, and handles their answers.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -45,14 +44,25 @@ pub(crate) enum Asked {
 }
 
 /// The requests to make to one broker.
-#[derive(Default)]
 struct Questions {
+    node: NodeId,
     records: Vec<(usize, Position, LeaderEpoch)>,
     offsets: Vec<(usize, OffsetSpec, LeaderEpoch)>,
     epoch_ends: Vec<(usize, Position, LeaderEpoch)>,
 }
 
 impl Questions {
+    /// Those for a broker in a list that is sorted by brokers. It leads up to `partitions`.
+    fn to(node: NodeId, all: &mut Vec<Questions>, partitions: usize) -> &mut Questions {
+        let place = all.binary_search_by_key(&node, |it| it.node).unwrap_or_else(|place| {
+            let records = Vec::with_capacity(partitions.min(16));
+            let (offsets, epoch_ends) = (Vec::new(), Vec::new());
+            all.insert(place, Questions { node, records, offsets, epoch_ends });
+            place
+        });
+        &mut all[place]
+    }
+
     fn add(&mut self, index: usize, question: Question, epoch: LeaderEpoch) {
         match question {
             Question::Records(position) => self.records.push((index, position, epoch)),
@@ -67,7 +77,8 @@ impl Consumer {
     /// comes first.
     pub(super) fn ask(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let (nodes, mut next) = self.questions(now);
-        for (node, questions) in nodes {
+        for questions in nodes {
+            let node = questions.node;
             if self.network.ready(now, node, out) {
                 self.ask_node(now, node, &questions, out);
             } else {
@@ -78,8 +89,8 @@ impl Consumer {
     }
 
     /// What to ask each broker now, and when the next back-off of a partition ends.
-    fn questions(&mut self, now: Instant) -> (BTreeMap<NodeId, Questions>, Option<Instant>) {
-        let mut nodes: BTreeMap<NodeId, Questions> = BTreeMap::new();
+    fn questions(&mut self, now: Instant) -> (Vec<Questions>, Option<Instant>) {
+        let (mut nodes, count) = (Vec::new(), self.slots.len());
         let (mut next, mut lacks_leader) = (None, false);
         let (metadata, mut indexes) = (&self.network.metadata, 0..);
         for slots in self.slots.chunk_by_mut(|one, other| Arc::ptr_eq(&one.topic, &other.topic)) {
@@ -100,7 +111,9 @@ impl Consumer {
                         next = earliest([next, Some(slot.not_before)])
                     }
                     Some(Question::Records(_)) if self.fetching.contains(&node) => {}
-                    Some(question) => nodes.entry(node).or_default().add(index, question, epoch),
+                    Some(question) => {
+                        Questions::to(node, &mut nodes, count).add(index, question, epoch)
+                    }
                 }
             }
         }
@@ -239,7 +252,6 @@ impl Consumer {
         response: &Response,
         out: &mut Effects,
     ) {
-        let of = asked.fences();
         if let (Asked::Records { node, of }, Response::Fetch(response)) = (&asked, response)
             && response.error.is_ok()
         {
@@ -247,7 +259,11 @@ impl Consumer {
             for ((fence, position), answer) in of.iter().zip(&response.partitions) {
                 self.fetched(now, *fence, *position, answer, out);
             }
-        } else if let (Asked::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
+            let left_out = of.iter().skip(response.partitions.len());
+            return self.left_out(now, left_out.map(|(fence, _)| *fence));
+        }
+        let of = asked.fences();
+        if let (Asked::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
             for (fence, answer) in of.iter().zip(&response.partitions) {
                 self.listed(now, *fence, answer, out);
             }
@@ -262,8 +278,12 @@ impl Consumer {
         } else {
             self.unanswered(now, [asked].into());
         }
-        // Partitions that the answer has left out count as failed.
-        for fence in of {
+        self.left_out(now, of.into_iter());
+    }
+
+    /// Those of these partitions that an answer has left out count as failed.
+    fn left_out(&mut self, now: Instant, fences: impl Iterator<Item = u64>) {
+        for fence in fences {
             if let Some(index) = self.slot(fence).filter(|index| self.slots[*index].asked) {
                 self.failed(now, index, ErrorCode::NetworkException);
             }

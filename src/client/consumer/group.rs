@@ -198,7 +198,6 @@ impl Consumer {
             group.holding.release();
             membership.drive(&ctx, &mut group.holding);
         }
-        group.holding.check();
         self.hold();
     }
 

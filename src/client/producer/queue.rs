@@ -87,7 +87,7 @@ impl Queue {
     }
 
     /// The batch that may be sent next, if any.
-    #[inline]
+    #[inline(always)]
     pub fn candidate(&self, order: Order, readiness: Readiness) -> Option<Candidate> {
         if self.batches.is_empty() {
             return None;
