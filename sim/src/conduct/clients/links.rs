@@ -134,6 +134,16 @@ impl Links {
         self.troubled = turn.now;
     }
 
+    /// Oldest first.
+    pub fn flights(&self) -> &[Flight] {
+        &self.flights
+    }
+
+    /// The connections that are not open yet.
+    pub fn dialled(&self) -> impl Iterator<Item = ConnId> {
+        self.links.iter().filter(|(_, link)| link.until.is_some()).map(|(conn, _)| *conn)
+    }
+
     pub fn is_open(&self, conn: ConnId) -> bool {
         self.links.contains_key(&conn)
     }

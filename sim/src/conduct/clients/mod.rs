@@ -21,6 +21,7 @@ mod leaders;
 mod links;
 mod producer;
 mod store;
+mod trial;
 mod turn;
 
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ use self::leaders::Leaders;
 use self::links::Links;
 use self::producer::Producer;
 use self::store::Tokens;
+use self::trial::Memories;
 use self::turn::{Deed, Kind, Settings, Turn};
 use super::calls::Calls;
 use super::court::{Court, Step};
@@ -57,6 +59,7 @@ pub struct Clients {
     application: Application,
     engine: Engine,
     tokens: Tokens,
+    memories: Memories,
     /// Wake-ups in a row in which it has done nothing, and has wanted the next one at once.
     spins: u32,
 }
@@ -144,11 +147,15 @@ impl Clients {
         let is_idle = matches!(step.input, Input::Wake) && step.effects.is_empty();
         self.spins = if is_idle && scene.wake <= step.now.mono { self.spins + 1 } else { 0 };
         rule!(court, NoFlood, self.spins < SPINS, "wakes again and again for nothing");
+        self.try_copy(&scene, machine, court);
     }
 
     fn take(&mut self, scene: &Scene<'_>, court: &mut Court<'_>) {
         let input = scene.step.input;
         if let Input::Response { conn, correlation, response } = input {
+            if scene.app.is_some() {
+                self.memories.take(response);
+            }
             let flight = self.links(*conn).and_then(|links| links.answered(*conn, *correlation));
             if let Some(flight) = flight {
                 self.tell(conn.space(), Deed::Answered(&flight, response), scene, court);

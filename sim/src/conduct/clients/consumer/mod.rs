@@ -31,7 +31,26 @@ impl Consumer {
         self.polls.take(deed, &mut self.member, known, turn);
     }
 
+    pub fn is_subscribed(&self) -> bool {
+        !self.member.topics.is_empty()
+    }
+
+    pub fn is_classic(&self) -> bool {
+        self.member.is_classic
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        self.member.is_leaving
+    }
+
+    pub fn is_polled(&self) -> bool {
+        self.polls.is_open()
+    }
+
     pub fn settled(&mut self, known: &Known, turn: &mut Turn<'_, '_>) {
+        if self.is_polled() && !self.is_subscribed() {
+            self.positions.settled(&known.leaders, turn);
+        }
         let reaches = known.coordinators.reaches_group(&known.links);
         self.polls.settled(&self.member, reaches, turn);
         // One that is silent while its application works may be about to join, and not say so.

@@ -289,6 +289,16 @@ impl Positions {
         }
     }
 
+    /// A poll waits, so the consumer asks again as soon as a back-off is over.
+    pub fn settled(&self, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
+        for (partition, it) in &self.0 {
+            let backs_off = turn.now < it.retry.earliest && !it.is_paused && !it.is_assigned;
+            if backs_off && leaders.newest(partition).is_some() && leaders.is_complete(turn) {
+                turn.owes(it.retry.latest, "ask a leader again");
+            }
+        }
+    }
+
     /// What still waits for this request will ask again.
     fn failed(&mut self, of: CorrelationId, turn: &Turn<'_, '_>) {
         for reading in self.0.values_mut() {

@@ -8,6 +8,7 @@ mod claims;
 mod commits;
 mod duty;
 mod lane;
+mod lookups;
 mod membership;
 mod restore;
 mod tasks;
@@ -26,6 +27,7 @@ use self::claims::Claims;
 use self::commits::Commits;
 use self::duty::Duty;
 use self::lane::Lane;
+use self::lookups::Lookups;
 use self::membership::Membership;
 use self::restore::Restore;
 use self::tasks::Resend;
@@ -44,6 +46,7 @@ pub struct Engine {
     claims: Claims,
     restore: Restore,
     resends: Vec<Resend>,
+    lookups: Lookups,
     life: Life,
     /// Of this step: those that have no notes of their own.
     counters: Counters,
@@ -79,6 +82,10 @@ impl Engine {
             }
             wake = duty.wake;
             duty.judge(turn);
+            self.lookups.take(entry, turn);
+        }
+        if !matches!(self.life, Life::Closing(_)) {
+            self.lookups.settled(turn);
         }
         wake.into_iter().for_each(|at| turn.owes(at, "go on with its work"));
         let is_done = |it: &Effect| matches!(it, Effect::Return { outcome: Outcome::Done, .. });

@@ -55,6 +55,11 @@ impl Producer {
         self.transactions.take(deed, &known.leaders, turn);
     }
 
+    /// Whether its application waits for a coordinator.
+    pub fn is_called(&self) -> bool {
+        self.transactions.is_called()
+    }
+
     pub fn settled(&self, known: &Known, turn: &mut Turn<'_, '_>) {
         self.sends.settled(turn);
         self.transactions.settled(turn);

@@ -1,0 +1,176 @@
+//! A client tells its application of an error that no retry can mend, and of no other. It refuses
+//! calls that come at the wrong time, and takes the others.
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode as E;
+use seedlog::ids::Offset;
+use seedlog::machine::{Effect, Input};
+use seedlog::message::Request;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::op::{Op, Outcome};
+use seedlog::time::Duration;
+
+use super::{Double, bare_answer};
+use crate::conduct::clients::consumer::Consumer;
+use crate::conduct::clients::links::Flight;
+use crate::conduct::clients::producer::Producer;
+use crate::conduct::clients::turn::passes;
+use crate::conduct::court::Court;
+
+const POLL: Op = Op::Poll { max_records: 0, timeout: Duration::ZERO };
+/// After so many polls a member has told of all changes of its assignment.
+const POLLS: usize = 6;
+
+/// These say that the producer itself is outdated.
+const OF_PRODUCER: [E; 4] =
+    [E::ProducerFenced, E::InvalidProducerEpoch, E::InvalidProducerIdMapping, E::InvalidTxnState];
+const OF_TRANSACTION: [E; 4] =
+    [E::TransactionAbortable, E::UnknownProducerId, E::TopicAuthorizationFailed, E::NotCoordinator];
+
+fn failure(outcome: &Outcome) -> Option<E> {
+    if let Outcome::Failed(error) | Outcome::Unknown(error) = outcome { Some(*error) } else { None }
+}
+
+fn tells(outcomes: &[Outcome], error: E) -> bool {
+    outcomes.iter().any(|outcome| failure(outcome) == Some(error))
+}
+
+impl Double {
+    /// What the application is told at once.
+    fn is_refused(&mut self, flight: &Flight, error: E) -> Vec<Outcome> {
+        let response = bare_answer(&flight.request, error).expect("a broker may refuse it");
+        let (conn, correlation) = (flight.conn, flight.correlation);
+        let effects =
+            self.step(Input::Response { conn, correlation, response: Arc::new(response) });
+        let outcome = |effect| {
+            if let Effect::Return { outcome, .. } = effect { Some(outcome) } else { None }
+        };
+        effects.into_iter().filter_map(outcome).collect()
+    }
+
+    fn refuses(&mut self, op: Op) -> Option<E> {
+        self.call(op).as_ref().and_then(failure)
+    }
+
+    /// A call of another kind of client is wrong, and so is any call after the one to close.
+    fn closes(&mut self, (own, foreign): (Op, Op), court: &mut Court<'_>) {
+        let is_right = self.refuses(foreign).is_some()
+            && self.refuses(Op::Close).is_none()
+            && self.refuses(own) == Some(E::InvalidRequest);
+        rule!(court, JustClient, is_right, "takes a wrong call, or does not close");
+    }
+
+    pub fn meets_as_producer(mut self, flight: &Flight, model: &Producer, court: &mut Court<'_>) {
+        let request = &*flight.request;
+        if let Request::Produce(_) = request {
+            let error = self.any(&[E::InvalidRecord, E::DuplicateSequenceNumber]);
+            let outcomes = self.is_refused(flight, error);
+            // The batch is there, and nobody knows where.
+            let is_sent = |it: &Outcome| matches!(it, Outcome::Sent { offset: Offset::NONE, .. });
+            let is_told = match error == E::InvalidRecord {
+                true => tells(&outcomes, error),
+                false => outcomes.iter().any(is_sent),
+            };
+            rule!(court, JustClient, is_told, "does not tell what {error:?} means for a batch");
+        } else if let Request::FindCoordinator(find) = request
+            && find.kind == Some(CoordinatorKind::Transaction)
+        {
+            let error = self.any(&[E::TransactionalIdAuthorizationFailed, E::NotCoordinator]);
+            self.transaction_fails(flight, error, false, court);
+        } else if matches!(request, Request::InitProducerId(it) if it.transactional_id.is_some()) {
+            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            self.transaction_fails(flight, error, false, court);
+        } else if let Request::AddPartitionsToTxn(_) = request {
+            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            self.transaction_fails(flight, error, !OF_PRODUCER.contains(&error), court);
+        } else if let Request::EndTxn(end) = request {
+            // A call that has timed out may be made again, and no other.
+            let again = if end.commit { Op::CommitTransaction } else { Op::AbortTransaction };
+            let is_right = self.refuses(again).is_some() == model.is_called();
+            rule!(court, JustClient, is_right, "does not take one call at a time to end it");
+            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            let may_abort = matches!(error, E::TransactionAbortable | E::UnknownProducerId);
+            self.transaction_fails(flight, error, end.commit && may_abort, court);
+        }
+        self.closes((Op::Flush, POLL), court);
+    }
+
+    /// An error passes, or spoils the transaction, or is the end of the producer (KIP-360).
+    fn transaction_fails(&mut self, to: &Flight, error: E, may_abort: bool, court: &mut Court<'_>) {
+        let outcomes = self.is_refused(to, error);
+        let told = if error == E::InvalidProducerEpoch { E::ProducerFenced } else { error };
+        let is_told = match passes(error) {
+            true => !tells(&outcomes, told),
+            // One that aborts already has no transaction to commit.
+            false => [Some(told), Some(E::InvalidTxnState)]
+                .contains(&self.refuses(Op::CommitTransaction)),
+        };
+        rule!(court, JustClient, is_told, "misjudges what {error:?} does to a transaction");
+        let is_over = self.refuses(Op::AbortTransaction) == Some(told);
+        let is_fatal = !passes(error) && !may_abort;
+        rule!(court, JustClient, is_over == is_fatal, "misjudges whether {error:?} is fatal");
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no poll waits for the others")]
+    pub fn meets_as_consumer(mut self, flight: &Flight, model: &Consumer, court: &mut Court<'_>) {
+        if model.is_leaving() {
+            return;
+        }
+        if !model.is_subscribed() {
+            return self.meets_as_reader(flight, court);
+        }
+        let of_member = [E::GroupAuthorizationFailed, E::FencedInstanceId, E::UnknownServerError];
+        let error = match &*flight.request {
+            Request::JoinGroup(_) | Request::SyncGroup(_) | Request::Heartbeat(_) => {
+                Some(self.any(&of_member))
+            }
+            Request::ConsumerGroupHeartbeat(it) if it.member_epoch >= 0 => {
+                Some(self.any(&of_member))
+            }
+            Request::OffsetCommit(_) if model.is_classic() => Some(E::FencedInstanceId),
+            Request::FindCoordinator(_) if model.is_polled() => Some(E::GroupAuthorizationFailed),
+            _ => None,
+        };
+        if let Some(error) = error {
+            let mut outcomes = self.is_refused(flight, error);
+            if let Request::OffsetCommit(_) = *flight.request {
+                outcomes.clear();
+            }
+            outcomes.extend((0..POLLS).filter_map(|_| self.call(POLL)));
+            let is_right = tells(&outcomes, error) == (error != E::UnknownServerError);
+            rule!(court, JustClient, is_right, "misjudges whether {error:?} ends its membership");
+        }
+        let is_right = self.refuses(Op::Subscribe(Vec::new())).is_some()
+            && self.refuses(Op::Assign(Vec::new())).is_some()
+            && self.call(Op::Commit(Some(Vec::new()))) == Some(Outcome::Done);
+        rule!(court, JustClient, is_right, "takes a call that no member may make, or no other");
+        if self.rng.chance(1, 2) {
+            self.closes((POLL, Op::Flush), court);
+        } else if self.call(Op::Unsubscribe).is_none() {
+            let calls = [Op::Subscribe(vec!["any".into()]), Op::Unsubscribe];
+            let is_right = calls.into_iter().all(|op| self.refuses(op).is_some());
+            rule!(court, JustClient, is_right, "changes its subscription while it leaves");
+        }
+    }
+
+    /// A consumer without a group.
+    fn meets_as_reader(&mut self, flight: &Flight, court: &mut Court<'_>) {
+        if !matches!(
+            *flight.request,
+            Request::Fetch(_) | Request::ListOffsets(_) | Request::OffsetForLeaderEpoch(_)
+        ) {
+            return;
+        }
+        let error = self.any(&[E::TopicAuthorizationFailed, E::UnknownServerError]);
+        let mut outcomes = self.is_refused(flight, error);
+        outcomes.extend(self.call(POLL));
+        // Another partition may have failed before, and a second poll is refused in any case.
+        let is_right = match error == E::UnknownServerError {
+            true => !tells(&outcomes, error),
+            false => outcomes.iter().filter_map(failure).any(|it| it != E::InvalidRequest),
+        };
+        rule!(court, JustClient, is_right, "misjudges whether {error:?} stops a partition");
+        self.closes((POLL, Op::Flush), court);
+    }
+}
