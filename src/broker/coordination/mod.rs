@@ -37,18 +37,11 @@ pub(super) struct Coordinators {
     groups: Host<GroupCoordinator>,
     transactions: Host<TransactionCoordinator>,
     gathers: Gathers,
-    /// The outcome of a marker was passed on since the last markers were taken.
-    has_new_outcomes: bool,
 }
 
 impl Coordinators {
     pub(super) fn new() -> Self {
-        Coordinators {
-            groups: Host::new(),
-            transactions: Host::new(),
-            gathers: Gathers::default(),
-            has_new_outcomes: false,
-        }
+        Coordinators { groups: Host::new(), transactions: Host::new(), gathers: Gathers::default() }
     }
 
     /// A new step begins: forgets which coordinators the last one has called.
@@ -59,12 +52,7 @@ impl Coordinators {
 
     /// Takes the markers that the transaction coordinators have to write to their partitions.
     pub(super) fn take_markers(&mut self) -> Vec<PendingMarker> {
-        self.has_new_outcomes = false;
         self.transactions.take(TransactionCoordinator::take_markers)
-    }
-
-    pub(super) fn has_new_outcomes(&self) -> bool {
-        self.has_new_outcomes
     }
 
     /// Joins the answers to requests that were divided among coordinators.
@@ -282,7 +270,6 @@ impl Coordinators {
         delivery: MarkerOutcome,
         out: &mut Effects,
     ) {
-        self.has_new_outcomes = true;
         let topic = CoordinatorKind::Transaction.topic();
         let Some(topic) = resources.replicas.node.image().names.get(topic) else { return };
         let id = PartitionId { topic: *topic, partition: errand.shard };

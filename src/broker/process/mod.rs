@@ -437,11 +437,6 @@ impl Broker {
             Input::Identified { from, who } => self.access.identified(from, who),
         }
         self.settle(now, out);
-        // A marker for a deleted partition is done while the step settles. That may complete its
-        // transaction, and the followers' fetches have to hear of that record, too.
-        while self.coordinators.has_new_outcomes() {
-            self.settle(now, out);
-        }
     }
 }
 

@@ -20,16 +20,24 @@ use crate::time::Now;
 impl Broker {
     /// Brings all parts of the broker in line after an input.
     pub(super) fn settle(&mut self, now: Now, out: &mut Effects) {
-        self.fetchers.report_lost(&mut Replicas::new(now, &self.node, &mut self.partitions));
-        self.follow_metadata(now, out);
-        self.settle_partitions(now, out);
-        self.fetchers.run(&Replicas::new(now, &self.node, &mut self.partitions), out);
-        self.errands.run(now, &mut self.node, out);
-        let markers = self.coordinators.take_markers();
-        let gone = self.transactions.deliver(now.mono, &self.node, markers, out);
-        self.delivered(now, gone.into_iter().map(|errand| (errand, MarkerOutcome::Written)), out);
-        self.transactions.enrol(now.mono, &self.node, out);
-        self.coordinators.settle(out);
+        loop {
+            self.fetchers.report_lost(&mut Replicas::new(now, &self.node, &mut self.partitions));
+            self.follow_metadata(now, out);
+            self.settle_partitions(now, out);
+            self.fetchers.run(&Replicas::new(now, &self.node, &mut self.partitions), out);
+            self.errands.run(now, &mut self.node, out);
+            let markers = self.coordinators.take_markers();
+            let gone = self.transactions.deliver(now.mono, &self.node, markers, out);
+            // A marker for a deleted partition is done at once. That may complete its transaction,
+            // and the followers' fetches have to hear of that record, too.
+            let is_settled = gone.is_empty();
+            self.delivered(now, gone.into_iter().map(|it| (it, MarkerOutcome::Written)), out);
+            self.transactions.enrol(now.mono, &self.node, out);
+            self.coordinators.settle(out);
+            if is_settled {
+                return;
+            }
+        }
     }
 
     /// Passes the outcomes of markers to the coordinators that have sent them.
