@@ -326,6 +326,10 @@ impl Broker {
         }
         self.timers.clear();
         self.fetchers.stop(out);
+        // Their timers would append records behind the last flush.
+        for id in self.partitions.ids() {
+            self.coordinators.evict(id, out);
+        }
         self.shutdown.flush(&mut self.partitions, out);
         self.checkpoint(out);
         self.shutdown.mark_clean(&self.node, &self.partitions, out);

@@ -224,6 +224,10 @@ impl Broker {
         all: impl IntoIterator<Item = Enrolled>,
         out: &mut Effects,
     ) {
+        // As for a new request: nothing may be appended behind the flush for the shutdown.
+        if self.shutdown.is_leaving() {
+            return;
+        }
         for enrolled in all {
             let Broker { node, partitions, produces, errands, coordinators, .. } = self;
             let mut replicas = Replicas::new(now, node, partitions);

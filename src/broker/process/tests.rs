@@ -341,6 +341,38 @@ fn a_shutdown_flushes_marks_and_stops() {
     assert_eq!(effects, [Effect::Return { call, outcome: Outcome::Done }, Effect::Halt]);
 }
 
+/// Begins a shutdown that does not wait for the controller.
+fn leave(broker: &mut Broker) {
+    Arc::make_mut(&mut broker.node.setup).broker.controlled_shutdown = false;
+    step(broker, now(), Input::Call { call: CallId(8), op: Arc::new(Op::Close) });
+}
+
+#[test]
+fn coordinators_stop_before_the_last_flush() {
+    let (mut image, name) = (image_with(1, 0, &[NodeId(1)]), "__consumer_offsets");
+    image.topics.get_mut(&TOPIC).expect("it has that topic").name = name.into();
+    image.names.clear();
+    image.names.insert(name.into(), TOPIC);
+    let mut broker = broker(image);
+    assert!(broker.group_coordinator(P0).is_some());
+    leave(&mut broker);
+    assert!(broker.group_coordinator(P0).is_none());
+}
+
+#[test]
+fn a_batch_that_has_waited_for_its_coordinator_is_not_appended_behind_the_last_flush() {
+    let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
+    leave(&mut broker);
+    let enrolled = transaction::Enrolled {
+        client: (CLIENT, CorrelationId(1)),
+        request: Arc::new(produce(Acks::Leader, "t")),
+        verdicts: [(P0, ErrorCode::None)].into(),
+    };
+    let mut out = Effects::new();
+    broker.enrolled(now(), [enrolled], &mut out);
+    assert!(out.is_empty(), "{out:?}");
+}
+
 #[test]
 fn garbage_instead_of_a_batch_is_refused() {
     let mut broker = broker(image_with(1, 0, BOTH));
