@@ -14,6 +14,7 @@ macro_rules! rule {
 }
 
 mod answers;
+mod brokers;
 mod calls;
 mod calm;
 mod clients;
@@ -27,6 +28,7 @@ mod replicas;
 mod requests;
 #[cfg(test)]
 mod tests;
+mod wakes;
 mod writes;
 
 use std::sync::Arc;
@@ -34,6 +36,7 @@ use std::sync::Arc;
 use seedlog::machine::{Effect, Input};
 use seedlog::time::Instant;
 
+use self::brokers::{Moment, Server};
 use self::calls::Calls;
 use self::clients::Clients;
 use self::controller::Decisions;
@@ -43,6 +46,7 @@ use self::logs::Logs;
 use self::quorum::Voter;
 use self::replicas::Leaderships;
 use self::requests::Requests;
+use self::wakes::Wakes;
 use self::writes::Writes;
 use crate::check::Checkers;
 use crate::cluster::{Cluster, Process};
@@ -67,8 +71,10 @@ pub struct Conduct {
 struct Seen {
     debts: Debts,
     requests: Requests,
+    wakes: Wakes,
     calls: Calls,
     clients: Clients,
+    server: Server,
     voter: Voter,
     leaderships: Leaderships,
     logs: Logs,
@@ -97,20 +103,35 @@ impl Conduct {
         checkers: &mut Checkers,
     ) {
         let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
+        let is_start = self.input.is_none();
         let input = self.input.take().unwrap_or_else(|| {
             *seen = Seen::default();
             Input::Wake
         });
-        let lives = !world.is_cut_short() && !effects.contains(&Effect::Halt);
-        let Some(machine) = world.node(process).filter(|_| lives) else { return };
+        let halts = effects.contains(&Effect::Halt);
+        let Some(machine) = world.node(process).filter(|_| !world.is_cut_short()) else { return };
+        if halts && machine.broker().is_none() {
+            return;
+        }
         let (name, now) = (world.name(process), world.clock(process));
-        let mut step =
-            Step::new(&self.scenario, now, &input, effects, seen.debts.is_audit(now.mono));
+        let is_audit = !halts && seen.debts.is_audit(now.mono);
+        let mut step = Step::new(&self.scenario, now, &input, effects, is_audit);
         if step.is_audit {
             step.logs_on_disk = world.disk(process).logs().count();
         }
         let court = &mut Court { name, checkers, debts: &mut seen.debts };
         seen.requests.step(&mut step, court);
+        seen.wakes.step(&step, court);
+        if let Some(broker) = machine.broker() {
+            let (at, disk) =
+                (Moment { step: &step, broker, requests: &seen.requests }, world.disk(process));
+            if halts {
+                return seen.server.halts(at, court);
+            } else if is_start {
+                seen.server.starts(at, disk, court);
+            }
+            seen.server.step(at, disk, court);
+        }
         if machine.broker().is_none() && machine.controller().is_none() {
             let who = Cluster::of(&self.scenario).who(process);
             seen.calls.take(&step);

@@ -1,8 +1,10 @@
 //! D3: clients are told the metadata that the broker has.
 
 use seedlog::broker::Broker;
+use seedlog::coordinator::shard_of;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, TopicRef, topic_name_fault};
+use seedlog::message::coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use seedlog::message::metadata::{BrokerInfo, MetadataRequest, MetadataResponse, PartitionInfo};
 use seedlog::metadata::{Image, PartitionImage};
 
@@ -17,6 +19,9 @@ pub fn judge(
     let image = broker.image();
     let is_true = is_cluster(told.controller, &told.brokers, false, image);
     rule!(court, TrueAnswer, is_true, "names other brokers than those that are not fenced");
+    let own = broker.setup().server.node;
+    let forwards = told.controller == own || !is_alive(own, image);
+    rule!(court, TrueAnswer, forwards, "sends operators to another broker, though it is alive");
     let all = || image.topics.keys().copied().map(TopicRef::Id).collect();
     let topics: Vec<TopicRef> = asked.topics.clone().unwrap_or_else(all);
     rule!(court, TrueAnswer, topics.len() == told.topics.len(), "leaves out a topic's metadata");
@@ -40,6 +45,29 @@ pub fn judge(
             });
         rule!(court, TrueAnswer, is_true, "tells of {topic:?} what its metadata does not have");
     }
+}
+
+/// The coordinator of a key is the leader of its partition.
+pub fn found(
+    asked: &FindCoordinatorRequest,
+    told: &FindCoordinatorResponse,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    let image = broker.image();
+    let due = asked.keys.iter().map(|key| {
+        let Some(kind) = asked.kind else { return (key, ErrorCode::InvalidRequest, None) };
+        let state = shard_of(image, kind, key).and_then(|id| image.partition(id));
+        match state.map(|state| state.leader).filter(|leader| is_alive(*leader, image)) {
+            Some(leader) => {
+                (key, ErrorCode::None, Some((leader, &image.brokers[&leader].endpoint)))
+            }
+            None => (key, ErrorCode::CoordinatorNotAvailable, None),
+        }
+    });
+    let named = told.coordinators.iter();
+    let named = named.map(|it| (&it.key, it.error, it.endpoint.as_ref().map(|at| (it.node, at))));
+    rule!(court, TrueAnswer, due.eq(named), "answers {asked:?} with {told:?}");
 }
 
 fn is_alive(node: NodeId, image: &Image) -> bool {

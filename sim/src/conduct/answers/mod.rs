@@ -41,7 +41,7 @@ pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut C
     for answer in step.answers.iter().filter(|_| is_steady) {
         judge(answer, broker, court);
     }
-    if step.is_audit && !broker.is_shutting_down() {
+    if (step.is_audit || step.applies_metadata()) && !broker.is_shutting_down() {
         for (_, request) in requests.waiting().filter(|(conn, _)| !requests.has_new_log(*conn)) {
             let what = request.api().name();
             rule!(
@@ -126,6 +126,10 @@ fn coordinates(request: &Request, broker: &Broker) -> Option<bool> {
     )
 }
 
+fn replicates(replica: &Replica) -> bool {
+    replica.leads() && replica.high_watermark() < replica.log().end_offset()
+}
+
 fn has_to_wait(request: &Request, broker: &Broker) -> bool {
     if let Request::Fetch(fetch) = request {
         fetch.partitions.iter().all(|ask| {
@@ -139,12 +143,15 @@ fn has_to_wait(request: &Request, broker: &Broker) -> bool {
     {
         let mut replicas =
             produce.partitions.iter().filter_map(|it| replica(broker, &it.topic, it.partition));
-        replicas.any(|it| it.leads() && it.high_watermark() < it.log().end_offset())
+        replicas.any(replicates)
     } else if let Request::DeleteRecords(delete) = request {
         delete.partitions.iter().any(|ask| {
             let own = replica(broker, &ask.topic, ask.partition);
             own.is_some_and(|it| it.leads() && it.log().start_offset() >= ask.before)
         })
+    } else if let Request::WriteTxnMarkers(write) = request {
+        let named = write.markers.iter().flat_map(|marker| &marker.partitions);
+        named.filter_map(|(topic, partition)| replica(broker, topic, *partition)).any(replicates)
     } else {
         coordinates(request, broker) != Some(false)
     }
@@ -175,6 +182,9 @@ fn judge(answer: &Answer<'_>, broker: &Broker, court: &mut Court<'_>) {
         }
         (Request::Metadata(asked), Response::Metadata(told)) => {
             metadata::judge(asked, told, broker, court);
+        }
+        (Request::FindCoordinator(asked), Response::FindCoordinator(told)) => {
+            metadata::found(asked, told, broker, court);
         }
         _ => {
             let may = coordinates(request, broker) != Some(false) || error_of(response).is_some();

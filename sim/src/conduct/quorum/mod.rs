@@ -3,9 +3,7 @@
 //! A model of the node is given the same inputs. It knows which role follows, what has to be
 //! answered, and what has to be sent and by when.
 
-mod errands;
 mod following;
-mod forwards;
 mod leading;
 mod links;
 mod node;
@@ -21,17 +19,17 @@ use seedlog::machine::{Effect, Input};
 use seedlog::raft::Raft;
 use seedlog::time::Instant;
 
-use self::errands::Errands;
 use self::node::Node;
 use super::court::{Court, Step};
 use super::requests::Requests;
 use crate::scenario::CONTROLLER_BASE;
 
+pub use self::links::{backoff, closed, controller_at};
+
 /// A voter, or an observer.
 #[derive(Clone, Default)]
 pub struct Voter {
     node: Option<Node>,
-    errands: Errands,
     /// When a copy of it was last given stray requests.
     tried: Instant,
 }
@@ -91,9 +89,6 @@ impl Voter {
     ) {
         let at = Moment { step, raft, requests };
         let is_broker = raft.key().node.0 <= CONTROLLER_BASE;
-        if is_broker {
-            self.errands.step(step, requests, court);
-        }
         let Some(node) = &mut self.node else {
             self.node = Some(Node::started(at, court));
             return;

@@ -3,6 +3,7 @@
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, LeaderEpoch, LogPoint, NodeId, Offset, TopicRef};
+use seedlog::machine::Input;
 use seedlog::message::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
 };
@@ -52,6 +53,52 @@ impl Stray {
         }
         let due = Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: due });
         self.expect(&asked, self.answer(&asked) == Some(&due), &due)
+    }
+
+    /// A consumer waits for as many bytes as a batch then brings, or for one more.
+    pub(super) fn long_poll(&mut self) -> Verdict {
+        let (own, other) = (self.named(self.id), self.elsewhere());
+        let is_other = replica(&self.broker, &other.0, other.1).is_none_or(|it| it.id() != self.id);
+        let named = [own].into_iter().chain(is_other.then_some(other));
+        let partitions = named.map(|(topic, partition)| {
+            let own = replica(&self.broker, &topic, partition);
+            let (end, first) = own.map_or((Offset::ZERO, Offset::ZERO), |own| {
+                (own.high_watermark(), own.log().start_offset())
+            });
+            FetchPartition {
+                topic,
+                partition,
+                current_leader_epoch: LeaderEpoch::NONE,
+                fetch_offset: (end + -i64::from(self.rng.chance(1, 2))).max(first),
+                last_fetched_epoch: LeaderEpoch::NONE,
+                log_start_offset: Offset::ZERO,
+                max_bytes: 1 << 20,
+            }
+        });
+        let mut fetch = FetchRequest {
+            partitions: partitions.collect(),
+            replica: None,
+            max_wait: Duration::from_secs(1),
+            min_bytes: 0,
+            max_bytes: 1 << 24,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let (is_enough, before) = (self.rng.chance(1, 2), answers(&fetch, &self.broker));
+        if !before.iter().all(|it| QUIET.contains(&it.error)) {
+            return Ok(());
+        }
+        let mut ahead = self.clone();
+        ahead.produce()?;
+        let after = answers(&fetch, &ahead.broker);
+        if size(&after[0]) <= size(&before[0]) || after.get(1) != before.get(1) {
+            return Ok(());
+        }
+        fetch.min_bytes = after.iter().map(size).sum::<u32>() + u32::from(!is_enough);
+        let asked = self.ask(Request::Fetch(fetch));
+        self.produce()?;
+        let holds = self.answer(&asked).is_some() == is_enough;
+        self.give(Input::Closed { conn: asked.conn });
+        self.expect(&asked, holds, "an answer just when there are enough bytes")
     }
 
     fn draw_fetch(&mut self) -> FetchRequest {

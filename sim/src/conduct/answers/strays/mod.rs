@@ -35,6 +35,7 @@ const PATIENCE: Duration = Duration::from_millis(1);
 /// The error says what the broker has done wrong.
 type Verdict = Result<(), String>;
 
+#[derive(Clone)]
 struct Stray {
     broker: Broker,
     now: Now,
@@ -78,7 +79,8 @@ impl Stray {
         self.list_offset(stored)?;
         for _ in 0..6 {
             match self.rng.below(16) {
-                0..=4 => self.fetch()?,
+                0..=3 => self.fetch()?,
+                4 => self.long_poll()?,
                 5..=10 => self.produce()?,
                 11 | 12 => self.write_marker()?,
                 13 => self.delete_records()?,

@@ -2,10 +2,13 @@
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, Offset, TopicRef};
+use seedlog::message::access::CreateAclsRequest;
+use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
 use seedlog::message::metadata::{DescribeClusterRequest, MetadataRequest};
 use seedlog::message::offsets::{EpochPartition, OffsetForLeaderEpochRequest};
 use seedlog::message::overview::DescribeLogDirsRequest;
 use seedlog::message::partition::AlterPartitionRequest;
+use seedlog::message::store::{StoreRequest, StoreResponse};
 use seedlog::message::transaction::{ActiveProducer, DescribeProducersRequest};
 use seedlog::message::{Request, Response};
 
@@ -32,6 +35,12 @@ impl Stray {
                 sizes.eq(told.logs.iter().map(|(.., size)| *size))
             }
             (_, Some(Response::AlterPartition(told))) => told.error == ErrorCode::NotController,
+            (_, Some(Response::CreateAcls(told))) => {
+                told.results.iter().map(|it| it.0).eq([ErrorCode::SecurityDisabled])
+            }
+            (_, Some(Response::Store(told))) => {
+                *told == StoreResponse::Failed(ErrorCode::UnsupportedVersion)
+            }
             (_, Some(response)) => {
                 let request = asked.request.clone();
                 judge(&Answer { request, response, waited: None }, &self.broker, court);
@@ -43,7 +52,7 @@ impl Stray {
     }
 
     fn draw_question(&mut self) -> Request {
-        match self.rng.below(10) {
+        match self.rng.below(12) {
             0 => {
                 let include_fenced_brokers = self.rng.chance(1, 2);
                 Request::DescribeCluster(DescribeClusterRequest { include_fenced_brokers })
@@ -58,6 +67,16 @@ impl Stray {
                 let (node, broker_epoch) = (self.broker.setup().server.node, self.broker.epoch());
                 let partitions = Vec::new();
                 Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions })
+            }
+            6 => self.one(&[
+                Request::CreateAcls(CreateAclsRequest { acls: vec![None] }),
+                Request::Store(StoreRequest::Get { key: "stray".into() }),
+            ]),
+            7 => {
+                let kinds =
+                    [Some(CoordinatorKind::Group), Some(CoordinatorKind::Transaction), None];
+                let (kind, keys) = (self.one(&kinds), vec!["stray".into(), "astray".into()]);
+                Request::FindCoordinator(FindCoordinatorRequest { kind, keys })
             }
             4 | 5 => {
                 let topics = vec![self.elsewhere().0, TopicRef::Name("stray?".into())];

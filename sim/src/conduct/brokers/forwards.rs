@@ -10,8 +10,8 @@ use seedlog::message::refusal::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 
-use super::links;
 use crate::conduct::court::{Answer, Court, Step};
+use crate::conduct::quorum::closed;
 use crate::conduct::requests::{Requests, Turn};
 
 /// Between two attempts.
@@ -82,7 +82,7 @@ impl Forwards {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         let now = step.now.mono;
         let decided = self.hears(step);
-        for conn in links::closed(step) {
+        for conn in closed(step) {
             self.conn.take_if(|own| *own == conn);
             let all = self.waiting.iter_mut().map(|it| &mut it.attempts);
             for attempts in all.chain([&mut self.block]) {
@@ -127,6 +127,8 @@ impl Forwards {
         if self.block.ends(is_meant, now)
             && let Response::AllocateProducerIds(told) = &**response
             && told.error.is_ok()
+            && told.first.0 >= 0
+            && told.count > 0
         {
             self.ids = (told.first, ProducerId(told.first.0 + i64::from(told.count)));
             self.block.due = now;

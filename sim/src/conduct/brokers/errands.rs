@@ -11,12 +11,11 @@ use seedlog::op::Op;
 use seedlog::time::{Duration, Instant};
 
 use super::forwards::Forwards;
-use super::links::{self, backoff, controller_at};
+use super::links::CONTROLLER;
 use crate::conduct::court::{Court, Step};
+use crate::conduct::quorum::{backoff, closed, controller_at};
 use crate::conduct::requests::Requests;
 
-/// That of a broker's connections to the active controller.
-const SPACE: u8 = 3;
 /// The first and the longest pause after a report that has failed.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 
@@ -63,13 +62,9 @@ impl Reports {
 impl Errands {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         let (now, config) = (step.now.mono, &step.scenario.broker);
-        // A request that has to wait for its turn makes a broker do nothing, even what is due.
-        if matches!(step.input, Input::Request { .. }) && step.begun.is_empty() {
-            return;
-        }
         let has_left = self.may_leave;
         self.takes(step);
-        for conn in links::closed(step).filter(|conn| conn.space() == SPACE) {
+        for conn in closed(step).filter(|conn| conn.space() == CONTROLLER) {
             self.connections.remove(&conn);
             if self.reports.conn.take_if(|own| *own == conn).is_some() {
                 self.reports.fails(now);
@@ -92,6 +87,10 @@ impl Errands {
         rule!(court, JustController, !(has_left && serves), "serves, though it was let go");
     }
 
+    pub fn controller(&self) -> Option<NodeId> {
+        self.controller
+    }
+
     fn is_caught_up(&self) -> bool {
         self.epoch.zip(self.applied).is_some_and(|(epoch, applied)| applied.0 >= epoch.0)
     }
@@ -109,12 +108,12 @@ impl Errands {
             }
         }
         match step.heard().map(|(_, told)| told) {
-            Some(Response::BrokerRegistration(told)) if told.error.is_ok() => {
+            Some(Response::BrokerRegistration(told)) if told.error.is_ok() && told.epoch.0 >= 0 => {
                 self.epoch = Some(told.epoch);
                 self.reports.succeeds(now);
             }
             Some(Response::BrokerHeartbeat(told)) if told.error.is_ok() => {
-                self.may_leave |= told.should_shutdown;
+                self.may_leave |= told.should_shutdown && self.leaves_since.is_some();
                 self.reports.succeeds(now + config.broker_heartbeat_interval);
             }
             Some(Response::BrokerRegistration(_) | Response::BrokerHeartbeat(_)) => {
@@ -135,7 +134,7 @@ impl Errands {
                 self.reports.due.0 = step.now.mono;
             }
         } else if let Effect::Connect { conn, to } = effect {
-            let to = controller_at(to).filter(|_| conn.space() == SPACE);
+            let to = controller_at(to).filter(|_| conn.space() == CONTROLLER);
             self.connections.extend(to.map(|node| (*conn, node)));
         } else if let Effect::Send { conn, request, .. } = effect
             && let Some(to) = self.connections.get(conn).copied()

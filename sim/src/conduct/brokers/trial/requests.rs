@@ -1,0 +1,107 @@
+//! Requests for which a broker needs other servers.
+
+use seedlog::broker::Broker;
+use seedlog::ids::{PartitionId, ProducerEpoch, ProducerId, TopicRef};
+use seedlog::machine::Machine as _;
+use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
+use seedlog::message::metadata::MetadataRequest;
+use seedlog::message::overview::DescribeQuorumRequest;
+use seedlog::message::produce::{Acks, InitProducerIdRequest, ProducePartition, ProduceRequest};
+use seedlog::message::transaction::{TransactionVersion, TxnMarker, WriteTxnMarkersRequest};
+use seedlog::message::{Records, Request};
+use seedlog::record::Builder;
+use seedlog::time::Duration;
+
+use super::{Theme, Trial};
+
+/// No client of a run has one of these.
+const PRODUCERS: [ProducerId; 2] = [ProducerId(i64::MAX - 1), ProducerId(i64::MAX - 2)];
+
+pub fn has_transactions(broker: &Broker) -> bool {
+    broker.image().names.contains_key(CoordinatorKind::Transaction.topic())
+}
+
+impl Trial {
+    pub(super) fn request(&mut self) -> Option<Request> {
+        match self.theme {
+            _ if !self.broker.listens() => None,
+            Theme::Errands => Some(self.errand()),
+            Theme::Fetches => None,
+            Theme::Transactions | Theme::Shutdown if self.rng.chance(1, 2) => self.marker(),
+            Theme::Transactions | Theme::Shutdown => self.produce(),
+        }
+    }
+
+    fn errand(&mut self) -> Request {
+        match self.rng.below(6) {
+            0 | 1 => Request::InitProducerId(InitProducerIdRequest {
+                transactional_id: None,
+                transaction_timeout: Duration::ZERO,
+                producer_id: ProducerId::NONE,
+                producer_epoch: ProducerEpoch::NONE,
+            }),
+            2 => Request::DescribeQuorum(DescribeQuorumRequest),
+            3 => {
+                let kind = self.one(&[CoordinatorKind::Group, CoordinatorKind::Transaction]);
+                let keys = vec!["stray".into()];
+                Request::FindCoordinator(FindCoordinatorRequest { kind: Some(kind), keys })
+            }
+            _ => Request::Metadata(MetadataRequest {
+                topics: Some(["stray.new", "stray?"].map(|it| TopicRef::Name(it.into())).into()),
+                allow_auto_topic_creation: self.rng.chance(3, 4),
+            }),
+        }
+    }
+
+    /// The first few partitions that it leads, so that requests meet there.
+    fn led(&self, with_internal: bool) -> Vec<(TopicRef, i32)> {
+        let name = |id: PartitionId| &self.broker.image().topics[&id.topic].name;
+        let led = self.broker.replicas().filter(|(_, own)| own.leads()).map(|(id, _)| id);
+        let meant = led.filter(|id| with_internal || !CoordinatorKind::owns(name(*id)));
+        meant.take(3).map(|id| (TopicRef::Name(name(id).clone()), id.partition)).collect()
+    }
+
+    fn session(&mut self) -> (ProducerId, ProducerEpoch, TransactionVersion) {
+        let producer = PRODUCERS[usize::from(self.rng.chance(1, 4))];
+        let version = self.one(&[TransactionVersion::V1, TransactionVersion::V2]);
+        (producer, ProducerEpoch(self.one(&[1, 1, 2])), version)
+    }
+
+    /// The first batches of a transaction.
+    fn produce(&mut self) -> Option<Request> {
+        let (producer, epoch, version) = self.session();
+        let mut batch = Builder::new().producer(producer, epoch, 0).transactional();
+        batch.append(self.now.wall, Some(b"key"), None);
+        let records = Records::Inline(vec![batch.build()]);
+        let partitions = self.led(false).into_iter().map(|(topic, partition)| ProducePartition {
+            topic,
+            partition,
+            records: records.clone(),
+        });
+        let partitions: Vec<_> = partitions.collect();
+        (!partitions.is_empty()).then(|| {
+            Request::Produce(ProduceRequest {
+                transactional_id: Some("stray".into()),
+                version,
+                acks: Acks::Leader,
+                timeout: Duration::ZERO,
+                partitions,
+            })
+        })
+    }
+
+    fn marker(&mut self) -> Option<Request> {
+        let (producer_id, producer_epoch, version) = self.session();
+        let with_internal = self.rng.chance(1, 3);
+        let partition = self.any(&self.led(with_internal))?;
+        let markers = vec![TxnMarker {
+            producer_id,
+            producer_epoch,
+            commit: false,
+            coordinator_epoch: 0,
+            partitions: vec![partition],
+            version,
+        }];
+        Some(Request::WriteTxnMarkers(WriteTxnMarkersRequest { markers }))
+    }
+}

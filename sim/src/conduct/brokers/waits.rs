@@ -1,0 +1,58 @@
+//! D1: a broker does what is due when it is woken, and answers nobody who has hung up.
+
+use seedlog::machine::Effect;
+use seedlog::message::{Request, Response};
+use seedlog::time::{Duration, Instant};
+
+use super::Moment;
+use crate::conduct::court::Court;
+use crate::conduct::requests::Turn;
+
+#[derive(Clone, Default)]
+pub struct Waits {
+    /// The requests that seldom wait until their time is up, each with that time.
+    timed: Vec<(Turn, Instant)>,
+    /// The last step was a wake-up without effects.
+    was_idle: bool,
+}
+
+impl Waits {
+    pub fn step(&mut self, at: Moment<'_>, has_left: bool, court: &mut Court<'_>) {
+        let given = at.step.effects.iter().filter(
+            |effect| matches!(effect, Effect::Respond { response, .. } if !is_of_round(response)),
+        );
+        if given.count() != at.step.answers.iter().filter(|it| !is_of_round(it.response)).count() {
+            rule!(court, AnsweredInTime, false, "answers a client that has hung up");
+        }
+        let is_idle = at.is_woken() && at.step.effects.is_empty();
+        if std::mem::replace(&mut self.was_idle, is_idle) && is_idle {
+            let spins = at.wakes_by(at.now());
+            rule!(court, NoFlood, !spins, "has something due, and does nothing when it is woken");
+        }
+        if has_left {
+            return;
+        }
+        self.timed.retain(|(turn, _)| at.requests.is_waiting(*turn));
+        if at.is_woken() && !self.timed.is_empty() {
+            let may = self.timed.iter().all(|(_, until)| at.now() < *until && at.wakes_by(*until));
+            rule!(court, AnsweredInTime, may, "lets a request wait when its time is up");
+        }
+        for (turn, request) in at.requests.begun(at.step) {
+            self.timed.extend(patience(request, at).map(|patience| (turn, at.now() + patience)));
+        }
+    }
+}
+
+/// A member stays in a round of its group when its connection ends, and is answered with all.
+fn is_of_round(response: &Response) -> bool {
+    matches!(response, Response::JoinGroup(_) | Response::SyncGroup(_))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the audits of D1 do for the others")]
+fn patience(request: &Request, at: Moment<'_>) -> Option<Duration> {
+    match request {
+        Request::DeleteRecords(delete) => Some(delete.timeout),
+        Request::ListOffsets(_) | Request::WriteTxnMarkers(_) => Some(at.config().request_timeout),
+        _ => None,
+    }
+}
