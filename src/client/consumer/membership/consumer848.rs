@@ -1,6 +1,6 @@
 //! A member of the KIP-848 protocol: it sends heartbeats, and the answers bring its assignment.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -54,6 +54,8 @@ pub(super) enum State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Reported {
     owned: Partitions,
+    /// [`Consumer848::untaken`]
+    untaken: Vec<(TopicId, i32)>,
     topics: Vec<TopicName>,
 }
 
@@ -133,9 +135,12 @@ impl Consumer848 {
     }
 
     fn name_of(&self, id: TopicId, metadata: &Metadata) -> Option<&TopicName> {
-        let held = self.ids.iter().find(|(_, held)| **held == id).map(|(name, _)| name);
         let is_it = |name: &&TopicName| metadata.topic(name).is_some_and(|topic| topic.id == id);
-        held.or_else(|| self.topics.iter().find(is_it))
+        self.held_name(id).or_else(|| self.topics.iter().find(is_it))
+    }
+
+    fn held_name(&self, id: TopicId) -> Option<&TopicName> {
+        self.ids.iter().find(|(_, held)| **held == id).map(|(name, _)| name)
     }
 
     /// [`super::Membership::is_confirmed_by`].
@@ -169,7 +174,22 @@ impl Consumer848 {
     fn is_news(&self, holding: &Holding) -> bool {
         let Some(reported) = &self.reported else { return false };
         self.state == State::Member
-            && (reported.owned != *holding.owned() || reported.topics != self.topics)
+            && (reported.owned != *holding.owned()
+                || reported.untaken != self.untaken(holding)
+                || reported.topics != self.topics)
+    }
+
+    /// The partitions that are assigned and that the member has yet to take, as it cannot name
+    /// their topic or gives others up first. It reports them as its own: the coordinator may give
+    /// away at once what a heartbeat lacks, and the member may take them before it hears of that.
+    fn untaken(&self, holding: &Holding) -> Vec<(TopicId, i32)> {
+        let mut untaken = Vec::new();
+        for (id, partitions) in self.target.iter().flatten() {
+            let name = self.held_name(*id);
+            let is_held = |at| name.is_some_and(|it| holding.owned().contains(&(it.clone(), at)));
+            untaken.extend(partitions.iter().filter(|at| !is_held(**at)).map(|at| (*id, *at)));
+        }
+        untaken
     }
 
     /// When the next heartbeat is due; none while the member must not send one.
@@ -196,7 +216,8 @@ impl Consumer848 {
 
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
         assert!(self.wants(ctx.now, holding), "somebody looked whether something is wanted");
-        let now = Reported { owned: holding.owned().clone(), topics: self.topics.clone() };
+        let (owned, untaken) = (holding.owned().clone(), self.untaken(holding));
+        let now = Reported { owned, untaken, topics: self.topics.clone() };
         let reported = self.reported.as_ref().filter(|_| self.state == State::Member);
         let config = &ctx.setup.config;
         let all = reported.is_none();
@@ -207,8 +228,10 @@ impl Consumer848 {
                 .then(|| self.topics.clone()),
             assignor: all.then(|| config.group_remote_assignor.print().into()),
             owned: reported
-                .is_none_or(|reported| reported.owned != now.owned)
-                .then(|| self.by_id(holding.owned())),
+                .is_none_or(|reported| {
+                    reported.owned != now.owned || reported.untaken != now.untaken
+                })
+                .then(|| self.by_id(&now)),
             ..self.heartbeat(ctx, self.epoch)
         };
         self.in_flight = Some(now);
@@ -235,13 +258,16 @@ impl Consumer848 {
         }
     }
 
-    fn by_id(&self, partitions: &Partitions) -> TopicPartitions {
-        let mut topics: BTreeMap<TopicId, Vec<i32>> = BTreeMap::new();
-        for (topic, partition) in partitions {
+    fn by_id(&self, report: &Reported) -> TopicPartitions {
+        let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
+        for (topic, partition) in &report.owned {
             let id = self.ids.get(topic).expect("what is held was given by its topic's id");
-            topics.entry(*id).or_default().push(*partition);
+            topics.entry(*id).or_default().insert(*partition);
         }
-        topics.into_iter().collect()
+        for (id, partition) in &report.untaken {
+            topics.entry(*id).or_default().insert(*partition);
+        }
+        topics.into_iter().map(|(id, partitions)| (id, partitions.into_iter().collect())).collect()
     }
 
     pub fn answered(

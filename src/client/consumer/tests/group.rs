@@ -692,6 +692,20 @@ fn a_member_that_is_led_says_what_it_holds_once_it_has_given_up() {
 }
 
 #[test]
+fn a_member_that_is_led_does_not_give_up_what_it_may_still_take() {
+    let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
+    let mut script = member_with(config, None, Defects::NONE);
+    let asked = asked_of(&mut script, is_beat);
+    let Response::ConsumerGroupHeartbeat(mut answer) = led(1, None) else { panic!("built so") };
+    let of_unknown_topic = Some(vec![(crate::ids::Uuid([9; 4]), vec![0, 1])]);
+    answer.assignment.clone_from(&of_unknown_topic);
+    script.answer(&asked, Response::ConsumerGroupHeartbeat(answer));
+    let asked = asked_of(&mut script, is_beat);
+    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("just found") };
+    assert_eq!(request.owned, of_unknown_topic);
+}
+
+#[test]
 fn a_member_that_is_put_out_begins_anew_under_its_name_with_empty_hands() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
