@@ -20,6 +20,8 @@ pub enum Hole {
     LateEnd,
     #[strum(to_string = "late-marker")]
     LateMarker,
+    #[strum(to_string = "late-member")]
+    LateMember,
 }
 
 impl Hole {
@@ -42,6 +44,9 @@ impl Hole {
             }
             Hole::LateMarker => {
                 "a marker for a producer from before KIP-890 came late and ended its next transaction in one partition (KAFKA-19446)"
+            }
+            Hole::LateMember => {
+                "a heartbeat or a JoinGroup came after a later one of its member, and gave up a partition that the member held by then"
             }
             Hole::LateEnd => {
                 "a request for the end of a transaction came late and ended the producer's next one (KAFKA-17754)"

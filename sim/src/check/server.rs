@@ -200,6 +200,8 @@ impl Checkers {
         } else if let Response::OffsetFetch(_)
         | Response::OffsetCommit(_)
         | Response::TxnOffsetCommit(_)
+        | Response::ConsumerGroupHeartbeat(_)
+        | Response::JoinGroup(_)
         | Response::SyncGroup(_) = response
         {
             self.group_answered(node, to, response);

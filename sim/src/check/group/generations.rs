@@ -1,7 +1,7 @@
 //! Generations of classic groups, and epochs of those of KIP-848, read from the committed log
 //! itself: R10. A member that asks for its part of a generation gets what the log has of it: G2.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,12 +15,16 @@ use crate::check::is_stray;
 
 /// The epoch of a static member that is away and will come back.
 const AWAY: i32 = -2;
+/// Former rounds remembered of each group.
+const REMEMBERED: usize = 8;
 
 /// Group membership, as the committed log of `__consumer_offsets` has it. After a group was removed
 /// its epochs may begin again.
 #[derive(Clone, Debug, Default)]
 pub struct Generations {
     classic: BTreeMap<Arc<str>, Round>,
+    /// The rounds before, each with the event that replaced it; none: it was no classic group.
+    former: BTreeMap<Arc<str>, VecDeque<(Option<Round>, u64)>>,
     consumer: BTreeMap<Arc<str>, Epochs>,
     /// Groups that have ever used the KIP-848 protocol.
     new: BTreeSet<Arc<str>>,
@@ -32,6 +36,12 @@ struct Round {
     generation: i32,
     /// The assignment of each member. Static members are kept by `group.instance.id` (KIP-345).
     given: BTreeMap<Arc<str>, Bytes>,
+}
+
+impl Round {
+    fn gives(&self, place: &str, generation: i32, given: &Bytes) -> bool {
+        self.generation == generation && self.given.get(place) == Some(given)
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -62,7 +72,8 @@ impl Generations {
             match change {
                 _ if is_stray(&group) => {}
                 GroupRecord::Classic(None) => {
-                    self.classic.remove(&group);
+                    let old = self.classic.remove(&group);
+                    self.replaced(group, old, tally.event());
                 }
                 GroupRecord::Classic(Some(round)) => self.round(group, round, tally),
                 GroupRecord::Group(None) => {
@@ -122,7 +133,16 @@ impl Generations {
                 format!("group {group:?} goes back from generation {old} to {new}")
             }
         });
-        self.classic.insert(group, round);
+        let old = self.classic.insert(Arc::clone(&group), round);
+        self.replaced(group, old, tally.event());
+    }
+
+    fn replaced(&mut self, group: Arc<str>, old: Option<Round>, event: u64) {
+        let former = self.former.entry(group).or_default();
+        former.push_back((old, event));
+        if former.len() > REMEMBERED {
+            former.pop_front();
+        }
     }
 
     fn member(
@@ -145,11 +165,24 @@ impl Generations {
         }
     }
 
-    /// G2. A member gets its assignment from SyncGroup: the log has to have the same.
-    pub fn check_synced(&self, asked: &SyncGroupRequest, given: &Bytes, tally: &mut Tally) {
+    /// G2. A member gets its assignment from SyncGroup: the log has to have the same, or have had
+    /// it since the request `arrived`. The answer waits for the log, and later rounds may be
+    /// committed together with its own.
+    pub fn check_synced(
+        &self,
+        asked: &SyncGroupRequest,
+        arrived: u64,
+        given: &Bytes,
+        tally: &mut Tally,
+    ) {
         let Some(round) = self.classic.get(&asked.group) else { return };
         let place = asked.instance.as_ref().unwrap_or(&asked.member);
-        let holds = round.generation == asked.generation && round.given.get(place) == Some(given);
+        let gives = |round: &Round| round.gives(place, asked.generation, given);
+        let former = self.former.get(&asked.group).into_iter().flatten();
+        let mut meanwhile = former.filter(|(_, until)| *until > arrived);
+        // A group of KIP-848 serves classic members without rounds.
+        let was_mixed = self.has_spoken_new(&asked.group);
+        let holds = gives(round) || meanwhile.any(|(old, _)| old.as_ref().map_or(was_mixed, gives));
         tally.expect(Check::NoTwoBelievers, holds, || {
             let stored = if round.generation != asked.generation {
                 format!("generation {}", round.generation)

@@ -6,12 +6,15 @@ use std::sync::Arc;
 use seedlog::event::{GroupMemberNote, GroupNote, OffsetNote};
 use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::message::commit::Committer;
+use seedlog::metadata::Image;
 use seedlog::op::Rebalance;
 
+use super::super::Hole;
 use super::super::tally::{Check, Tally};
 use super::super::words;
 use super::Named;
 use super::epochs::ByEpoch;
+use super::late::{Claim, Claims};
 
 /// Who owns what, by the reports of coordinators and by what members were told.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +23,9 @@ pub struct Membership {
     groups: BTreeMap<Arc<str>, ByEpoch<KnownGroup>>,
     /// What each client believes, by its number.
     believers: BTreeMap<u32, Believer>,
+    claims: Claims,
+    /// The partitions of groups that have had two owners by [`Hole::LateMember`].
+    shared: BTreeSet<(Arc<str>, Named)>,
 }
 
 /// A group, as a coordinator has reported it.
@@ -193,6 +199,7 @@ impl Membership {
             Rebalance::Revoked(partitions) | Rebalance::Lost(partitions) => {
                 if let Some(believer) = self.believers.get_mut(&client) {
                     believer.holds.retain(|held| !partitions.contains(held));
+                    self.claims.given_up(&believer.member, partitions);
                 }
             }
             Rebalance::Assigned(partitions, metadata) => {
@@ -218,7 +225,7 @@ impl Membership {
     /// have not rejoined are excepted: a rebalance waits no longer for them than for others, but
     /// keeps their assignment (KIP-345). Such a member reads on, and its commits are refused, until
     /// it is told.
-    fn check_alone(&self, client: u32, group: &str, partition: &Named, tally: &mut Tally) {
+    fn check_alone(&mut self, client: u32, group: &str, partition: &Named, tally: &mut Tally) {
         let (Some(note), Some(new)) = (self.group(group), self.believers.get(&client)) else {
             return;
         };
@@ -232,6 +239,13 @@ impl Membership {
         let late =
             |believer: &Believer| believer.is_static && believer.generation < note.generation;
         let other = others.find(|(_, other)| current(&other.member) && !late(other));
+        let is_disowned = |it: &Believer| self.claims.is_disowned(&it.member, partition);
+        if other.is_some_and(|(_, other)| is_disowned(other) || is_disowned(new))
+            && tally.holes.excuse(Hole::LateMember)
+        {
+            self.shared.insert((group.into(), partition.clone()));
+            return;
+        }
         tally.expect(Check::NoTwoBelievers, other.is_none(), || {
             let Some((other, _)) = other else { return String::new() };
             format!(
@@ -244,6 +258,25 @@ impl Membership {
                 note.generation
             )
         });
+    }
+
+    /// A member's claim arrives at a broker, or is answered: it may have waited for its turn.
+    pub fn claimed(&mut self, claim: &Claim, image: &Image) {
+        if !self.claims.is_overtaken(claim) {
+            return;
+        }
+        let known = self.groups.get(&claim.group).and_then(ByEpoch::newest);
+        let given = known.and_then(|known| known.since.get(&claim.member));
+        let believers = self.believers.values().filter(|it| it.member == claim.member);
+        let held = believers.flat_map(|believer| &believer.holds);
+        self.claims.disown(claim, held.chain(given.into_iter().flat_map(BTreeMap::keys)), image);
+    }
+
+    /// Whether the partition of this offset has had two owners by a hole.
+    pub fn was_shared(&self, note: &OffsetNote) -> bool {
+        self.shared.iter().any(|(group, (topic, partition))| {
+            (group, topic, *partition) == (&note.group, &note.topic, note.partition)
+        })
     }
 
     pub fn gone(&mut self, client: u32) {

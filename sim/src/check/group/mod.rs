@@ -3,6 +3,7 @@
 
 mod epochs;
 mod generations;
+mod late;
 mod membership;
 mod offsets;
 mod requests;
@@ -124,11 +125,12 @@ impl Checkers {
         if self.is_shard_excused(&note.group) {
             return;
         }
-        // If the partition has lost records, its committed offsets may go back.
+        // If the partition has lost records, or has had two owners, its offsets may go back.
         let id = self.partition_id(&note.topic, note.partition);
         let read = id.and_then(|id| self.partitions.get(&id));
         let is_cut = read.is_some_and(|partition| partition.excused)
-            || id.is_some_and(|id| self.groups.resets.may_go_back(id, note.offset));
+            || id.is_some_and(|id| self.groups.resets.may_go_back(id, note.offset))
+            || self.groups.membership.was_shared(note);
         let exists =
             self.image.names.get(&note.topic).is_some_and(|id| !self.reborn.contains_key(id));
         let Checkers { groups, tally, .. } = self;

@@ -94,6 +94,13 @@ impl PartitionOffsets {
         old || self.recent.iter().any(|known| known.commit == commit)
     }
 
+    /// Whether the offset had already fallen that far between two commits that were reported. A
+    /// coordinator that is replaced reports nothing of the last records that it has written.
+    fn fell_between(&self, before: &OffsetNote, note: &OffsetNote) -> bool {
+        let mut commits = self.recent.iter().map(|known| known.commit);
+        commits.any(|it| before.at < it.at && it.at < note.at && it.offset <= note.offset)
+    }
+
     /// Whether the log has a commit of this offset, wherever.
     fn holds_offset(&self, offset: Offset) -> bool {
         let old = self.forgotten.is_some_and(|past| offset <= past.offset);
@@ -135,7 +142,7 @@ fn describe(note: &OffsetNote) -> String {
 
 /// G3. Of two successive commits the second is later in the log, also across a change of the
 /// coordinator: the new one has read what the old one wrote.
-fn check_order(before: &OffsetNote, note: &OffsetNote, is_cut: bool, tally: &mut Tally) {
+fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, tally: &mut Tally) {
     tally.expect(Check::OffsetMonotone, note.at >= before.at, || {
         format!(
             "{}, but a newer commit has {} (__consumer_offsets-{} offset {}, after {})",
@@ -150,7 +157,7 @@ fn check_order(before: &OffsetNote, note: &OffsetNote, is_cut: bool, tally: &mut
     let own = before.member == note.member || note.member.is_empty();
     // A topic that was made again begins anew.
     let removed = note.offset == Offset::NONE || before.topic_id != note.topic_id;
-    let holds = own || removed || is_cut || note.offset >= before.offset;
+    let holds = own || removed || may_fall || note.offset >= before.offset;
     tally.expect(Check::OffsetMonotone, holds, || {
         format!(
             "{} (__consumer_offsets-{} offset {}), but {} had already committed offset {}",
@@ -224,10 +231,10 @@ impl Offsets {
         });
         let reign = note.coordinator_epoch;
         if let Some((_, before)) = kept.said.upto(reign) {
-            check_order(before, note, is_cut, tally);
+            check_order(before, note, is_cut || kept.fell_between(before, note), tally);
         }
         if let Some((after, _)) = kept.said.after(reign) {
-            check_order(note, after, is_cut, tally);
+            check_order(note, after, is_cut || kept.fell_between(note, after), tally);
         }
         let said = (Arc::clone(note), Arc::clone(note));
         kept.said.say(reign, said, |(_, last), (_, new)| *last = new);

@@ -16,6 +16,7 @@ use seedlog::metadata::Image;
 use super::super::Checkers;
 use super::super::tally::Check;
 use super::super::words;
+use super::late::Claim;
 
 /// Requests remembered that have no answer yet, oldest forgotten first.
 const REMEMBERED: usize = 1 << 10;
@@ -49,6 +50,7 @@ enum RequestKind {
     Sync(SyncGroupRequest),
     /// A commit by a member that had been removed or fenced before the request arrived.
     Stale(Committer),
+    Claim(Claim),
 }
 
 impl Requests {
@@ -106,6 +108,10 @@ impl Checkers {
         } else if let Request::SyncGroup(sync) = request {
             kind = RequestKind::Sync(sync.clone());
             None
+        } else if let Some(claim) = Claim::of(request, correlation) {
+            self.groups.membership.claimed(&claim, &self.image);
+            kind = RequestKind::Claim(claim);
+            None
         } else if let Request::OffsetCommit(commit) = request {
             Some((&commit.committer, &commit.partitions))
         } else if let Request::TxnOffsetCommit(commit) = request {
@@ -143,7 +149,11 @@ impl Checkers {
         response: &Response,
     ) {
         let Some(question) = self.groups.requests.take((node, to, correlation)) else { return };
-        if let (Response::OffsetFetch(answer), RequestKind::Fetch) = (response, &question.kind) {
+        if let RequestKind::Claim(claim) = &question.kind {
+            self.groups.membership.claimed(claim, &self.image);
+        } else if let (Response::OffsetFetch(answer), RequestKind::Fetch) =
+            (response, &question.kind)
+        {
             self.check_fetched(node, answer, &question);
         } else if let (Response::OffsetCommit(answer), RequestKind::Stale(by)) =
             (response, &question.kind)
@@ -160,7 +170,7 @@ impl Checkers {
             && !self.is_shard_excused(&asked.group)
         {
             let Checkers { groups, tally, .. } = self;
-            groups.generations.check_synced(asked, &answer.assignment, tally);
+            groups.generations.check_synced(asked, question.event, &answer.assignment, tally);
         }
     }
 

@@ -10,6 +10,7 @@ use seedlog::message::commit::{
     Committer, FetchedGroup, FetchedOffset, OffsetCommitRequest, OffsetCommitResponse,
     OffsetFetchRequest, OffsetFetchResponse,
 };
+use seedlog::message::consumer_group::ConsumerGroupHeartbeatRequest;
 use seedlog::message::group::{SyncGroupRequest, SyncGroupResponse};
 use seedlog::op::{GroupMetadata, Outcome, Rebalance};
 
@@ -67,6 +68,37 @@ fn g2_two_members_believe_that_they_own_a_partition() {
     t.group(2, &[("a", 2, &[]), ("b", 2, &[0])]);
     t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0]));
     assert_eq!(t.codes(), ["G2"]);
+}
+
+#[test]
+fn g2_a_heartbeat_that_was_overtaken_and_gives_a_partition_up_is_a_hole() {
+    // The numbers of the heartbeats in the order of their arrival, and what the second one names.
+    for (numbers, named, is_hole) in [([2, 1], 1, true), ([1, 2], 1, false), ([2, 1], 0, false)] {
+        let mut t = Cluster::new();
+        t.group(1, &[("a", 1, &[0, 1])]);
+        t.checkers.rebalanced(1, "g", &assigned("a", 1, &[0, 1]));
+        for (number, owned) in numbers.into_iter().zip([vec![0, 1], vec![named]]) {
+            let beat = Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+                group: "g".into(),
+                member: "a".into(),
+                member_epoch: 1,
+                instance: None,
+                rack: None,
+                client_id: "k2".into(),
+                client_host: "".into(),
+                rebalance_timeout: None,
+                subscribed_topics: None,
+                subscribed_regex: None,
+                assignor: None,
+                owned: Some(vec![(TOPIC, owned)]),
+            });
+            t.checkers.requested(B1, ConnId(1), CorrelationId(number), &Arc::new(beat));
+        }
+        t.group(2, &[("a", 2, &[1]), ("b", 2, &[0])]);
+        t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0]));
+        assert_eq!(t.codes(), if is_hole { &[][..] } else { &["G2"] });
+        assert_eq!(t.checkers.holes().next(), is_hole.then_some((Hole::LateMember, 1)));
+    }
 }
 
 #[test]
@@ -130,6 +162,20 @@ fn g3_a_members_own_commits_may_overtake_each_other() {
     let second = t.offset(5, None);
     t.counts(5, second, ("a", 1), None);
     t.expect_nothing();
+}
+
+#[test]
+fn g3_a_member_goes_on_from_a_commit_that_no_coordinator_has_reported() {
+    for (next, codes) in [(7, &[][..]), (4, &["G3"])] {
+        let mut t = Cluster::new();
+        let first = t.offset(10, None);
+        t.counts(10, first, ("a", 1), None);
+        t.offset(5, None);
+        t.reign = LeaderEpoch(1);
+        let third = t.offset(next, None);
+        t.counts(next, third, ("b", 2), None);
+        assert_eq!(t.codes(), codes, "{next}");
+    }
 }
 
 #[test]
