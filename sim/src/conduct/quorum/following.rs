@@ -5,6 +5,7 @@ use seedlog::event::RaftRole;
 use seedlog::ids::{ConnId, CorrelationId, LogPoint, NodeId, Offset};
 use seedlog::message::raft::{FetchSnapshotResponse, QuorumFetchRequest, QuorumFetchResponse};
 use seedlog::message::{Request, Response};
+use seedlog::raft::snapshot_point;
 use seedlog::record;
 use seedlog::time::Instant;
 
@@ -32,6 +33,14 @@ pub struct Following {
 impl Following {
     pub fn downloads(&self) -> bool {
         self.download.is_some()
+    }
+
+    pub fn download(&self) -> Option<(LogPoint, u64)> {
+        self.download
+    }
+
+    pub fn in_flight(&self) -> Option<(ConnId, CorrelationId)> {
+        self.in_flight
     }
 
     pub fn stop(&mut self) {
@@ -82,12 +91,14 @@ impl Following {
             if standing.learn(told.epoch, told.leader, at) {
                 return;
             }
-            if standing.role != RaftRole::Follower || !told.error.is_ok() {
+            let is_present = (RaftRole::Follower, told.epoch) == (standing.role, standing.epoch);
+            if !is_present || !told.error.is_ok() {
                 return self.fails(standing, at);
             }
             self.succeeds(standing, at);
-            self.download = told.snapshot.map(|point| (point, 0));
-            if !takes(asked, told, committed, at, court) {
+            self.download = told.snapshot.filter(|it| it.offset > committed).map(|it| (it, 0));
+            let is_useless = told.snapshot.is_some() && self.download.is_none();
+            if !takes(asked, told, committed, at, court) || is_useless {
                 self.fails(standing, at);
             }
         } else if let Some((_, Response::FetchSnapshot(told))) = heard
@@ -104,14 +115,22 @@ impl Following {
         at: Moment<'_>,
         court: &mut Court<'_>,
     ) {
-        if !told.error.is_ok() {
+        let is_next = self.download == Some((told.snapshot, told.position));
+        if !told.error.is_ok() || !is_next || told.bytes.is_empty() {
             self.download.take_if(|_| told.error == ErrorCode::SnapshotNotFound);
             return self.fails(standing, at);
         }
         self.succeeds(standing, at);
         let has = told.position + u64::try_from(told.bytes.len()).expect("a length fits u64");
         self.download = (has < told.size).then_some((told.snapshot, has));
-        let is_right = saves_snapshot(at.step) == self.download.is_none();
+        // Only a snapshot in one part is ever damaged, or another one than it claims to be.
+        let is_bad = self.download.is_none()
+            && told.position == 0
+            && snapshot_point(told.bytes.clone()) != Some(told.snapshot);
+        if is_bad {
+            self.fails(standing, at);
+        }
+        let is_right = saves_snapshot(at.step) == (self.download.is_none() && !is_bad);
         rule!(court, JustVoter, is_right, "saves a part of a snapshot, or does not save a whole");
     }
 
@@ -149,7 +168,8 @@ impl Following {
     }
 }
 
-/// Judges its log after an answer. False if a batch was damaged on its way.
+/// Judges its log after an answer. False if that leaves nothing to truncate, or has a batch that is
+/// damaged or does not continue the log.
 fn takes(
     asked: &QuorumFetchRequest,
     told: &QuorumFetchResponse,
@@ -163,11 +183,15 @@ fn takes(
         let keeps_enough = asked.last_fetched_epoch.0 > point.epoch.0 || last == point;
         let is_right = is_cut && keeps_enough && high_watermark == committed;
         rule!(court, JustVoter, is_right, "is told of divergence at {point:?}, and has {last:?}");
-        return true;
+        return last.offset < asked.fetch_offset;
     }
-    let whole = told.batches.iter().map_while(|batch| record::verify(batch).ok());
-    let (count, end) =
-        whole.fold((0, asked.fetch_offset), |(count, _), it| (count + 1, it.last_offset().next()));
+    let (mut count, mut end, mut epoch) = (0, asked.fetch_offset, asked.last_fetched_epoch.0);
+    for header in told.batches.iter().map_while(|batch| record::verify(batch).ok()) {
+        if header.base_offset != end || !(epoch..=told.epoch.0).contains(&header.leader_epoch.0) {
+            break;
+        }
+        (count, end, epoch) = (count + 1, header.last_offset().next(), header.leader_epoch.0);
+    }
     rule!(court, JustVoter, last.offset == end, "is sent metadata up to {end}, and has {last:?}");
     let known = if told.snapshot.is_some() { committed } else { told.high_watermark.min(end) };
     let wanted = known.max(committed);

@@ -6,6 +6,7 @@
 mod following;
 mod leading;
 mod links;
+mod misanswers;
 mod node;
 mod recovery;
 mod serving;
@@ -102,6 +103,7 @@ impl Voter {
         if !is_broker && step.now.mono.since(self.tried) >= strays::EVERY {
             self.tried = step.now.mono;
             strays::try_on_copy(node, at, court);
+            misanswers::try_on_copy(node, at, court);
             recovery::try_on_copy(&node.storage, at, court);
         }
     }
