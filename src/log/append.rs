@@ -234,16 +234,14 @@ impl Log {
     fn index_batch(&mut self, meta: BatchMeta, origin: Origin) {
         assert!(meta.base >= self.end, "batches are appended at the end");
         self.active.add(&meta);
+        let number = self.index.end();
         self.index.push(meta);
         self.end = meta.last.next();
         // KAFKA-5249: followers must know the producers, too, because they may lead later.
         if self.config().defects.has(Defect::ProducerStateNotReplicated) && origin == Origin::Copy {
             return;
         }
-        if let Some(aborted) = self.producers.observe(&meta, self.config().sequencing()) {
-            self.history_mut().aborted.push(aborted);
-        }
-        self.mark();
+        self.observe(number, &meta);
     }
 
     /// Seals the active segment and begins a new one at the LEO.

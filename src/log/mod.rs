@@ -407,6 +407,8 @@ impl Log {
     /// If an invariant is broken.
     pub fn check_all(&self) {
         self.check();
+        self.index.check();
+        self.history.sealed.check();
         let in_order =
             |a: &&BatchMeta, b: &&BatchMeta| a.last < b.base && a.position_end() == b.position;
         let batches: Vec<&BatchMeta> = self.index.iter().collect();

@@ -151,6 +151,16 @@ impl<T: Copy> Paged<T> {
         self.iter_from(self.first)
     }
 
+    /// Pages are full but for the last, and no node is kept whose items have all left.
+    pub(super) fn check(&self) {
+        let Pages { nodes_start, ref nodes, tail_start, ref tail } = *self.pages;
+        let sealed: usize = nodes.iter().map(|node| node.len() * PAGE).sum();
+        assert!(tail.len() <= PAGE, "a full page is sealed");
+        assert!(nodes.is_empty() || nodes_start + sealed == tail_start, "pages follow each other");
+        assert!(nodes.iter().all(|node| (1..=NODE).contains(&node.len())), "nodes have pages");
+        assert!(nodes.is_empty() || self.first < nodes_start + NODE_ITEMS, "a node is in use");
+    }
+
     /// The pages for writing; forks keep theirs.
     fn own_pages(&mut self) -> &mut Pages<T> {
         if Arc::get_mut(&mut self.pages).is_none() {
@@ -210,6 +220,7 @@ mod tests {
     }
 
     fn same(paged: &Paged<usize>, first: usize, plain: &[usize]) {
+        paged.check();
         assert_eq!(paged.first(), first);
         assert_eq!(paged.end(), plain.len());
         assert!(paged.iter().eq(&plain[first..]));

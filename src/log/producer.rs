@@ -272,8 +272,12 @@ impl Producers {
         }
     }
 
-    /// The part of the state that rests on batches before `offset`.
-    pub(super) fn below(&self, offset: Offset) -> Self {
+    /// The part of the state that rests on batches before `offset`. The state is true at `at`.
+    pub(super) fn below(&self, offset: Offset, at: Offset) -> Self {
+        // A crash may come after batches were removed and before the snapshot was replaced. A
+        // marker may have been among them, and then nothing would ever end its transaction. One
+        // that is still open begins again with its next batch.
+        let is_still_open = |start: &Offset| *start < offset && offset <= at;
         let mut state = State::default();
         for (id, producer) in self.iter() {
             let mut known = Producer::new(producer.epoch);
@@ -282,7 +286,7 @@ impl Producers {
             for batch in producer.batches().iter().filter(|batch| batch.last < offset) {
                 known.remember(*batch);
             }
-            if let Some(start) = producer.transaction_start.filter(|start| *start < offset) {
+            if let Some(start) = producer.transaction_start.filter(is_still_open) {
                 known.transaction_start = Some(start);
                 state.open.insert(start, id);
             }

@@ -93,13 +93,7 @@ impl Log {
         log.restore_epochs(files);
         log.restore_producers(files);
         log.producers.expire(now.wall, log.config().producer_id_expiration);
-        let keep = log.index.holding(start).min(log.index.end().saturating_sub(1));
-        if keep > log.index.first() {
-            let base = log.index.get(keep).base;
-            log.save_producers(out);
-            log.drop_index_before(keep, base);
-            out.push(Effect::Trim { log: id, to: base });
-        }
+        log.remove_deleted(out);
         log.flush(out);
         log.check();
         log
@@ -262,8 +256,8 @@ impl Log {
             return;
         }
         let first = self.index.iter().next().map_or(self.end, |batch| batch.base);
-        if let Some((_, saved)) = &snapshot {
-            self.producers = saved.below(first);
+        if let Some((at, saved)) = &snapshot {
+            self.producers = saved.below(first, at.offset);
             self.history_mut().marks = Arc::new(alloc::vec![(first, self.producers.clone())]);
         }
         // KAFKA-5249: recovery must restore the producers of all batches.

@@ -76,19 +76,25 @@ impl Log {
         }
         self.history_mut().aborted.trim(to);
         self.save_start(out);
-        let keep = self.index.holding(to).min(self.index.end().saturating_sub(1));
+        self.remove_deleted(out);
+    }
+
+    /// Removes the batches below the log start, but for the last one.
+    pub(super) fn remove_deleted(&mut self, out: &mut Effects) {
+        let keep = self.index.holding(self.start).min(self.index.end().saturating_sub(1));
         if keep <= self.index.first() {
             return;
         }
-        // The producers of the removed batches are in the snapshot from now on.
-        self.save_producers(out);
+        // The producers of the removed batches are in the snapshot from now on. It is written
+        // even if there are none: nothing would be left to correct an older one.
+        self.save_snapshot(out);
         let base = self.index.get(keep).base;
         self.drop_index_before(keep, base);
         out.push(Effect::Trim { log: self.id, to: base });
     }
 
     /// Drops the batches before number `keep`, which begins at `base`, from memory.
-    pub(super) fn drop_index_before(&mut self, keep: usize, base: Offset) {
+    fn drop_index_before(&mut self, keep: usize, base: Offset) {
         self.trim_marks(base);
         self.index.trim(keep);
         let sealed = &mut Arc::make_mut(&mut self.history).sealed;
@@ -138,11 +144,14 @@ impl Log {
         self.producers_at(self.start).encode(at)
     }
 
-    /// From time to time, remembers the producer state at the LEO, so that a truncation can go back
-    /// to it.
-    pub(super) fn mark(&mut self) {
-        if self.index.end().is_multiple_of(MARK_EVERY) && !self.producers.is_empty() {
-            let mark = (self.end, self.producers.clone());
+    /// Tells the producer state and the aborted index of the batch with that number. From time to
+    /// time it remembers the state behind a batch, so that a truncation can go back to it.
+    pub(super) fn observe(&mut self, number: usize, batch: &BatchMeta) {
+        if let Some(aborted) = self.producers.observe(batch, self.config().sequencing()) {
+            self.history_mut().aborted.push(aborted);
+        }
+        if number % MARK_EVERY == MARK_EVERY - 1 && !self.producers.is_empty() {
+            let mark = (batch.last.next(), self.producers.clone());
             Arc::make_mut(&mut self.history_mut().marks).push(mark);
         }
     }
@@ -160,16 +169,9 @@ impl Log {
     /// Makes the producer state and the aborted index from the whole index, on top of what is
     /// already in `producers` and `marks`.
     pub(super) fn replay(&mut self) {
-        let sequencing = self.config().sequencing();
         for number in self.index.first()..self.index.end() {
             let batch = *self.index.get(number);
-            if let Some(aborted) = self.producers.observe(&batch, sequencing) {
-                self.history_mut().aborted.push(aborted);
-            }
-            if (number + 1).is_multiple_of(MARK_EVERY) && !self.producers.is_empty() {
-                let mark = (batch.last.next(), self.producers.clone());
-                Arc::make_mut(&mut self.history_mut().marks).push(mark);
-            }
+            self.observe(number, &batch);
         }
     }
 

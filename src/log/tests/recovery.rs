@@ -244,6 +244,44 @@ fn producers_of_removed_batches_come_from_the_snapshot() {
     assert_eq!(lead(&mut forgetful, 1, &sent(0, 0, 1)), Ok((4, false)));
 }
 
+/// A log of one batch of an open transaction, and its disk with a snapshot that says so.
+fn in_a_transaction() -> (Log, Disk) {
+    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
+    builder.append(Timestamp(5), Some(b"k"), Some(b"v"));
+    log.append_as_leader(now(0), LeaderEpoch(0), &builder.build(), &mut out).unwrap();
+    log.checkpoint(&mut out);
+    disk.apply(&mut out);
+    (log, disk)
+}
+
+#[test]
+fn a_transaction_that_a_power_loss_has_taken_does_not_come_back_after_a_trim() {
+    let ((_, mut disk), mut out) = (in_a_transaction(), Effects::new());
+    disk.batches.clear();
+    let mut log = disk.recover(config(&[]), &mut out);
+    for _ in 0..2 {
+        log.append_as_leader(now(0), LeaderEpoch(1), &data(1, 5), &mut out).unwrap();
+    }
+    log.trim(Offset(1), &mut out);
+    disk.apply(&mut out);
+    assert_eq!(disk.recover(config(&[]), &mut out).last_stable_offset(Offset(2)), Offset(2));
+}
+
+#[test]
+fn a_snapshot_from_before_the_first_batch_keeps_no_transaction_open() {
+    let ((mut log, mut disk), mut out) = (in_a_transaction(), Effects::new());
+    let marker = crate::record::marker(ProducerId(1), ProducerEpoch(0), true, 0, Timestamp(5));
+    for batch in [marker, data(1, 5)] {
+        log.append_own(LeaderEpoch(0), &batch, &mut out).unwrap();
+    }
+    log.trim(Offset(2), &mut out);
+    let files = disk.files.clone();
+    disk.apply(&mut out);
+    disk.files = files;
+    assert_eq!(disk.recover(config(&[]), &mut out).last_stable_offset(Offset(3)), Offset(3));
+}
+
 #[test]
 fn a_trim_that_did_not_reach_the_disk_is_made_again() {
     let (live, disk, older) = sample(Defects::NONE);

@@ -58,10 +58,12 @@ fn the_last_batch_stays_as_the_witness_of_the_end() {
     let mut out = Effects::new();
     log.retain(now(1000), Offset(7), &mut out);
     let value = encode_offset(Offset(7));
+    let producers = Producers::default().encode(point(0, 7));
     assert_eq!(
         out.as_slice()[1..],
         [
             Effect::Save { file: FileKey::LogStart(ID), value },
+            Effect::Save { file: FileKey::Producers(ID), value: producers },
             Effect::Trim { log: ID, to: Offset(6) }
         ]
     );
