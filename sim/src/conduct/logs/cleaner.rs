@@ -8,7 +8,7 @@ use seedlog::config::{CleanupPolicy, TopicConfig};
 use seedlog::ids::Offset;
 use seedlog::log::Log;
 use seedlog::machine::{Effect, Effects};
-use seedlog::record::{self, BatchHeader, Record};
+use seedlog::record::{self, BatchHeader, Compression, Record};
 use seedlog::rng::Rng;
 use seedlog::time::Now;
 
@@ -24,19 +24,15 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
     let topic = TopicConfig::clone(&trial.own.log().config().topic);
     let topic = Arc::new(TopicConfig { cleanup_policy: CleanupPolicy::Compact, ..topic });
     loop {
-        let mut log = Image::of(trial, &stored).open(trial, &mut Effects::new());
+        let mut log =
+            Image::of(trial, &stored).open(trial.own.log(), trial.now, &mut Effects::new());
         log.set_topic_config(Arc::clone(&topic));
         let committed = trial.own.high_watermark().clamp(log.start_offset(), log.end_offset());
         let upto = active(&log).min(log.last_stable_offset(committed));
         if upto <= log.start_offset() || !Stored::are_indexed(&stored, &log) {
             return Ok(());
         }
-        let old = stored.clone();
-        drive(&mut log, committed, &mut stored, now, rng);
-        let wrong = match Stored::are_indexed(&stored, &log) && !log.is_compacting() {
-            true => misjudged(&log, (&old, &stored), upto, now).or_else(|| misplaced(&log)),
-            false => Some("its batches".into()),
-        };
+        let wrong = miscompacted(&mut log, (committed, upto), &mut stored, now, rng);
         if let Some(what) = wrong {
             return Err(format!(
                 "that is compacted up to offset {upto}, and is wrong about {what}"
@@ -49,6 +45,22 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
         if now == trial.now {
             return Ok(());
         }
+    }
+}
+
+/// Compacts a log, which has to go `upto` there, and tells what it is wrong about then.
+pub fn miscompacted(
+    log: &mut Log,
+    (committed, upto): (Offset, Offset),
+    stored: &mut Vec<Stored>,
+    now: Now,
+    rng: &mut Rng,
+) -> Option<String> {
+    let old = stored.clone();
+    drive(log, committed, stored, now, rng);
+    match Stored::are_indexed(stored, log) && !log.is_compacting() {
+        true => misjudged(log, (&old, stored), upto, now).or_else(|| misplaced(log)),
+        false => Some("its batches".into()),
     }
 }
 
@@ -113,9 +125,10 @@ fn misjudged(
         let kept: Vec<Record> = all[*number].iter().filter(stays).cloned().collect();
         let Some(left) = left else { return !kept.is_empty() || is_needed(log, old, *number) };
         let horizon = now.wall.saturating_add(log.config().topic.delete_retention);
-        let has_horizon = kept.iter().all(|it| it.value.is_some())
-            || left.header.delete_horizon() == header.delete_horizon().or(Some(horizon));
-        let is_packed = kept.is_empty() || left.header.compression() == header.compression();
+        let horizon = kept.iter().any(|it| it.value.is_none()).then_some(horizon);
+        let has_horizon = left.header.delete_horizon() == header.delete_horizon().or(horizon);
+        let compression = if kept.is_empty() { Compression::None } else { header.compression() };
+        let is_packed = left.header.compression() == compression;
         !has_horizon || !is_packed || records_of(left) != kept
     })?;
     Some(format!("the batch at offset {}", wrong.header.base_offset))
@@ -123,7 +136,7 @@ fn misjudged(
 
 /// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
 /// the log ends, or what its producer has to send next.
-fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
+pub fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
     let header = &all[number].header;
     let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());
     number == 0

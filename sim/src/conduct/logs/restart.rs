@@ -9,14 +9,18 @@ use seedlog::log::{Log, Producer, decode_offset};
 use seedlog::machine::{Effect, Effects, FileKey, Survived, SurvivedLog};
 use seedlog::record::HEADER_BYTES;
 use seedlog::rng::Rng;
+use seedlog::time::Now;
 
 use super::history::misplaced;
 use super::sessions::{Batch, Sessions};
 use super::trial::{Stored, Trial};
 
+/// Where the leader epoch of a batch begins.
+const LEADER_EPOCH: usize = 12;
+
 /// How a broker has ended, and what became of its disk. A number is that of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum End {
+pub enum End {
     Crash,
     /// The files of leader epochs and producers are damaged.
     BadFiles,
@@ -25,14 +29,17 @@ enum End {
     Rotten(usize),
     /// Its base offset, which no checksum covers, is off by so much.
     Moved(usize, i64),
+    /// Nor does any cover its leader epoch, which is negative now.
+    Unled(usize),
     Shutdown,
     RottenAfterShutdown(usize),
     TornAfterShutdown(usize),
 }
 
 /// What a disk has of a log.
+#[derive(Clone)]
 pub struct Image {
-    files: BTreeMap<FileKey, Bytes>,
+    pub files: BTreeMap<FileKey, Bytes>,
     /// See [`SurvivedLog::headers`].
     headers: Vec<u8>,
     chunks: Vec<Bytes>,
@@ -43,8 +50,12 @@ impl Image {
         let id = trial.own.log().id();
         let keys = [FileKey::LeaderEpochs(id), FileKey::Producers(id), FileKey::LogStart(id)];
         let files = keys.into_iter().filter_map(|key| Some((key, trial.disk.file(key)?.clone())));
+        Image::new(files.collect(), stored)
+    }
+
+    pub fn new(files: BTreeMap<FileKey, Bytes>, stored: &[Stored]) -> Self {
         let chunks = stored.iter().map(|it| it.bytes.clone()).collect();
-        Image { files: files.collect(), headers: Vec::new(), chunks }
+        Image { files, headers: Vec::new(), chunks }
     }
 
     fn survived(self, log: &Log) -> (SurvivedLog, Survived) {
@@ -53,10 +64,29 @@ impl Image {
         (own, Survived { files: self.files.into_iter().collect(), logs: Vec::new() })
     }
 
-    pub fn open(self, trial: &Trial<'_>, out: &mut Effects) -> Log {
-        let log = trial.own.log();
+    /// `log`: as it was before.
+    pub fn open(self, log: &Log, now: Now, out: &mut Effects) -> Log {
         let (own, files) = self.survived(log);
-        Log::recover(log.id(), &own, &files, log.config().clone(), trial.now, out)
+        Log::recover(log.id(), &own, &files, log.config().clone(), now, out)
+    }
+
+    /// Gives how many batches are left whole before the first damaged one.
+    pub fn end(&mut self, end: End, log: &Log, stored: &[Stored], rng: &mut Rng) -> usize {
+        if matches!(end, End::Shutdown | End::RottenAfterShutdown(_) | End::TornAfterShutdown(_)) {
+            self.shut_down(log);
+        }
+        let whole = self.damage(end, stored, rng);
+        // A driver need not read again what has survived for sure, and reads the rest in parts.
+        if rng.chance(1, 2) {
+            let sure = if let End::Moved(..) = end { 0 } else { rng.index(whole + 1) };
+            for (Stored { header, .. }, bytes) in stored.iter().zip(self.chunks.drain(..sure)) {
+                let length = if header.is_control() { bytes.len() } else { HEADER_BYTES };
+                self.headers.extend_from_slice(&bytes[..length]);
+            }
+            let parts = self.chunks.chunks(1 + rng.index(4));
+            self.chunks = parts.map(|part| part.concat().into()).collect();
+        }
+        whole
     }
 
     fn shut_down(&mut self, log: &Log) {
@@ -70,15 +100,9 @@ impl Image {
         self.files.insert(FileKey::CleanShutdown, Bytes::from_static(b"0"));
     }
 
-    /// Gives how many batches are left whole before the first damaged one.
     fn damage(&mut self, end: End, stored: &[Stored], rng: &mut Rng) -> usize {
         match end {
-            End::Crash | End::Shutdown => {
-                for Stored { header, bytes } in &stored[..rng.index(stored.len() + 1)] {
-                    let length = if header.is_control() { bytes.len() } else { HEADER_BYTES };
-                    self.headers.extend_from_slice(&self.chunks.remove(0)[..length]);
-                }
-            }
+            End::Crash | End::Shutdown => {}
             End::BadFiles => {
                 let is_start = |key: &FileKey| matches!(key, FileKey::LogStart(_));
                 for (_, file) in self.files.iter_mut().filter(|(key, _)| !is_start(key)) {
@@ -99,6 +123,12 @@ impl Image {
                 self.chunks[at] = [&base[..], &stored[at].bytes[base.len()..]].concat().into();
                 return at;
             }
+            End::Unled(at) => {
+                let mut bytes = stored[at].bytes.to_vec();
+                bytes[LEADER_EPOCH] |= 0x80;
+                self.chunks[at] = bytes.into();
+                return at;
+            }
         }
         stored.len()
     }
@@ -110,12 +140,12 @@ fn flipped(bytes: &Bytes, at: usize) -> Bytes {
     bytes.into()
 }
 
-fn draw(stored: &[Stored], rng: &mut Rng) -> End {
+pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     let at = rng.index(stored.len());
     // Next to a gap, no log can tell which base offset is wrong.
     let meets = |pair: &[Stored]| pair[0].header.last_offset().next() == pair[1].header.base_offset;
     let around = at.checked_sub(2).and_then(|from| stored.get(from..at + 2));
-    match rng.below(12) {
+    match rng.below(13) {
         0 => End::BadFiles,
         1 | 2 => End::Torn(at),
         3 => End::Rotten(at),
@@ -125,6 +155,7 @@ fn draw(stored: &[Stored], rng: &mut Rng) -> End {
         5 | 6 => End::Shutdown,
         7 => End::RottenAfterShutdown(at),
         8 => End::TornAfterShutdown(at),
+        9 => End::Unled(at),
         _ => End::Crash,
     }
 }
@@ -140,19 +171,19 @@ pub fn restart(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
 fn misjudged(trial: &Trial<'_>, end: End, rng: &mut Rng) -> Option<String> {
     let (old, out) = (trial.own.log(), &mut Effects::new());
     let mut image = Image::of(trial, trial.stored);
-    if matches!(end, End::Shutdown | End::RottenAfterShutdown(_) | End::TornAfterShutdown(_)) {
-        image.shut_down(old);
-    }
-    let whole = &trial.stored[..image.damage(end, trial.stored, rng)];
-    if let End::TornAfterShutdown(_) = end {
-        // KIP-966: its broker must not pass for one that has all its records.
-        let (own, files) = image.survived(old);
-        return Log::keeps_clean_end(&own, &files).then(|| "whether it has lost batches".into());
+    let whole = &trial.stored[..image.end(end, old, trial.stored, rng)];
+    // KIP-966: its broker must not pass for one that has all its records, unless it does.
+    let is_torn = matches!(end, End::TornAfterShutdown(_));
+    let (own, files) = image.clone().survived(old);
+    if Log::keeps_clean_end(&own, &files) == is_torn {
+        return Some("whether it has lost batches".into());
+    } else if is_torn {
+        return None;
     }
     let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
     let first = whole.first().map(|it| it.header.base_offset);
     let start = saved.max(first).unwrap_or_default();
-    let log = image.open(trial, out);
+    let log = image.open(old, trial.now, out);
     let cuts = out.as_slice().iter().any(|it| matches!(it, Effect::Truncate { .. }));
     if let End::RottenAfterShutdown(_) = end {
         return (cuts || log.end_offset() != old.end_offset()).then(|| "its end".into());
@@ -196,7 +227,7 @@ fn forgotten(trial: &Trial<'_>, end: End, log: &Log) -> Option<String> {
     Some(format!("producer {id}, which it knew before"))
 }
 
-fn is_same(old: &Producer, new: &Producer) -> bool {
+pub fn is_same(old: &Producer, new: &Producer) -> bool {
     let facts =
         |it: &Producer| (it.epoch, it.coordinator_epoch, it.transaction_start, it.last_timestamp);
     facts(old) == facts(new) && old.batches() == new.batches()

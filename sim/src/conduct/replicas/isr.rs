@@ -15,9 +15,10 @@ use crate::conduct::court::{Court, Step};
 use crate::conduct::requests::Requests;
 
 /// The controller has surely not applied a proposal, and nothing else has changed.
-const REFUSED: [ErrorCode; 2] = [ErrorCode::IneligibleReplica, ErrorCode::OperationNotAttempted];
+pub const REFUSED: [ErrorCode; 2] =
+    [ErrorCode::IneligibleReplica, ErrorCode::OperationNotAttempted];
 /// The controller's metadata will settle it.
-const DECIDED: [ErrorCode; 7] = [
+pub const DECIDED: [ErrorCode; 7] = [
     ErrorCode::None,
     ErrorCode::UnknownTopicOrPartition,
     ErrorCode::UnknownTopicId,

@@ -1,6 +1,7 @@
 //! D4: a replica has the role that the metadata gives it. A leader goes by its followers' fetches,
 //! and a follower by its leader's answers.
 
+pub mod drill;
 mod follower;
 mod isr;
 mod leader;

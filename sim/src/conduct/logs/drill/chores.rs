@@ -1,0 +1,153 @@
+//! Deletions, retention, expiry and compaction, with settings right at their edges.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{CleanupPolicy, TopicConfig};
+use seedlog::ids::{LeaderEpoch, Offset};
+use seedlog::log::{Log, Producer};
+use seedlog::machine::{Effect, Effects};
+use seedlog::record::stamp;
+use seedlog::time::{Duration, Timestamp};
+
+use super::model::size;
+use super::{Drill, Verdict, expect};
+use crate::conduct::logs::cleaner::{is_needed, miscompacted};
+
+impl Drill {
+    fn set_policy(&mut self, cleanup_policy: CleanupPolicy) {
+        let topic = TopicConfig { cleanup_policy, ..TopicConfig::clone(&self.topic()) };
+        self.log.set_topic_config(Arc::new(topic));
+    }
+
+    /// The time since then, or a moment more or less.
+    fn age(&mut self, then: Timestamp) -> Duration {
+        Duration::from_millis((self.now.wall.0 - then.0 + self.one(&[-1, 0, 1])).unsigned_abs())
+    }
+
+    pub(super) fn trim(&mut self) -> Verdict {
+        let to = self.offset();
+        self.log.trim(to, &mut self.out);
+        self.model.trim(to);
+        Ok(())
+    }
+
+    /// Whole segments go, from the oldest on, if they are committed and too old or too many.
+    pub(super) fn retain(&mut self) -> Verdict {
+        use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
+        let cleanup_policy = self.one(&[Delete, Delete, Delete, CompactDelete, Compact, Keep]);
+        let segments: Vec<_> = self.log.segments().copied().collect();
+        let (edge, committed) = (self.one(&segments), self.high_watermark());
+        let (mut retention, mut retention_bytes) = (None, None);
+        if self.rng.chance(1, 2) {
+            retention = Some(self.age(edge.max_timestamp));
+        } else {
+            let from = self.one(&[edge.base, edge.base, edge.base, Offset::MAX]);
+            retention_bytes = Some(size(self.model.since(from)) + self.one(&[0, 0, 1]));
+        }
+        let topic = TopicConfig::clone(&self.topic());
+        let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
+        self.log.set_topic_config(Arc::new(topic));
+        let ends = segments.iter().skip(1).map(|next| next.base).chain([self.model.end]);
+        let gone = segments.iter().zip(ends).take_while(|(segment, end)| {
+            let newest = Some(segment.max_timestamp).filter(|it| *it != Timestamp::NONE);
+            let is_old = |(time, newest)| newest < self.now.wall.saturating_sub(time);
+            let is_spare = |limit| size(self.model.since(*end)) >= limit;
+            matches!(cleanup_policy, Delete | CompactDelete)
+                && *end <= committed
+                && !self.model.between(segment.base, *end).is_empty()
+                && (retention.zip(newest).is_some_and(is_old)
+                    || retention_bytes.is_some_and(is_spare))
+        });
+        let start = gone.last().map_or(Offset::ZERO, |(_, end)| end);
+        self.log.retain(self.now, committed, &mut self.out);
+        self.model.trim(start);
+        Ok(())
+    }
+
+    pub(super) fn expire(&mut self) -> Verdict {
+        let (was, usual) = (self.log.producers().clone(), self.log.config().producer_id_expiration);
+        let mut times: Vec<Timestamp> = was.iter().map(|(_, it)| it.last_timestamp).collect();
+        times.push(self.now.wall);
+        let then = self.one(&times);
+        let silence = self.age(then);
+        self.set_policy(CleanupPolicy::Keep);
+        self.log.expire_producers_after(silence);
+        self.log.retain(self.now, self.committed, &mut self.out);
+        self.log.expire_producers_after(usual);
+        self.memory.forget();
+        self.memory.is_snapshot_stale = true;
+        let oldest = self.now.wall.saturating_sub(silence);
+        let stays = |it: &Producer| it.transaction_start.is_some() || it.last_timestamp > oldest;
+        let left = was.iter().filter(|(_, it)| stays(it));
+        expect(left.eq(self.log.producers().iter()), "which producers are silent")
+    }
+
+    /// It compacts what is sealed and stable, once.
+    pub(super) fn compact(&mut self) -> Verdict {
+        use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
+        let policy = self.one(&[Compact, Compact, Compact, Compact, CompactDelete, Delete, Keep]);
+        self.set_policy(policy);
+        self.committed = self.high_watermark();
+        self.log.high_watermark_moved(self.committed);
+        let unstable = |from| self.log.producers().first_unstable(from);
+        expect(unstable(Offset::ZERO) == unstable(self.committed), "transactions that are over")?;
+        let upto = self.model.active().min(self.log.last_stable_offset(self.committed));
+        let first = self.model.since(self.model.start).first().map(|it| it.header);
+        let is_due = matches!(policy, Compact | CompactDelete)
+            && upto > self.compacted
+            && first.is_some_and(|first| first.base_offset < upto);
+        let (mut copy, out) = (self.log.clone(), &mut Effects::new());
+        copy.compact(self.committed, out);
+        expect(copy.is_compacting() == is_due && out.len() == usize::from(is_due), "its turn")?;
+        // A deleted first batch and a last one before a gap are no longer as the model takes them.
+        let is_plain = first == self.model.first()
+            && self.model.last().is_some_and(|last| last.last_offset().next() == self.model.end);
+        if !is_due || !is_plain {
+            return Ok(());
+        }
+        self.disturb(copy)?;
+        let (old, now) = (self.model.batches.clone(), self.now);
+        let (log, batches) = (&mut self.log, &mut self.model.batches);
+        let wrong = miscompacted(log, (self.committed, upto), batches, now, &mut self.rng);
+        wrong.map_or(Ok(()), Err)?;
+        let is_spare = |number: usize| {
+            let base = old[number].header.base_offset;
+            let left = self.model.between(base, base.next()).first();
+            let is_empty = left.is_some_and(|it| it.header.record_count == 0);
+            base < upto && is_empty && !is_needed(&self.log, &old, number)
+        };
+        expect(!(0..old.len()).any(is_spare), "empty batches that nobody needs")?;
+        self.model.drop_empty_segments();
+        self.compacted = upto;
+        self.memory.has_lost_batches = true;
+        self.memory.is_snapshot_stale |= self.saved_producers().is_none_or(|it| it.0.offset < upto);
+        Ok(())
+    }
+
+    /// A compaction goes on only with the very batches that it has asked for.
+    fn disturb(&mut self, mut log: Log) -> Verdict {
+        let (first, out) = (self.model.batches[0].clone(), &mut Effects::new());
+        let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
+        let mut rotten = first.bytes.to_vec();
+        *rotten.last_mut().expect("a batch has bytes") ^= 1;
+        let other = stamp(&first.bytes, from, LeaderEpoch(epoch.0 + 1));
+        let kind = self.rng.below(6);
+        match kind {
+            0 => log.compact(self.committed, out),
+            1 => log.loaded(self.now, from.next(), &[first.bytes], out),
+            2 => log.loaded(self.now, from, &[Bytes::from(rotten)], out),
+            3 => log.loaded(self.now, from, &self.one(&[vec![other], Vec::new()]), out),
+            4 => {
+                log.truncate(self.model.end + -1, out);
+            }
+            _ => {
+                log = self.log.clone();
+                log.lost();
+                log.compact(self.committed, out);
+            }
+        }
+        let loads = out.as_slice().iter().any(|it| matches!(it, Effect::Load { .. }));
+        expect(!loads && log.is_compacting() == (kind < 2), "a compaction that is disturbed")
+    }
+}

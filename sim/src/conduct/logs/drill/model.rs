@@ -1,0 +1,237 @@
+//! A log as plain lists, with what it has to write for each change.
+
+use bytes::Bytes;
+use seedlog::config::TopicConfig;
+use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
+use seedlog::machine::{Effect, FileKey};
+use seedlog::record::BatchHeader;
+use seedlog::time::millis;
+
+use crate::conduct::logs::Stored;
+
+/// An effect on a disk, without the content of files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Write {
+    Epochs,
+    Start,
+    Producers,
+    NoProducers,
+    Flush(LogPoint),
+    Roll,
+    Append(Bytes),
+    Truncate(Offset),
+    Trim(Offset),
+}
+
+impl Write {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others write nothing of a log")]
+    pub fn of(effect: &Effect) -> Option<Write> {
+        Some(match effect {
+            Effect::Save { file: FileKey::LeaderEpochs(_), .. } => Write::Epochs,
+            Effect::Save { file: FileKey::LogStart(_), .. } => Write::Start,
+            Effect::Save { .. } => Write::Producers,
+            Effect::Delete { .. } => Write::NoProducers,
+            Effect::Flush { upto, .. } => Write::Flush(*upto),
+            Effect::Roll { .. } => Write::Roll,
+            Effect::Append { batch, .. } => Write::Append(batch.clone()),
+            Effect::Truncate { to, .. } => Write::Truncate(*to),
+            Effect::Trim { to, .. } => Write::Trim(*to),
+            _ => return None,
+        })
+    }
+}
+
+#[derive(Default)]
+pub struct Model {
+    pub batches: Vec<Stored>,
+    pub start: Offset,
+    pub end: Offset,
+    pub flushed: Offset,
+    flush_asked: Offset,
+    /// Where each begins.
+    pub epochs: Vec<LogPoint>,
+    pub segments: Vec<Offset>,
+    /// Since they were last compared.
+    pub writes: Vec<Write>,
+}
+
+impl Model {
+    pub fn at(offset: Offset) -> Self {
+        let (start, end, flushed, flush_asked) = (offset, offset, offset, offset);
+        Model { start, end, flushed, flush_asked, segments: vec![offset], ..Model::default() }
+    }
+
+    pub fn first(&self) -> Option<BatchHeader> {
+        self.batches.first().map(|it| it.header)
+    }
+
+    pub fn last(&self) -> Option<BatchHeader> {
+        self.batches.last().map(|it| it.header)
+    }
+
+    /// The batch that holds an offset, and all later ones.
+    pub fn since(&self, offset: Offset) -> &[Stored] {
+        &self.batches[self.batches.partition_point(|it| it.header.last_offset() < offset)..]
+    }
+
+    /// The batches that begin in `from..to`.
+    pub fn between(&self, from: Offset, to: Offset) -> &[Stored] {
+        let at = |offset| self.batches.partition_point(|it| it.header.base_offset < offset);
+        &self.batches[at(from)..at(to)]
+    }
+
+    pub fn active(&self) -> Offset {
+        self.segments[self.segments.len() - 1]
+    }
+
+    /// Whether the active segment may count batches that were removed.
+    pub fn is_active_trimmed(&self) -> bool {
+        self.first().is_some_and(|first| first.base_offset > self.active())
+    }
+
+    pub fn is_full(&self, next: &BatchHeader, topic: &TopicConfig) -> bool {
+        let within = self.between(self.active(), next.base_offset.max(self.active()));
+        within.first().is_some_and(|first| {
+            size(within) + u64::from(next.length) + 12 > u64::from(topic.segment_bytes)
+                || next.max_timestamp.0 - first.header.max_timestamp.0 > millis(topic.segment_age)
+                || next.last_offset() - self.active() >= i64::from(topic.segment_records)
+        })
+    }
+
+    /// KIP-101. An epoch without records gives way.
+    pub fn begin_epoch(&mut self, epoch: LeaderEpoch, offset: Offset) {
+        if self.epochs.last().is_none_or(|last| last.epoch != epoch) {
+            self.epochs.retain(|it| it.epoch < epoch && it.offset < offset);
+            self.epochs.push(LogPoint { epoch, offset });
+            self.writes.push(Write::Epochs);
+        }
+    }
+
+    pub fn flush(&mut self) {
+        match self.last() {
+            None => self.flushed = self.end,
+            Some(last) if self.flushed < self.end => {
+                self.flush_asked = self.end;
+                let upto = LogPoint { epoch: last.leader_epoch, offset: self.end };
+                self.writes.push(Write::Flush(upto));
+            }
+            Some(_) => {}
+        }
+    }
+
+    pub fn roll(&mut self, has_producers: bool) {
+        self.flush();
+        self.writes.extend(has_producers.then_some(Write::Producers));
+        self.writes.push(Write::Roll);
+        self.segments.push(self.end);
+    }
+
+    pub fn append(&mut self, batch: Stored, topic: &TopicConfig) {
+        self.end = batch.header.last_offset().next();
+        self.writes.push(Write::Append(batch.bytes.clone()));
+        self.batches.push(batch);
+        if self.end - self.flush_asked >= topic.flush_messages {
+            self.flush();
+        }
+    }
+
+    /// An empty log takes the whole batch within which it starts.
+    pub fn go_back(&mut self, base: Offset) {
+        (self.end, self.flushed, self.flush_asked, self.segments) = (base, base, base, vec![base]);
+    }
+
+    /// `has_producers`, here and below: afterwards.
+    pub fn truncate(&mut self, to: Offset, has_producers: bool) {
+        if to >= self.end {
+            return self.end_epochs(to);
+        }
+        let to = to.max(self.start);
+        let cut = self.since(to).first().map_or(to, |it| it.header.base_offset.min(to));
+        self.batches.truncate(self.between(Offset::ZERO, cut).len());
+        self.segments.retain(|base| *base < cut);
+        if self.batches.is_empty() {
+            self.segments = vec![cut];
+        }
+        self.writes.extend((cut < self.start).then_some(Write::Start));
+        for offset in [&mut self.start, &mut self.end, &mut self.flushed, &mut self.flush_asked] {
+            *offset = cut.min(*offset);
+        }
+        self.end_epochs(cut);
+        let snapshot = if has_producers { Write::Producers } else { Write::NoProducers };
+        self.writes.extend([snapshot, Write::Truncate(cut)]);
+    }
+
+    fn end_epochs(&mut self, end: Offset) {
+        let changes = self.epochs.last().is_some_and(|last| last.offset >= end);
+        self.epochs.retain(|it| it.offset < end);
+        self.writes.extend(changes.then_some(Write::Epochs));
+    }
+
+    pub fn trim(&mut self, to: Offset) {
+        if to.min(self.end) > self.start {
+            self.start = to.min(self.end);
+            let changes = self.trim_epochs();
+            self.writes.extend(changes.then_some(Write::Epochs));
+            self.writes.push(Write::Start);
+            self.remove_deleted();
+        }
+    }
+
+    fn trim_epochs(&mut self) -> bool {
+        let changes = self.epochs.first().is_some_and(|first| first.offset < self.start);
+        if let Some(first) = self.epochs.iter().rposition(|it| it.offset <= self.start) {
+            self.epochs.drain(..first);
+            self.epochs[0].offset = self.start;
+        }
+        changes
+    }
+
+    /// The last batch stays, as it shows where the log ends.
+    fn remove_deleted(&mut self) {
+        let gone = self.batches.len().saturating_sub(self.since(self.start).len().max(1));
+        if gone > 0 {
+            self.batches.drain(..gone);
+            let base = self.batches[0].header.base_offset;
+            self.writes.extend([Write::Producers, Write::Trim(base)]);
+            self.drop_empty_segments();
+        }
+    }
+
+    pub fn drop_empty_segments(&mut self) {
+        let sealed = self.segments.windows(2).filter(|it| !self.between(it[0], it[1]).is_empty());
+        self.segments = sealed.map(|it| it[0]).chain([self.active()]).collect();
+    }
+
+    /// A crash must not leave the new start without its producers.
+    pub fn reset(&mut self, to: Offset, has_producers: bool) {
+        let mut writes = std::mem::take(&mut self.writes);
+        writes.extend(has_producers.then_some(Write::Producers));
+        writes.extend([Write::Start, Write::Epochs]);
+        writes.extend((!has_producers).then_some(Write::NoProducers));
+        writes.push(Write::Truncate(Offset::ZERO));
+        *self = Model { writes, ..Model::at(to) };
+    }
+
+    /// Its batches are those that a start has found.
+    pub fn open(&mut self, (start, end): (Offset, Offset), topic: &TopicConfig) {
+        if start > end {
+            return self.reset(start, false);
+        }
+        (self.start, self.end) = (start, end);
+        (self.flushed, self.flush_asked) = (Offset::ZERO, Offset::ZERO);
+        self.segments = vec![self.first().map_or(start, |first| first.base_offset)];
+        for number in 1..self.batches.len() {
+            if self.is_full(&self.batches[number].header, topic) {
+                self.segments.push(self.batches[number - 1].header.last_offset().next());
+            }
+        }
+        self.epochs.retain(|it| it.offset < end);
+        self.trim_epochs();
+        self.remove_deleted();
+        self.flush();
+    }
+}
+
+pub fn size(batches: &[Stored]) -> u64 {
+    batches.iter().map(|it| u64::from(it.header.length) + 12).sum()
+}

@@ -1,0 +1,240 @@
+//! A follower, whose leader answers anything. A second log goes through what has to follow.
+
+use bytes::Bytes;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset, ProducerEpoch, ProducerId, TopicRef};
+use seedlog::log::{Log, Producers};
+use seedlog::machine::{Effect, Effects};
+use seedlog::message::Records;
+use seedlog::message::fetch::{FetchPartition, FetchedPartition};
+use seedlog::record::{self, stamp};
+use seedlog::replica::Fetched;
+use seedlog::time::{Instant, Timestamp};
+
+use super::{BEAT, CHANGES, ID, ME, OTHERS, Stage, Verdict, batch, expect};
+
+struct Drill {
+    stage: Stage,
+    log: Log,
+    /// What that log has written in this change.
+    out: Effects,
+    high_watermark: Offset,
+    rests_until: Option<Instant>,
+}
+
+pub fn hold(stage: Stage) -> Verdict {
+    let (log, out) = (stage.own.log().clone(), Effects::new());
+    let mut drill = Drill { stage, log, out, high_watermark: Offset::ZERO, rests_until: None };
+    drill.hear(true);
+    for _ in 0..CHANGES {
+        drill.compare()?;
+        match drill.stage.rng.below(16) {
+            0..=9 => drill.fetch()?,
+            10..=12 => drill.tick(),
+            13 => drill.stage.mislead(),
+            _ => drill.hear(!drill.follows()),
+        }
+    }
+    let Stage { own, world, .. } = &mut drill.stage;
+    own.log_mut().lost();
+    expect(own.fetch_request(&world.ctx()).is_none(), "its lost disk")
+}
+
+impl Drill {
+    fn follows(&self) -> bool {
+        self.stage.state.leader != NodeId::NONE && self.stage.state.replicas.contains(&ME)
+    }
+
+    fn hear(&mut self, must_follow: bool) {
+        let (followed, stage) = (self.follows(), &mut self.stage);
+        let is_elected = must_follow || stage.rng.chance(2, 3);
+        stage.state.partition_epoch.0 += 1;
+        if is_elected {
+            stage.state.leader_epoch.0 += stage.one(&[1, 2]);
+            stage.state.leader = stage.one(&[OTHERS[0], OTHERS[0], OTHERS[1], NodeId::NONE]);
+        }
+        let third = if stage.rng.chance(7, 8) { ME } else { OTHERS[2] };
+        stage.state.replicas = [OTHERS[0], OTHERS[1], third].into();
+        stage.publish();
+        if followed != self.follows() || (followed && is_elected) {
+            (self.stage.changes.role, self.rests_until) = (true, None);
+        }
+    }
+
+    fn tick(&mut self) {
+        self.stage.pass();
+        let Stage { own, world, out, changes, .. } = &mut self.stage;
+        own.tick(&world.ctx(), out);
+        changes.fetch = self.rests_until.take_if(|at| *at <= world.now.mono).is_some();
+    }
+
+    fn ask(&self) -> FetchPartition {
+        FetchPartition {
+            topic: TopicRef::Id(ID.topic),
+            partition: ID.partition,
+            current_leader_epoch: self.stage.state.leader_epoch,
+            fetch_offset: self.log.end_offset(),
+            last_fetched_epoch: self.log.last_epoch(),
+            log_start_offset: self.log.start_offset(),
+            max_bytes: self.stage.world.config.replica_fetch_max_bytes,
+        }
+    }
+
+    fn offset(&mut self) -> Offset {
+        let (start, end) = (self.log.start_offset(), self.log.end_offset());
+        let offset = self.stage.one(&[start, self.high_watermark, end, end]);
+        (offset + self.stage.one(&[-2, -1, 0, 0, 1, 2])).max(Offset::ZERO)
+    }
+
+    fn epoch(&mut self) -> LeaderEpoch {
+        let (last, present) = (self.log.last_epoch().0.max(1), self.stage.state.leader_epoch.0);
+        let usual = self.stage.one(&[last, present]);
+        LeaderEpoch(usual + self.stage.one(&[-1, 0, 0, 0, 0, 1]))
+    }
+
+    fn fetch(&mut self) -> Verdict {
+        let (mut sent, kind) = (self.ask(), self.stage.rng.below(16));
+        let mut told = FetchedPartition::refused(&sent, ErrorCode::None);
+        (told.high_watermark, told.log_start_offset) = (self.offset(), self.offset());
+        let leader = LogPoint { epoch: self.epoch(), offset: self.offset() };
+        match self.stage.rng.below(24) {
+            0 => sent.current_leader_epoch.0 -= 1,
+            1 => sent.fetch_offset += 1,
+            2 => sent.last_fetched_epoch.0 += 1,
+            _ => {}
+        }
+        let is_stale = sent != self.ask() || !self.follows();
+        let kept = (self.log.clone(), self.high_watermark, self.rests_until);
+        let due = match kind {
+            0 | 1 => {
+                told.error = ErrorCode::NetworkException;
+                self.rest(told.error)
+            }
+            2..=4 => self.diverge(&mut told, leader),
+            5..=7 => self.go_out_of_range(&mut told, leader),
+            _ => self.copy(&mut told),
+        };
+        let Stage { own, world, out, changes, .. } = &mut self.stage;
+        if is_stale {
+            (self.log, self.high_watermark, self.rests_until) = kept;
+            (self.out, *changes) = Default::default();
+        }
+        if kind == 0 {
+            own.fetch_failed(&world.ctx(), &sent);
+            return Ok(());
+        }
+        let due = if is_stale { Fetched::Stale } else { due };
+        expect(own.fetched(&world.ctx(), &sent, &told, out) == due, "what an answer means")
+    }
+
+    fn rest(&mut self, error: ErrorCode) -> Fetched {
+        self.rests_until = Some(self.stage.now() + BEAT);
+        Fetched::BackOff(error)
+    }
+
+    fn commit(&mut self, offset: Offset) {
+        let offset = offset.min(self.log.end_offset()).max(self.log.start_offset());
+        self.stage.changes.high_watermark |= offset != self.high_watermark;
+        self.high_watermark = offset;
+    }
+
+    fn cut(&mut self, to: Offset) -> Fetched {
+        if to < self.log.start_offset() {
+            self.log.reset(to, &mut self.out);
+        } else {
+            self.log.truncate(to, &mut self.out);
+        }
+        self.stage.changes.end_offset = true;
+        self.commit(self.high_watermark);
+        Fetched::Truncated
+    }
+
+    /// KIP-279: where that epoch ends in the shorter log, or else its own epoch before that.
+    fn diverge(&mut self, told: &mut FetchedPartition, leader: LogPoint) -> Fetched {
+        told.diverging = Some(leader);
+        let (before, own) = (self.log.end_point(), self.log.end_offset_for(leader.epoch));
+        self.cut(match own.epoch {
+            LeaderEpoch::NONE => leader.offset.min(before.offset),
+            epoch if epoch == leader.epoch => leader.offset.min(own.offset),
+            _ => own.offset,
+        });
+        let is_stuck = self.log.end_point() == before;
+        if is_stuck { self.rest(ErrorCode::UnknownServerError) } else { Fetched::Truncated }
+    }
+
+    /// Its leader's log begins behind its end, or ends before it (KIP-106).
+    fn go_out_of_range(&mut self, told: &mut FetchedPartition, leader: LogPoint) -> Fetched {
+        told.error = ErrorCode::OffsetOutOfRange;
+        told.diverging = Some(leader).filter(|_| self.stage.rng.chance(7, 8));
+        let (start, end) = (told.log_start_offset, self.log.end_offset());
+        if start <= end {
+            let shorter = told.diverging.filter(|leader| leader.offset < end);
+            return match shorter {
+                Some(leader) => self.cut(leader.offset),
+                None => self.rest(told.error),
+            };
+        }
+        let mut leaders = self.log.clone();
+        let marker = record::marker(ProducerId(0), ProducerEpoch(0), true, 0, Timestamp(0));
+        let epoch = self.stage.state.leader_epoch;
+        leaders.append_own(epoch, &marker, &mut Effects::new()).expect("its disk is not lost");
+        let file = |offset| leaders.producers().encode(LogPoint { epoch, offset });
+        let files = [file(start), file(start), Bytes::new(), file(end), file(start).slice(1..)];
+        let kind = self.stage.rng.index(files.len());
+        told.records = Records::Inline(vec![files[kind].clone()]);
+        let producers = match kind {
+            _ if !self.stage.world.config.replica_fetch_producer_state => Producers::default(),
+            0 | 1 => leaders.producers().clone(),
+            2 => Producers::default(),
+            _ => return self.rest(ErrorCode::CorruptMessage),
+        };
+        self.log.reset_with(start, producers, &mut self.out);
+        self.stage.changes.end_offset = true;
+        self.commit(self.high_watermark);
+        Fetched::Truncated
+    }
+
+    /// KAFKA-18723: no checksum covers the leader epoch of a batch. One that is out of turn spoils
+    /// the whole answer.
+    fn copy(&mut self, told: &mut FetchedPartition) -> Fetched {
+        let (end, present) = (self.log.end_offset(), self.stage.state.leader_epoch);
+        let epochs: Vec<_> = (0..self.stage.rng.index(3)).map(|_| self.epoch()).collect();
+        let bases = (0..).step_by(2).map(|records| end + records);
+        let chunks: Vec<Bytes> =
+            bases.zip(&epochs).map(|(base, epoch)| stamp(&batch(2), base, *epoch)).collect();
+        let is_good = [&[self.log.last_epoch()], &epochs[..], &[present]].concat().is_sorted();
+        if is_good {
+            let copied = self.log.append_as_follower(self.stage.world.now, &chunks, &mut self.out);
+            self.stage.changes.end_offset = copied.is_ok() && !chunks.is_empty();
+        }
+        told.records = Records::Inline(chunks);
+        self.commit(told.high_watermark);
+        if self.stage.rng.chance(3, 4) {
+            told.log_start_offset = Offset::ZERO;
+        }
+        let start = told.log_start_offset.min(self.high_watermark);
+        self.stage.changes.start_offset = start > self.log.start_offset();
+        self.log.trim(start, &mut self.out);
+        match is_good {
+            true if epochs.is_empty() => Fetched::Idle,
+            true => Fetched::Progress,
+            false => self.rest(ErrorCode::CorruptMessage),
+        }
+    }
+
+    fn compare(&mut self) -> Verdict {
+        let due = std::mem::take(&mut self.out);
+        let writes = self.stage.out.as_slice().iter().filter(|it| !matches!(it, Effect::Note(_)));
+        expect(writes.eq(due.as_slice()), "what it copies, truncates or deletes")?;
+        self.stage.settle()?;
+        let (own, world) = (&self.stage.own, &self.stage.world);
+        expect(own.high_watermark() == self.high_watermark, "its leader's high watermark")?;
+        expect(own.deadline() == self.rests_until, "the end of its back-off")?;
+        let mut ctx = world.ctx();
+        let ask = self.follows().then(|| self.ask());
+        let is_asked =
+            own.fetch_request(&ctx) == ask.clone().filter(|_| self.rests_until.is_none());
+        ctx.now.mono = self.rests_until.unwrap_or(ctx.now.mono);
+        expect(is_asked && own.fetch_request(&ctx) == ask, "what it fetches")
+    }
+}

@@ -1,0 +1,175 @@
+//! D4: drills. A replica of its own meets any answer, fetch and metadata, right at the edges of its
+//! timeouts, and is held to a plain model after each. Peers of a run send few of these.
+
+mod following;
+mod leading;
+mod proposals;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{BrokerConfig, TopicConfig};
+use seedlog::defect::Defects;
+use seedlog::ids::{
+    BrokerEpoch, Endpoint, LeaderEpoch, LogId, NodeId, PartitionEpoch, PartitionId, TopicId, Uuid,
+};
+use seedlog::log::{Log, LogConfig};
+use seedlog::machine::{Effects, LogName};
+use seedlog::message::partition::LeaderRecovery;
+use seedlog::metadata::{BrokerImage, Image, PartitionImage, TopicImage};
+use seedlog::record::Builder;
+use seedlog::replica::{Changes, Context, Replica};
+use seedlog::rng::Rng;
+use seedlog::time::{Duration, Instant, Now, Timestamp};
+
+const CHANGES: usize = 64;
+const ID: PartitionId = PartitionId { topic: TopicId::ZERO, partition: 0 };
+const ME: NodeId = NodeId(1);
+const OTHERS: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
+/// The broker epoch with which all begin.
+const LIFE: BrokerEpoch = BrokerEpoch(10);
+/// All timeouts are multiples of it, and a leader rests as long before it proposes again.
+const BEAT: Duration = Duration::from_millis(50);
+
+/// The error says what the replica is wrong about.
+type Verdict = Result<(), String>;
+
+/// A broker with one replica.
+struct Stage {
+    own: Replica,
+    world: World,
+    /// The newest state of the partition that it was told.
+    state: PartitionImage,
+    /// What it has to report of the present change.
+    changes: Changes,
+    rng: Rng,
+    out: Effects,
+}
+
+struct World {
+    now: Now,
+    config: BrokerConfig,
+    image: Image,
+}
+
+impl World {
+    fn ctx(&self) -> Context<'_> {
+        let World { now, config, image } = self;
+        Context { now: *now, node: ME, broker_epoch: LIFE, config, defects: Defects::NONE, image }
+    }
+}
+
+pub fn hold(number: u64) -> Verdict {
+    let rng = &mut Rng::from_number(number);
+    let verdict = leading::hold(Stage::new(rng)).and_then(|()| following::hold(Stage::new(rng)));
+    verdict.map_err(|what| format!("is wrong about {what} (drill {number})"))
+}
+
+fn expect(holds: bool, what: &str) -> Verdict {
+    if holds { Ok(()) } else { Err(what.into()) }
+}
+
+fn batch(records: usize) -> Bytes {
+    let mut builder = Builder::new();
+    (0..records).for_each(|_| builder.append(Timestamp(0), None, None));
+    builder.build()
+}
+
+impl Stage {
+    fn new(rng: &mut Rng) -> Self {
+        let config = BrokerConfig {
+            replica_lag_time_max: 4 * BEAT,
+            request_timeout: 2 * BEAT,
+            replica_fetch_backoff: BEAT,
+            replica_commit_awaits_metadata: rng.chance(1, 3),
+            replica_fetch_producer_state: rng.chance(2, 3),
+            ..BrokerConfig::default()
+        };
+        let broker = BrokerImage {
+            epoch: LIFE,
+            incarnation: Uuid::ZERO,
+            directory: Uuid::ZERO,
+            endpoint: Endpoint { host: "drill".into(), port: 0 },
+            listeners: Default::default(),
+            rack: None,
+            fenced: false,
+            in_controlled_shutdown: false,
+        };
+        let brokers = OTHERS.into_iter().chain([ME]).map(|node| (node, broker.clone())).collect();
+        let image = Image { brokers, ..Image::default() };
+        let min_insync_replicas = [1, 2, 2, 3][rng.index(4)];
+        let topic = Arc::new(TopicConfig { min_insync_replicas, ..TopicConfig::default() });
+        let name = Arc::new(LogName::Partition { topic: "drill".into(), id: ID });
+        let log = LogConfig::new(topic, &config, Defects::NONE);
+        let state = PartitionImage {
+            replicas: [ME, OTHERS[0], OTHERS[1]].into(),
+            isr: [ME].into(),
+            elr: [].into(),
+            last_known_elr: [].into(),
+            leader: NodeId::NONE,
+            leader_epoch: LeaderEpoch(2),
+            partition_epoch: PartitionEpoch(0),
+            recovery: LeaderRecovery::Recovered,
+            adding: [].into(),
+            removing: [].into(),
+        };
+        Stage {
+            own: Replica::new(ID, Log::create(LogId(1), name, log, &mut Effects::new())),
+            world: World { now: Now::default(), config, image },
+            state,
+            changes: Changes::NONE,
+            rng: Rng::from_number(rng.next_u64()),
+            out: Effects::new(),
+        }
+    }
+
+    fn one<T: Clone>(&mut self, of: &[T]) -> T {
+        of[self.rng.index(of.len())].clone()
+    }
+
+    fn now(&self) -> Instant {
+        self.world.now.mono
+    }
+
+    /// Mostly whole beats pass, so that what is due is just due.
+    fn pass(&mut self) {
+        let moment = Duration::from_nanos(1);
+        let time = self.one(&[BEAT, BEAT, BEAT, BEAT, 2 * BEAT, BEAT - moment, moment]);
+        self.world.now.mono += time;
+    }
+
+    /// Its broker's metadata comes to the newest state.
+    fn publish(&mut self) {
+        let partitions = vec![Arc::new(self.state.clone())];
+        let topic = TopicImage { name: "drill".into(), partitions, config: Arc::default() };
+        self.world.image.topics.insert(ID.topic, topic);
+        self.own.apply(&self.world.ctx(), &self.state, &mut self.out);
+    }
+
+    /// Older metadata changes nothing, nor does any that is meant for another life of its broker.
+    fn mislead(&mut self) {
+        let mut ctx = self.world.ctx();
+        let mut state = PartitionImage { leader: NodeId::NONE, ..self.state.clone() };
+        state.partition_epoch.0 += 1;
+        match self.rng.below(3) {
+            0 => state.partition_epoch.0 -= 2,
+            1 => state.leader_epoch.0 -= 1,
+            _ => ctx.broker_epoch.0 += 1,
+        }
+        self.own.apply(&ctx, &state, &mut self.out);
+    }
+
+    /// After each change.
+    fn settle(&mut self) -> Verdict {
+        self.own.check();
+        self.out = Effects::new();
+        let (changes, due) = (self.own.take_changes(), std::mem::take(&mut self.changes));
+        if changes != due {
+            return Err(format!("what has changed: {changes:?} for {due:?}"));
+        }
+        let (own, state) = (&self.own, &self.state);
+        let is_told = (own.leader(), own.leader_epoch()) == (state.leader, state.leader_epoch)
+            && (own.partition_epoch(), own.replicas()) == (state.partition_epoch, &state.replicas);
+        expect(is_told, "its leader, its epochs or its replicas")
+    }
+}
