@@ -220,8 +220,8 @@ impl Replica {
         Fetched::Truncated
     }
 
-    /// The leader's log starts after the end of this one, or ends before it: resets or truncates
-    /// this one.
+    /// The leader's log starts at or after the end of this one, or ends before it: resets or
+    /// truncates this one.
     fn out_of_range(
         &mut self,
         ctx: &Context<'_>,
@@ -229,9 +229,16 @@ impl Replica {
         out: &mut Effects,
     ) -> Fetched {
         let end = self.log.end_offset();
-        if answer.log_start_offset > end {
-            // This broker was down for so long that the leader has deleted the next records.
-            let Some(producers) = producers_at_start(ctx, answer) else {
+        // This broker was away for so long that the leader has deleted the next records, or all
+        // that it could compare with the last ones here.
+        if answer.log_start_offset >= end && answer.log_start_offset > self.log.start_offset() {
+            let producers = if self.high_watermark == answer.log_start_offset {
+                // What is committed does not diverge.
+                Some(self.log.producers().clone())
+            } else {
+                producers_at_start(ctx, answer)
+            };
+            let Some(producers) = producers else {
                 return self.back_off(ctx, ErrorCode::CorruptMessage);
             };
             self.log.reset_with(answer.log_start_offset, producers, out);

@@ -254,11 +254,29 @@ impl Replica {
         if ask.fetch_offset < start || (parting.is_none() && ask.fetch_offset > end) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
+        // A member of the ISR has all that is committed, and nothing else is ever deleted.
+        if let Reader::Replica(node, _) = reader
+            && self.cannot_compare(ask)
+            && !leader.isr().committed().contains(&node)
+        {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
         Ok(match parting {
             Some(point) => Position::PartsAt(point),
             None if looked_up => Position::LookedUp,
             None => Position::Within,
         })
+    }
+
+    /// Whether a follower's records end where this log starts, in an epoch that was deleted here.
+    /// Nothing shows any more whether they diverge. If they do, the follower has the wrong state of
+    /// their producers, such as a transaction that no marker will end.
+    fn cannot_compare(&self, ask: &FetchPartition) -> bool {
+        ask.fetch_offset == self.log.start_offset()
+            && ask.log_start_offset < ask.fetch_offset
+            && ask.last_fetched_epoch != LeaderEpoch::NONE
+            && (self.log.epochs().entries().first())
+                .is_some_and(|oldest| ask.last_fetched_epoch < oldest.epoch)
     }
 
     /// Where the fetcher's log, with that last epoch and end, diverges from this one, if it does

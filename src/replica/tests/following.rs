@@ -78,6 +78,34 @@ fn who_begins_behind_deleted_records_may_know_their_producers() {
 }
 
 #[test]
+fn a_tail_that_the_leader_cannot_compare_any_more_is_kept_only_if_it_is_committed() {
+    for committed in [false, true] {
+        let world = World::new(1);
+        let [mut b1, mut b2, mut b3] = world.cluster();
+        let sent = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0);
+        let mut sent = sent.transactional();
+        sent.append(Timestamp(5), None, Some(b"a"));
+        let (ctx, mut out) = (b1.ctx(&world), Effects::new());
+        b1.replica.append(&ctx, Acks::All, &sent.build(), &mut out).unwrap();
+        b1.settle(out);
+        if committed {
+            b2.catch_up(&world, &mut b1);
+            b3.catch_up(&world, &mut b1);
+        }
+        b1.apply(&world, &partition(2, 2, &[2]));
+        b2.apply(&world, &partition(2, 2, &[2]));
+        if !committed {
+            b2.put(&world, "b");
+        }
+        assert_eq!(b2.replica.delete_records(Offset::NONE, &mut Effects::new()), Ok(Offset(1)));
+        assert_eq!(b1.pull(&world, &mut b2), Fetched::Truncated);
+        assert_eq!(b1.pull(&world, &mut b2), Fetched::Idle);
+        assert_eq!((b1.leo(), b1.hw()), (1, 1));
+        assert_eq!(b1.replica.log().producers().get(ProducerId(1)).is_some(), committed);
+    }
+}
+
+#[test]
 fn an_answer_to_an_old_question_changes_nothing() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();

@@ -99,6 +99,20 @@ pub fn judge(
     rule!(court, AnsweredInTime, is_due, "answers a fetch before its time, with too little");
 }
 
+/// Whether the leader has deleted the fetcher's next record. Or, for a follower outside the ISR,
+/// its last one with that whole epoch, so that nothing shows whether their logs diverge.
+pub fn is_left_behind(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
+    let (start, last) = (own.log().start_offset(), ask.last_fetched_epoch);
+    let is_outside = |(node, _)| own.isr_view().is_some_and(|isr| !isr.committed.contains(&node));
+    let is_in_doubt = || {
+        ask.log_start_offset < start
+            && last != LeaderEpoch::NONE
+            && own.log().epochs().entries().iter().all(|known| known.epoch > last)
+            && fetch.replica.is_some_and(is_outside)
+    };
+    ask.fetch_offset < start || (ask.fetch_offset == start && is_in_doubt())
+}
+
 /// Whether a fetch is refused, or told that its log diverges (KIP-595), exactly if it has to be.
 fn is_position_judged(
     own: &Replica,
@@ -124,7 +138,7 @@ fn is_position_judged(
     let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(own, last));
     let parts = end.filter(|end| end.epoch < last || end.offset < from);
     let is_beyond = last > own.leader_epoch() || (parts.is_none() && from > own.log().end_offset());
-    match is_beyond || from < own.log().start_offset() {
+    match is_beyond || is_left_behind(own, fetch, ask) {
         true => told.error == ErrorCode::OffsetOutOfRange,
         false => {
             told.error.is_ok()

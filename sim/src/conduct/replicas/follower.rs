@@ -111,6 +111,15 @@ fn copies(own: &Replica, ask: &FetchPartition, told: &FetchedPartition, court: &
     let has = own.high_watermark() == mark && log.start_offset() >= told.log_start_offset.min(mark);
     rule!(court, JustReplica, has, "does not take its leader's high watermark and start of {id}");
     let chunks = told.records.chunks();
+    // Its own last batch overlaps the leader's first, as it may after a loss of committed records.
+    // It has deleted its records only now, and takes the leader's with the next fetch.
+    let overlaps = |header: BatchHeader| header.base_offset < ask.fetch_offset;
+    if ask.log_start_offset < ask.fetch_offset
+        && ask.fetch_offset == told.log_start_offset
+        && chunks.first().is_some_and(|first| BatchHeader::parse(first).is_ok_and(overlaps))
+    {
+        return;
+    }
     let is_new = |header: BatchHeader| header.base_offset >= log.end_offset();
     let is_left = chunks.last().is_some_and(|last| BatchHeader::parse(last).is_ok_and(is_new));
     let is_good = || chunks.iter().all(|chunk| record::verify(chunk).is_ok());
