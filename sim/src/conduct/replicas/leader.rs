@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use seedlog::broker::Broker;
 use seedlog::event::IsrView;
 use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
+use seedlog::machine::Effect;
 use seedlog::replica::Replica;
 use seedlog::time::{Duration, Instant};
 
@@ -32,7 +33,7 @@ pub struct Follower {
     /// When the last one came, and where the leader's log ended then.
     last: Option<(Instant, Offset)>,
     /// When it last had all that the leader had: not before the one, nor after the other. They
-    /// differ only after a step with several requests, which may have appended after the fetch.
+    /// differ only after a step that has appended, which may have been after the fetch.
     caught_up: (Option<Instant>, Option<Instant>),
     /// Since when it lacks a record.
     behind: Option<Instant>,
@@ -94,7 +95,10 @@ impl Leadership {
             Some((then, had)) if end >= had => Some(then),
             Some(_) | None => None,
         };
-        let at_most = if step.begun.len() > 1 { Some(now) } else { caught_up };
+        // A coordinator writes as soon as a fetch has committed its last record.
+        let appends =
+            |it: &Effect| matches!(it, Effect::Append { log, .. } if *log == own.log().id());
+        let at_most = if step.effects.iter().any(appends) { Some(now) } else { caught_up };
         *follower = Follower {
             end,
             incarnation,
