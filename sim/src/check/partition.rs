@@ -115,6 +115,9 @@ impl Partition {
     ) {
         let replica = self.replicas.entry(node).or_default();
         replica.truncate(to);
+        if to < replica.begins {
+            replica.anew = replica.anew.max(replica.begins);
+        }
         if replica.log.is_empty() {
             replica.log = ShadowLog::starting_at(replica.begins.max(to));
         }
@@ -224,6 +227,8 @@ impl Partition {
             log.recall(|batch| self.compactions.as_created(batch, &self.created));
         }
         let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
+        // Batches that were lost below the log start are never fetched again.
+        let anew = if whole < begins { anew.max(begins) } else { anew };
         let replica = Replica { log, begins, anew, verified: Offset::ZERO };
         let old = self.replicas.insert(node, replica);
         self.leader_marks.remove(&node);

@@ -303,8 +303,8 @@ pub struct Replica {
     pub log: ShadowLog,
     /// The log start offset that the broker saved last.
     pub begins: Offset,
-    /// Where it began anew because its leader had nothing older any more: it knows no producer
-    /// from before.
+    /// Where it began anew, because its leader had nothing older any more or a crash took what it
+    /// had before its start: it knows no producer from before.
     pub anew: Offset,
     /// Below this offset it matches what is committed.
     pub verified: Offset,
