@@ -12,7 +12,7 @@ use seedlog::replica::Replica;
 use seedlog::time::Duration;
 
 use super::{PATIENCE, Stray, Verdict};
-use crate::conduct::answers::fetch::{aborted, fetchable_end};
+use crate::conduct::answers::fetch::{aborted, fetchable_end, is_left_behind};
 use crate::conduct::answers::offsets::end_of_epoch;
 use crate::conduct::answers::{absence, fence, leader_of, replica};
 
@@ -240,7 +240,7 @@ fn position(
     }
     let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(own, last));
     let diverging = end.filter(|end| end.epoch < last || end.offset < from);
-    if from < own.log().start_offset() || (diverging.is_none() && from > own.log().end_offset()) {
+    if is_left_behind(own, fetch, ask) || (diverging.is_none() && from > own.log().end_offset()) {
         return Err(ErrorCode::OffsetOutOfRange);
     }
     // KIP-903.
