@@ -201,7 +201,10 @@ impl Checkers {
             let id = image.names.get(topic).map(|topic| PartitionId { topic: *topic, partition });
             id.and_then(|id| partitions.get(&id)).is_some_and(|shadow| shadow.is_gone(offset))
         };
-        applications.pipelines.ended(judged, groups, is_gone, tally);
+        // After a hole their outputs are not looked at.
+        if !tally.holes.any() {
+            applications.pipelines.ended(judged, groups, is_gone, tally);
+        }
         applications.duties.ended(judged, groups, is_gone, tally);
     }
 }
