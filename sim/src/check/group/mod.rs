@@ -27,10 +27,14 @@ use offsets::Offsets;
 use requests::Requests;
 use resets::Resets;
 
+/// The last character of the names of stray clients. Unicode keeps it out of all text, for the use
+/// of programs, so no name of a user's has it.
+const STRAY_MARK: char = '\u{fdd0}';
+
 /// Whether a group or a transactional id is one of the stray clients of the fault `tool`. They keep
-/// to no protocol, so nothing is promised to them.
+/// to no protocol, so nothing is promised to them. No coordinator serves the empty name.
 pub(crate) fn is_stray(key: &str) -> bool {
-    key.is_empty() || key.starts_with("stray.")
+    key.is_empty() || key.ends_with(STRAY_MARK)
 }
 
 /// A group's partition, by name as the group knows it.

@@ -34,8 +34,9 @@ pub const NUMBERS: u64 = 100_000;
 
 /// Their topic, which comes and goes. The names of their groups and ids begin with it.
 const STRAY: &str = "stray";
-/// Mostly with classic members, mostly with those of KIP-848, and mostly without any.
-const GROUPS: [&str; 3] = ["stray.classic", "stray.consumer", "stray.idle"];
+/// Mostly with classic members, mostly with those of KIP-848, and mostly without any. Checkers
+/// know them by their last character: [`crate::check::is_stray`].
+const GROUPS: [&str; 3] = ["stray.classic\u{fdd0}", "stray.consumer\u{fdd0}", "stray.idle\u{fdd0}"];
 
 struct Stray<'a> {
     view: View<'a>,

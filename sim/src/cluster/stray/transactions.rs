@@ -19,7 +19,7 @@ use seedlog::time::Duration;
 use super::{GROUPS, Stray};
 
 /// The first is from before KIP-890, and the last is seldom used.
-const IDS: [&str; 3] = ["stray.old", "stray.new", "stray.seldom"];
+const IDS: [&str; 3] = ["stray.old\u{fdd0}", "stray.new\u{fdd0}", "stray.seldom\u{fdd0}"];
 
 impl<'a> Stray<'a> {
     pub(super) fn producer(&mut self) -> Request {
