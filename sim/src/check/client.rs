@@ -368,29 +368,28 @@ impl RecordHistory {
         }
     }
 
-    /// The run is over, and consumers had time to read everything. `unread` finds a batch between
-    /// two offsets that consumers should have got.
-    pub fn ended(
+    /// For each consumer and each partition that it is to read: what it has not read yet. `unread`
+    /// finds a batch between two offsets that consumers should get.
+    pub fn unseen(
         &self,
-        excused: impl Fn(PartitionId) -> bool,
         is_to_read: impl Fn(u32, PartitionId) -> bool,
         unread: impl Fn(PartitionId, Offset, Offset) -> Option<String>,
-        tally: &mut Tally,
-    ) {
+    ) -> Vec<Option<String>> {
+        let mut unseen = Vec::new();
         for ((consumer, id), next) in &self.cursors {
             let Some(end) = self.acknowledged.get(id) else { continue };
-            if excused(*id) || !is_to_read(*consumer, *id) {
+            if !is_to_read(*consumer, *id) {
                 continue;
             }
             let unread = if next < end { unread(*id, *next, *end) } else { None };
-            tally.expect(Check::Unseen, unread.is_none(), || {
-                let unread = unread.unwrap_or_default();
+            unseen.push(unread.map(|unread| {
                 format!(
                     "{} stopped before {id} offset {next} and never read the committed {unread}",
                     words::consumer(*consumer)
                 )
-            });
+            }));
         }
+        unseen
     }
 }
 

@@ -6,7 +6,7 @@ use seedlog::op::ConsumedRecord;
 
 use super::payload::RecordId;
 use super::shadow::ShadowBatch;
-use super::{Checkers, Promise, client};
+use super::{Check, Checkers, Promise, client};
 
 impl Checkers {
     pub(super) fn partition_id(&self, topic: &TopicName, partition: i32) -> Option<PartitionId> {
@@ -71,12 +71,14 @@ impl Checkers {
         }
     }
 
-    /// The run is over, and consumers had time to read everything.
-    pub fn ended(&mut self) {
-        let Checkers { history, partitions, transactions, groups, image, tally, .. } = self;
+    /// For each of these consumers and each partition that it is to read: what it has not read yet.
+    fn unseen(&self, counts: impl Fn(u32) -> bool) -> Vec<Option<String>> {
+        let Checkers { history, partitions, transactions, groups, image, .. } = self;
         let is_to_read = |consumer, id: PartitionId| {
             let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
-            named.is_none_or(|named| groups.is_to_read(consumer, &named))
+            counts(consumer)
+                && partitions.get(&id).is_some_and(|shadow| !shadow.excused)
+                && named.is_none_or(|named| groups.is_to_read(consumer, &named))
         };
         let unread = |id, from, to| {
             let (committed, from) =
@@ -87,8 +89,20 @@ impl Checkers {
             };
             client::skipped(committed, from, to, &readable)
         };
-        let excused = |id| partitions.get(&id).is_none_or(|shadow| shadow.excused);
-        history.ended(excused, is_to_read, unread, tally);
+        history.unseen(is_to_read, unread)
+    }
+
+    /// Whether one of these consumers has begun to read a partition and is not at its end.
+    #[must_use]
+    pub fn is_any_behind(&self, counts: impl Fn(u32) -> bool) -> bool {
+        self.unseen(counts).iter().any(Option::is_some)
+    }
+
+    /// The run is over, and consumers had time to read everything.
+    pub fn ended(&mut self) {
+        for unseen in self.unseen(|_| true) {
+            self.tally.expect(Check::Unseen, unseen.is_none(), || unseen.unwrap_or_default());
+        }
         self.transactions_ended();
         self.applications_ended();
         self.cycles.judge(&mut self.tally);

@@ -116,6 +116,14 @@ impl Judge<'_> {
         })
     }
 
+    /// Whether a member still reads what the partition's former owner has read before it.
+    pub fn is_any_member_behind(&self) -> bool {
+        let members = self.workload.members.iter().filter(|one| !self.is_gone(one.process));
+        let members: Vec<u32> = members.map(|member| member.number).collect();
+        let checkers = self.watch.checkers.as_ref().filter(|_| self.survivors.can_do_everything());
+        checkers.is_some_and(|it| it.is_any_behind(|consumer| members.contains(&consumer)))
+    }
+
     /// Up to which offset there is something to read, by topic and partition; -1 for nothing.
     fn due_to_readers(&self) -> Vec<Vec<i64>> {
         let mut due = self.workload.acked.clone();

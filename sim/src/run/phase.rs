@@ -374,8 +374,10 @@ impl Run {
         let missing = judge.unprocessed().or_else(|| judge.unread());
         let missing = missing.or_else(|| judge.unfinished());
         if pending == 0 && missing.is_none() {
-            self.check_the_end();
-            self.phase = Phase::Over;
+            if self.world.now() >= until || !judge.is_any_member_behind() {
+                self.check_the_end();
+                self.phase = Phase::Over;
+            }
             return;
         }
         if self.world.now() >= until {
