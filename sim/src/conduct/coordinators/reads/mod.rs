@@ -101,7 +101,11 @@ impl Read {
     fn judge(&self, given: &Response, at_once: bool, broker: &Broker, court: &mut Court<'_>) {
         let Read { request, due, .. } = self;
         let failures = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
-        if !at_once && errors(given).iter().any(|error| failures.contains(error)) {
+        let has_failed = errors(given).iter().any(|error| failures.contains(error));
+        // A list has only the first error of all its coordinators, which may hide such a failure.
+        let is_list = matches!(due, Response::ListGroups(_) | Response::ListTransactions(_));
+        let may_hide = is_list && errors(due) != [ErrorCode::None] && errors(given) == errors(due);
+        if !at_once && (has_failed || may_hide) {
             return;
         }
         let is_right = given == due;
