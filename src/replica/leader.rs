@@ -12,6 +12,7 @@ use crate::log::{Appended, Marker};
 use crate::machine::Effects;
 use crate::message::fetch::FetchPartition;
 use crate::message::produce::Acks;
+use crate::record::BatchHeader;
 use crate::replica::isr::Isr;
 use crate::replica::remote::Remote;
 use crate::replica::{Context, Replica, Role};
@@ -178,8 +179,8 @@ impl Replica {
     /// Appends a batch of this broker's own coordinator, as with acks=all.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS` or `KAFKA_STORAGE_ERROR`; nothing was
-    /// appended then.
+    /// `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS`, `INVALID_PRODUCER_EPOCH` or
+    /// `KAFKA_STORAGE_ERROR`; nothing was appended then.
     pub fn append_own(
         &mut self,
         ctx: &Context<'_>,
@@ -191,6 +192,14 @@ impl Replica {
         };
         if leader.isr.committed().len() < self.acks_min_isr(ctx) {
             return Err(ErrorCode::NotEnoughReplicas);
+        }
+        // KIP-98: a transaction's offsets are fenced like its records. A coordinator that was
+        // replaced may have agreed to them after the marker, and no other one would follow.
+        if let Ok(header) = BatchHeader::parse(batch)
+            && let Some(producer) = self.log.producers().get(header.producer_id)
+            && header.producer_epoch < producer.epoch
+        {
+            return Err(ErrorCode::InvalidProducerEpoch);
         }
         let appended = self.log.append_own(self.leader_epoch, batch, out)?;
         self.changes.end_offset = true;

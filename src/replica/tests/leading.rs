@@ -1,6 +1,7 @@
 //! Appends, the high watermark and acknowledgements.
 
 use super::*;
+use crate::ids::{ProducerEpoch, ProducerId};
 
 #[test]
 fn only_a_leader_appends() {
@@ -149,4 +150,20 @@ fn the_high_watermark_never_falls_at_a_leader() {
     b1.serve(&world, (b2.node, b2.epoch), &early);
     b1.put(&world, "b");
     assert_eq!(b1.hw(), 1);
+}
+
+#[test]
+fn a_coordinator_writes_nothing_for_a_producer_that_is_fenced() {
+    let world = World::new(1);
+    let [mut b1, _, _] = world.cluster();
+    let mut write = |epoch| {
+        let builder = Builder::new().producer(ProducerId(1), ProducerEpoch(epoch), -1);
+        let mut builder = builder.transactional();
+        builder.append(Timestamp(5), Some(b"k"), Some(b"v"));
+        let ctx = b1.ctx(&world);
+        b1.replica.append_own(&ctx, &builder.build(), &mut Effects::new()).map(|it| it.base)
+    };
+    assert_eq!(write(3), Ok(Offset(0)));
+    assert_eq!(write(2), Err(ErrorCode::InvalidProducerEpoch));
+    assert_eq!(write(3), Ok(Offset(1)));
 }

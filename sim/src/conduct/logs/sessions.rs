@@ -167,7 +167,7 @@ impl Sessions {
         let is_due = batch.sequence == next
             || (session.window.is_empty() && batch.producer_epoch == session.epoch);
         // A coordinator's own batches are not numbered.
-        batch.sequence < 0 || (batch.producer_epoch >= session.epoch && is_due)
+        batch.producer_epoch >= session.epoch && (batch.sequence < 0 || is_due)
     }
 
     pub fn is_known(&self, id: ProducerId, log: &Log) -> bool {
