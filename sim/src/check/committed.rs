@@ -40,7 +40,7 @@ impl Checkers {
         batch: &ShadowBatch,
         header: &BatchHeader,
     ) -> Option<Closed> {
-        let is_stale = self.is_stale_marker(id, header);
+        let is_stale = self.is_of_lost_epoch(id, header);
         let Checkers { settings, tally, partitions, history, reborn, image, .. } = self;
         let (transactions, applications) = (&mut self.transactions, &self.applications);
         let partition = partitions.get_mut(&id)?;
@@ -53,6 +53,7 @@ impl Checkers {
         }
         let from_birth = !reborn.contains_key(&id.topic);
         let sequences = (settings.sequence_max, from_birth);
+        partition.sessions.expire(header, settings.producer_expiration);
         partition.sessions.committed(id, batch, header, sequences, tally);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
@@ -68,13 +69,15 @@ impl Checkers {
         Some(closed)
     }
 
-    /// Whether a marker has an older epoch than its producer. Coordinators write such markers if
-    /// their log has lost the newer epochs, with more than the protocol promises to survive.
-    fn is_stale_marker(&self, id: PartitionId, header: &BatchHeader) -> bool {
-        let known = self.partitions.get(&id).and_then(|it| it.sessions.epoch(header.producer_id));
+    /// Whether a transaction's batch or marker is of an epoch that its producer has had before.
+    /// Coordinators give one out again if their log has lost it, with more than the protocol
+    /// promises to survive. A partition that has forgotten the producer cannot tell.
+    fn is_of_lost_epoch(&self, id: PartitionId, header: &BatchHeader) -> bool {
+        let Some(sessions) = self.partitions.get(&id).map(|it| &it.sessions) else { return false };
+        let is_older = || sessions.epoch(header.producer_id) > Some(header.producer_epoch);
         let mut shards = self.partitions.iter().filter(|(_, shadow)| shadow.excused);
-        header.is_control()
-            && known.is_some_and(|epoch| epoch > header.producer_epoch)
+        header.is_transactional()
+            && (is_older() || sessions.refuses(header).is_some())
             && shards.any(|(id, _)| {
                 seedlog::coordinator::kind_of(&self.image, *id)
                     == Some(CoordinatorKind::Transaction)

@@ -22,6 +22,8 @@ pub enum Hole {
     LateMarker,
     #[strum(to_string = "late-member")]
     LateMember,
+    #[strum(to_string = "replaced-coordinator")]
+    ReplacedCoordinator,
 }
 
 impl Hole {
@@ -47,6 +49,9 @@ impl Hole {
             }
             Hole::LateMember => {
                 "a heartbeat or a JoinGroup came after a later one of its member, and gave up a partition that the member held by then"
+            }
+            Hole::ReplacedCoordinator => {
+                "a coordinator had not heard that it was replaced, and took a request of a producer from before KIP-890 for one of an earlier transaction"
             }
             Hole::LateEnd => {
                 "a request for the end of a transaction came late and ended the producer's next one (KAFKA-17754)"

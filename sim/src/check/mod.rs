@@ -74,6 +74,8 @@ pub struct CheckSettings {
     pub promises: Promises,
     /// The highest sequence number; 0 comes next.
     pub sequence_max: i32,
+    /// `producer.id.expiration.ms`.
+    pub producer_expiration: Duration,
     /// Whether partitions keep eligible leader replicas (KIP-966).
     pub elr_enabled: bool,
     /// The `isolation.level` of consumers.

@@ -328,6 +328,12 @@ impl Partition {
         leader.is_some_and(|replica| last < replica.anew)
     }
 
+    /// The last epoch in which a broker has led, unless that was long ago.
+    #[must_use]
+    pub fn last_led_by(&self, node: NodeId) -> Option<LeaderEpoch> {
+        self.leaders.iter().rfind(|(_, leader)| **leader == node).map(|(epoch, _)| *epoch)
+    }
+
     pub fn leader_started(
         &mut self,
         node: NodeId,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog::ids::{Offset, PartitionId, ProducerEpoch, ProducerId};
 use seedlog::record::BatchHeader;
+use seedlog::time::{Duration, Timestamp};
 
 use super::shadow::ShadowBatch;
 use super::tally::{Check, Tally};
@@ -24,8 +25,9 @@ struct Session {
     epoch: ProducerEpoch,
     /// The sequence that must come next.
     next: i32,
-    /// Where its last batch is.
+    /// Where its last batch is, and the time that it shows.
     last: Offset,
+    timestamp: Timestamp,
 }
 
 /// For reports: who wrote what.
@@ -108,8 +110,22 @@ impl Sessions {
         let ring = i64::from(sequence_max) + 1;
         let next = (i64::from(first) + i64::from(header.record_count)).rem_euclid(ring);
         let next = i32::try_from(next).expect("below the ring's size");
-        let last = batch.last;
-        self.by_producer.insert(header.producer_id, Session { epoch, next, last });
+        let (last, timestamp) = (batch.last, header.max_timestamp);
+        self.by_producer.insert(header.producer_id, Session { epoch, next, last, timestamp });
+    }
+
+    /// A marker shows its leader's clock. If by that the producer has been silent for
+    /// `producer.id.expiration.ms`, the leader may have taken a late one of an older epoch.
+    pub fn expire(&mut self, header: &BatchHeader, expiration: Duration) {
+        let is_forgotten = |session: &Session| {
+            header.producer_epoch < session.epoch
+                && session.timestamp <= header.max_timestamp.saturating_sub(expiration)
+        };
+        if header.is_control()
+            && self.by_producer.get(&header.producer_id).is_some_and(is_forgotten)
+        {
+            self.by_producer.remove(&header.producer_id);
+        }
     }
 
     /// The newest epoch of a producer here.
@@ -138,13 +154,14 @@ impl Sessions {
         header: &BatchHeader,
         tally: &mut Tally,
     ) {
-        let (epoch, last) = (header.producer_epoch, batch.last);
-        let new = Session { epoch, next: 0, last };
+        let (epoch, last, timestamp) = (header.producer_epoch, batch.last, header.max_timestamp);
+        let new = Session { epoch, next: 0, last, timestamp };
         let session = self.by_producer.entry(header.producer_id).or_insert(new);
         tally.expect(Check::ProducerEpochMonotone, epoch >= session.epoch, || {
             out_of_turn(id, batch, header, Some(*session))
         });
-        *session = if epoch > session.epoch { new } else { Session { last, ..*session } };
+        *session =
+            if epoch > session.epoch { new } else { Session { last, timestamp, ..*session } };
     }
 
     /// No replica has what was committed below `start` any more. If many producers are known, those

@@ -43,6 +43,7 @@ impl Checkers {
     ) {
         self.transactions.ends.arrived(self.tally.event(), request);
         self.transactions.markers.arrived(self.tally.event(), request);
+        self.transactions.old_requests.arrived((node, from, correlation), request);
         if let Request::Produce(produce) = &**request {
             let batches = produce.partitions.iter().flat_map(|it| it.records.chunks());
             let records = batches.filter_map(ShadowBatch::read).flat_map(|batch| {

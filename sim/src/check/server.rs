@@ -197,6 +197,11 @@ impl Checkers {
             && answer.error.is_ok()
         {
             self.producer_answered(answer.producer_id, answer.producer_epoch);
+        } else if let Response::AddPartitionsToTxn(_)
+        | Response::AddOffsetsToTxn(_)
+        | Response::EndTxn(_) = response
+        {
+            self.coordinator_answered((node, to.0, to.1), response);
         } else if let Response::OffsetFetch(_)
         | Response::OffsetCommit(_)
         | Response::TxnOffsetCommit(_)

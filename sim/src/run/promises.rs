@@ -99,6 +99,7 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
             durable: acks_all,
         },
         sequence_max: scenario.broker.sequence_max,
+        producer_expiration: scenario.broker.producer_id_expiration,
         elr_enabled: scenario.controller.eligible_leader_replicas,
         isolation: scenario.consumer.isolation_level,
         reset: scenario.consumer.auto_offset_reset,

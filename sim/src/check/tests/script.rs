@@ -56,6 +56,7 @@ impl Script {
             voters: vec![C1, C2, C3],
             promises,
             sequence_max: i32::MAX,
+            producer_expiration: Duration::from_secs(86_400),
             elr_enabled: true,
             isolation: IsolationLevel::ReadCommitted,
             reset: OffsetReset::Earliest,

@@ -43,6 +43,8 @@ struct Durable {
     epoch: ProducerEpoch,
     offset: Offset,
     since: Instant,
+    /// The epoch of the coordinator that wrote it.
+    written_in: LeaderEpoch,
 }
 
 /// The transaction that a decision ends: its producer and its partitions.
@@ -65,6 +67,8 @@ pub struct Decided {
     pub partitions: Arc<[(TopicName, i32)]>,
     /// Where it is in the coordinator's log.
     pub at: Offset,
+    /// The epoch of the coordinator that wrote it.
+    pub written_in: LeaderEpoch,
 }
 
 /// Whether one state may follow another. KIP-890 also allows to abort an empty transaction.
@@ -183,7 +187,8 @@ impl CoordinatorLog {
         }
         let (producer, epoch) = (note.producer_id, note.producer_epoch);
         let (state, offset, since) = (note.to, note.offset, tally.now());
-        let durable = Durable { state, producer, epoch, offset, since };
+        let written_in = note.coordinator_epoch;
+        let durable = Durable { state, producer, epoch, offset, since, written_in };
         self.states.insert(Arc::clone(id), durable);
         let Some(commit) = note.to.decision() else { return };
         if self.decisions.len() > 2 * PRODUCERS {
@@ -195,6 +200,7 @@ impl CoordinatorLog {
             commit,
             partitions: Arc::clone(&note.partitions),
             at: note.offset,
+            written_in,
         });
         if decisions.len() > REMEMBERED {
             decisions.pop_front();
@@ -208,6 +214,12 @@ impl CoordinatorLog {
         known.map_or((false, Instant::ZERO), |known| {
             (known.state == TransactionState::Ongoing, known.since)
         })
+    }
+
+    /// The epoch of the coordinator that wrote the last record of a transactional id.
+    #[must_use]
+    pub fn written_in(&self, transactional_id: &str) -> Option<LeaderEpoch> {
+        self.states.get(transactional_id).map(|known| known.written_in)
     }
 
     /// T2. Finds the decision that a marker carries out, and compares the two. A marker that ends

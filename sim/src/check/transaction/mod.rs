@@ -10,6 +10,7 @@ mod fencing;
 mod late;
 mod late_marker;
 mod partial;
+mod replaced;
 mod view;
 
 use std::sync::Arc;
@@ -52,6 +53,7 @@ pub struct Transactions {
     partial: partial::PartialCommits,
     pub ends: late::Ends,
     pub markers: late_marker::Markers,
+    pub old_requests: replaced::OldRequests,
 }
 
 impl Transactions {
