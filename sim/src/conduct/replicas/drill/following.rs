@@ -162,12 +162,12 @@ impl Drill {
         if is_stuck { self.rest(ErrorCode::UnknownServerError) } else { Fetched::Truncated }
     }
 
-    /// Its leader's log begins behind its end, or ends before it (KIP-106).
+    /// Its leader's log begins behind all its records, or ends before it (KIP-106).
     fn go_out_of_range(&mut self, told: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         told.error = ErrorCode::OffsetOutOfRange;
         told.diverging = Some(leader).filter(|_| self.stage.rng.chance(7, 8));
         let (start, end) = (told.log_start_offset, self.log.end_offset());
-        if start <= end {
+        if start < end || start == self.log.start_offset() {
             let shorter = told.diverging.filter(|leader| leader.offset < end);
             return match shorter {
                 Some(leader) => self.cut(leader.offset),
@@ -179,10 +179,12 @@ impl Drill {
         let epoch = self.stage.state.leader_epoch;
         leaders.append_own(epoch, &marker, &mut Effects::new()).expect("its disk is not lost");
         let file = |offset| leaders.producers().encode(LogPoint { epoch, offset });
-        let files = [file(start), file(start), Bytes::new(), file(end), file(start).slice(1..)];
+        let files =
+            [file(start), file(start), Bytes::new(), file(start + 1), file(start).slice(1..)];
         let kind = self.stage.rng.index(files.len());
         told.records = Records::Inline(vec![files[kind].clone()]);
         let producers = match kind {
+            _ if self.high_watermark == start => self.log.producers().clone(),
             _ if !self.stage.world.config.replica_fetch_producer_state => Producers::default(),
             0 | 1 => leaders.producers().clone(),
             2 => Producers::default(),
