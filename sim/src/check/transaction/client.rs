@@ -163,6 +163,11 @@ impl Clients {
         self.transaction(id).asked = Some(decision);
     }
 
+    /// The partition in which a marker has first ended records of a transaction.
+    pub fn first_marked(&self, id: TransactionRef) -> Option<PartitionId> {
+        self.transactions.get(&id)?.fate.map(|(_, partition, _)| partition)
+    }
+
     /// The application has its answer. `placed`: whether a record, acknowledged by that partition,
     /// is in a committed log, or may have been.
     pub fn ended(

@@ -233,6 +233,10 @@ impl Checkers {
         let Checkers { transactions, groups, history, partitions, image, tally, .. } = self;
         let excused = |id: PartitionId| partitions.get(&id).is_none_or(|log| log.excused);
         let Transactions { clients, views, .. } = transactions;
+        // A hole may open between the marker and the answer.
+        if tally.holes.any() && clients.first_marked(transaction).is_some_and(excused) {
+            return;
+        }
         // Retention may delete a record before its transaction ends.
         let is_open =
             |record, id: PartitionId| views.get(&id).is_some_and(|view| view.is_open(record));
