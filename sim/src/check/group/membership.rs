@@ -238,7 +238,8 @@ impl Membership {
         });
         let late =
             |believer: &Believer| believer.is_static && believer.generation < note.generation;
-        let other = others.find(|(_, other)| current(&other.member) && !late(other));
+        // The one that is late may also be the last to hear of its assignment.
+        let other = others.find(|(_, other)| current(&other.member) && !late(other) && !late(new));
         let is_disowned = |it: &Believer| self.claims.is_disowned(&it.member, partition);
         if other.is_some_and(|(_, other)| is_disowned(other) || is_disowned(new))
             && tally.holes.excuse(Hole::LateMember)
