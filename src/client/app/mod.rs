@@ -177,6 +177,13 @@ impl<P: Processor> App<P> {
         self.engine.close();
     }
 
+    /// Each step ends with this, also the last one: nothing that was counted is lost.
+    fn note_counters(&mut self, out: &mut Effects) {
+        if let Some(note) = self.engine.counted() {
+            out.note(Event::Application(Arc::new(note)));
+        }
+    }
+
     /// Passes calls and outcomes between the engine and its clients, until neither has more.
     fn settle(&mut self, now: Now, mut inbox: Inbox, out: &mut Effects) {
         for turn in 0.. {
@@ -195,6 +202,7 @@ impl<P: Processor> App<P> {
                 out.note(Event::Application(Arc::new(note)));
             }
             if todo.ends {
+                self.note_counters(out);
                 self.closed = true;
                 return out.push(Effect::Halt);
             }
@@ -205,9 +213,7 @@ impl<P: Processor> App<P> {
                 break;
             }
         }
-        if let Some(note) = self.engine.counted() {
-            out.note(Event::Application(Arc::new(note)));
-        }
+        self.note_counters(out);
         if self.engine.closing == Closing::Done
             && let Some(call) = self.closing.take()
         {
