@@ -22,6 +22,8 @@ pub enum Hole {
     LateMarker,
     #[strum(to_string = "late-member")]
     LateMember,
+    #[strum(to_string = "late-commit")]
+    LateCommit,
     #[strum(to_string = "replaced-coordinator")]
     ReplacedCoordinator,
 }
@@ -46,6 +48,9 @@ impl Hole {
             }
             Hole::LateMarker => {
                 "a marker for a producer from before KIP-890 came late and ended its next transaction in one partition (KAFKA-19446)"
+            }
+            Hole::LateCommit => {
+                "a commit came after a later one of its member, and took a group back that is to process each record at most once"
             }
             Hole::LateMember => {
                 "a heartbeat or a JoinGroup came after a later one of its member, and gave up a partition that the member held by then"
@@ -78,6 +83,12 @@ impl Holes {
     pub fn excuse(&mut self, hole: Hole) -> bool {
         *self.counts.entry(hole).or_default() += 1;
         !self.shown
+    }
+
+    /// Whether something is not judged any more.
+    #[must_use]
+    pub fn has_excused(&self) -> bool {
+        self.any() && !self.shown
     }
 
     #[must_use]

@@ -22,6 +22,9 @@ pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
         checkers.doubt_clocks();
     }
     for app in &scenario.apps {
+        if app.promise() == Promise::AtMostOnce {
+            checkers.watch_set_backs(&app.group);
+        }
         checkers.watch(Box::new(Counted::new(app)));
         app.kind.invariants(app).into_iter().for_each(|invariant| checkers.watch(invariant));
     }

@@ -98,6 +98,8 @@ struct WatchedApp {
     inputs: BTreeMap<TopicPosition, Vec<usize>>,
     processed: BTreeSet<TopicPosition>,
     outputs: IndexMap<Output, OutputCount, FxBuildHasher>,
+    /// A hole has taken its group back.
+    is_set_back: bool,
 }
 
 /// All applications that have a duty.
@@ -112,6 +114,7 @@ impl Duties {
             inputs: BTreeMap::new(),
             processed: BTreeSet::new(),
             outputs: IndexMap::default(),
+            is_set_back: false,
         };
         Duties(duties.iter().map(watched).collect())
     }
@@ -144,6 +147,12 @@ impl Duties {
             } else if watched.duty.makes.is_some() && watched.duty.outputs.contains(visible.topic) {
                 watched.made(visible, tally);
             }
+        }
+    }
+
+    pub fn set_back(&mut self, group: &str) {
+        for watched in self.0.iter_mut().filter(|each| *each.duty.group == *group) {
+            watched.is_set_back = true;
         }
     }
 
@@ -227,7 +236,7 @@ impl WatchedApp {
         count.made += 1;
         let before = count.output.replace(here.clone());
         let OutputCount { due, made, input, .. } = &*count;
-        let once = self.duty.promise != Promise::AtLeastOnce;
+        let once = self.duty.promise != Promise::AtLeastOnce && !self.is_set_back;
         let holds = *due > 0 && (*made <= *due || !once);
         tally.expect(Check::ExactlyOnce, holds, || match (input, before) {
             (Some(input), Some(before)) => format!(
@@ -267,7 +276,7 @@ impl WatchedApp {
     /// A2. At most once, nothing is processed twice.
     fn processed(&mut self, input: TopicPosition, tally: &mut Tally) {
         let again = self.processed.contains(&input);
-        if self.duty.promise == Promise::AtMostOnce {
+        if self.duty.promise == Promise::AtMostOnce && !self.is_set_back {
             let group = &self.duty.group;
             tally.expect(Check::ExactlyOnce, !again, || {
                 format!("group {group:?} has processed {} twice", at(&input))

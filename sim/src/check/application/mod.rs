@@ -66,6 +66,13 @@ impl Applications {
         !self.invariants.is_empty()
     }
 
+    /// A hole has taken a group back, so it may process records twice. Nobody knows which of the
+    /// users' invariants rest on that.
+    pub fn set_back(&mut self, group: &str) {
+        self.duties.set_back(group);
+        self.invariants.lost(true);
+    }
+
     /// Whether the records of a topic are looked at.
     pub fn watches(&self, topic: &TopicName) -> bool {
         let owes = self.duties.watches(topic);
@@ -137,7 +144,7 @@ impl Checkers {
                 is_new = true;
                 let (partition, at) = (id.partition, tally.now());
                 let visible = Visible { topic, partition, record, at };
-                if !tally.holes.any() {
+                if !tally.holes.has_excused() {
                     applications.pipelines.visible(&visible, header.producer_id, tally);
                 }
                 if !is_lost {
@@ -202,7 +209,7 @@ impl Checkers {
             id.and_then(|id| partitions.get(&id)).is_some_and(|shadow| shadow.is_gone(offset))
         };
         // After a hole their outputs are not looked at.
-        if !tally.holes.any() {
+        if !tally.holes.has_excused() {
             applications.pipelines.ended(judged, groups, is_gone, tally);
         }
         applications.duties.ended(judged, groups, is_gone, tally);

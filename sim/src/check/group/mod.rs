@@ -8,6 +8,7 @@ mod membership;
 mod offsets;
 mod requests;
 mod resets;
+mod set_back;
 
 use std::sync::Arc;
 
@@ -17,15 +18,16 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::op::{Outcome, Position, Rebalance};
 use seedlog::record::BatchHeader;
 
-use super::Checkers;
 use super::shadow::ShadowBatch;
 use super::transaction::Closed;
+use super::{Checkers, Hole};
 use epochs::CoordinatorEpochs;
 use generations::Generations;
 use membership::Membership;
 use offsets::Offsets;
 use requests::Requests;
 use resets::Resets;
+use set_back::SetBacks;
 
 /// The last character of the names of stray clients. Unicode keeps it out of all text, for the use
 /// of programs, so no name of a user's has it.
@@ -49,6 +51,7 @@ pub struct Groups {
     requests: Requests,
     generations: Generations,
     resets: Resets,
+    set_backs: SetBacks,
 }
 
 impl Groups {
@@ -88,6 +91,11 @@ impl Checkers {
     pub fn rebalanced(&mut self, client: u32, group: &str, change: &Rebalance) {
         let judges = !self.is_shard_excused(group);
         self.groups.membership.rebalanced(client, group, change, judges.then_some(&mut self.tally));
+    }
+
+    /// A group promises to deliver at most once, which a late commit can break.
+    pub fn watch_set_backs(&mut self, group: &Arc<str>) {
+        self.groups.set_backs.watch(group);
     }
 
     /// A member is gone: its process died, or its application has left the group.
@@ -173,7 +181,13 @@ impl Checkers {
             }
             None if header.is_control() => {}
             None => {
-                offsets.written(shard.partition, batch, header, event);
+                for (key, from, to) in offsets.written(shard.partition, batch, header, event) {
+                    if self.groups.set_backs.is_late(&key, from, to)
+                        && self.tally.holes.excuse(Hole::LateCommit)
+                    {
+                        self.applications.set_back(&key.0);
+                    }
+                }
                 self.groups.generations.written(batch, &mut self.tally);
             }
         }

@@ -171,8 +171,16 @@ fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, tally: &m
 }
 
 impl Offsets {
-    /// A data batch of a shard was committed.
-    pub fn written(&mut self, shard: i32, batch: &ShadowBatch, header: &BatchHeader, event: u64) {
+    /// A data batch of a shard was committed. Returns the offsets that fall by it, from where and
+    /// to where.
+    pub fn written(
+        &mut self,
+        shard: i32,
+        batch: &ShadowBatch,
+        header: &BatchHeader,
+        event: u64,
+    ) -> Vec<(Key, Offset, Offset)> {
+        let mut fallen = Vec::new();
         for record in records(&batch.bytes).unwrap_or_default() {
             let Some(key) = record.key else { continue };
             let Ok(Some((key, offset))) = read(&key, record.value.as_deref()) else { continue };
@@ -186,9 +194,14 @@ impl Offsets {
                         staged.retain(|(other, _)| *other != key);
                     }
                 }
+                let before = self.kept.get(&key).and_then(|kept| kept.now);
+                if let Some(before) = before.filter(|before| offset < before.offset) {
+                    fallen.push((key.clone(), before.offset, offset));
+                }
                 self.kept.entry(key).or_default().apply(commit, event);
             }
         }
+        fallen
     }
 
     /// A marker ended a transaction on a shard. Returns the offsets that it moves, from where and

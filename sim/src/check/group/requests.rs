@@ -6,7 +6,8 @@ use std::sync::Arc;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ConnId, CorrelationId, NodeId, Offset, PartitionId, TopicName, TopicRef};
 use seedlog::message::commit::{
-    CommittedPartition, Committer, FetchedGroup, FetchedOffset, OffsetFetchResponse,
+    CommittedPartition, Committer, FetchedGroup, FetchedOffset, OffsetCommitRequest,
+    OffsetFetchResponse,
 };
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::group::SyncGroupRequest;
@@ -17,6 +18,7 @@ use super::super::Checkers;
 use super::super::tally::Check;
 use super::super::words;
 use super::late::Claim;
+use super::set_back::AskedCommit;
 
 /// Requests remembered that have no answer yet, oldest forgotten first.
 const REMEMBERED: usize = 1 << 10;
@@ -113,6 +115,7 @@ impl Checkers {
             kind = RequestKind::Claim(claim);
             None
         } else if let Request::OffsetCommit(commit) = request {
+            self.commit_requested(commit, correlation);
             Some((&commit.committer, &commit.partitions))
         } else if let Request::TxnOffsetCommit(commit) = request {
             Some((&commit.committer, &commit.partitions))
@@ -130,6 +133,18 @@ impl Checkers {
         let applied = self.nodes.get(&node).map_or(Offset::NONE, |node| node.applied);
         let question = Question { event, applied, kind };
         self.groups.requests.add((node, from, correlation), question);
+    }
+
+    fn commit_requested(&mut self, commit: &OffsetCommitRequest, number: CorrelationId) {
+        let Committer { group, member, .. } = &commit.committer;
+        if !self.groups.set_backs.watches(group) {
+            return;
+        }
+        for asked in &commit.partitions {
+            let Some(topic) = topic_name(&self.image, &asked.topic) else { continue };
+            let commit = AskedCommit { member: Arc::clone(member), number, offset: asked.offset };
+            self.groups.set_backs.asked((Arc::clone(group), (topic, asked.partition)), commit);
+        }
     }
 
     fn is_stale(&self, by: &Committer, partitions: &[CommittedPartition]) -> bool {
