@@ -131,6 +131,9 @@ impl Room for Fetchers {
 
     fn check(&self) {
         assert!(self.awake.is_empty() && self.failed.is_empty(), "a step leaves nothing to do");
+        let is_followed = |leader| self.leaders.contains_key(leader);
+        assert!(self.dial_at.keys().all(is_followed), "only a followed leader is dialled again");
+        assert_eq!(self.followed.is_empty(), self.leaders.is_empty(), "fetchers end together");
     }
 }
 
