@@ -21,6 +21,7 @@ mod clients;
 mod controller;
 mod coordinators;
 mod court;
+mod leftovers;
 mod logs;
 mod operators;
 mod quorum;
@@ -28,7 +29,6 @@ mod replicas;
 mod requests;
 #[cfg(test)]
 mod tests;
-mod wakes;
 mod writes;
 
 use std::sync::Arc;
@@ -42,11 +42,11 @@ use self::clients::Clients;
 use self::controller::Decisions;
 use self::coordinators::Coordinators;
 use self::court::{Court, Debts, Step};
+use self::leftovers::Wakes;
 use self::logs::Logs;
 use self::quorum::Voter;
 use self::replicas::Leaderships;
 use self::requests::Requests;
-use self::wakes::Wakes;
 use self::writes::Writes;
 use crate::check::Checkers;
 use crate::cluster::{Cluster, Process};
@@ -146,6 +146,7 @@ impl Conduct {
             seen.coordinators.step(&step, broker, &seen.requests, court);
             seen.logs.step(&step, broker, court);
         } else if let Some(controller) = machine.controller() {
+            leftovers::answers_nobody_in_vain(&step, court);
             seen.voter.step(&step, controller.raft(), &seen.requests, court);
             seen.decisions.step(&step, controller, &seen.requests, court);
         }

@@ -41,6 +41,7 @@ pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut C
     for answer in step.answers.iter().filter(|_| is_steady) {
         judge(answer, broker, court);
     }
+    step.answers.iter().for_each(|answer| produce::names_no_offset(answer.response, court));
     if (step.is_audit || step.applies_metadata()) && !broker.is_shutting_down() {
         for (_, request) in requests.waiting().filter(|(conn, _)| !requests.has_new_log(*conn)) {
             let what = request.api().name();

@@ -5,6 +5,7 @@ use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;
 use seedlog::error::ErrorCode;
 use seedlog::ids::Offset;
+use seedlog::message::Response;
 use seedlog::message::produce::{Acks, ProduceRequest, ProduceResponse};
 use seedlog::record::{self, BatchHeader};
 use seedlog::replica::Replica;
@@ -53,6 +54,20 @@ pub fn judge(
             "has no cause to answer a batch for {} with error {:?}",
             own.id(),
             told.error
+        );
+    }
+}
+
+/// A broker that has stopped leading cannot tell where a batch is, if anywhere.
+pub fn names_no_offset(response: &Response, court: &mut Court<'_>) {
+    let Response::Produce(told) = response else { return };
+    for told in told.partitions.iter().filter(|it| it.error == ErrorCode::NotLeaderOrFollower) {
+        let offset = told.base_offset;
+        rule!(
+            court,
+            TrueAnswer,
+            offset == Offset::NONE,
+            "does not lead, and names offset {offset}"
         );
     }
 }

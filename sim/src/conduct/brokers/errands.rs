@@ -91,6 +91,12 @@ impl Errands {
         self.controller
     }
 
+    /// When it has to report at the latest, unless it waits for a connection or an answer.
+    pub fn next_report(&self) -> Option<Instant> {
+        let Reports { conn, in_flight_since, due: (_, latest), .. } = self.reports;
+        (conn.is_some() && in_flight_since.is_none()).then_some(latest)
+    }
+
     fn is_caught_up(&self) -> bool {
         self.epoch.zip(self.applied).is_some_and(|(epoch, applied)| applied.0 >= epoch.0)
     }

@@ -81,7 +81,9 @@ fn patience(request: &Request, step: &Step<'_>) -> Option<Duration> {
 impl Forwards {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         let now = step.now.mono;
+        let (old_ids, wanted) = (self.ids, self.wanted_ids());
         let decided = self.hears(step);
+        let new_ids = (self.ids != old_ids).then(|| self.ids.1.0 - self.ids.0.0);
         for conn in closed(step) {
             self.conn.take_if(|own| *own == conn);
             let all = self.waiting.iter_mut().map(|it| &mut it.attempts);
@@ -104,6 +106,9 @@ impl Forwards {
             rule!(court, AnsweredInTime, may, "has no cause to answer {:?}", answer.response);
         }
         self.waiting.retain(|it| requests.is_waiting(it.turn));
+        if let Some(count) = new_ids.filter(|_| step.begun.is_empty()) {
+            self.uses_block(wanted.saturating_sub(count.try_into().unwrap_or(0)), step, court);
+        }
         step.effects.iter().for_each(|effect| self.sends(effect, now, court));
         for Waiting { turn, request, until, attempts } in &self.waiting {
             let wants_id = matches!(**request, Request::InitProducerId(_));
@@ -118,6 +123,18 @@ impl Forwards {
                 "neither answers {request:?} nor asks the controller"
             );
         }
+    }
+
+    /// How many producers wait for an id.
+    fn wanted_ids(&self) -> usize {
+        self.waiting.iter().filter(|it| matches!(*it.request, Request::InitProducerId(_))).count()
+    }
+
+    /// A new block goes to those who wait, and another one is asked for only for those `left`.
+    fn uses_block(&self, left: usize, step: &Step<'_>, court: &mut Court<'_>) {
+        let asks = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
+        let may = self.wanted_ids() == left && (left > 0 || !asks);
+        rule!(court, AnsweredInTime, may, "does not use its new block of producer ids");
     }
 
     /// Gives the controller's last word on a request.

@@ -5,8 +5,10 @@ use seedlog::broker::Broker;
 use seedlog::event::Event;
 use seedlog::ids::BrokerEpoch;
 use seedlog::machine::{Effect, Effects, FileKey, Input, Machine as _, Survived};
+use seedlog::message::admin::ConfigResource;
 use seedlog::message::{Request, Response};
 use seedlog::record;
+use seedlog::time::Duration;
 
 use super::links::{Links, Purpose};
 use super::{METADATA_LOG, Moment};
@@ -77,6 +79,7 @@ impl Life {
             rule!(court, JustController, !is_silent, "does not say that it has caught up");
         }
         self.notes_fencing(at, court);
+        has_settings(at, court);
     }
 
     fn registers(&self, at: Moment<'_>, court: &mut Court<'_>) {
@@ -95,6 +98,24 @@ impl Life {
         let due = has_changed.then_some(Event::Fenced { fenced: !is_unfenced });
         let noted = at.step.notes().find(|note| matches!(note, Event::Fenced { .. }));
         rule!(court, JustController, noted == due.as_ref(), "notes {noted:?}, not {due:?}");
+    }
+}
+
+/// Its logs have the settings of its metadata at once.
+fn has_settings(at: Moment<'_>, court: &mut Court<'_>) {
+    let image = at.broker.image();
+    let own = Some(at.broker.setup().server.node);
+    let set = [own, None].into_iter().find_map(|node| {
+        image.configs.get(&ConfigResource::Broker(node))?.get("producer.id.expiration.ms")
+    });
+    let set = set.and_then(|millis| millis.parse().ok()).map(Duration::from_millis);
+    let expiration = set.unwrap_or(at.config().producer_id_expiration);
+    for (id, own) in at.broker.replicas() {
+        let config = own.log().config();
+        let has = Some(&config.topic) == image.topic_config(id.topic)
+            && config.producer_id_expiration == expiration
+            && config.codecs.is_some();
+        rule!(court, LogKeeping, has, "has other settings of {id} than its metadata");
     }
 }
 

@@ -121,6 +121,9 @@ impl Server {
         if has_left {
             return;
         }
+        if let Some(due) = self.errands.next_report().filter(|_| at.step.is_audit) {
+            rule!(court, JustController, at.wakes_by(due), "would sleep beyond its next heartbeat");
+        }
         self.creations.step(at, &self.links, court);
         self.fetchers.step(at, &self.links, court);
         self.shards.step(at, court);

@@ -1,11 +1,11 @@
 //! D1: a broker does what is due when it is woken, and answers nobody who has hung up.
 
-use seedlog::machine::Effect;
-use seedlog::message::{Request, Response};
+use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
 
 use super::Moment;
 use crate::conduct::court::Court;
+use crate::conduct::leftovers::answers_nobody_in_vain;
 use crate::conduct::requests::Turn;
 
 #[derive(Clone, Default)]
@@ -18,12 +18,7 @@ pub struct Waits {
 
 impl Waits {
     pub fn step(&mut self, at: Moment<'_>, has_left: bool, court: &mut Court<'_>) {
-        let given = at.step.effects.iter().filter(
-            |effect| matches!(effect, Effect::Respond { response, .. } if !is_of_round(response)),
-        );
-        if given.count() != at.step.answers.iter().filter(|it| !is_of_round(it.response)).count() {
-            rule!(court, AnsweredInTime, false, "answers a client that has hung up");
-        }
+        answers_nobody_in_vain(at.step, court);
         let is_idle = at.is_woken() && at.step.effects.is_empty();
         if std::mem::replace(&mut self.was_idle, is_idle) && is_idle {
             let spins = at.wakes_by(at.now());
@@ -41,11 +36,6 @@ impl Waits {
             self.timed.extend(patience(request, at).map(|patience| (turn, at.now() + patience)));
         }
     }
-}
-
-/// A member stays in a round of its group when its connection ends, and is answered with all.
-fn is_of_round(response: &Response) -> bool {
-    matches!(response, Response::JoinGroup(_) | Response::SyncGroup(_))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the audits of D1 do for the others")]

@@ -196,9 +196,11 @@ impl Sessions {
             told.fenced = told.should_shutdown || beat.want_fence;
         }
         let leaves = beat.want_shutdown || (was.in_controlled_shutdown && !was.fenced);
+        // Without an ELR a fenced broker may be the last of an ISR, whose partition is looked at.
+        let is_last = || old.partitions().any(|(_, state)| state.isr.contains(&beat.node));
         let is_done = is.fenced == told.fenced
             && (is.fenced || is.in_controlled_shutdown == leaves)
-            && (is != was || before == after);
+            && (is != was || before == after || (was.fenced && leaves && is_last()));
         (Response::BrokerHeartbeat(told), is_done)
     }
 }

@@ -56,13 +56,14 @@ impl Tool<'_> {
         })
     }
 
-    /// Looks at the quorum and at reassignments, elects leaders, or changes a default of all
-    /// topics that no batch comes near.
+    /// Looks at the quorum and at reassignments, elects leaders, or sets a limit of all
+    /// brokers that no batch and no producer comes near.
     pub(super) fn oversee(&mut self) -> Request {
         let partitions = Some(vec![(self.own_topic(), 0)]);
-        let set = ConfigChange::Set("2000000".into());
-        let change = self.one(&[set, ConfigChange::Delete]);
-        let changes = vec![admin::AlterConfig { name: "message.max.bytes".into(), change }];
+        let (name, value) = self
+            .one(&[("message.max.bytes", "2000000"), ("producer.id.expiration.ms", "90000000")]);
+        let change = self.one(&[ConfigChange::Set(value.into()), ConfigChange::Delete]);
+        let changes = vec![admin::AlterConfig { name: name.into(), change }];
         self.one(&[
             Request::DescribeQuorum(DescribeQuorumRequest),
             Request::ListPartitionReassignments(admin::ListReassignmentsRequest {
