@@ -138,12 +138,13 @@ impl RecordHistory {
             });
         }
         if first == place {
+            let is_first = self.knows_copies(id, promises);
             let (last, at) = self.order.entry((id, record.source)).or_default();
             let ordered = record.number > *last;
             if !ordered {
                 count_misplaced(&mut self.reordered, place);
             }
-            if promises.ordered {
+            if promises.ordered && is_first {
                 tally.expect(Check::ProducerOrder, ordered, || {
                     format!(
                         "record {record} at {id} offset {offset} comes after {}, which was sent \
@@ -246,7 +247,10 @@ impl RecordHistory {
                 )
             });
         }
-        if promises.ordered {
+        // A second copy, where that may be, can lie behind later records.
+        let is_elsewhere = self.places.get(&record) != Some(&(id, offset));
+        let is_copy = is_elsewhere && self.is_second_copy(id, record, offset);
+        if promises.ordered && !is_copy && self.knows_copies(id, promises) {
             let (number, last) =
                 *self.acks.entry((id, record.source)).or_insert((record.number, offset));
             let grows = (record.number >= number) == (offset >= last);
@@ -268,6 +272,11 @@ impl RecordHistory {
     /// The offset after the last acknowledged record of a partition.
     pub fn acknowledged_end(&self, id: PartitionId) -> Offset {
         self.acknowledged.get(&id).copied().unwrap_or(Offset::ZERO)
+    }
+
+    /// Whether a second copy of a record cannot pass for its first, as after that was deleted.
+    fn knows_copies(&self, id: PartitionId, promises: Promises) -> bool {
+        promises.no_duplicates || !self.is_forgotten(id, Offset::ZERO)
     }
 
     fn is_forgotten(&self, id: PartitionId, offset: Offset) -> bool {
