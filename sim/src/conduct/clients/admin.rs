@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
-use seedlog::ids::CallId;
+use seedlog::ids::{CallId, ConnId, CorrelationId};
 use seedlog::message::{Api, Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
-use super::turn::{Deed, Turn, is_elsewhere};
+use super::links::Flight;
+use super::turn::{Deed, Retry, Turn, is_elsewhere};
 use crate::conduct::calls::Call;
 use crate::conduct::calm::error_of;
 
@@ -26,11 +27,48 @@ struct Task {
     unanswered: u32,
     /// Another call has the same request, so that tries cannot be told apart.
     has_twin: bool,
+    /// Its last try, until that ends.
+    flight: Option<(ConnId, CorrelationId)>,
+    retry: Retry,
 }
+
+/// The client sends these for itself, too, or in parts, so that their tries cannot be followed.
+const UNTRACEABLE: [Api; 9] = [
+    Api::Metadata,
+    Api::FindCoordinator,
+    Api::ListGroups,
+    Api::ListTransactions,
+    Api::ListOffsets,
+    Api::DeleteRecords,
+    Api::OffsetForLeaderEpoch,
+    Api::DescribeProducers,
+    Api::WriteTxnMarkers,
+];
 
 impl Task {
     fn asks(&self, request: &Request) -> bool {
         matches!(&*self.op, Op::Admin(own) if own == request)
+    }
+
+    fn is_followed(&self) -> bool {
+        !self.has_twin && matches!(&*self.op, Op::Admin(own) if !UNTRACEABLE.contains(&own.api()))
+    }
+
+    fn tries(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        self.unanswered += 1;
+        if self.is_followed() {
+            let name = flight.request.api().name();
+            let is_alone = self.flight.replace((flight.conn, flight.correlation)).is_none();
+            must!(turn, is_alone, "sends {name} while it waits for one");
+            self.retry.tries(name, turn);
+        }
+    }
+
+    /// If the call does not return now, the try has failed.
+    fn ended(&mut self, flight: &Flight, turn: &Turn<'_, '_>) {
+        if self.flight.take_if(|own| *own == (flight.conn, flight.correlation)).is_some() {
+            self.retry.failed(turn);
+        }
     }
 }
 
@@ -44,18 +82,24 @@ impl Admin {
                     true
                 });
                 let until = turn.now + turn.step.scenario.admin.api_timeout;
-                self.tasks.insert(id, Task { op: Arc::clone(op), until, unanswered: 0, has_twin });
+                let (op, retry) = (Arc::clone(op), Retry::default());
+                let task = Task { op, until, unanswered: 0, has_twin, flight: None, retry };
+                self.tasks.insert(id, task);
             }
             Deed::Sent(flight) => {
                 let tasks = self.tasks.values_mut().filter(|task| task.asks(&flight.request));
-                tasks.for_each(|task| task.unanswered += 1);
+                tasks.for_each(|task| task.tries(flight, turn));
             }
             Deed::Answered(flight, _) => {
                 let tasks = self.tasks.values_mut().filter(|task| task.asks(&flight.request));
                 tasks.for_each(|task| task.unanswered = task.unanswered.saturating_sub(1));
+                self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
+            }
+            Deed::Unanswered(flight) => {
+                self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
             }
             Deed::Returned(call, outcome) => self.returned(call, outcome, turn),
-            Deed::Woken | Deed::Disconnected | Deed::Unanswered(_) => {}
+            Deed::Woken | Deed::Disconnected => {}
         }
     }
 
@@ -80,9 +124,18 @@ impl Admin {
         }
     }
 
+    /// The calls without an outcome.
+    pub fn calls(&self) -> impl Iterator<Item = CallId> {
+        self.tasks.keys().copied()
+    }
+
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         if let Some(due) = self.tasks.values().map(|task| task.until).min() {
             turn.owes(due, "give a call up");
+        }
+        let now = turn.now;
+        for task in self.tasks.values().filter(|it| it.is_followed() && now < it.retry.earliest) {
+            turn.owes(task.retry.latest, "try a request again");
         }
     }
 }

@@ -184,7 +184,7 @@ impl Leaders {
 
     pub fn settled(&self, links: &Links, turn: &mut Turn<'_, '_>) {
         let Some((conn, node, at)) = self.refreshed else { return };
-        if !links.is_open(conn) || !self.knows(node) {
+        if !links.is_open(conn) || !self.knows(node) || turn.kind == Kind::Admin {
             return;
         }
         let settings = &turn.settings;

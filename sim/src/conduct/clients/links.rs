@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use seedlog::config::{AcksSetting, IsolationLevel};
 use seedlog::ids::{ConnId, CorrelationId, Endpoint, NodeId};
+use seedlog::message::fetch::Isolation;
 use seedlog::message::produce::Acks;
 use seedlog::message::{Api, Request};
 use seedlog::op::{Op, Outcome};
@@ -63,6 +65,7 @@ impl Links {
     ) -> Option<Flight> {
         let link = self.links.get(&conn).filter(|link| link.until.is_none());
         must!(turn, link.is_some(), "sends on a connection that is not open");
+        must!(turn, keeps_settings(request, turn), "sends a request against its settings");
         let until = turn.now + patience(request, turn);
         let flight =
             Flight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
@@ -160,6 +163,33 @@ impl Links {
     pub fn idle(&self) -> Option<Instant> {
         let is_connected = self.links.values().all(|link| link.until.is_none());
         (self.flights.is_empty() && is_connected).then_some(self.troubled)
+    }
+}
+
+/// Whether a request tells the broker what the client's settings say.
+fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
+    let (producer, consumer) = (turn.settings.producer, turn.settings.consumer);
+    match (turn.kind, request) {
+        (Kind::Producer, Request::Produce(it)) => {
+            let acks = match producer.acks {
+                AcksSetting::None => Acks::None,
+                AcksSetting::Leader => Acks::Leader,
+                AcksSetting::All => Acks::All,
+            };
+            (it.acks, it.timeout) == (acks, producer.request_timeout)
+        }
+        (Kind::Producer, Request::InitProducerId(it)) if it.transactional_id.is_some() => {
+            it.transaction_timeout == producer.transaction_timeout
+        }
+        (Kind::Consumer, Request::JoinGroup(it)) => {
+            (it.session_timeout, it.rebalance_timeout)
+                == (consumer.session_timeout, consumer.rebalance_timeout())
+        }
+        (Kind::Consumer, Request::ListOffsets(it)) if turn.shows_calls() => {
+            let is_committed = consumer.isolation_level == IsolationLevel::ReadCommitted;
+            (it.isolation == Isolation::ReadCommitted) == is_committed
+        }
+        (_other, _) => true,
     }
 }
 

@@ -243,6 +243,8 @@ impl Client {
         if matches!(turn.kind, Kind::Producer | Kind::Consumer) {
             known.leaders.take(deed, turn);
             known.coordinators.take(deed, turn);
+        } else if turn.kind == Kind::Admin && !turn.shows_calls() {
+            known.leaders.take(deed, turn);
         }
         match turn.kind {
             Kind::Producer => self.producer.take(deed, known, turn),

@@ -63,6 +63,8 @@ impl Clients {
                 double().meets_as_producer(flight, &client.producer, court);
             } else if matches!(machine, Process::Consumer(_)) && is_open {
                 double().meets_as_consumer(flight, &client.consumer, court);
+            } else if matches!(machine, Process::Admin(_)) {
+                double().meets_as_admin(flight, &client.admin, court);
             }
         }
     }

@@ -12,6 +12,7 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Duration;
 
 use super::{Double, bare_answer};
+use crate::conduct::clients::admin::Admin;
 use crate::conduct::clients::consumer::Consumer;
 use crate::conduct::clients::links::Flight;
 use crate::conduct::clients::producer::Producer;
@@ -152,6 +153,19 @@ impl Double {
             let is_right = calls.into_iter().all(|op| self.refuses(op).is_some());
             rule!(court, JustClient, is_right, "changes its subscription while it leaves");
         }
+    }
+
+    pub fn meets_as_admin(mut self, flight: &Flight, model: &Admin, court: &mut Court<'_>) {
+        if let Request::FindCoordinator(_) = *flight.request {
+            let is_told = !self.is_refused(flight, E::GroupAuthorizationFailed).is_empty();
+            return rule!(court, JustClient, is_told, "goes on, though it may have no coordinator");
+        }
+        let close = self.calling(Op::Close);
+        let effects = self.step(close);
+        let ends =
+            |id| effects.iter().any(|it| matches!(it, Effect::Return { call, .. } if *call == id));
+        let is_closed = model.calls().all(ends) && self.refuses(Op::Close).is_some();
+        rule!(court, JustClient, is_closed, "keeps or takes a call though it is closed");
     }
 
     /// A consumer without a group.
