@@ -7,6 +7,7 @@
 
 mod assignors;
 mod enrolments;
+pub mod foreign;
 mod groups;
 mod model;
 mod pattern;

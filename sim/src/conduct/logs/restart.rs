@@ -34,6 +34,15 @@ pub enum End {
     Shutdown,
     RottenAfterShutdown(usize),
     TornAfterShutdown(usize),
+    /// It has the base offset of the batch before it.
+    MovedAfterShutdown(usize),
+}
+
+impl End {
+    /// Whether the log no longer reaches to where it ended at a clean shutdown.
+    pub fn breaks_clean_end(self) -> bool {
+        matches!(self, End::TornAfterShutdown(_) | End::MovedAfterShutdown(_))
+    }
 }
 
 /// What a disk has of a log.
@@ -72,7 +81,7 @@ impl Image {
 
     /// Gives how many batches are left whole before the first damaged one.
     pub fn end(&mut self, end: End, log: &Log, stored: &[Stored], rng: &mut Rng) -> usize {
-        if matches!(end, End::Shutdown | End::RottenAfterShutdown(_) | End::TornAfterShutdown(_)) {
+        if matches!(end, End::Shutdown | End::RottenAfterShutdown(_)) || end.breaks_clean_end() {
             self.shut_down(log);
         }
         let whole = self.damage(end, stored, rng);
@@ -123,6 +132,10 @@ impl Image {
                 self.chunks[at] = [&base[..], &stored[at].bytes[base.len()..]].concat().into();
                 return at;
             }
+            End::MovedAfterShutdown(at) => {
+                let by = stored[at - 1].header.base_offset - stored[at].header.base_offset;
+                return self.damage(End::Moved(at, by), stored, rng);
+            }
             End::Unled(at) => {
                 let mut bytes = stored[at].bytes.to_vec();
                 bytes[LEADER_EPOCH] |= 0x80;
@@ -145,7 +158,7 @@ pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     // Next to a gap, no log can tell which base offset is wrong.
     let meets = |pair: &[Stored]| pair[0].header.last_offset().next() == pair[1].header.base_offset;
     let around = at.checked_sub(2).and_then(|from| stored.get(from..at + 2));
-    match rng.below(13) {
+    match rng.below(14) {
         0 => End::BadFiles,
         1 | 2 => End::Torn(at),
         3 => End::Rotten(at),
@@ -156,6 +169,7 @@ pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
         7 => End::RottenAfterShutdown(at),
         8 => End::TornAfterShutdown(at),
         9 => End::Unled(at),
+        10 if at > 0 => End::MovedAfterShutdown(at),
         _ => End::Crash,
     }
 }
@@ -173,11 +187,10 @@ fn misjudged(trial: &Trial<'_>, end: End, rng: &mut Rng) -> Option<String> {
     let mut image = Image::of(trial, trial.stored);
     let whole = &trial.stored[..image.end(end, old, trial.stored, rng)];
     // KIP-966: its broker must not pass for one that has all its records, unless it does.
-    let is_torn = matches!(end, End::TornAfterShutdown(_));
     let (own, files) = image.clone().survived(old);
-    if Log::keeps_clean_end(&own, &files) == is_torn {
+    if Log::keeps_clean_end(&own, &files) == end.breaks_clean_end() {
         return Some("whether it has lost batches".into());
-    } else if is_torn {
+    } else if end.breaks_clean_end() {
         return None;
     }
     let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));

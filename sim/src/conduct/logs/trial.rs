@@ -14,6 +14,7 @@ use super::history::{History, misplaced};
 use super::{cleaner, drill, restart};
 use crate::check::Checkers;
 use crate::cluster::Process;
+use crate::conduct::coordinators::foreign;
 use crate::conduct::court::Court;
 use crate::conduct::replicas::is_registered;
 use crate::conduct::{Conduct, answers, replicas};
@@ -90,6 +91,8 @@ fn drills(number: u64, court: &mut Court<'_>) {
     rule!(court, LogKnowledge, wrong.is_none(), "has a log that {}", wrong.unwrap_or_default());
     let wrong = replicas::drill::hold(number).err();
     rule!(court, JustReplica, wrong.is_none(), "has a replica that {}", wrong.unwrap_or_default());
+    let wrong = foreign::hold(number).err();
+    rule!(court, JustCoordinator, wrong.is_none(), "{}", wrong.unwrap_or_default());
 }
 
 impl Stored {
@@ -173,6 +176,7 @@ mod tests {
         for number in 0..DRILLS {
             assert_eq!(drill::hold(number), Ok(()));
             assert_eq!(replicas::drill::hold(number), Ok(()));
+            assert_eq!(foreign::hold(number), Ok(()));
         }
     }
 }

@@ -28,10 +28,13 @@ impl Drill {
         let stored = Stored::of(&stamp(batch, self.model.end + gap, self.epoch));
         let (stored, before) = (stored.expect("a good batch"), self.log.producers().clone());
         let (header, chunks) = (stored.header, std::slice::from_ref(&stored.bytes));
+        // A producer that had expired has begun anew, and a replay has both its sessions.
+        let sent = before.get(header.producer_id).map_or(&[][..], |it| it.batches());
+        let may_repeat = sent.iter().any(|it| it.first_sequence == header.base_sequence);
         let (log, out) = (&mut self.log, &mut self.out);
         let appended = match self.rng.below(3) {
             0 if gap == 0 => log.append_own(self.epoch, batch, out).ok(),
-            1 if gap == 0 && !header.is_control() => {
+            1 if gap == 0 && !header.is_control() && !may_repeat => {
                 log.append_as_leader(self.now, self.epoch, batch, out).ok()
             }
             _ => log.append_as_follower(self.now, chunks, out).ok(),
@@ -77,7 +80,7 @@ impl Drill {
         let max = self.log.config().sequence_max;
         let sequence = last.map_or(0, |last| sequence_after(last.last_sequence, 1, max));
         let mut builder = Builder::new().producer(id, epoch, sequence);
-        if is_open || self.rng.chance(1, 2) {
+        if is_open || self.rng.chance(self.transactions, 4) {
             builder = builder.transactional();
         }
         let timestamp = Timestamp(self.now.wall.0 - self.one(&[0, 0, 5]));

@@ -54,8 +54,8 @@ struct Drill {
     now: Now,
     out: Effects,
     files: BTreeMap<FileKey, Bytes>,
-    /// What a crash leaves if the last save of the leader epochs is still under way.
-    older_epochs: Option<Bytes>,
+    /// What a crash leaves of a file if the last save is still under way.
+    older: Option<(FileKey, Bytes)>,
     /// Those that are under way.
     flushes: Vec<LogPoint>,
     /// Of the next batch, and the highest so far.
@@ -67,6 +67,8 @@ struct Drill {
     memory: restarts::Memory,
     /// Whether few of its batches have a producer.
     is_anonymous: bool,
+    /// Of four batches that may begin a transaction, how many do.
+    transactions: u64,
     /// The most batches that come at once.
     burst: usize,
 }
@@ -107,10 +109,10 @@ impl Drill {
         Drill {
             log: Log::create(ID, Arc::new(name), config, &mut Effects::new()),
             model: Model::at(Offset::ZERO),
-            now: Now { mono: Instant::ZERO, wall: Timestamp(1_000) },
+            now: Now { mono: Instant::ZERO, wall: Timestamp(1 << 40) },
             out: Effects::new(),
             files: BTreeMap::new(),
-            older_epochs: None,
+            older: None,
             flushes: Vec::new(),
             epoch: LeaderEpoch(0),
             highest_epoch: LeaderEpoch(0),
@@ -118,6 +120,7 @@ impl Drill {
             compacted: Offset::ZERO,
             memory: restarts::Memory::default(),
             is_anonymous: rng.chance(1, 4),
+            transactions: rng.below(3),
             burst: if rng.chance(1, 64) { 400 } else { [2, 4, 4, 16][rng.index(4)] },
             rng,
         }
@@ -179,12 +182,16 @@ impl Drill {
         }
         for effect in self.out.drain() {
             if let Effect::Save { file, value } = effect {
-                let older = self.files.insert(file, value);
-                if file != FileKey::Producers(ID) {
-                    self.older_epochs = older.filter(|_| file == FileKey::LeaderEpochs(ID));
-                }
+                // Batches are removed at once, and do not wait for the snapshot.
+                let is_overtaken = !self.memory.is_snapshot_stale
+                    && due.iter().any(|it| matches!(it, Write::Trim(_)));
+                let may_lag = file == FileKey::LeaderEpochs(ID)
+                    || (file == FileKey::Producers(ID) && is_overtaken);
+                self.older =
+                    self.files.insert(file, value).filter(|_| may_lag).map(|it| (file, it));
             } else if let Effect::Delete { file } = effect {
                 self.files.remove(&file);
+                self.older.take_if(|(older, _)| *older == file);
             } else if let Effect::Flush { upto, .. } = effect {
                 self.flushes.push(upto);
             }

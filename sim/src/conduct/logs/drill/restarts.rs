@@ -1,8 +1,9 @@
 //! Truncations, resets and restarts: a log goes back, and knows its producers as it did then.
 
 use seedlog::ids::{LeaderEpoch, Offset};
-use seedlog::log::{Producer, Producers};
+use seedlog::log::{Epochs, Producer, Producers, decode_offset};
 use seedlog::machine::FileKey;
+use seedlog::record::crc32c;
 
 use super::model::Write;
 use super::{Drill, ID, Verdict, expect};
@@ -69,10 +70,11 @@ impl Drill {
         }
         let nothing = Told::default();
         let told = self.memory.told.as_ref().unwrap_or(&nothing);
-        let is_sure = |base: &Offset, told: &[Offset]| {
-            told.contains(base) || !self.model.between(*base, base.next()).is_empty()
-        };
         let has_all = was.iter().all(|(id, old)| {
+            let is_sure = |base: &Offset, told: &[Offset]| {
+                let mut stored = self.model.between(*base, base.next()).iter();
+                told.contains(base) || stored.any(|it| it.header.producer_id == id)
+            };
             let open = old.transaction_start.filter(|it| is_sure(it, &told.transactions));
             let new = known.get(id);
             let has = |base| new.is_some_and(|new| bases(new).any(|it| it == base));
@@ -141,12 +143,13 @@ impl Drill {
     pub(super) fn restart(&mut self) -> Verdict {
         let is_empty = self.model.batches.is_empty();
         let end = if is_empty { End::Crash } else { draw(&self.model.batches, &mut self.rng) };
-        if matches!(end, End::RottenAfterShutdown(_) | End::TornAfterShutdown(_)) {
-            return Ok(());
+        if matches!(end, End::RottenAfterShutdown(_)) || end.breaks_clean_end() {
+            return self.refuses_nonsense();
         }
         let mut image = Image::new(std::mem::take(&mut self.files), &self.model.batches);
-        if let Some(older) = self.older_epochs.take().filter(|_| self.rng.chance(1, 2)) {
-            image.files.insert(FileKey::LeaderEpochs(ID), older);
+        if let Some((file, older)) = self.older.take().filter(|_| self.rng.chance(1, 2)) {
+            image.files.insert(file, older);
+            self.memory.is_snapshot_stale |= file == FileKey::Producers(ID);
         }
         let whole = image.end(end, &self.log, &self.model.batches, &mut self.rng);
         self.files = image.files.clone();
@@ -178,6 +181,19 @@ impl Drill {
         self.compacted = Offset::ZERO;
         self.went_back();
         Ok(())
+    }
+
+    /// A file with a good checksum counts only if it is of this version and makes sense.
+    fn refuses_nonsense(&mut self) -> Verdict {
+        let version = self.one(&[1, 1, 1, 2]);
+        let file = |body: &[u8]| [&[version][..], &crc32c(body).to_be_bytes(), body].concat();
+        let (epoch, offset) = (self.one(&[0_i32, 1]), self.one(&[-1_i64, 0, 1]));
+        let epochs = [&[0; 12][..], &epoch.to_be_bytes(), &offset.to_be_bytes()].concat();
+        let start = [&offset.to_be_bytes()[..], self.one(&[&[][..], &[], &[0]])].concat();
+        let are_read =
+            [Epochs::decode(&file(&epochs)).is_some(), decode_offset(&file(&start)).is_some()];
+        let are_good = [epoch > 0 && offset > 0, offset >= 0 && start.len() == 8];
+        expect(are_read == are_good.map(|it| it && version == 1), "a file that makes no sense")
     }
 
     /// Notes what the snapshot tells a log that is opened with these ends. True if that is all.

@@ -46,10 +46,10 @@ fn target(topic: &TopicConfig, source: Compression) -> (Compression, Option<i32>
 }
 
 impl Drill {
-    pub(super) fn validate(&mut self) -> Verdict {
+    fn draw_topic(&mut self, is_stamped: bool) -> TopicConfig {
         use BrokerCompression::{Gzip, Lz4, Producer, Snappy, Uncompressed, Zstd};
-        let (now, is_stamped) = (self.now, self.rng.chance(1, 3));
-        let mut topic = TopicConfig {
+        use TimestampType::{CreateTime, LogAppendTime};
+        TopicConfig {
             compression_type: self.one(&[
                 Producer,
                 Producer,
@@ -59,18 +59,23 @@ impl Drill {
                 Lz4,
                 Zstd,
             ]),
+            message_timestamp_type: if is_stamped { LogAppendTime } else { CreateTime },
             message_timestamp_before_max_ms: 2,
             message_timestamp_after_max_ms: 1,
             ..TopicConfig::default()
-        };
-        if is_stamped {
-            topic.message_timestamp_type = TimestampType::LogAppendTime;
         }
+    }
+
+    pub(super) fn validate(&mut self) -> Verdict {
+        let (now, is_stamped) = (self.now, self.rng.chance(1, 3));
+        let mut topic = self.draw_topic(is_stamped);
         let (ahead, mut builder) = (self.one(&[-3, -2, 0, 0, 0, 0, 1, 2]), Builder::new());
         for value in [&b"v"[..], self.one(&[&b"w"[..], &[b'w'; 40]])] {
             builder.append(Timestamp(now.wall.0 + ahead), None, Some(value));
         }
-        let plain = builder.build();
+        // It is in a transaction, and names no producer.
+        let is_nameless = self.rng.chance(1, 16);
+        let plain = if is_nameless { builder.transactional() } else { builder }.build();
         let header = BatchHeader::parse(&plain).expect("a good batch");
         let source = self.one(&[Compression::None, Compression::Gzip, Compression::Lz4]);
         let (mut records, is_numbered) = (plain[HEADER_BYTES..].to_vec(), self.rng.chance(3, 4));
@@ -89,6 +94,7 @@ impl Drill {
         (topic.max_message_bytes, topic.segment_bytes) = (self.one(&limits), self.one(&limits));
         let causes = [
             (sizes[0] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
+            (is_nameless, ErrorCode::InvalidRecord),
             (!is_stamped && !(-2..=1).contains(&ahead), ErrorCode::InvalidTimestamp),
             (sizes[1] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (sizes[1] > topic.segment_bytes, ErrorCode::RecordListTooLarge),
