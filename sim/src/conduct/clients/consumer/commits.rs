@@ -71,6 +71,7 @@ impl Commits {
             Deed::Answered(_, response @ Response::OffsetCommit(_)) => {
                 self.ended(error_of(response).unwrap_or_default(), turn);
             }
+            Deed::Answered(_, response) if may_end_position(response) => self.polled = None,
             Deed::Unanswered(flight) if matches!(*flight.request, Request::OffsetCommit(_)) => {
                 self.ended(ErrorCode::NetworkException, turn);
             }
@@ -186,6 +187,15 @@ impl Commits {
     pub fn is_busy(&self) -> bool {
         self.is_in_flight || self.has_failed || !self.calls.is_empty()
     }
+}
+
+/// Whether a consumer may have no position after this answer, and so nothing to commit.
+fn may_end_position(response: &Response) -> bool {
+    let ends = |error: ErrorCode| {
+        error == ErrorCode::OffsetOutOfRange || !(error.is_ok() || passes(error))
+    };
+    matches!(response, Response::Fetch(it) if it.partitions.iter().any(|part| ends(part.error)))
+        || matches!(response, Response::OffsetForLeaderEpoch(_))
 }
 
 fn is_same(asked: &Position, sent: &CommittedPartition) -> bool {
