@@ -7,6 +7,7 @@ mod consumer848;
 mod member;
 mod polls;
 mod positions;
+mod reading;
 
 use self::commits::Commits;
 use self::member::Member;

@@ -3,97 +3,21 @@
 
 use std::collections::BTreeMap;
 
-use seedlog::config::{IsolationLevel, OffsetReset};
+use seedlog::config::IsolationLevel;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CorrelationId, LeaderEpoch, Offset, TopicRef};
 use seedlog::message::fetch::{FetchRequest, FetchedPartition, Isolation};
-use seedlog::message::offsets::{EpochEnd, OffsetSpec};
+use seedlog::message::offsets::OffsetSpec;
 use seedlog::message::{Request, Response};
 use seedlog::op::{Op, Outcome, Rebalance, SeekTo};
-use seedlog::record::batches;
 
+use super::reading::{Place, Reading};
 use crate::conduct::clients::leaders::Leaders;
 use crate::conduct::clients::links::Flight;
 use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn};
 
 #[derive(Clone, Default)]
 pub struct Positions(BTreeMap<Partition, Reading>);
-
-#[derive(Clone)]
-struct Reading {
-    place: Place,
-    /// The request whose answer counts, and the leader epoch that it has named.
-    asked: Option<(CorrelationId, LeaderEpoch)>,
-    retry: Retry,
-    is_paused: bool,
-    /// Of a member. It may lose the partition before its application hears of that.
-    is_assigned: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
-    /// It has to ask its group.
-    Committed,
-    Reset(OffsetSpec),
-    At {
-        /// After all that it has fetched.
-        offset: Offset,
-        /// Of the record before.
-        epoch: LeaderEpoch,
-        /// The leader of this epoch has that record.
-        checked: LeaderEpoch,
-    },
-    /// Only a seek helps.
-    Nowhere,
-}
-
-impl Place {
-    fn at(offset: Offset, epoch: LeaderEpoch) -> Self {
-        Place::At { offset, epoch, checked: LeaderEpoch::NONE }
-    }
-
-    fn reset(turn: &Turn<'_, '_>) -> Self {
-        match turn.settings.consumer.auto_offset_reset {
-            OffsetReset::Earliest => Place::Reset(OffsetSpec::Earliest),
-            OffsetReset::Latest => Place::Reset(OffsetSpec::Latest),
-            OffsetReset::None => Place::Nowhere,
-        }
-    }
-}
-
-impl Reading {
-    fn new(place: Place) -> Self {
-        let is_assigned = place == Place::Committed;
-        Reading { place, asked: None, retry: Retry::default(), is_paused: false, is_assigned }
-    }
-
-    fn fetched(&mut self, answer: &FetchedPartition) {
-        self.retry = Retry::default();
-        let Place::At { offset, epoch, .. } = &mut self.place else { return };
-        // After a damaged batch it fetches nothing until a seek.
-        for (header, _) in answer.records.chunks().iter().flat_map(batches).map_while(Result::ok) {
-            let last = header.base_offset.0.saturating_add(header.last_offset_delta.into());
-            if last >= offset.0 {
-                (*offset, *epoch) = (Offset(last.saturating_add(1)), header.leader_epoch);
-            }
-        }
-    }
-
-    /// The leader of that epoch has said where the epoch of its last record ends.
-    fn checked(&mut self, checked: LeaderEpoch, answer: &EpochEnd, turn: &Turn<'_, '_>) {
-        self.retry = Retry::default();
-        let Place::At { offset, epoch, .. } = self.place else { return };
-        let is_unknown =
-            answer.end_offset == Offset::NONE || answer.leader_epoch == LeaderEpoch::NONE;
-        let diverges = answer.leader_epoch < epoch || answer.end_offset < offset;
-        self.place = if is_unknown || (diverges && Place::reset(turn) == Place::Nowhere) {
-            Place::reset(turn)
-        } else {
-            let (offset, epoch) = (offset.min(answer.end_offset), epoch.min(answer.leader_epoch));
-            Place::At { offset, epoch, checked }
-        };
-    }
-}
 
 impl Positions {
     pub fn take(&mut self, deed: Deed<'_>, leaders: &mut Leaders, turn: &mut Turn<'_, '_>) {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use seedlog::client::SPACE;
 use seedlog::error::ErrorCode as E;
-use seedlog::ids::{ConnId, CorrelationId, NodeId, ProducerEpoch};
+use seedlog::ids::{ConnId, CorrelationId, NodeId, Offset, ProducerEpoch};
 use seedlog::machine::{Effect, Input, Machine as _};
 use seedlog::message::produce::Acks;
 use seedlog::message::store::{StoreRequest, StoreResponse};
@@ -150,6 +150,11 @@ impl Walk<'_> {
         let mut response = bare_answer(request, E::None)?;
         if let Response::FindCoordinator(answer) = &mut response {
             answer.coordinators.iter_mut().for_each(|it| it.node = NodeId(1));
+        } else if let Response::OffsetFetch(answer) = &mut response {
+            // As from a coordinator that was replaced, and has missed commits.
+            for it in answer.groups.iter_mut().flat_map(|group| &mut group.partitions) {
+                it.offset = double.any(&[Offset::NONE, Offset::ZERO]);
+            }
         } else if let (Request::EndTxn(end), Response::EndTxn(answer)) = (request, &mut response) {
             let epoch = ProducerEpoch(end.producer_epoch.0.checked_add(1)?);
             (answer.producer_id, answer.producer_epoch) = (end.producer_id, epoch);
