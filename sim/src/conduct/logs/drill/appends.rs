@@ -23,8 +23,9 @@ impl Drill {
 
     fn append_one(&mut self, batch: &Bytes) -> Verdict {
         // Its leader's compaction has left a gap. That keeps the first batch of each epoch.
-        let is_begun = self.model.last().is_none_or(|last| last.leader_epoch == self.epoch);
-        let gap = if is_begun && self.rng.chance(1, 12) { 2 } else { 0 };
+        let is_first = self.model.epochs.last().is_some_and(|it| it.epoch == self.epoch)
+            && self.model.last().is_some_and(|last| last.leader_epoch != self.epoch);
+        let gap = if !is_first && self.rng.chance(1, 12) { 2 } else { 0 };
         let stored = Stored::of(&stamp(batch, self.model.end + gap, self.epoch));
         let (stored, before) = (stored.expect("a good batch"), self.log.producers().clone());
         let (header, chunks) = (stored.header, std::slice::from_ref(&stored.bytes));

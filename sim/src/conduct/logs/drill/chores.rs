@@ -89,9 +89,10 @@ impl Drill {
         let policy = self.one(&[Compact, Compact, Compact, Compact, CompactDelete, Delete, Keep]);
         self.set_policy(policy);
         self.committed = self.high_watermark();
+        let unstable = self.log.producers().first_unstable(self.committed);
         self.log.high_watermark_moved(self.committed);
-        let unstable = |from| self.log.producers().first_unstable(from);
-        expect(unstable(Offset::ZERO) == unstable(self.committed), "transactions that are over")?;
+        let left = self.log.producers().first_unstable(Offset::ZERO);
+        expect(left == unstable, "transactions that are over")?;
         let upto = self.model.active().min(self.log.last_stable_offset(self.committed));
         let first = self.model.since(self.model.start).first().map(|it| it.header);
         let is_due = matches!(policy, Compact | CompactDelete)

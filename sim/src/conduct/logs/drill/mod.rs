@@ -54,8 +54,8 @@ struct Drill {
     now: Now,
     out: Effects,
     files: BTreeMap<FileKey, Bytes>,
-    /// What a crash leaves of a file if the last save is still under way.
-    older: Option<(FileKey, Bytes)>,
+    /// What a crash may leave of files whose later saves are still under way.
+    older: Vec<(FileKey, Bytes)>,
     /// Those that are under way.
     flushes: Vec<LogPoint>,
     /// Of the next batch, and the highest so far.
@@ -112,7 +112,7 @@ impl Drill {
             now: Now { mono: Instant::ZERO, wall: Timestamp(1 << 40) },
             out: Effects::new(),
             files: BTreeMap::new(),
-            older: None,
+            older: Vec::new(),
             flushes: Vec::new(),
             epoch: LeaderEpoch(0),
             highest_epoch: LeaderEpoch(0),
@@ -187,11 +187,13 @@ impl Drill {
                     && due.iter().any(|it| matches!(it, Write::Trim(_)));
                 let may_lag = file == FileKey::LeaderEpochs(ID)
                     || (file == FileKey::Producers(ID) && is_overtaken);
-                self.older =
-                    self.files.insert(file, value).filter(|_| may_lag).map(|it| (file, it));
+                let is_start = file == FileKey::LogStart(ID);
+                self.older.retain(|(key, _)| *key == FileKey::LeaderEpochs(ID) && !is_start);
+                let older = self.files.insert(file, value).filter(|_| may_lag);
+                self.older.extend(older.map(|older| (file, older)));
             } else if let Effect::Delete { file } = effect {
                 self.files.remove(&file);
-                self.older.take_if(|(older, _)| *older == file);
+                self.older.retain(|(key, _)| *key != file);
             } else if let Effect::Flush { upto, .. } = effect {
                 self.flushes.push(upto);
             }

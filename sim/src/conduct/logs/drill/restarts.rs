@@ -132,7 +132,10 @@ impl Drill {
         };
         let file = was.encode(self.log.end_point());
         let (_, told) = Producers::decode(&file).ok_or("the file of its producers")?;
-        self.log.reset_with(to, told, &mut self.out);
+        match told.is_empty() {
+            true => self.log.reset(to, &mut self.out),
+            false => self.log.reset_with(to, told, &mut self.out),
+        }
         self.model.reset(to, !was.is_empty());
         self.memory = Memory { has_lost_batches: !was.is_empty(), ..Memory::default() };
         (self.committed, self.compacted) = (to, Offset::ZERO);
@@ -147,7 +150,8 @@ impl Drill {
             return self.refuses_nonsense();
         }
         let mut image = Image::new(std::mem::take(&mut self.files), &self.model.batches);
-        if let Some((file, older)) = self.older.take().filter(|_| self.rng.chance(1, 2)) {
+        let older = std::mem::take(&mut self.older);
+        if let Some((file, older)) = older.get(self.rng.index(older.len() + 1)).cloned() {
             image.files.insert(file, older);
             self.memory.is_snapshot_stale |= file == FileKey::Producers(ID);
         }
