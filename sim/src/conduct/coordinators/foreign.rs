@@ -1,5 +1,6 @@
-//! D11: a group coordinator reads a record that another version of Kafka has written as it reads
-//! its own, and skips one that it does not know. No broker of a run writes these.
+//! A test: a group coordinator reads records of other versions as it reads its own, and skips those
+//! that it does not know. No broker of a run writes these. Their layouts here are those that the
+//! core expects, and were not compared with Kafka's.
 
 use std::sync::Arc;
 
@@ -21,7 +22,12 @@ const EPOCH: i32 = 5;
 /// A key and a value.
 type Record = (Vec<u8>, Vec<u8>);
 
-pub fn hold(number: u64) -> Result<(), String> {
+#[test]
+fn records_of_other_versions_are_read_or_skipped() {
+    assert_eq!((0..9 * 4).try_for_each(hold), Ok(()));
+}
+
+fn hold(number: u64) -> Result<(), String> {
     let version = i16::try_from(number / 9 % 4).expect("a small number");
     let (foreign, own) = match number % 9 {
         0 => (offset(version), Some(offset(3))),

@@ -7,7 +7,8 @@
 
 mod assignors;
 mod enrolments;
-pub mod foreign;
+#[cfg(test)]
+mod foreign;
 mod groups;
 mod model;
 mod pattern;

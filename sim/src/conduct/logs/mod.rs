@@ -1,6 +1,7 @@
 //! D5, D6: what a log knows is what its batches say, and it deletes what its settings say.
 
 mod cleaner;
+#[cfg(test)]
 mod drill;
 mod history;
 mod restart;

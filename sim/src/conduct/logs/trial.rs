@@ -11,21 +11,16 @@ use seedlog::rng::Rng;
 use seedlog::time::Now;
 
 use super::history::{History, misplaced};
-use super::{cleaner, drill, restart};
+use super::{cleaner, restart};
 use crate::check::Checkers;
 use crate::cluster::Process;
-use crate::conduct::coordinators::foreign;
 use crate::conduct::court::Court;
 use crate::conduct::replicas::is_registered;
-use crate::conduct::{Conduct, answers, replicas};
+use crate::conduct::{Conduct, answers};
 use crate::world::{Disk, ProcessId, World};
 
 /// Inputs of a broker between two trials.
 const EVERY: u64 = 32;
-/// One of so many trials comes with drills.
-const DRILL_EVERY: u64 = 64;
-/// A drill depends on its number alone. They are few enough for a test to hold them all.
-const DRILLS: u64 = 2_048;
 /// A trial takes a pass over a log, so one with more batches has fewer trials.
 const SHORT: usize = 64;
 
@@ -62,9 +57,6 @@ impl Conduct {
         let now = world.clock(process);
         let rng = &mut Rng::from_number(now.mono.as_nanos());
         let court = &mut Court { name: world.name(process), checkers, debts: &mut seen.debts };
-        if rng.chance(1, DRILL_EVERY) {
-            drills(rng.below(DRILLS), court);
-        }
         let replicas = broker.replicas().map(|(_, own)| own);
         let used: Vec<&Replica> = replicas.filter(|own| own.log().batch_count() > 0).collect();
         let Some(own) = used.get(rng.index(used.len().max(1))) else { return };
@@ -84,15 +76,6 @@ impl Conduct {
             rule!(court, LogKnowledge, holds, "has a copy of {id} {}", wrong.unwrap_or_default());
         }
     }
-}
-
-fn drills(number: u64, court: &mut Court<'_>) {
-    let wrong = drill::hold(number).err();
-    rule!(court, LogKnowledge, wrong.is_none(), "has a log that {}", wrong.unwrap_or_default());
-    let wrong = replicas::drill::hold(number).err();
-    rule!(court, JustReplica, wrong.is_none(), "has a replica that {}", wrong.unwrap_or_default());
-    let wrong = foreign::hold(number).err();
-    rule!(court, JustCoordinator, wrong.is_none(), "{}", wrong.unwrap_or_default());
 }
 
 impl Stored {
@@ -163,20 +146,6 @@ impl Trial<'_> {
         match if is_whole { wrong(&log) } else { Some("its end".into()) } {
             Some(what) => Err(format!("that takes offset {base} again, and is wrong about {what}")),
             None => Ok(()),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_core_holds_every_drill() {
-        for number in 0..DRILLS {
-            assert_eq!(drill::hold(number), Ok(()));
-            assert_eq!(replicas::drill::hold(number), Ok(()));
-            assert_eq!(foreign::hold(number), Ok(()));
         }
     }
 }

@@ -1,7 +1,8 @@
 //! D4: a replica has the role that the metadata gives it. A leader goes by its followers' fetches,
 //! and a follower by its leader's answers.
 
-pub mod drill;
+#[cfg(test)]
+mod drill;
 mod follower;
 mod isr;
 mod leader;

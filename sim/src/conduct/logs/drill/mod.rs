@@ -1,5 +1,5 @@
-//! D5, D6: drills. A log of its own, with tiny settings, meets a long row of changes, and is held
-//! to a plain model after each. A run seldom has three of them in one log, or a thousand batches.
+//! A test: a log with tiny settings meets a long row of changes, and is held to a plain model after
+//! each. A run seldom has three of them in one log, or a thousand batches.
 
 mod appends;
 mod chores;
@@ -73,7 +73,12 @@ struct Drill {
     burst: usize,
 }
 
-pub fn hold(number: u64) -> Verdict {
+#[test]
+fn a_log_keeps_to_its_model_through_any_changes() {
+    assert_eq!((0..2_048).try_for_each(hold), Ok(()));
+}
+
+fn hold(number: u64) -> Verdict {
     let mut drill = Drill::new(number);
     // Some changes are left out, so that the others get further.
     let drawn = ALL.iter().enumerate().filter(|(at, _)| *at == 0 || drill.rng.chance(2, 3));

@@ -1,5 +1,5 @@
-//! D4: drills. A replica of its own meets any answer, fetch and metadata, right at the edges of its
-//! timeouts, and is held to a plain model after each. Peers of a run send few of these.
+//! A test: a replica meets any answer, fetch and metadata, right at the edges of its timeouts, and
+//! is held to a plain model after each. Peers of a run send few of these.
 
 mod following;
 mod leading;
@@ -59,7 +59,12 @@ impl World {
     }
 }
 
-pub fn hold(number: u64) -> Verdict {
+#[test]
+fn a_replica_keeps_to_its_model_whatever_it_is_told() {
+    assert_eq!((0..2_048).try_for_each(hold), Ok(()));
+}
+
+fn hold(number: u64) -> Verdict {
     let rng = &mut Rng::from_number(number);
     let verdict = leading::hold(Stage::new(rng)).and_then(|()| following::hold(Stage::new(rng)));
     verdict.map_err(|what| format!("is wrong about {what} (drill {number})"))
