@@ -21,8 +21,8 @@ const NOT_SIMULATED: [&str; 9] = [
 ];
 
 /// Names of files and folders that hold tests, or what only checkers read.
-const OF_TESTS: [&str; 6] =
-    ["tests", "tests.rs", "testing.rs", "table.rs", "fixture.rs", "marks.rs"];
+const OF_TESTS: [&str; 7] =
+    ["tests", "tests.rs", "testing.rs", "table.rs", "fixture.rs", "marks.rs", "journal.rs"];
 
 /// Whether a file below `src/` gets mistakes.
 pub fn has_file(file: &str) -> bool {
