@@ -11,6 +11,9 @@ pub trait Application: Machine + Send + Sync + 'static {
     /// Panics if its state contradicts itself. Called after each of its steps in tests.
     fn check(&self) {}
 
+    /// Rules of conduct want to see its [journal](Self::journal) from now on.
+    fn keep_journal(&mut self) {}
+
     /// What its last step has asked of the clients inside it, if it keeps a journal.
     fn journal(&self) -> Option<&[Entry]> {
         None
@@ -24,6 +27,9 @@ pub trait HostedApp: Send + Sync {
     fn listens(&self) -> bool;
     fn check(&self);
     fn clone_box(&self) -> Box<dyn HostedApp>;
+
+    /// As [`Application::keep_journal`].
+    fn keep_journal(&mut self) {}
 
     /// As [`Application::journal`].
     fn journal(&self) -> Option<&[Entry]> {
@@ -50,6 +56,10 @@ impl<A: Application> HostedApp for A {
 
     fn clone_box(&self) -> Box<dyn HostedApp> {
         Box::new(self.clone())
+    }
+
+    fn keep_journal(&mut self) {
+        Application::keep_journal(self);
     }
 
     fn journal(&self) -> Option<&[Entry]> {

@@ -26,8 +26,6 @@ pub struct HostSetup {
     pub defects: Defects,
     /// What its `[[app]]` says.
     pub table: Arc<AppTable>,
-    /// Whether rules of conduct want to see the calls to the clients inside it.
-    pub keeps_journal: bool,
 }
 
 impl HostSetup {

@@ -19,6 +19,10 @@ impl<P: Processor + Send + Sync + 'static> Application for App<P> {
         App::check(self);
     }
 
+    fn keep_journal(&mut self) {
+        App::keep_journal(self);
+    }
+
     fn journal(&self) -> Option<&[Entry]> {
         App::journal(self)
     }
@@ -182,6 +186,5 @@ pub fn host<P: Processor + Send + Sync + 'static>(
         topics: Arc::clone(&table.topics),
         has_store: setup.store.is_some(),
     };
-    let app = App::start(&Arc::new(client), processor, begin.seed, begin.now, out);
-    Box::new(if setup.keeps_journal { app.with_journal() } else { app })
+    Box::new(App::start(&Arc::new(client), processor, begin.seed, begin.now, out))
 }

@@ -276,15 +276,15 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
         Role::App | Role::Store => {
             let (table, instance) = scenario.cast(who).expect("its processes were counted");
             let store = cluster.all(Role::Store).next().filter(|_| table.store);
-            Setup::App(Arc::new(HostSetup {
+            let setup = Arc::new(HostSetup {
                 client_id,
                 instance,
                 bootstrap,
                 store: store.map(|store| endpoint(&cluster.who(store).to_string())),
                 defects,
                 table: Arc::clone(table),
-                keeps_journal: scenario.conduct,
-            }))
+            });
+            if scenario.conduct { Setup::WatchedApp(setup) } else { Setup::App(setup) }
         }
         Role::Admin => Setup::Admin(Arc::new(AdminSetup {
             client_id,

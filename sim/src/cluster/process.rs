@@ -36,6 +36,8 @@ pub enum Setup {
     Consumer(Arc<ConsumerSetup>),
     Admin(Arc<AdminSetup>),
     App(Arc<HostSetup>),
+    /// One that keeps a journal for the rules of conduct.
+    WatchedApp(Arc<HostSetup>),
 }
 
 impl Machine for Process {
@@ -101,10 +103,13 @@ impl Node for Process {
                 Process::Consumer(Box::new(Consumer::start(setup, seed, now, out)))
             }
             Setup::Admin(setup) => Process::Admin(Box::new(Operator::start(setup, seed, now, out))),
-            Setup::App(setup) => {
+            Setup::App(host) | Setup::WatchedApp(host) => {
                 let begin = Begin { seed, now, survived };
-                let app = setup.table.kind.start(setup, begin, out);
-                let compression = setup.table.producer.compression_type.into();
+                let mut app = host.table.kind.start(host, begin, out);
+                if matches!(setup, Setup::WatchedApp(_)) {
+                    app.keep_journal();
+                }
+                let compression = host.table.producer.compression_type.into();
                 if compression == Compression::None {
                     return Process::App(app);
                 }

@@ -122,9 +122,8 @@ impl<P: Processor> App<P> {
     }
 
     /// Makes it keep a [journal](Self::journal).
-    #[must_use]
-    pub fn with_journal(self) -> Self {
-        App { journal: Journal::kept(), ..self }
+    pub fn keep_journal(&mut self) {
+        self.journal = Journal::kept();
     }
 
     /// What its last step has asked of the clients inside, and why; none unless it keeps that.
