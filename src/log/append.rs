@@ -9,7 +9,7 @@ use crate::error::ErrorCode;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use crate::log::Log;
 use crate::log::index::BatchMeta;
-use crate::log::producer::Numbered;
+use crate::log::producer::{Numbered, SentBatch};
 use crate::log::segment::Segment;
 use crate::machine::{Effect, Effects};
 use crate::message::transaction::TransactionVersion;
@@ -200,6 +200,13 @@ impl Log {
             self.reset_with(self.end, self.producers_at(header.base_offset), out);
         }
         if self.index.is_empty() && holds_start {
+            // A copy that began anew has kept the producers of what was committed. If leaders have
+            // lost that since, they may name offsets which this batch has now.
+            let base = header.base_offset;
+            let overlaps = |sent: &SentBatch| sent.last >= base;
+            if self.producers.iter().any(|(_, known)| known.batches().iter().any(overlaps)) {
+                self.reset_with(self.end, self.producers.below(base, base), out);
+            }
             self.end = header.base_offset;
             (self.flushed, self.flush_asked) = (self.end, self.end);
             self.start = self.start.max(header.base_offset);
