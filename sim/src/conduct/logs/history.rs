@@ -13,6 +13,7 @@ use seedlog::time::{Duration, Timestamp};
 
 use super::sessions::{Batch, Sessions};
 use crate::conduct::court::Court;
+use crate::scenario::Scenario;
 
 /// So many batches are kept at least.
 const KEPT: usize = 256;
@@ -38,7 +39,7 @@ pub struct History {
 }
 
 impl History {
-    pub fn opened(log: &Log, run: Duration) -> Self {
+    pub fn opened(log: &Log, scenario: &Scenario) -> Self {
         let mut history = History {
             batches: last_batches(log),
             sessions: Sessions::default(),
@@ -47,10 +48,11 @@ impl History {
             durable: Offset::ZERO,
             start: log.start_offset(),
             epochs: Some(log.epochs().clone()),
-            expiration: Duration::MAX,
+            // An operator may have raised it since an earlier life.
+            expiration: scenario.broker.producer_id_expiration,
             may_forget: false,
         };
-        history.configured(log, run);
+        history.configured(log, scenario.phases.safety);
         history.sessions = history.sessions_of(log);
         history
     }
