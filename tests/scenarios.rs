@@ -152,7 +152,8 @@ fn the_last_broker_that_may_lead_is_healed() {
     seedlog_sim::check(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/stale_read.toml"), 5..6);
 }
 
-/// Runs that were red, each by a fault of its own in the core or in a checker.
+/// Runs that were red, each by a fault of its own in the core or in a checker. A swarm that gets
+/// new faults gives other runs, so `tests/swarms/` keeps those as they were.
 #[test]
 fn what_the_small_swarms_have_found_stays_mended() {
     for (name, seed) in [
@@ -182,8 +183,33 @@ fn what_the_small_swarms_have_found_stays_mended() {
         ("clients", 8),
         // A log begins within a batch that is not stable.
         ("transactions", 20284),
+        // A follower's log ends where its leader's begins, in an epoch that the leader has deleted.
+        ("transactions", 2184),
+        ("groups", 100_284),
+        // A ready batch does not fit into a request beside those that linger.
+        ("clients", 20495),
+        // A member of KIP-848 cannot name the topic of a partition that it was given.
+        ("clients", 200_017),
+        // An application is fenced in a step in which it has counted.
+        ("store", 200_545),
+        // A transaction's offsets come behind the marker that has fenced it.
+        ("store", 201_152),
+        // Several rounds of a group are committed at once.
+        ("mixed_groups", 200_174),
+        // A coordinator is replaced before it has reported a commit.
+        ("store", 200_500),
+        // A consumer's position is reset before its commit; a new owner has yet to read.
+        ("clients", 101_108),
+        ("clients", 200_852),
+        // A log loses batches below its start; a lost epoch is given out again.
+        ("groups", 100_250),
+        ("transactions", 101_535),
+        // The first batch of an unclean leader overlaps what a follower had kept.
+        ("replicas", 400_178),
     ] {
-        let file = format!("{}/scenarios/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let file = |folder| format!("{}/{folder}/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
+        let kept = file("tests/swarms");
+        let file = if Path::new(&kept).exists() { kept } else { file("scenarios") };
         seedlog_sim::check(file.as_str(), seed..seed + 1);
     }
 }
