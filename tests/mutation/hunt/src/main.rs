@@ -75,7 +75,7 @@ struct Sweep {
     #[arg(long, default_value_t = 72)]
     each: usize,
     /// Draws the sample.
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = 4)]
     seed: u64,
     /// The budget of each mistake.
     #[arg(long, default_value_t = 2_000_000)]
