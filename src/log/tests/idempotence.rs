@@ -211,7 +211,7 @@ fn a_copy_that_began_anew_forgets_batches_that_its_leader_has_replaced() {
     let (mut log, out) = (log_with(&[]), &mut Effects::new());
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), out).unwrap();
     log.reset_with(Offset(1), log.producers().clone(), out);
-    let leaders = crate::record::stamp(&data(2, 5), Offset(0), LeaderEpoch(1));
+    let leaders = stamp(&data(2, 5), Offset(0), LeaderEpoch(1));
     log.append_as_follower(now(0), &[leaders], out).unwrap();
     assert!(log.producers().is_empty());
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(1), Offset(2)));
