@@ -78,7 +78,7 @@ struct Sweep {
     #[arg(long, default_value_t = 4)]
     seed: u64,
     /// The budget of each mistake.
-    #[arg(long, default_value_t = 2_000_000)]
+    #[arg(long, default_value_t = 3_500_000)]
     events: u64,
     /// Writes the rows to this file, and no page.
     #[arg(long, value_name = "FILE")]
