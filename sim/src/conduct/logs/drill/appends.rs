@@ -123,12 +123,21 @@ impl Drill {
         let batch = stamp(&self.fill(Builder::new(), self.now.wall), end + -1, self.epoch);
         let stored = Stored::of(&batch).expect("a good batch");
         let (was, is_exact) = (self.producers_at(end + -1), self.is_exact(end + -1));
+        let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
+        let is_replaced = sent.any(|it| it.last >= end + -1);
+        drop(sent);
         let is_taken = self.log.append_as_follower(self.now, &[batch], &mut self.out).is_ok();
         let is_empty = start == end || self.model.batches.is_empty();
         expect(is_taken == (is_empty && stored.header.last_offset() >= end), "what fits")?;
         if is_taken {
             if !self.model.batches.is_empty() {
                 self.recalls(&was, is_exact)?;
+                self.model.reset(end, self.has_producers());
+                self.compacted = Offset::ZERO;
+            } else if is_replaced {
+                // It had begun anew with a producer whose batch was at that offset.
+                let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
+                expect(sent.all(|it| it.last < end + -1), "batches that were replaced")?;
                 self.model.reset(end, self.has_producers());
                 self.compacted = Offset::ZERO;
             }
