@@ -32,6 +32,8 @@ pub(super) struct Classic {
     rejoin: bool,
     /// The generation that assigned the partitions which the member holds.
     holds_since: i32,
+    /// The member has claimed these partitions in every generation since, up to this one.
+    claimed_until: i32,
     /// For the sticky assignor: the last assignment, and its generation.
     memory: Option<(Vec<Partition>, i32)>,
     /// If the member leads: how many partitions each topic had when it assigned them.
@@ -77,6 +79,7 @@ impl Classic {
             state: State::Joining,
             rejoin: false,
             holds_since: -1,
+            claimed_until: -1,
             memory: None,
             led_by: None,
             extra_topics: Vec::new(),
@@ -316,7 +319,7 @@ impl Classic {
                 self.beat.in_flight = false;
                 self.beat_later(ctx);
             }
-            What::Join | What::Sync => self.join_later(ctx),
+            What::Join | What::Sync => self.join_elsewhere(ctx),
         }
     }
 
@@ -330,7 +333,11 @@ impl Classic {
         if response.protocol.as_deref() != Some(ctx.assignor().name()) {
             return self.fail(holding, ErrorCode::InconsistentGroupProtocol);
         }
+        if !holding.owned().is_empty() && self.has_missed_round(ctx, response) {
+            return self.lose(holding, ErrorCode::IllegalGeneration);
+        }
         self.generation = response.generation;
+        self.claimed_until = response.generation;
         self.failures = 0;
         self.not_before = ctx.now;
         self.beat = Beat {
@@ -353,6 +360,15 @@ impl Classic {
         } else {
             self.state = State::Assigning(response.members.clone());
         }
+    }
+
+    /// A static member that joins too late stays in its group (KIP-345), but what it holds may go
+    /// to others. If it kept its partitions (KIP-429), it would read on from its old positions, and
+    /// commit them in the new generation. A group of KIP-848 has no leader: its epochs may leap,
+    /// and it moves nothing that a member has not given up.
+    fn has_missed_round(&self, ctx: &Context<'_>, response: &JoinGroupResponse) -> bool {
+        let has_leapt = response.generation > self.claimed_until.saturating_add(1);
+        has_leapt && ctx.group.instance.is_some() && !response.leader.is_empty()
     }
 
     fn synced(&mut self, holding: &mut Holding, response: &SyncGroupResponse) {
@@ -393,10 +409,12 @@ impl Classic {
         if is_put_out(error) {
             self.lose(holding, error);
             self.join_later(ctx);
-        } else if error == ErrorCode::RebalanceInProgress || is_passing(error) {
+        } else if error == ErrorCode::RebalanceInProgress {
             // The member keeps its partitions, and the generation in which it got them
             // (KAFKA-13419).
             self.join_later(ctx);
+        } else if is_passing(error) {
+            self.join_elsewhere(ctx);
         } else {
             self.fail(holding, error);
         }
@@ -441,6 +459,13 @@ impl Classic {
         self.state = State::Joining;
         self.not_before = ctx.now + ctx.backoff(self.failures);
         self.failures = self.failures.saturating_add(1);
+    }
+
+    /// The next coordinator may be another. It knows only the generations that had an assignment,
+    /// and gives the numbers of later ones out again.
+    fn join_elsewhere(&mut self, ctx: &mut Context<'_>) {
+        self.claimed_until = self.holds_since;
+        self.join_later(ctx);
     }
 
     fn beat_later(&mut self, ctx: &mut Context<'_>) {

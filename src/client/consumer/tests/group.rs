@@ -336,6 +336,23 @@ fn a_claim_is_as_old_as_the_assignment_that_it_rests_on() {
 }
 
 #[test]
+fn a_static_member_that_has_missed_a_generation_has_lost_what_it_held() {
+    let (name, strategy) = ("cooperative-sticky", AssignmentStrategy::CooperativeSticky);
+    let config = ConsumerConfig { partition_assignment_strategy: strategy, ..settings() };
+    let mut script = member_with(config, Some("s"), Defects::NONE);
+    round(&mut script, 1, name, &[0]);
+    let asked = asked_of(&mut script, is_offset_fetch);
+    script.answer(&asked, stored(ErrorCode::None, &[(0, 5)]));
+    told(&mut script);
+    beat(&mut script, ErrorCode::RebalanceInProgress);
+    let asked = asked_of(&mut script, is_join);
+    script.answer(&asked, joined(ErrorCode::None, 3, name));
+    assert!(!is_asked(&script, is_sync), "another member may have had it in generation 2");
+    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert!(subscription(&asked_of(&mut script, is_join)).owned.is_empty());
+}
+
+#[test]
 fn a_member_that_the_group_has_forgotten_loses_all_before_it_joins_again() {
     let mut script =
         holding(member(AssignmentStrategy::CooperativeSticky), "cooperative-sticky", &[0]);

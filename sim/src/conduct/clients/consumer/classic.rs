@@ -8,7 +8,9 @@ use seedlog::client::consumer::decode_assignment;
 use seedlog::error::ErrorCode;
 use seedlog::ids::CorrelationId;
 use seedlog::message::Response;
-use seedlog::message::group::{HeartbeatRequest, JoinGroupRequest, JoinedMember, SyncGroupRequest};
+use seedlog::message::group::{
+    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest,
+};
 
 use super::assignments::{self, Subscription};
 use super::member::{CONFIRMED, Loss, Member, Stage, is_passing};
@@ -31,6 +33,17 @@ pub struct Round {
     /// [`Leaders::changes`] when it joined.
     changes: u64,
     pub assignment: BTreeSet<Partition>,
+    /// It has joined with partitions.
+    claims: bool,
+    seen: Generations,
+}
+
+/// The last generations that a member has had a part in.
+#[derive(Clone, Copy, Default)]
+struct Generations {
+    assigned: i32,
+    /// As far as its coordinator is sure to know.
+    joined: i32,
 }
 
 impl Round {
@@ -73,8 +86,9 @@ impl Member {
         (self.stage, self.id) = (Stage::Joining(correlation), Arc::clone(&join.member));
         (self.loss, self.beating, self.beats) = (Loss::No, None, Retry::default());
         let (retry, assignment) = (self.round.retry, std::mem::take(&mut self.round.assignment));
-        let changes = leaders.changes;
-        self.round = Round { retry, is_cooperative, changes, assignment, ..Round::default() };
+        let (changes, claims, seen) = (leaders.changes, !said.owned.is_empty(), self.round.seen);
+        self.round =
+            Round { retry, is_cooperative, changes, assignment, claims, seen, ..Round::default() };
     }
 
     pub(super) fn syncs(
@@ -143,7 +157,12 @@ impl Member {
             (Some(Response::JoinGroup(it)), ErrorCode::MemberIdRequired) => {
                 (self.stage, self.id) = (Stage::Out, Arc::clone(&it.member));
             }
+            (Some(Response::JoinGroup(it)), ErrorCode::None) if self.was_passed_over(it) => {
+                self.id = Arc::clone(&it.member);
+                self.lose(Stage::Out);
+            }
             (Some(Response::JoinGroup(it)), ErrorCode::None) => {
+                self.round.seen.joined = it.generation;
                 (self.stage, self.generation) = (Stage::Joined, it.generation);
                 (self.id, self.accepted) = (Arc::clone(&it.member), 0);
                 self.beats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
@@ -159,16 +178,25 @@ impl Member {
                 round.must_rejoin |= !self.held.is_subset(&wanted) || wanted.len() < given.len();
                 round.must_rejoin |= it.assignment.ends_with(b"rejoin");
                 round.is_displaced = round.is_cooperative && !round.assignment.is_subset(&wanted);
+                round.seen.assigned = self.generation;
                 (round.assignment, self.stage) = (wanted, Stage::Stable);
             }
             (_refused, _) => {
                 (self.stage, self.beating, self.beats) = (Stage::Out, None, Retry::default());
                 self.round.retry.failed(turn);
-                if !is_passing(error) && error != ErrorCode::RebalanceInProgress {
+                if is_passing(error) {
+                    self.round.seen.joined = self.round.seen.assigned;
+                } else if error != ErrorCode::RebalanceInProgress {
                     self.put_out(error);
                 }
             }
         }
+    }
+
+    /// KIP-345: a leader may have given its partitions away in a round without it.
+    fn was_passed_over(&self, answer: &JoinGroupResponse) -> bool {
+        let is_next = answer.generation <= self.round.seen.joined.saturating_add(1);
+        self.is_static && self.round.claims && !is_next && !answer.leader.is_empty()
     }
 
     /// A commit in the name of its present generation is answered.
