@@ -131,7 +131,8 @@ impl Queue {
         let free = if is_known { in_flight } else { 1 };
         let is_free = match next.state {
             State::Waiting { .. } => !self.unresolved && numbered < free,
-            State::Retry { .. } => at_once && numbered < in_flight,
+            // The halves of a session's first batch go one by one, too.
+            State::Retry { .. } => at_once && self.last_acked.is_some() && numbered < in_flight,
             State::InFlight => false,
         };
         is_free.then_some(numbered)

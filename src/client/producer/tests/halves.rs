@@ -1,6 +1,7 @@
 //! Batches that are too large for their topic.
 
 use super::*;
+use crate::config::SequenceRestart;
 
 /// Answers every request as a broker that takes batches of so many records, until none is left.
 /// Gives what it took: first number and count.
@@ -50,15 +51,17 @@ fn without_numbers_the_halves_keep_their_order_too() {
 
 #[test]
 fn no_session_begins_with_the_half_behind_one_that_is_given_up() {
-    let mut script = producer(config(), &[(1, 3)]);
-    script.call(0, record("too large"));
-    script.call(1, record("a"));
-    script.pass(ms(5));
-    for _whole_and_first_half in 0..2 {
-        let asked = script.asked();
-        script.answer(&asked, no(ErrorCode::MessageTooLarge));
+    for sequence_restart in [SequenceRestart::Partition, SequenceRestart::All] {
+        let mut script = producer(ProducerConfig { sequence_restart, ..config() }, &[(1, 3)]);
+        script.call(0, record("too large"));
+        script.call(1, record("a"));
+        script.pass(ms(5));
+        for _whole_and_first_half in 0..2 {
+            let asked = script.asked();
+            script.answer(&asked, no(ErrorCode::MessageTooLarge));
+        }
+        assert_eq!(batches(&script.asked()), [(0, 1, 0, 1)]);
     }
-    assert_eq!(batches(&script.asked()), [(0, 1, 0, 1)]);
 }
 
 #[test]
