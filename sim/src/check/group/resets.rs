@@ -1,6 +1,7 @@
 //! Where consumers start that have no committed offset (G7), and when they go back.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use seedlog::config::OffsetReset;
 use seedlog::event::ResetNote;
@@ -18,12 +19,15 @@ pub struct Resets {
     asked: BTreeMap<(u32, PartitionId), Offset>,
     /// The lowest offset to which a former leader may have sent a consumer back.
     misled: BTreeMap<PartitionId, Offset>,
+    /// Deleted offsets to which a consumer was reset, by a leader that had not heard of that.
+    undeleted: BTreeMap<PartitionId, Range<Offset>>,
 }
 
 impl Resets {
     /// Whether a member may have gone back so far, though no committed record was lost.
     pub fn may_go_back(&self, id: PartitionId, to: Offset) -> bool {
         self.misled.get(&id).is_some_and(|lowest| *lowest <= to)
+            || self.undeleted.get(&id).is_some_and(|offsets| offsets.contains(&to))
     }
 }
 
@@ -61,6 +65,11 @@ impl Checkers {
             let end = self.transactions.first_open(id).map_or(end, |open| end.min(open));
             self.groups.resets.asked.insert((consumer, id), end);
             return;
+        }
+        if note.offset < partition.deleted {
+            let known = self.groups.resets.undeleted.get(&id);
+            let lowest = known.map_or(note.offset, |offsets| offsets.start.min(note.offset));
+            self.groups.resets.undeleted.insert(id, lowest..partition.deleted);
         }
         let Some(end) = self.groups.resets.asked.remove(&(consumer, id)) else { return };
         let policy = self.settings.reset;
