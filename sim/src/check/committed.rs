@@ -44,7 +44,13 @@ impl Checkers {
         let Checkers { settings, tally, partitions, history, reborn, image, .. } = self;
         let (transactions, applications) = (&mut self.transactions, &self.applications);
         let partition = partitions.get_mut(&id)?;
-        if partition.is_forgotten(batch, header) && tally.holes.excuse(Hole::ForgottenProducer) {
+        let expired = |node| {
+            let latest = self.nodes.get(&node)?.latest_time?;
+            Some(latest.saturating_sub(settings.producer_expiration))
+        };
+        if partition.is_forgotten(batch, header, expired)
+            && tally.holes.excuse(Hole::ForgottenProducer)
+        {
             partition.excused = true;
         }
         partition.excused |= is_stale;

@@ -44,7 +44,7 @@ impl Hole {
                 "min.insync.replicas was raised; a leader that had not heard of it committed records without a replica that the controller may elect"
             }
             Hole::ForgottenProducer => {
-                "a follower began its log anew behind a producer's last batch, led, and took one that was sent again, or out of turn"
+                "a leader had let a producer expire, or as a follower had begun its log anew behind its last batch, and took one that was sent again, or out of turn"
             }
             Hole::LateMarker => {
                 "a marker for a producer from before KIP-890 came late and ended its next transaction in one partition (KAFKA-19446)"

@@ -8,6 +8,7 @@ use seedlog::event::IsrView;
 use seedlog::ids::{LeaderEpoch, NodeId, Offset, PartitionId};
 use seedlog::metadata::PartitionImage;
 use seedlog::record::{self, BatchHeader};
+use seedlog::time::Timestamp;
 
 use super::compaction::Compactions;
 use super::hole::Hole;
@@ -321,11 +322,19 @@ impl Partition {
 
     /// [`Hole::ForgottenProducer`]: a batch was appended that should have been refused. Its leader
     /// had begun its log anew, after everything that the producer had written, and did not know it.
+    /// Or it had let the producer expire: `expired` says up to which time a broker may have.
     #[must_use]
-    pub fn is_forgotten(&self, batch: &ShadowBatch, header: &BatchHeader) -> bool {
+    pub fn is_forgotten(
+        &self,
+        batch: &ShadowBatch,
+        header: &BatchHeader,
+        expired: impl FnOnce(NodeId) -> Option<Timestamp>,
+    ) -> bool {
         let Some(last) = self.sessions.refuses(header) else { return false };
-        let leader = self.leaders.get(&batch.epoch).and_then(|node| self.replicas.get(node));
-        leader.is_some_and(|replica| last < replica.anew)
+        let Some(leader) = self.leaders.get(&batch.epoch) else { return false };
+        let is_silent = |time| self.sessions.is_silent_since(header.producer_id, time);
+        self.replicas.get(leader).is_some_and(|replica| last < replica.anew)
+            || expired(*leader).is_some_and(is_silent)
     }
 
     /// The last epoch in which a broker has led, unless that was long ago.

@@ -128,6 +128,12 @@ impl Sessions {
         }
     }
 
+    /// Whether the last batch of a producer shows that time, or an earlier one.
+    #[must_use]
+    pub fn is_silent_since(&self, producer: ProducerId, time: Timestamp) -> bool {
+        self.by_producer.get(&producer).is_some_and(|session| session.timestamp <= time)
+    }
+
     /// The newest epoch of a producer here.
     #[must_use]
     pub fn epoch(&self, producer: ProducerId) -> Option<ProducerEpoch> {

@@ -10,6 +10,7 @@ use seedlog::log::decode_offset;
 use seedlog::machine::{Effect, FileKey, LogName, Survived};
 use seedlog::message::Response;
 use seedlog::raft::snapshot_point;
+use seedlog::time::Timestamp;
 
 use super::Checkers;
 use super::hole::Hole;
@@ -25,6 +26,8 @@ pub(super) struct Server {
     pub(super) logs: BTreeMap<LogId, ShadowName>,
     /// How much of the metadata log it has applied.
     pub(super) applied: Offset,
+    /// The latest time that its wall clock has shown.
+    pub(super) latest_time: Option<Timestamp>,
 }
 
 /// Which log a handle names.
@@ -110,6 +113,13 @@ impl Checkers {
 
     pub(super) fn name(&self, node: NodeId, log: LogId) -> Option<ShadowName> {
         self.nodes.get(&node)?.logs.get(&log).copied()
+    }
+
+    /// A server makes a step while its wall clock shows that time.
+    pub(crate) fn clock_read(&mut self, node: NodeId, time: Timestamp) {
+        if let Some(state) = self.nodes.get_mut(&node) {
+            state.latest_time = state.latest_time.max(Some(time));
+        }
     }
 
     /// A server's step had these effects; they are not carried out yet.

@@ -189,7 +189,10 @@ impl Observer<Process> for Watch {
             conduct.stepped(world, process, effects, checkers);
         }
         match self.cluster.node(process) {
-            Some(node) => checkers.effects(node, effects),
+            Some(node) => {
+                checkers.clock_read(node, world.clock(process).wall);
+                checkers.effects(node, effects);
+            }
             None => {
                 let who = self.cluster.who(process);
                 let reader = (who.role == Role::Consumer).then(|| who.number - 1);
