@@ -28,6 +28,10 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const BEAT: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(10);
 
+/// How long a port or a directory that is in use is waited for: the processes of a cluster that
+/// was killed end a moment after it, and later if their disk is busy.
+pub const PREDECESSOR: Duration = Duration::from_secs(3);
+
 /// What its keeper is asked.
 enum Ask {
     Status(oneshot::Sender<(bool, String)>),

@@ -1,6 +1,7 @@
 //! Sockets: whoever was accepted, and a node that was dialled.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
 use crate::app::store::Store;
+use crate::child::PREDECESSOR;
 use crate::codec::{self, Versions};
 use crate::node::{Handle, Mail, Mailbox, Peer};
 use crate::pending::Pending;
@@ -30,7 +32,7 @@ const READ_AHEAD: usize = 256 << 10;
 
 /// Kafka's `socket.connection.setup.timeout.ms`: a machine that is gone refuses nothing.
 const SETUP: Duration = Duration::from_secs(10);
-/// After a connection could not be accepted.
+/// After a port could not be had, or a connection not be accepted.
 const REST: Duration = Duration::from_millis(50);
 
 /// Reads length-prefixed frames; may be dropped between any two bytes.
@@ -110,9 +112,17 @@ pub async fn accept(from: TcpListener, node: Handle, door: Door) {
     }
 }
 
+/// Listens there, once whoever is about to end has let go of the port.
 pub async fn bind(at: &Endpoint) -> Result<TcpListener, String> {
-    let listener = TcpListener::bind((&*at.host, at.port)).await;
-    listener.map_err(|error| format!("{at}: {error}"))
+    let patience = Instant::now() + PREDECESSOR;
+    loop {
+        match TcpListener::bind((&*at.host, at.port)).await {
+            Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < patience => {
+                tokio::time::sleep(REST).await;
+            }
+            listener => return listener.map_err(|error| format!("{at}: {error}")),
+        }
+    }
 }
 
 type Answers = mpsc::UnboundedReceiver<(CorrelationId, Option<Arc<Response>>)>;

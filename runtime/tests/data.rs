@@ -2,8 +2,11 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::thread;
+use std::time::Duration;
 
 use crate::support::{Talker, free_ports};
 
@@ -87,6 +90,18 @@ fn what_was_acknowledged_is_there_whatever_ended_it() {
     }
     let (_cluster, bootstrap) = up(&data.0, port, &[]);
     assert_eq!(consumed(&bootstrap, sent.len()), sent);
+}
+
+/// As the broker of a cluster that was killed does, which ends a moment later.
+#[test]
+fn a_port_that_is_about_to_be_free_is_waited_for() {
+    let (data, port) = (Directory::new("port"), free_ports(1));
+    let held = TcpListener::bind(("127.0.0.1", port)).expect("it is free");
+    let room = data.0.clone();
+    let starting = thread::spawn(move || up(&room, port, &["--brokers", "1"]).1);
+    thread::sleep(Duration::from_millis(700));
+    drop(held);
+    assert_eq!(starting.join().expect("it serves"), format!("127.0.0.1:{port}"));
 }
 
 fn consumed_if_any(bootstrap: &str, sent: &[String]) -> Vec<String> {

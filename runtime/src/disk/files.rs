@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -18,6 +18,7 @@ use seedlog::message::LogRange;
 use super::change::Change;
 use super::log::{FoundLog, LogFiles};
 use super::worker::{self, Job};
+use crate::child::PREDECESSOR;
 use crate::node::{Mail, Mailbox};
 use crate::terminal::complain;
 
@@ -27,8 +28,7 @@ const METADATA: &str = "__cluster_metadata-0";
 /// What is removed has this ending until it is gone.
 const REMOVED: &str = "-delete";
 
-/// For what is in use.
-const LOCK_TRIES: u32 = 100;
+/// Between two tries for what is in use.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
 /// A directory that belongs to one process.
@@ -49,11 +49,8 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> String + '_ {
 /// Keeps a file for this process. `what` is named to others that want it.
 pub fn hold(lock: &File, what: &Path) -> Result<(), String> {
     let mut held = lock.try_lock();
-    // Whoever has it may be about to end.
-    for _ in 0..LOCK_TRIES {
-        if !matches!(held, Err(TryLockError::WouldBlock)) {
-            break;
-        }
+    let patience = Instant::now() + PREDECESSOR;
+    while matches!(held, Err(TryLockError::WouldBlock)) && Instant::now() < patience {
         std::thread::sleep(LOCK_PAUSE);
         held = lock.try_lock();
     }
