@@ -1,8 +1,8 @@
 //! The same questions, put by stock clients to `seedlog up` and to Apache Kafka, get the same
 //! answers.
 //!
-//! `peers/confluent.txt` and `peers/java.txt` hold what Apache Kafka answered. Where Maven can
-//! fetch it, or `SEEDLOG_TEST_KAFKA=host:port,..` names one that runs, it is asked again.
+//! `peers/confluent.txt` and `peers/java.txt` hold what Apache Kafka answered. With `--ignored` it
+//! is asked again, where Maven can fetch it or `SEEDLOG_TEST_KAFKA=host:port,..` names one.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -138,6 +138,7 @@ fn the_java_client_gets_kafkas_answers() {
 }
 
 #[test]
+#[ignore = "a minute, and all about Apache Kafka: run it after changes of the scripts"]
 fn apache_kafka_still_gives_the_answers_that_were_recorded() {
     let Some(kafka) = Kafka::find() else { return };
     thread::scope(|scope| {

@@ -5,14 +5,37 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
+
+/// Far longer than any process of a test lives.
+const STUCK: Duration = Duration::from_secs(600);
+
+/// Kills a process that is stuck, so that its test fails and does not wait for ever. To be dropped
+/// when the process has ended.
+struct Watchdog {
+    _alive: mpsc::Sender<()>,
+}
+
+impl Watchdog {
+    fn of(process: &Child) -> Watchdog {
+        let (id, (alive, dropped)) = (process.id().to_string(), mpsc::channel());
+        thread::spawn(move || {
+            if dropped.recv_timeout(STUCK) == Err(RecvTimeoutError::Timeout) {
+                succeeds("kill", &["-KILL", &id]);
+            }
+        });
+        Watchdog { _alive: alive }
+    }
+}
 
 /// A process that speaks in lines; ended when dropped.
 pub struct Talker {
     pub process: Child,
     pub says: Option<Lines<BufReader<ChildStdout>>>,
     pub hears: Option<ChildStdin>,
+    _watchdog: Watchdog,
 }
 
 impl Talker {
@@ -21,7 +44,7 @@ impl Talker {
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
         let says = process.stdout.take().map(|says| BufReader::new(says).lines());
         let hears = process.stdin.take();
-        Talker { process, says, hears }
+        Talker { _watchdog: Watchdog::of(&process), process, says, hears }
     }
 
     pub fn tell(&mut self, line: &str) {
@@ -211,6 +234,7 @@ pub fn run(program: &str, args: &[&str], input: &str) -> String {
     let mut command = Command::new(program);
     command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut process = command.spawn().expect("it starts");
+    let _watchdog = Watchdog::of(&process);
     process.stdin.take().expect("piped").write_all(input.as_bytes()).expect("it reads its input");
     let output = process.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{program} {args:?}");

@@ -15,6 +15,14 @@ public class Answers {
     static String servers, prefix;
     static Admin admin;
 
+    // Every script's main thread comes here first. When it fails, the threads of its clients must not keep the process alive.
+    static {
+        Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
+            error.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        });
+    }
+
     static String name(String topic) { return prefix + topic; }
 
     /** What a thread answers, in its order. */
@@ -109,7 +117,8 @@ public class Answers {
         say("grow", code(admin.createPartitions(Map.of(name("b"), NewPartitions.increaseTo(3))).all()));
         say("grow to fewer", code(admin.createPartitions(Map.of(name("b"), NewPartitions.increaseTo(1))).all()));
         say("grow what is not there", code(admin.createPartitions(Map.of(name("nowhere"), NewPartitions.increaseTo(2))).all()));
-        // Brokers hear of it a little later.
+        // Brokers hear of the topic, and of its growth, a little later.
+        for (int i = 0; i < 1_200 && !code(described().get(name("b"))).equals(0); i++) Thread.sleep(50);
         for (int i = 0; i < 1_200 && described().get(name("b")).get().partitions().size() < 3; i++) Thread.sleep(50);
         var described = described();
         say("partitions", described.get(name("b")).get().partitions().size());
