@@ -35,6 +35,16 @@ fn clean_end(survived: &SurvivedLog, files: &Survived) -> Offset {
     snapshot.map_or(Offset::ZERO, |(at, _)| at.offset)
 }
 
+/// What a snapshot knows of the producers at `start`.
+fn inherited(snapshot: Option<(LogPoint, Producers)>, start: Offset) -> Producers {
+    match snapshot {
+        Some((at, saved)) if at.offset == start => saved,
+        Some((at, saved)) if at.offset > start => saved.below(start, at.offset),
+        // An older one lacks batches, and would have their producers' next ones refused.
+        Some(_) | None => Producers::default(),
+    }
+}
+
 /// What a log needs of a stored batch to know it again: the header, and of a control batch
 /// everything. None if the bytes begin with no whole batch.
 #[must_use]
@@ -84,14 +94,22 @@ impl Log {
         if log.index.is_empty() {
             (log.end, log.active) = (start, Segment::empty(start, 0));
         }
-        if start > log.end {
-            // All batches after the log start are lost.
-            log.reset(start, out);
+        log.start = start;
+        let snapshot = files.file(FileKey::Producers(id)).and_then(|file| Producers::decode(file));
+        let is_undone = snapshot.as_ref().is_some_and(|(at, _)| log.has_outlived_reset(*at));
+        if start > log.end || (start == log.end && is_undone) {
+            // No batch after the log start is left, and those before it are of no use.
+            let mut producers = inherited(snapshot, start);
+            producers.expire(now.wall, log.config().producer_id_expiration);
+            log.reset_with(start, producers, out);
             return log;
         }
-        log.start = start;
         log.restore_epochs(files);
-        log.restore_producers(files);
+        if is_undone {
+            log.replay_from_start(inherited(snapshot, start));
+        } else {
+            log.restore_producers(snapshot);
+        }
         log.producers.expire(now.wall, log.config().producer_id_expiration);
         log.remove_deleted(out);
         log.flush(out);
@@ -246,10 +264,23 @@ impl Log {
         !before && !after
     }
 
+    /// Whether the log has batches from before it began anew, given the point of its snapshot. One
+    /// without an epoch was saved by an empty log. A crash may keep the files of a reset and undo
+    /// its truncation, and the batches that come back may diverge from the leader's.
+    fn has_outlived_reset(&self, snapshot: LogPoint) -> bool {
+        snapshot == LogPoint { epoch: LeaderEpoch::NONE, offset: self.start }
+            && self.index.iter().next().is_some_and(|first| first.last < self.start)
+    }
+
+    /// The producers of the batches from the log start on, on top of those that it had there.
+    fn replay_from_start(&mut self, producers: Producers) {
+        self.history_mut().marks = Arc::new(alloc::vec![(self.start, producers.clone())]);
+        self.producers = producers;
+        self.replay(self.index.holding(self.start));
+    }
+
     /// The producers of the batches. The snapshot adds those whose batches were removed.
-    fn restore_producers(&mut self, files: &Survived) {
-        let file = files.file(FileKey::Producers(self.id));
-        let snapshot = file.and_then(|file| Producers::decode(file));
+    fn restore_producers(&mut self, snapshot: Option<(LogPoint, Producers)>) {
         // KAFKA-9892: the snapshot may be lost, or older than the log.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             self.producers = snapshot.map(|(_, saved)| saved).unwrap_or_default();
@@ -264,7 +295,7 @@ impl Log {
         if self.config().defects.has(Defect::ProducerStateNotReplicated) {
             return;
         }
-        self.replay();
+        self.replay(self.index.first());
         if let Some((at, mut saved)) = snapshot.filter(|(at, _)| self.holds(*at)) {
             // The snapshot also knows which producers were fenced by batches that are gone.
             let first = self.index.partition_point(|batch| batch.base < at.offset);

@@ -166,10 +166,10 @@ impl Log {
         }
     }
 
-    /// Makes the producer state and the aborted index from the whole index, on top of what is
-    /// already in `producers` and `marks`.
-    pub(super) fn replay(&mut self) {
-        for number in self.index.first()..self.index.end() {
+    /// Makes the producer state and the aborted index from the batch with the number `first` and
+    /// all later ones, on top of what is already in `producers` and `marks`.
+    pub(super) fn replay(&mut self, first: usize) {
+        for number in first..self.index.end() {
             let batch = *self.index.get(number);
             self.observe(number, &batch);
         }
@@ -192,6 +192,15 @@ impl Log {
 
     fn rewind_producers(&mut self) {
         let end = self.end;
+        // A log may end below its first mark now: in a gap of a compaction, or before a batch
+        // within which it began. Only that mark knows the producers of what was deleted.
+        if let Some((at, oldest)) = self.history.marks.first()
+            && *at > end
+            && self.index.is_empty()
+        {
+            let inherited = oldest.below(end, *at);
+            self.history_mut().marks = Arc::new(alloc::vec![(end, inherited)]);
+        }
         if self.history.marks.last().is_some_and(|(at, _)| *at > end) {
             Arc::make_mut(&mut self.history_mut().marks).retain(|(at, _)| *at <= end);
         }

@@ -216,3 +216,19 @@ fn a_copy_that_began_anew_forgets_batches_that_its_leader_has_replaced() {
     assert!(log.producers().is_empty());
     assert_eq!((log.start_offset(), log.end_offset()), (Offset(1), Offset(2)));
 }
+
+#[test]
+fn a_truncation_below_the_first_batch_keeps_the_producers_of_deleted_ones() {
+    // The first batch comes after a gap, or holds the log's start.
+    for (base, count, cut) in [(5, 1, 4), (2, 3, 2)] {
+        let (mut log, out) = (with_history(&[], &[0]), &mut Effects::new());
+        log.reset_with(Offset(3), log.producers().clone(), out);
+        let gone = (base > 3).then(|| stamp(&data(1, 5), Offset(3), LeaderEpoch(1)));
+        let first = stamp(&data(count, 5), Offset(base), LeaderEpoch(1));
+        let batches: Vec<Bytes> = gone.into_iter().chain([first]).collect();
+        log.append_as_follower(now(0), &batches, out).unwrap();
+        log.trim(Offset(4), out);
+        assert_eq!(log.truncate(Offset(4), out), Offset(cut));
+        assert_eq!(lead(&mut log, 2, &sent(3, 0, 1)), Ok((0, true)), "{base}");
+    }
+}

@@ -356,3 +356,42 @@ fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
     disk.apply(&mut out);
     assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 2));
 }
+
+#[test]
+fn a_reset_keeps_its_producers_though_a_power_loss_brings_the_old_batches_back() {
+    let mut leader = new(config(&[]));
+    lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
+    // The old batches end before the new start, at it, or behind it.
+    for old in 1..=3 {
+        let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+        for sequence in 0..old {
+            let batch = if sequence < 2 { sent(0, sequence, 1) } else { data(1, 5) };
+            log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
+        }
+        disk.apply(&mut out);
+        let before = disk.batches.clone();
+        log.reset_with(Offset(2), leader.producers().clone(), &mut out);
+        disk.apply(&mut out);
+        disk.batches = before;
+        let mut recovered = disk.recover(config(&[]), &mut out);
+        assert_eq!(recovered.producers(), leader.producers(), "{old}");
+        recovered.truncate(Offset(2), &mut out);
+        assert_eq!((recovered.producers(), recovered.batch_count()), (leader.producers(), 0));
+    }
+}
+
+#[test]
+fn a_log_that_has_lost_all_after_its_start_knows_the_producers_before_it() {
+    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    for batch in [data(1, 5), sent(0, 0, 1), sent(0, 1, 1)] {
+        log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
+    }
+    disk.apply(&mut out);
+    let flushed = disk.batches[..1].to_vec();
+    log.trim(Offset(2), &mut out);
+    disk.apply(&mut out);
+    disk.batches = flushed;
+    let mut recovered = disk.recover(config(&[]), &mut out);
+    assert_eq!(lead(&mut recovered, 1, &sent(0, 0, 1)), Ok((1, true)));
+    assert_eq!(lead(&mut recovered, 1, &sent(0, 1, 1)), Ok((2, false)));
+}

@@ -213,9 +213,14 @@ impl Model {
     }
 
     /// Its batches are those that a start has found.
-    pub fn open(&mut self, (start, end): (Offset, Offset), topic: &TopicConfig) {
+    pub fn open(
+        &mut self,
+        (start, end): (Offset, Offset),
+        has_producers: bool,
+        topic: &TopicConfig,
+    ) {
         if start > end {
-            return self.reset(start, false);
+            return self.reset(start, has_producers);
         }
         (self.start, self.end) = (start, end);
         (self.flushed, self.flush_asked) = (Offset::ZERO, Offset::ZERO);

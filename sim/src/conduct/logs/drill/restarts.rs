@@ -173,11 +173,11 @@ impl Drill {
             && self.model.first().is_none_or(|first| first.last_offset() >= start);
         self.log = image.open(&self.log, self.now, &mut self.out);
         if start > last {
-            self.memory = Memory::default();
+            self.memory = Memory { has_lost_batches: self.has_producers(), ..Memory::default() };
         } else {
             self.recalls(&was, is_exact)?;
         }
-        self.model.open((start, last), &self.topic());
+        self.model.open((start, last), self.has_producers(), &self.topic());
         if !has_epochs {
             self.model.epochs = self.log.epochs().entries().to_vec();
         }
