@@ -28,6 +28,8 @@ pub(super) struct Group {
     pub coordinator: Coordinator,
     /// None unless the consumer has subscribed.
     pub membership: Option<Membership>,
+    /// How often it has subscribed.
+    subscriptions: u64,
     /// The coordinator that has last confirmed this member's partitions
     /// ([`Membership::shall_confirm`]).
     confirmed: Option<NodeId>,
@@ -57,6 +59,7 @@ impl Group {
             id: setup.id.clone(),
             coordinator: Coordinator::new(CoordinatorKind::Group, setup.id.clone(), retry).apart(),
             membership: None,
+            subscriptions: 0,
             confirmed: None,
             holding: Holding::default(),
             commits: VecDeque::new(),
@@ -87,6 +90,7 @@ impl Consumer {
             group: setup.group.as_ref()?,
             metadata: &self.network.metadata,
             has_all_topics: self.network.has_all_topics(),
+            has_resubscribed: group.subscriptions > 1,
             rng: &mut self.rng,
             rounds: &mut self.rounds,
             member: &mut self.member,
@@ -119,6 +123,7 @@ impl Consumer {
                 group.membership = Some(Membership::new(&mut ctx, topics));
             }
         }
+        group.subscriptions += 1;
         self.watch_topics();
         Ok(())
     }
@@ -314,7 +319,7 @@ impl Consumer {
                 let found =
                     group.coordinator.found(now, response, &mut self.network, &mut self.rng);
                 if let Err(error) = found {
-                    self.no_coordinator(error, out);
+                    self.no_coordinator(now, error, out);
                 }
             }
             Asked::Member(sent) => {
@@ -362,14 +367,12 @@ impl Consumer {
     }
 
     /// No broker will coordinate this group, so every call that waits for a coordinator fails.
-    fn no_coordinator(&mut self, error: ErrorCode, out: &mut Effects) {
+    fn no_coordinator(&mut self, now: Instant, error: ErrorCode, out: &mut Effects) {
         let Some(group) = &mut self.group else { return };
         for lookup in group.lookups.drain(..) {
             out.push(Effect::Return { call: lookup.call, outcome: Outcome::Failed(error) });
         }
-        if let Some(poll) = self.poll.take() {
-            out.push(Effect::Return { call: poll.call, outcome: Outcome::Failed(error) });
-        }
+        self.answer_poll(now, Outcome::Failed(error), out);
     }
 
     /// The request to leave was answered, or will not be. It is not repeated: if the coordinator

@@ -49,8 +49,14 @@ impl Consumer {
         let Some(poll) = self.poll else { return };
         let found = self.rebalanced(now).or_else(|| self.records(now, poll));
         let late = (poll.until <= now).then(|| Outcome::Polled(Arc::new([])));
-        let Some(outcome) = found.or(late) else { return };
-        self.poll = None;
+        if let Some(outcome) = found.or(late) {
+            self.answer_poll(now, outcome, out);
+        }
+    }
+
+    /// Ends the waiting poll. Whatever the outcome, `max.poll.interval.ms` counts from now on.
+    pub(super) fn answer_poll(&mut self, now: Instant, outcome: Outcome, out: &mut Effects) {
+        let Some(poll) = self.poll.take() else { return };
         if let Some((ctx, group)) = self.context(now)
             && let Some(membership) = &mut group.membership
         {

@@ -1,6 +1,7 @@
 //! The consumer on a scripted cluster: what it asks, and what it delivers.
 
 mod group;
+mod mishaps;
 mod others;
 mod storm;
 mod table;

@@ -53,6 +53,7 @@ pub(super) enum State {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Reported {
+    epoch: i32,
     owned: Partitions,
     /// [`Consumer848::untaken`]
     untaken: Vec<(TopicId, i32)>,
@@ -217,14 +218,17 @@ impl Consumer848 {
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
         assert!(self.wants(ctx.now, holding), "somebody looked whether something is wanted");
         let (owned, untaken) = (holding.owned().clone(), self.untaken(holding));
-        let now = Reported { owned, untaken, topics: self.topics.clone() };
+        let now = Reported { epoch: self.epoch, owned, untaken, topics: self.topics.clone() };
         let reported = self.reported.as_ref().filter(|_| self.state == State::Member);
         let config = &ctx.setup.config;
         let all = reported.is_none();
+        // A late heartbeat may bring an old subscription back, and no answer says so. But that
+        // moves the member's epoch.
+        let may_be_undone = |it: &Reported| ctx.has_resubscribed && it.epoch != now.epoch;
         let request = ConsumerGroupHeartbeatRequest {
             rebalance_timeout: all.then_some(config.rebalance_timeout()),
             subscribed_topics: reported
-                .is_none_or(|reported| reported.topics != now.topics)
+                .is_none_or(|reported| reported.topics != now.topics || may_be_undone(reported))
                 .then(|| self.topics.clone()),
             assignor: all.then(|| config.group_remote_assignor.print().into()),
             owned: reported

@@ -41,6 +41,8 @@ pub(crate) struct Context<'a> {
     pub metadata: &'a Metadata,
     /// Whether a broker has answered for all topics that the consumer asks about.
     pub has_all_topics: bool,
+    /// Whether requests with an earlier subscription of this consumer may still be on their way.
+    pub has_resubscribed: bool,
     pub rng: &'a mut Rng,
     /// How many memberships this consumer has begun.
     pub rounds: &'a mut u64,

@@ -38,6 +38,11 @@ impl Member {
             && beat.subscribed_topics.is_some();
         let is_right = if has_all { !is_confirmed } else { !joins && !has_failed };
         must!(turn, is_right, "does not send just what its coordinator may lack");
+        // A late heartbeat with an earlier subscription may be why its epoch has moved.
+        let has_moved =
+            std::mem::replace(&mut self.reported_epoch, beat.member_epoch) != beat.member_epoch;
+        let is_sure = !has_moved || self.subscriptions <= 1 || beat.subscribed_topics.is_some();
+        must!(turn, is_sure, "does not say in a new epoch which of its subscriptions counts");
         let mut topics = beat.subscribed_topics.iter();
         let are_own = topics.all(|topics| topics.iter().eq(&self.topics));
         must!(turn, are_own, "names other topics than its application has");

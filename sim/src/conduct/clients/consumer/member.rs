@@ -26,6 +26,7 @@ pub const CONFIRMED: u32 = 3;
 pub struct Member {
     /// Its subscription; empty if it has none.
     pub topics: BTreeSet<TopicName>,
+    pub subscriptions: u64,
     pub is_classic: bool,
     pub is_static: bool,
     pub is_leaving: bool,
@@ -50,6 +51,8 @@ pub struct Member {
     /// With KIP-848: what its coordinator has assigned, and what it has said to own.
     pub target: TopicPartitions,
     pub reported: TopicPartitions,
+    /// The epoch in its last heartbeat.
+    pub reported_epoch: i32,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -245,7 +248,7 @@ impl Member {
     pub fn subscribes(&mut self, topics: &[TopicName]) {
         let topics: BTreeSet<TopicName> = topics.iter().cloned().collect();
         self.round.must_rejoin |= self.is_classic && topics != self.topics;
-        self.topics = topics;
+        (self.topics, self.subscriptions) = (topics, self.subscriptions + 1);
     }
 
     /// The group has gone on without it.

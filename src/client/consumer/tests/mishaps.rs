@@ -1,0 +1,51 @@
+//! A member whose coordinator is refused to it, or has taken a late request for its last word.
+
+use super::group::*;
+use super::*;
+use crate::config::GroupProtocol;
+use crate::ids::NodeId;
+use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
+use crate::op::Rebalance;
+
+#[test]
+fn a_poll_that_fails_for_want_of_a_coordinator_has_to_be_followed_in_time() {
+    let config = ConsumerConfig { max_poll_interval: secs(10), ..settings() };
+    let mut script = holding(member_with(config, None, Defects::NONE), "range", &[0]);
+    script.call(5, Op::Commit(None));
+    let asked = asked_of(&mut script, is_commit);
+    script.answer(&asked, committed(ErrorCode::NotCoordinator, &[0]));
+    script.call(6, Op::Poll { max_records: 9, timeout: secs(5) });
+    script.pass(ms(150));
+    let asked = asked_of(&mut script, |request| matches!(request, Request::FindCoordinator(_)));
+    let error = ErrorCode::GroupAuthorizationFailed;
+    let refusal = FoundCoordinator { key: "g".into(), error, node: NodeId::NONE, endpoint: None };
+    let coordinators = vec![refusal];
+    script.answer(&asked, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
+    assert!(script.take_returned().contains(&(6, Outcome::Failed(error))));
+    script.pass(secs(11));
+    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+}
+
+#[test]
+fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
+    let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
+    let mut script = member_with(config, None, Defects::NONE);
+    // Answers the next heartbeat with an epoch, and gives the number of topics that it names.
+    let names = |script: &mut Script<Consumer>, epoch| {
+        let asked = asked_of(script, is_beat);
+        script.answer(&asked, led(epoch, None));
+        let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("{asked:?}") };
+        request.subscribed_topics.as_ref().map(Vec::len)
+    };
+    assert_eq!(names(&mut script, 1), Some(1));
+    script.pass(secs(5));
+    assert_eq!(names(&mut script, 1), None, "it has had no other");
+    script.call(1, Op::Subscribe(vec!["notes".into(), "orders".into()]));
+    assert_eq!(names(&mut script, 1), Some(2));
+    script.call(2, Op::Subscribe(vec!["orders".into()]));
+    assert_eq!(names(&mut script, 1), Some(1));
+    for expected in [None, Some(1), None] {
+        script.pass(secs(5));
+        assert_eq!(names(&mut script, 2), expected);
+    }
+}
