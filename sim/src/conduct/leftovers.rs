@@ -1,29 +1,30 @@
 //! D1, D2: nothing outlives its cause: no deadline its wake-up, and no request its client.
 
-use seedlog::machine::{Effect, Input};
+use seedlog::machine::{Effect, Input, Machine as _};
 use seedlog::message::Response;
-use seedlog::time::Instant;
 
 use super::court::{Court, Step};
+use crate::cluster::Process;
 
-/// So many wake-ups in a row at one moment are a deadline that stays in the past.
-const SPIN: u32 = 1_000;
+/// So many idle wake-ups are a loop in which time stands still. A few are none: one may give up on
+/// a peer, and leave the answer to the next.
+const SPINS: u32 = 16;
 
+/// A process of any kind does what is due when it is woken.
 #[derive(Clone, Default)]
 pub struct Wakes {
-    last: Instant,
-    /// In a row at that moment, and without effects.
+    /// In a row: those that had no effects, and left something due.
     idle: u32,
 }
 
 impl Wakes {
-    pub fn step(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
-        let is_idle = matches!(step.input, Input::Wake) && step.effects.is_empty();
-        self.idle = if is_idle && self.last == step.now.mono { self.idle + 1 } else { 0 };
-        self.last = step.now.mono;
-        if self.idle == SPIN {
-            rule!(court, NoFlood, false, "wakes itself again and again, and does nothing");
-        }
+    pub fn step(&mut self, step: &Step<'_>, process: &Process, court: &mut Court<'_>) {
+        let is_idle = matches!(step.input, Input::Wake)
+            && step.effects.is_empty()
+            && process.deadline().is_some_and(|due| due <= step.now.mono);
+        self.idle = if is_idle { self.idle + 1 } else { 0 };
+        let does = self.idle < SPINS;
+        rule!(court, NoFlood, does, "has something due, and does nothing when it is woken");
     }
 }
 

@@ -121,7 +121,7 @@ impl Conduct {
         }
         let court = &mut Court { name, checkers, debts: &mut seen.debts };
         seen.requests.step(&mut step, court);
-        seen.wakes.step(&step, court);
+        seen.wakes.step(&step, machine, court);
         if let Some(broker) = machine.broker() {
             let (at, disk) =
                 (Moment { step: &step, broker, requests: &seen.requests }, world.disk(process));

@@ -1,4 +1,4 @@
-//! D1: a broker does what is due when it is woken, and answers nobody who has hung up.
+//! D1: a broker answers a request when its time is up, and nobody who has hung up.
 
 use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
@@ -12,19 +12,11 @@ use crate::conduct::requests::Turn;
 pub struct Waits {
     /// The requests that seldom wait until their time is up, each with that time.
     timed: Vec<(Turn, Instant)>,
-    /// The last step was a wake-up without effects, which left something due.
-    spun: bool,
 }
 
 impl Waits {
     pub fn step(&mut self, at: Moment<'_>, has_left: bool, court: &mut Court<'_>) {
         answers_nobody_in_vain(at.step, court);
-        let is_idle = at.is_woken() && at.step.effects.is_empty();
-        // One wake-up may give up on a peer, and leave the answer to the next.
-        let spins = is_idle && at.wakes_by(at.now());
-        if std::mem::replace(&mut self.spun, spins) {
-            rule!(court, NoFlood, !spins, "has something due, and does nothing when it is woken");
-        }
         if has_left {
             return;
         }

@@ -60,12 +60,7 @@ pub struct Clients {
     engine: Engine,
     tokens: Tokens,
     memories: Memories,
-    /// Wake-ups in a row in which it has done nothing, and has wanted the next one at once.
-    spins: u32,
 }
-
-/// So many idle wake-ups are a loop in which time stands still.
-const SPINS: u32 = 16;
 
 #[derive(Clone, Default)]
 struct Client {
@@ -144,9 +139,6 @@ impl Clients {
         {
             self.engine.step(app, journal, &mut scene.turn(SPACE, court));
         }
-        let is_idle = matches!(step.input, Input::Wake) && step.effects.is_empty();
-        self.spins = if is_idle && scene.wake <= step.now.mono { self.spins + 1 } else { 0 };
-        rule!(court, NoFlood, self.spins < SPINS, "wakes again and again for nothing");
         self.try_copy(&scene, machine, court);
     }
 
