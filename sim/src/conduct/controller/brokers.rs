@@ -77,6 +77,10 @@ impl Sessions {
                 session.handover.get_or_insert((least + -1, after + -1));
             }
         }
+        for node in change.old.brokers.keys().filter(|node| !brokers.contains_key(node)) {
+            let forgets = controller.session_end(*node).is_none();
+            rule!(court, JustController, forgets, "keeps the session of b{node}, which is gone");
+        }
         for (node, broker) in brokers.iter().filter(|_| step.is_audit || !step.begun.is_empty()) {
             let end = self.0.get(node).map(|session| session.end);
             let is_right = controller.session_end(*node) == end;

@@ -3,7 +3,9 @@
 mod brokers;
 mod chores;
 mod isr;
+mod moves;
 mod partitions;
+mod standby;
 mod strays;
 
 use std::sync::Arc;
@@ -11,7 +13,7 @@ use std::sync::Arc;
 use seedlog::controller::Controller;
 use seedlog::ids::{Offset, QuorumEpoch};
 use seedlog::machine::Input;
-use seedlog::message::{Api, Request, Response};
+use seedlog::message::{Request, Response};
 use seedlog::metadata::Image;
 use seedlog::time::Instant;
 
@@ -69,16 +71,18 @@ impl Decisions {
     ) {
         self.term
             .take_if(|term| term.epoch != controller.raft().epoch() || !controller.is_active());
+        let has_snapshot = controller.applied() >= controller.raft().start_offset();
+        rule!(court, JustController, has_snapshot, "has not read its snapshot of the metadata");
+        let is_trial = step.now.mono.since(self.tried) >= strays::EVERY;
+        if is_trial {
+            self.tried = step.now.mono;
+        }
         let Some(image) = controller.speculative() else {
-            for (_, request) in requests.waiting().filter(|_| step.is_audit) {
-                let (may, what) =
-                    (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
-                rule!(
-                    court,
-                    AnsweredInTime,
-                    may,
-                    "is not the active controller, and lets {what} wait"
-                );
+            if step.is_audit {
+                standby::audit(controller, requests, court);
+            }
+            if is_trial {
+                standby::try_on_copy(step, controller, court);
             }
             return;
         };
@@ -92,8 +96,7 @@ impl Decisions {
             verdicts: Vec::new(),
         });
         term.step(step, controller, requests, is_new, court);
-        if step.now.mono.since(self.tried) >= strays::EVERY {
-            self.tried = step.now.mono;
+        if is_trial {
             strays::try_on_copy(term, step, controller, requests, court);
         }
     }
@@ -154,10 +157,14 @@ impl Term {
 
     fn answers(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         for (turn, answer) in requests.answers(step) {
+            let (request, told) = (&*answer.request, answer.response);
+            if let (Request::CreateTopics(asked), Response::CreateTopics(told)) = (request, told) {
+                let is_true = operators::describes_new_topics(asked, told);
+                rule!(court, JustController, is_true, "gives {told:?} to {asked:?}");
+            }
             let Some((_, verdict)) = self.verdicts.iter().find(|(of, _)| *of == turn) else {
                 continue;
             };
-            let (request, told) = (&*answer.request, answer.response);
             let is_right = match verdict {
                 Verdict::Whole(wanted) => *told == **wanted,
                 Verdict::Errors(wanted) => wanted.are_those_of(told),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use seedlog::ids::{NodeId, PartitionId};
 use seedlog::message::Request;
-use seedlog::message::admin::{ElectLeadersRequest, Election};
+use seedlog::message::admin::{ConfigResource, ElectLeadersRequest, Election};
 use seedlog::message::partition::LeaderRecovery;
 use seedlog::metadata::PartitionImage;
 
@@ -37,7 +37,7 @@ impl Change<'_> {
                 broken = broken
                     .or_else(|| self.leader(id, was, is))
                     .or_else(|| self.members(id, was, is))
-                    .or_else(|| self.history(was, is));
+                    .or_else(|| self.history(id, was, is));
             }
             let what = broken.unwrap_or_default();
             let may = broken.is_none();
@@ -52,8 +52,13 @@ impl Change<'_> {
         }
     }
 
-    fn is_configuring(&self) -> bool {
-        matches!(self.request, Some(Request::IncrementalAlterConfigs(_)))
+    /// KIP-966: of all settings only min.insync.replicas bears on the ELR. As in Kafka, that of
+    /// the brokers counts even if it stays the same.
+    fn sets_minimum(&self, id: PartitionId) -> bool {
+        let Some(Request::IncrementalAlterConfigs(request)) = self.request else { return false };
+        let of_all = request.resources.iter().filter(|it| it.0.kind() != ConfigResource::TOPIC);
+        of_all.flat_map(|(_, changes)| changes).any(|change| &*change.name == operators::MIN_ISR)
+            || operators::min_isr_of(id, self.old) != operators::min_isr_of(id, self.new)
     }
 
     /// Whether it has come back with another disk.
@@ -72,6 +77,7 @@ impl Change<'_> {
             has_elr && !is_led && !is.last_known_elr.iter().any(|it| self.is_wiped(it));
         first_broken([
             (is.elr.is_empty() || (has_elr && is.isr.len() < min), "keeps an ELR without need"),
+            (is.elr.is_sorted(), "has an ELR whose order depends on who left first"),
             (all_serve || !(has_elr || is_led), "keeps a broker in an ISR that does not serve"),
             (has_elr || !is.isr.is_empty(), "forgets the last member of an ISR"),
             (is.last_known_elr.is_empty() || may_know_last, "counts on a former leader"),
@@ -79,15 +85,23 @@ impl Change<'_> {
     }
 
     /// What a partition keeps of its past.
-    fn history(&self, was: &PartitionImage, is: &PartitionImage) -> Option<&'static str> {
+    fn history(
+        &self,
+        id: PartitionId,
+        was: &PartitionImage,
+        is: &PartitionImage,
+    ) -> Option<&'static str> {
         let is_removed = was.replicas.iter().any(|node| !is.replicas.contains(node));
         let epochs = i32::from(is.leader != was.leader || is_removed);
         let last = if was.leader == NodeId::NONE { &*was.last_known_elr } else { &[was.leader] };
         let last = last.iter().filter(|node| is.replicas.contains(node) && !self.is_wiped(node));
         let has_to_know = self.step.scenario.controller.eligible_leader_replicas
             && is.leader == NodeId::NONE
-            && !self.is_configuring();
+            && !self.sets_minimum(id);
+        let is_void = is.partition_epoch != was.partition_epoch
+            && *was == PartitionImage { partition_epoch: was.partition_epoch, ..is.clone() };
         first_broken([
+            (!is_void, "writes a change that changes nothing"),
             (is.leader_epoch.0 == was.leader_epoch.0 + epochs, "miscounts leader epochs"),
             (!has_to_know || last.eq(&*is.last_known_elr), "does not know the last leader"),
         ])
@@ -185,7 +199,7 @@ impl Change<'_> {
         }
         let keeps_elr = self.step.scenario.controller.eligible_leader_replicas
             && is.isr.len() < min
-            && !self.is_configuring()
+            && !self.sets_minimum(id)
             && (is.leader == NodeId::NONE || complete().any(|node| *node == is.leader));
         let is_eligible = |node: &NodeId| {
             is.replicas.contains(node) && !is.isr.contains(node) && !self.is_unclean(*node)

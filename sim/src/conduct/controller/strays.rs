@@ -31,8 +31,8 @@ pub const EVERY: Duration = Duration::from_secs(2);
 /// In a row, as one may prepare the next.
 const REQUESTS: u64 = 8;
 
-struct Trial<'a> {
-    term: Term,
+pub(super) struct Trial<'a> {
+    pub term: Term,
     controller: Controller,
     requests: Requests,
     scenario: &'a Scenario,
@@ -53,6 +53,10 @@ pub fn try_on_copy(
     let mut rng = Rng::from_number(now.mono.as_nanos());
     let name = format!("a copy of {}, given stray requests,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
+    if rng.chance(1, 8) {
+        trial.cancels_move(&mut rng, court);
+        return trial.commit(court);
+    }
     let is_operator = rng.chance(1, 2);
     if rng.chance(1, 2) {
         trial.outage(&mut rng, court);
@@ -65,6 +69,7 @@ pub fn try_on_copy(
     }
     if rng.chance(1, 4) {
         trial.wait(scenario.controller.unclean_election_interval, &mut rng, court);
+        trial.give(&Input::Wake, court);
     }
     trial.commit(court);
 }
@@ -79,7 +84,7 @@ impl Trial<'_> {
         self.term.step(&step, &self.controller, &self.requests, false, court);
     }
 
-    fn ask(&mut self, request: Request, court: &mut Court<'_>) {
+    pub fn ask(&mut self, request: Request, court: &mut Court<'_>) {
         self.connections += 1;
         let (from, request) = (ConnId::inbound(u64::MAX - self.connections), Arc::new(request));
         self.give(&Input::Request { from, correlation: CorrelationId(0), request }, court);
@@ -92,6 +97,10 @@ impl Trial<'_> {
         nodes.rotate_left(first);
         nodes.iter().for_each(|node| self.beat(*node, true, court));
         self.wait(self.scenario.controller.broker_session_timeout, rng, court);
+        // After a pause, requests may come before the timer that ends the sessions.
+        if rng.chance(3, 4) {
+            self.give(&Input::Wake, court);
+        }
         for node in nodes {
             let mut stray = Stray { image: &self.term.image, rng };
             let request = registration(&mut stray, node).filter(|_| stray.rng.chance(3, 4));
@@ -100,7 +109,7 @@ impl Trial<'_> {
         }
     }
 
-    fn beat(&mut self, node: NodeId, want_fence: bool, court: &mut Court<'_>) {
+    pub fn beat(&mut self, node: NodeId, want_fence: bool, court: &mut Court<'_>) {
         let Some(epoch) = self.term.image.brokers.get(&node).map(|it| it.epoch) else { return };
         let (metadata_offset, want_shutdown) = (Offset(epoch.0), false);
         let beat =
@@ -115,7 +124,6 @@ impl Trial<'_> {
         let alive = image.brokers.keys().filter(|it| image.is_active(**it) && rng.chance(7, 8));
         alive.for_each(|node| self.beat(*node, false, court));
         self.commit(court);
-        self.give(&Input::Wake, court);
     }
 
     /// Its disk and the other voters take all that it has decided, so that it answers.
@@ -139,7 +147,7 @@ impl Trial<'_> {
 }
 
 /// In the name of a registered broker; none before there is one.
-fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
+pub fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
     let node = stray.broker();
     let broker = stray.image.brokers.get(&node).or(stray.image.brokers.values().next())?;
     let epoch = BrokerEpoch(broker.epoch.0 + stray.mostly(&[0], &[-1, 1]));

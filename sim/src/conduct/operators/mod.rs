@@ -11,9 +11,10 @@ use seedlog::message::admin::ConfigResource;
 use seedlog::message::{Request, Response};
 use seedlog::metadata::{Image, PartitionImage};
 
-pub use self::configs::min_isr_of;
+pub use self::configs::{MIN_ISR, min_isr_of};
 pub use self::replicas::reassignments;
 pub use self::strays::Stray;
+pub use self::topics::describes_new_topics;
 use super::court::{Court, Step};
 
 /// The error for each part of a request.

@@ -2,7 +2,11 @@
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, TopicName, TopicRef, topic_name_fault};
-use seedlog::message::admin::{ConfigResource, CreatableTopic, CreatePartitionsTopic};
+use seedlog::message::admin::{
+    ConfigResource, ConfigSource, CreatableTopic, CreatePartitionsTopic, CreateTopicsRequest,
+    CreateTopicsResponse, CreatedTopic,
+};
+use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::metadata::{Image, PartitionImage};
 
 use super::configs::{Settings, is_topic_setting};
@@ -14,6 +18,29 @@ const MOST: usize = 10_000;
 /// Kafka's metrics cannot tell '.' from '_'.
 fn collide(one: &str, other: &str) -> bool {
     one != other && one.replace('.', "_") == other.replace('.', "_")
+}
+
+/// KIP-525: the answer tells the numbers of a new topic, and which settings are its own. Its id is
+/// random throughout (KIP-516), unless the topic was only validated.
+pub fn describes_new_topics(request: &CreateTopicsRequest, told: &CreateTopicsResponse) -> bool {
+    let is_true = |(asked, told): (&CreatableTopic, &CreatedTopic)| {
+        let numbers = match asked.assignments.first() {
+            Some((_, replicas)) => [asked.assignments.len(), replicas.len()].map(Some),
+            None => [asked.num_partitions, asked.replication_factor.into()].map(count),
+        };
+        let told_numbers = [told.num_partitions, told.replication_factor.into()].map(count);
+        let is_own = |name: &str| asked.configs.iter().any(|own| *own.0 == *name);
+        told.name == asked.name
+            && told.id.to_bytes().chunks(8).all(|half| (half == [0; 8]) == request.validate_only)
+            && numbers.iter().zip(told_numbers).all(|(asked, told)| asked.or(told) == told)
+            && told.configs.iter().all(|it| (it.source == ConfigSource::Topic) == is_own(&it.name))
+    };
+    request.topics.iter().zip(&told.topics).filter(|(_, told)| told.error.is_ok()).all(is_true)
+}
+
+/// None for -1, which asks for the default.
+fn count(number: i32) -> Option<usize> {
+    usize::try_from(number).ok()
 }
 
 /// Which replicas new partitions are to have.
@@ -83,9 +110,18 @@ impl Order<'_> {
                     Replicas::Placed { count, factor }
                 }
             };
-            self.adds(&topic.name, &replicas, topics.len() == 1)
+            Ok(self.adds(&topic.name, &replicas, topics.len() == 1)?
+                && self.keeps_keys(&topic.name))
         };
         topics.iter().map(|topic| Part::of(&topic.name, grow(topic))).collect()
+    }
+
+    /// The keys of an internal topic stay in the partitions that it had at first.
+    fn keeps_keys(self, topic: &TopicName) -> bool {
+        let Some(id) = self.old.names.get(topic) else { return true };
+        let had = i32::try_from(partitions(self.old, topic).count()).ok();
+        let first = self.old.shards.get(id).copied().or(had);
+        self.new.shards.get(id).copied() == first.filter(|_| CoordinatorKind::owns(topic))
     }
 
     /// `is_alone`: no other topic's partitions are placed with them.
