@@ -51,6 +51,13 @@ pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
         if node.standing.role != RaftRole::Follower {
             return;
         }
+        if node.following.downloads() {
+            // The disk's answer to that would pass for one to the leader's snapshot.
+            let out = &mut Effects::new();
+            raft.snapshot(now, raft.high_watermark(), Bytes::new(), out);
+            let may = out.as_slice().is_empty();
+            rule!(court, LogKeeping, may, "writes a snapshot while it fetches another");
+        }
     }
 }
 

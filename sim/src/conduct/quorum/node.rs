@@ -242,9 +242,9 @@ impl Node {
         let may = match &*asked.request {
             Request::Vote(vote) => {
                 self.voters.insert(vote.voter);
-                self.told.insert(asked.to);
                 let role = if vote.pre_vote { RaftRole::Prospective } else { RaftRole::Candidate };
-                (role, vote.epoch) == (standing.role, standing.epoch)
+                self.told.insert(asked.to)
+                    && (role, vote.epoch) == (standing.role, standing.epoch)
                     && (vote.candidate, vote.voter.node) == (key, asked.to)
                     && vote.last == at.raft.last()
                     && standing.is_saved(at)

@@ -59,6 +59,16 @@ impl Damage {
         }
     }
 
+    /// A start cuts off what it cannot use, and leaves a whole log alone.
+    fn is_mended_by(self, effects: &[Effect]) -> bool {
+        let is_cut = |it: &Effect| matches!(it, Effect::Truncate { .. } | Effect::Trim { .. });
+        match self {
+            Damage::None | Damage::NoVote => !effects.iter().any(is_cut),
+            Damage::Torn(_) | Damage::Blank(_) | Damage::Rotten(_) => effects.iter().any(is_cut),
+            Damage::Missing(_) | Damage::RottenVote | Damage::RottenSnapshot => true,
+        }
+    }
+
     /// Where the log ends for a node that starts all the same.
     fn end(self, entries: &[&Entry]) -> Offset {
         match self {
@@ -140,6 +150,7 @@ pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
     // KAFKA-10527.
     let has_led = is_voter && damage != Damage::NoVote && at.raft.role() == RaftRole::Leader;
     let is_restored = keeps_its_word
+        && damage.is_mended_by(out.as_slice())
         && copy.end_offset() == damage.end(&entries)
         && (!has_led || copy.role() == RaftRole::Resigned);
     let is_right =

@@ -25,7 +25,7 @@ fn error(epoch: QuorumEpoch, standing: &Standing) -> ErrorCode {
 }
 
 /// Whether the log has lost its beginning in this step: what it had before cannot be seen.
-fn is_trimmed(at: Moment<'_>) -> bool {
+pub fn is_trimmed(at: Moment<'_>) -> bool {
     at.step.notes().any(|note| matches!(note, Event::Snapshot { .. }))
 }
 

@@ -8,6 +8,7 @@ use seedlog::message::Api;
 use seedlog::raft::{Entry, Raft};
 
 use super::Moment;
+use super::serving::is_trimmed;
 use crate::conduct::court::{Court, Step};
 
 /// The metadata log is the first of each server.
@@ -62,7 +63,9 @@ impl Storage {
         } else if let Input::Flushed { log: LOG, .. } = step.input {
             self.flushed = self.flushed.max(self.flushes.take().unwrap_or_default());
         }
+        let start = self.start.offset;
         step.effects.iter().for_each(|effect| self.writes(effect, at, court));
+        self.drops(start, at, court);
         let (flushed, end) = (raft.flushed_end(), raft.end_offset());
         let is_flushed = flushed == end || self.flushes.is_some();
         let is_true = flushed <= self.flushed || !raft.is_voter();
@@ -79,6 +82,8 @@ impl Storage {
         let mut is_second = false;
         if let Effect::Flush { log: LOG, upto } = effect {
             is_second = self.flushes.replace(upto.offset).is_some();
+            let has_cause = at.raft.flushed_end() < at.raft.end_offset() || is_trimmed(at);
+            rule!(court, LogKeeping, has_cause, "flushes metadata that is on its disk");
         } else if let Effect::Truncate { log: LOG, to } = effect {
             // What is appended there from now on needs a flush of its own.
             self.flushes = self.flushes.map(|upto| upto.min(*to));
@@ -98,6 +103,18 @@ impl Storage {
         if is_second {
             rule!(court, LogKeeping, false, "repeats a write of metadata that is under way");
         }
+    }
+
+    /// What has left the log in memory leaves the disk, too, or that would fill up.
+    fn drops(&self, start: Offset, at: Moment<'_>, court: &mut Court<'_>) {
+        if self.start.offset == start {
+            return;
+        }
+        let effects = at.step.effects;
+        let trims = effects.contains(&Effect::Trim { log: LOG, to: self.start.offset });
+        let may = (trims && self.flushes.is_some())
+            || effects.contains(&Effect::Truncate { log: LOG, to: Offset::ZERO });
+        rule!(court, LogKeeping, may, "keeps metadata on its disk that a snapshot has replaced");
     }
 
     /// A follower that has asked for its leader's snapshot waits for that.

@@ -104,11 +104,13 @@ impl Stray<'_> {
         let (replica, point) = (ReplicaKey { node, directory: Uuid::ZERO }, self.point());
         if self.rng.chance(1, 3) {
             let newest = self.raft.snapshot_point().unwrap_or(point);
+            let size = self.node.storage.snapshot_file.as_ref().map_or(0, |file| file.len());
+            let size = u64::try_from(size).expect("a length fits u64");
             return Request::FetchSnapshot(FetchSnapshotRequest {
                 replica,
                 epoch,
                 snapshot: self.one(&[newest, newest, point]),
-                position: self.one(&[0, 7, u64::MAX]),
+                position: self.one(&[0, 7, size, u64::MAX]),
                 max_bytes: self.one(&[0, 100]),
             });
         }
