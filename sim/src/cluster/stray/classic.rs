@@ -44,7 +44,7 @@ impl<'a> Stray<'a> {
                 self.join(group, member)
             }
             (4..=6, None) => self.join(group, member),
-            (7 | 8 | 13, _) | (4..=12, Some(State::CompletingRebalance)) => {
+            (7 | 8 | 13, _) | (4..=12, Some(State::CompletingRebalance)) | (9 | 10, None) => {
                 self.sync(group, member)
             }
             _ => {
@@ -153,15 +153,21 @@ impl<'a> Stray<'a> {
             (id, out.finish().into())
         });
         let assignments = assignments.collect();
-        let protocol = known.map_or_else(|| Some("range".into()), |it| it.protocol.clone());
+        let protocol = known.and_then(|it| it.protocol.clone());
         let kind = known.map_or_else(|| Some("consumer".into()), |it| it.protocol_type.clone());
+        let mut names = [kind, protocol];
+        // A group has members of both protocols only for a short time.
+        if self.rng.chance(if known.is_some() { 2 } else { 6 }, 12) {
+            names[self.rng.index(2)] = self.one(&[None, Some("other".into())]);
+        }
+        let [protocol_type, protocol] = names;
         Request::SyncGroup(SyncGroupRequest {
             group,
             generation: member.generation,
             member: member.id,
             instance: member.instance,
-            protocol_type: self.mostly(kind, &[None, Some("other".into())]),
-            protocol: self.mostly(protocol, &[None, Some("other".into())]),
+            protocol_type,
+            protocol,
             assignments,
         })
     }

@@ -169,10 +169,12 @@ impl Model<'_> {
         if next.state != State::Stable || elected(&next) != next.protocol {
             self.send_away(old, &former, ErrorCode::FencedInstanceId);
             self.classic = next;
+            self.timers.remove(&self.session(old));
             return self.await_round(to, asked, &id);
         }
         self.write()?;
         self.classic = next;
+        self.timers.remove(&self.session(old));
         self.renew(&id);
         // KIP-814: the leader need not assign.
         self.durable(self.joined(&id, leads))

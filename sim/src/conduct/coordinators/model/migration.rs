@@ -75,6 +75,9 @@ impl Model<'_> {
     pub(super) fn leave_classic_protocol(&mut self) {
         self.timers.remove(&Timer::Join(self.name.clone()));
         self.timers.remove(&Timer::Sync(self.name.clone()));
+        for id in &self.classic.pending {
+            self.timers.remove(&self.session(id));
+        }
         for (id, member) in &self.classic.members.clone() {
             self.send_away(id, member, ErrorCode::RebalanceInProgress);
             self.renew(id);

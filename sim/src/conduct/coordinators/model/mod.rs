@@ -277,10 +277,11 @@ impl<'a> Model<'a> {
                 Some("has the other protocol".into())
             }
         };
-        // The timers of former members do nothing.
+        // The timers of former members do nothing, so they may end sooner, but no later.
         let timers = |all: &BTreeMap<Timer, Instant>| -> Vec<(Timer, Instant)> {
             let counts = |it: &Timer| {
-                owner(it, self.name).is_some_and(|id| id.is_none_or(|id| self.has(id)))
+                let is_left = |id: &Id| !self.has(id) && self.timers.contains_key(it);
+                owner(it, self.name).is_some_and(|id| !id.is_some_and(is_left))
             };
             all.iter().filter(|(it, _)| counts(it)).map(|(it, at)| (it.clone(), *at)).collect()
         };

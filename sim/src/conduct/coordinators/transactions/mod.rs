@@ -2,6 +2,7 @@
 //! the one that this cause asks for, and is written in time.
 
 mod rules;
+mod sweeps;
 
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
 
 use self::rules::Rules;
+use self::sweeps::Sweeps;
 use super::{Cause, Turn, answer_to};
 use crate::cluster::stray::{errors, subject};
 use crate::conduct::court::Court;
@@ -27,6 +29,7 @@ pub struct TransactionShard {
     replayed: TransactionCoordinator,
     /// The ids that `replayed` has a record of this coordinator for.
     written: Vec<Arc<str>>,
+    sweeps: Sweeps,
 }
 
 /// A record of this step, and the one before it of its transactional id.
@@ -49,7 +52,8 @@ fn logged(entry: Option<&Entry>) -> Option<Entry> {
 impl TransactionShard {
     pub(super) fn begin(turn: Turn<'_>, now: &TransactionCoordinator) -> Self {
         let (epoch, written) = (turn.replica.leader_epoch(), Vec::new());
-        TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written }
+        let sweeps = Sweeps::begin(turn.step);
+        TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written, sweeps }
     }
 
     pub(super) fn step(
@@ -97,6 +101,7 @@ impl TransactionShard {
         if turn.step.is_audit && turn.can_write() && !turn.broker.is_shutting_down() {
             audit(turn, now, court);
         }
+        self.sweeps.step(turn.step, now, court);
         if !notes.is_empty() {
             self.before = now.clone();
         }
