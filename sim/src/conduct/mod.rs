@@ -120,6 +120,7 @@ impl Conduct {
             step.logs_on_disk = world.disk(process).logs().count();
         }
         let court = &mut Court { name, checkers, debts: &mut seen.debts };
+        seen.requests.has_left = seen.server.has_left();
         seen.requests.step(&mut step, court);
         seen.wakes.step(&step, machine, court);
         if let Some(broker) = machine.broker() {

@@ -28,6 +28,8 @@ pub struct Requests {
     begun: Vec<Turn>,
     answered: Vec<Turn>,
     turns: u64,
+    /// A broker that flushes its logs for its end serves nobody, however long its disk takes.
+    pub has_left: bool,
 }
 
 /// One turn of a request. The very same request may have several, as when it is sent again.
@@ -201,7 +203,7 @@ impl Requests {
     }
 
     fn audit(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
-        for (conn, line) in self.lines.iter().filter(|(_, line)| !line.is_dropped) {
+        for (conn, line) in self.lines.iter().filter(|it| !it.1.is_dropped && !self.has_left) {
             let Some((correlation, request)) = line.requests.front() else { continue };
             let Some(limit) = longest_wait(request, step) else { continue };
             let may = court.may_owe((conn, correlation, line.since), limit);
@@ -269,6 +271,11 @@ fn longest_wait(request: &Request, step: &Step<'_>) -> Option<Duration> {
             Some(ENROLMENT + step.scenario.broker.offsets_commit_timeout)
         }
         Request::DeleteRecords(delete) => Some(delete.timeout),
+        Request::InitProducerId(init) if init.transactional_id.is_none() => None,
+        Request::InitProducerId(_)
+        | Request::AddPartitionsToTxn(_)
+        | Request::AddOffsetsToTxn(_)
+        | Request::EndTxn(_) => Some(step.scenario.broker.request_timeout),
         Request::OffsetCommit(_)
         | Request::ConsumerGroupHeartbeat(_)
         | Request::Heartbeat(_)
@@ -279,6 +286,7 @@ fn longest_wait(request: &Request, step: &Step<'_>) -> Option<Duration> {
         | Request::OffsetDelete(_)
         | Request::OffsetFetch(_)
         | Request::DescribeTransactions(_)
+        | Request::ListTransactions(_)
         | Request::LeaveGroup(_) => Some(step.scenario.broker.offsets_commit_timeout),
         Request::Metadata(_)
         | Request::FindCoordinator(_)

@@ -101,6 +101,10 @@ impl Server {
         }
     }
 
+    pub fn has_left(&self) -> bool {
+        self.shutdown.has_left()
+    }
+
     /// Its last step.
     pub fn halts(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
         self.shutdown.step(at, &self.life, court);
