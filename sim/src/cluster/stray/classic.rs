@@ -14,6 +14,10 @@ use seedlog::time::Duration;
 
 use super::{Member, Stray};
 
+/// The protocol types that the first member of a group names.
+const FIRST_TYPES: [&str; 6] =
+    ["consumer", "consumer", "consumer", "consumer", "consumer", "connect"];
+
 /// Assignors, each with the member's subscription.
 type Protocols = Vec<(Arc<str>, Bytes)>;
 
@@ -91,6 +95,8 @@ impl<'a> Stray<'a> {
         let moment = Duration::from_millis(1);
         let usual =
             known.filter(|it| !it.members.is_empty()).and_then(|it| it.protocol_type.clone());
+        // The first member decides for the whole life of the group.
+        let usual = usual.unwrap_or_else(|| self.one(&FIRST_TYPES).into());
         Request::JoinGroup(JoinGroupRequest {
             group,
             member: member.id,
@@ -99,8 +105,7 @@ impl<'a> Stray<'a> {
             client_host: "here".into(),
             session_timeout: self.mostly(session, &[least - moment, most + moment]),
             rebalance_timeout: self.millis(&[100, 250, 600]),
-            protocol_type: self
-                .mostly(usual.unwrap_or_else(|| "consumer".into()), &["connect".into(), "".into()]),
+            protocol_type: self.mostly(usual, &["connect".into(), "".into()]),
             protocols,
             knows_member_id_required: self.rng.chance(1, 2),
         })
@@ -177,7 +182,7 @@ impl<'a> Stray<'a> {
         let other = self.member(&self.members(&group));
         let mut members = vec![LeavingMember { member: member.id, instance: member.instance }];
         if self.rng.chance(1, 3) {
-            let member = self.one(&["".into(), other.id]);
+            let member = self.one(&["".into(), other.id, "nobody".into()]);
             members.push(LeavingMember { member, instance: other.instance });
         }
         Request::LeaveGroup(LeaveGroupRequest { group, members })

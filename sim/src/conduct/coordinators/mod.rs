@@ -164,6 +164,9 @@ impl Coordinators {
         }
         self.reads.step(step, broker, cause, requests, court);
         enrolments::step(step, broker, court);
+        if step.is_audit && !broker.is_shutting_down() {
+            transactions::answers_or_writes(broker, requests, court);
+        }
     }
 
     fn follow(&mut self, broker: &Broker) {

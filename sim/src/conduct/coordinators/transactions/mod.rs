@@ -6,8 +6,9 @@ mod sweeps;
 
 use std::sync::Arc;
 
+use seedlog::broker::Broker;
 use seedlog::coordinator::transaction::{Entry, TransactionCoordinator};
-use seedlog::coordinator::{Coordinator as _, Requester};
+use seedlog::coordinator::{Coordinator as _, Requester, shard_of};
 use seedlog::error::ErrorCode;
 use seedlog::event::{Event, TransactionNote};
 use seedlog::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
@@ -20,6 +21,7 @@ use self::sweeps::Sweeps;
 use super::{Cause, Turn, answer_to};
 use crate::cluster::stray::{errors, subject};
 use crate::conduct::court::Court;
+use crate::conduct::requests::Requests;
 
 #[derive(Clone)]
 pub struct TransactionShard {
@@ -147,6 +149,21 @@ impl TransactionShard {
         };
         let is_right = given == Some(&due);
         rule!(court, JustCoordinator, is_right, "answers {request:?} with {given:?}, not {due:?}");
+    }
+}
+
+/// A request waits only for a record that it has caused. Its client may hang up long before the
+/// broker's own timeout, which would hide an answer that is never given.
+pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
+    let is_written = |id: &Arc<str>| {
+        let shard = shard_of(broker.image(), CoordinatorKind::Transaction, id);
+        let own = shard.and_then(|shard| broker.transaction_coordinator(shard));
+        own.and_then(|own| own.transition(id)).is_some_and(|it| it.response.is_some())
+    };
+    for (_, request) in requests.waiting() {
+        let Some((CoordinatorKind::Transaction, ids)) = subject(request) else { continue };
+        let may = ids.into_iter().any(is_written);
+        rule!(court, JustCoordinator, may, "lets {request:?} wait for nothing");
     }
 }
 
