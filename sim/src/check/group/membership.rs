@@ -43,17 +43,25 @@ impl KnownGroup {
     fn after(before: Option<&KnownGroup>, note: &Arc<GroupNote>) -> Self {
         let goes_on =
             before.is_some_and(|known| known.note.coordinator_epoch == note.coordinator_epoch);
+        // The group may have been deleted, which a replaced coordinator could not report any more.
+        // Its epochs begin anew then, and its members of KIP-848 come back under their old ids.
+        let before = before.filter(|known| known.note.generation <= note.generation);
         let since = note.members.iter().map(|member| {
             let held = member.assigned.iter().chain(&*member.revoking);
             let old = before.and_then(|known| known.since.get(&member.member));
             let since = |partition: &Named| {
                 let new = if goes_on { member.epoch } else { 0 };
-                old.and_then(|old| old.get(partition)).copied().unwrap_or(new)
+                old.and_then(|old| old.get(partition)).map_or(new, |old| member.epoch.min(*old))
             };
             let held = held.map(|partition| (partition.clone(), since(partition)));
             (Arc::clone(&member.member), held.collect())
         });
         KnownGroup { note: Arc::clone(note), since: since.collect() }
+    }
+
+    /// A coordinator begins with a report of each group. If it has made none, the group is gone.
+    fn is_gone_under(&self, reign: LeaderEpoch) -> bool {
+        self.note.coordinator_epoch < reign
     }
 
     /// Whether a member has had all of these since that epoch, or for longer.
@@ -163,7 +171,9 @@ impl Membership {
             // Offsets without a member id come from an admin, or from a consumer that joins no
             // group.
             None => {
-                let free = group.members.is_empty() || note.offset == Offset::NONE;
+                let free = group.members.is_empty()
+                    || known.is_gone_under(reign)
+                    || note.offset == Offset::NONE;
                 note.member.is_empty() && note.generation < 0 && free
             }
         };
@@ -286,9 +296,8 @@ impl Membership {
 
     /// G6. An offset was removed: no member may own that partition.
     pub fn check_removal(&self, note: &OffsetNote, reign: LeaderEpoch, tally: &mut Tally) {
-        let Some(KnownGroup { note: group, .. }) = self.group_under(&note.group, reign) else {
-            return;
-        };
+        let known = self.group_under(&note.group, reign).filter(|it| !it.is_gone_under(reign));
+        let Some(KnownGroup { note: group, .. }) = known else { return };
         let is_it = |held: &&Named| held.0 == note.topic && held.1 == note.partition;
         let owns = |member: &&GroupMemberNote| member.assigned.iter().find(is_it).is_some();
         let owner = group.members.iter().find(owns);
