@@ -3,6 +3,7 @@
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::record::BatchHeader;
+use seedlog::time::Timestamp;
 
 use super::Checkers;
 use super::hole::Hole;
@@ -40,14 +41,12 @@ impl Checkers {
         batch: &ShadowBatch,
         header: &BatchHeader,
     ) -> Option<Closed> {
-        let is_stale = self.is_of_lost_epoch(id, header);
+        self.note_orphan(header);
+        let (is_stale, expired) = (self.is_of_lost_epoch(id, header), self.expired());
         let Checkers { settings, tally, partitions, history, reborn, image, .. } = self;
         let (transactions, applications) = (&mut self.transactions, &self.applications);
         let partition = partitions.get_mut(&id)?;
-        let expired = |node| {
-            let latest = self.nodes.get(&node)?.latest_time?;
-            Some(latest.saturating_sub(settings.producer_expiration))
-        };
+        partition.sessions.expire(header, expired);
         if partition.is_forgotten(batch, header, expired)
             && tally.holes.excuse(Hole::ForgottenProducer)
         {
@@ -59,7 +58,6 @@ impl Checkers {
         }
         let from_birth = !reborn.contains_key(&id.topic);
         let sequences = (settings.sequence_max, from_birth);
-        partition.sessions.expire(header, settings.producer_expiration);
         partition.sessions.committed(id, batch, header, sequences, tally);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
@@ -75,15 +73,21 @@ impl Checkers {
         Some(closed)
     }
 
+    /// Some broker may have forgotten the producers that have been silent since then. A follower
+    /// that begins anew takes that over from its leader.
+    fn expired(&self) -> Timestamp {
+        let latest = self.nodes.values().filter_map(|server| server.latest_time).max();
+        latest.map_or(Timestamp::NONE, |it| it.saturating_sub(self.settings.producer_expiration))
+    }
+
     /// Whether a transaction's batch or marker is of an epoch that its producer has had before.
     /// Coordinators give one out again if their log has lost it, with more than the protocol
     /// promises to survive. A partition that has forgotten the producer cannot tell.
     fn is_of_lost_epoch(&self, id: PartitionId, header: &BatchHeader) -> bool {
         let Some(sessions) = self.partitions.get(&id).map(|it| &it.sessions) else { return false };
-        let is_older = || sessions.epoch(header.producer_id) > Some(header.producer_epoch);
         let mut shards = self.partitions.iter().filter(|(_, shadow)| shadow.excused);
         header.is_transactional()
-            && (is_older() || sessions.refuses(header).is_some())
+            && sessions.refuses(header).is_some()
             && shards.any(|(id, _)| {
                 seedlog::coordinator::kind_of(&self.image, *id)
                     == Some(CoordinatorKind::Transaction)

@@ -77,7 +77,8 @@ impl Checkers {
         let is_to_read = |consumer, id: PartitionId| {
             let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
             counts(consumer)
-                && partitions.get(&id).is_some_and(|shadow| !shadow.excused)
+                && partitions.contains_key(&id)
+                && !self.may_hang(id)
                 && named.is_none_or(|named| groups.is_to_read(consumer, &named))
         };
         let unread = |id, from, to| {

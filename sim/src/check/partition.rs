@@ -328,13 +328,11 @@ impl Partition {
         &self,
         batch: &ShadowBatch,
         header: &BatchHeader,
-        expired: impl FnOnce(NodeId) -> Option<Timestamp>,
+        expired: Timestamp,
     ) -> bool {
         let Some(last) = self.sessions.refuses(header) else { return false };
-        let Some(leader) = self.leaders.get(&batch.epoch) else { return false };
-        let is_silent = |time| self.sessions.is_silent_since(header.producer_id, time);
-        self.replicas.get(leader).is_some_and(|replica| last < replica.anew)
-            || expired(*leader).is_some_and(is_silent)
+        let leader = self.leaders.get(&batch.epoch).and_then(|node| self.replicas.get(node));
+        leader.is_some_and(|replica| last.offset < replica.anew) || last.may_expire(expired)
     }
 
     /// The last epoch in which a broker has led, unless that was long ago.

@@ -1,10 +1,11 @@
 //! Producer sessions along one partition's committed log: P1, P2, P5.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use seedlog::ids::{Offset, PartitionId, ProducerEpoch, ProducerId};
 use seedlog::record::BatchHeader;
-use seedlog::time::{Duration, Timestamp};
+use seedlog::time::Timestamp;
 
 use super::shadow::ShadowBatch;
 use super::tally::{Check, Tally};
@@ -25,9 +26,31 @@ struct Session {
     epoch: ProducerEpoch,
     /// The sequence that must come next.
     next: i32,
-    /// Where its last batch is, and the time that it shows.
-    last: Offset,
+    last: Witness,
+    /// Its last batch with sequence numbers in this epoch.
+    numbered: Option<Witness>,
+}
+
+/// A batch by which brokers know its producer.
+#[derive(Clone, Copy, Debug)]
+pub struct Witness {
+    pub offset: Offset,
     timestamp: Timestamp,
+    /// It is in a transaction that no marker has ended.
+    is_open: bool,
+}
+
+impl Witness {
+    fn of(batch: &ShadowBatch, header: &BatchHeader) -> Self {
+        let is_open = header.is_transactional() && !header.is_control();
+        Witness { offset: batch.last, timestamp: header.max_timestamp, is_open }
+    }
+
+    /// Whether a broker may have let it go that drops producers which are silent since `expired`.
+    #[must_use]
+    pub fn may_expire(self, expired: Timestamp) -> bool {
+        !self.is_open && self.timestamp <= expired
+    }
 }
 
 /// For reports: who wrote what.
@@ -47,11 +70,11 @@ fn out_of_turn(
     match known {
         Some(known) if epoch < known.epoch => format!(
             "{wrote} with producer epoch {epoch}, but had epoch {} at offset {} already",
-            known.epoch, known.last
+            known.epoch, known.last.offset
         ),
         Some(known) if epoch == known.epoch => format!(
             "{wrote} with sequence number {first}, but {} was due after offset {}",
-            known.next, known.last
+            known.next, known.last.offset
         ),
         Some(_) | None => format!(
             "{wrote} with sequence number {first}, but 0 was due for its first batch in producer \
@@ -110,45 +133,34 @@ impl Sessions {
         let ring = i64::from(sequence_max) + 1;
         let next = (i64::from(first) + i64::from(header.record_count)).rem_euclid(ring);
         let next = i32::try_from(next).expect("below the ring's size");
-        let (last, timestamp) = (batch.last, header.max_timestamp);
-        self.by_producer.insert(header.producer_id, Session { epoch, next, last, timestamp });
+        let last = Witness::of(batch, header);
+        let session = Session { epoch, next, last, numbered: Some(last) };
+        self.by_producer.insert(header.producer_id, session);
     }
 
-    /// A marker shows its leader's clock. If by that the producer has been silent for
-    /// `producer.id.expiration.ms`, the leader may have taken a late one of an older epoch.
-    pub fn expire(&mut self, header: &BatchHeader, expiration: Duration) {
-        let is_forgotten = |session: &Session| {
-            header.producer_epoch < session.epoch
-                && session.timestamp <= header.max_timestamp.saturating_sub(expiration)
-        };
-        if header.is_control()
-            && self.by_producer.get(&header.producer_id).is_some_and(is_forgotten)
-        {
+    /// If a producer has been silent since `expired`, the leader may have taken a late marker of an
+    /// older epoch.
+    pub fn expire(&mut self, header: &BatchHeader, expired: Timestamp) {
+        if header.is_control() && self.refuses(header).is_some_and(|it| it.may_expire(expired)) {
             self.by_producer.remove(&header.producer_id);
         }
     }
 
-    /// Whether the last batch of a producer shows that time, or an earlier one.
+    /// If a broker that knows the producer would refuse this batch, as repeated, out of sequence,
+    /// or of an old epoch: the last batch by which it knows that.
     #[must_use]
-    pub fn is_silent_since(&self, producer: ProducerId, time: Timestamp) -> bool {
-        self.by_producer.get(&producer).is_some_and(|session| session.timestamp <= time)
-    }
-
-    /// The newest epoch of a producer here.
-    #[must_use]
-    pub fn epoch(&self, producer: ProducerId) -> Option<ProducerEpoch> {
-        self.by_producer.get(&producer).map(|session| session.epoch)
-    }
-
-    /// The offset of a producer's last batch, if a broker that knows the producer would refuse this
-    /// one: as repeated, out of sequence, or of an old epoch.
-    #[must_use]
-    pub fn refuses(&self, header: &BatchHeader) -> Option<Offset> {
+    pub fn refuses(&self, header: &BatchHeader) -> Option<Witness> {
         let session = self.by_producer.get(&header.producer_id)?;
-        let numbered = !header.is_control() && header.base_sequence >= 0;
-        let next = if header.producer_epoch > session.epoch { 0 } else { session.next };
-        let in_turn = header.producer_epoch >= session.epoch && header.base_sequence == next;
-        (numbered && !in_turn).then_some(session.last)
+        let is_numbered = !header.is_control() && header.base_sequence >= 0;
+        match header.producer_epoch.cmp(&session.epoch) {
+            Ordering::Less => Some(session.last),
+            _ if !is_numbered => None,
+            Ordering::Greater => (header.base_sequence != 0).then_some(session.last),
+            Ordering::Equal if header.base_sequence == session.next => None,
+            // One that knows the producer by a marker alone takes 0 for its next number.
+            Ordering::Equal if header.base_sequence == 0 => session.numbered,
+            Ordering::Equal => Some(session.last),
+        }
     }
 
     /// A marker, or a coordinator's own batch: these have no sequence numbers. A marker may bring a
@@ -160,14 +172,14 @@ impl Sessions {
         header: &BatchHeader,
         tally: &mut Tally,
     ) {
-        let (epoch, last, timestamp) = (header.producer_epoch, batch.last, header.max_timestamp);
-        let new = Session { epoch, next: 0, last, timestamp };
+        let (epoch, last) = (header.producer_epoch, Witness::of(batch, header));
+        let new = Session { epoch, next: 0, last, numbered: None };
         let session = self.by_producer.entry(header.producer_id).or_insert(new);
         tally.expect(Check::ProducerEpochMonotone, epoch >= session.epoch, || {
             out_of_turn(id, batch, header, Some(*session))
         });
-        *session =
-            if epoch > session.epoch { new } else { Session { last, timestamp, ..*session } };
+        let numbered = session.numbered.map(|it| Witness { is_open: last.is_open, ..it });
+        *session = if epoch > session.epoch { new } else { Session { last, numbered, ..*session } };
     }
 
     /// No replica has what was committed below `start` any more. If many producers are known, those
@@ -175,7 +187,7 @@ impl Sessions {
     pub fn trimmed(&mut self, start: Offset) {
         let known = self.by_producer.len();
         if known > REMEMBERED {
-            self.by_producer.retain(|_, session| session.last >= start);
+            self.by_producer.retain(|_, session| session.last.offset >= start);
             self.partial |= self.by_producer.len() < known;
         }
     }

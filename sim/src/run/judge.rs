@@ -167,11 +167,11 @@ impl Judge<'_> {
         highest.min(self.last_visible(part).unwrap_or(-1))
     }
 
-    /// Whether a transaction is open in a log that has lost committed records. If its marker was
-    /// among them, only an operator can end it (KIP-664).
+    /// Whether a transaction is open after its log or its coordinator's has lost committed
+    /// records. It may be that only an operator can end it (KIP-664).
     fn may_hang(&self, id: PartitionId) -> bool {
         let view = self.view;
-        let has_lost = self.watch.checkers.as_ref().is_some_and(|it| it.has_lost_records(id));
+        let has_lost = self.watch.checkers.as_ref().is_some_and(|it| it.may_hang(id));
         let leader = view.image.partition(id).and_then(|state| view.process(state.leader));
         let replica = leader.filter(|_| has_lost).and_then(|leader| view.replica(leader, id));
         replica.is_some_and(|replica| replica.last_stable < replica.high_watermark)

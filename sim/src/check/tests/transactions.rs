@@ -613,3 +613,17 @@ fn what_is_forgotten_with_the_log_is_forgotten_here() {
     let (_, left) = t.checkers.size();
     assert!(left + 90 < full, "{left} of {full} are left");
 }
+
+#[test]
+fn a_coordinator_whose_log_is_lost_may_end_a_transaction_in_any_way_or_never() {
+    let mut t = Cluster::new();
+    t.begin(0);
+    t.sent(1, &ids(&[1, 2]));
+    t.data(P0, 0, 0, &ids(&[1]));
+    t.data(P1, 0, 0, &ids(&[2]));
+    assert!(t.checkers.open_transaction().is_some());
+    lose(&mut t, DECISIONS, LogId(3), "__transaction_state");
+    t.marker(P0, 1, true);
+    assert!(!t.codes().contains(&"T2"));
+    assert_eq!(t.checkers.open_transaction(), None);
+}

@@ -168,6 +168,11 @@ impl Clients {
         self.transactions.get(&id)?.fate.map(|(_, partition, _)| partition)
     }
 
+    /// The producer id of the decision that the first marker of a transaction has carried out.
+    pub fn decided_for(&self, id: TransactionRef) -> Option<ProducerId> {
+        self.transactions.get(&id)?.decided.map(|(producer, _)| producer)
+    }
+
     /// The application has its answer. `placed`: whether a record, acknowledged by that partition,
     /// is in a committed log, or may have been.
     pub fn ended(
@@ -218,7 +223,7 @@ impl Clients {
         let mut owner = None;
         for (record, offset) in &open.records {
             let Some(id) = self.owners.swap_remove(record) else { continue };
-            // Without a decision that was reported already, or the log of decisions was lost.
+            // A marker without a decision was reported already.
             let same = *owner.get_or_insert(id) == id || decided.is_none();
             tally.expect(Check::MarkerAttribution, same, || {
                 let owner = owner.map(|owner| owner.to_string()).unwrap_or_default();
@@ -236,6 +241,16 @@ impl Clients {
         self.attribute(id, partition, closed, decided, tally);
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         transaction.close(id, partition, closed, tally);
+    }
+
+    /// A marker ended records of a producer whose decisions may be lost: any end may come of that.
+    pub fn closed_somehow(&mut self, closed: &Closed) {
+        for (record, _) in closed.open.iter().flat_map(|open| &open.records) {
+            let owner = self.owners.swap_remove(record);
+            if let Some(transaction) = owner.and_then(|id| self.transactions.get_mut(&id)) {
+                transaction.missing.swap_remove(record);
+            }
+        }
     }
 
     /// T2: one decision for each transaction, one transaction for each decision.

@@ -34,6 +34,8 @@ pub struct CoordinatorLog {
     /// Producers whose decisions may have been lost with their log, beyond what the protocol
     /// promises to survive.
     blind: BTreeSet<ProducerId>,
+    /// The shard that has written of each producer id.
+    shards: BTreeMap<ProducerId, i32>,
 }
 
 #[derive(Clone, Debug)]
@@ -102,6 +104,15 @@ impl CoordinatorLog {
         });
         let key = (note.shard, note.offset, note.coordinator_epoch);
         self.appended.insert(key, Arc::clone(note));
+        self.shards.insert(note.producer_id, note.shard);
+        if self.shards.len() > PRODUCERS {
+            self.shards.pop_first();
+        }
+    }
+
+    #[must_use]
+    pub fn shard(&self, producer: ProducerId) -> Option<i32> {
+        self.shards.get(&producer).copied()
     }
 
     /// A coordinator acts on a transition as committed; `committed` is how far its log really is.

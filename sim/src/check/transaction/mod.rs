@@ -9,6 +9,7 @@ mod coordinator;
 mod fencing;
 mod late;
 mod late_marker;
+mod orphans;
 mod partial;
 mod replaced;
 mod view;
@@ -78,7 +79,11 @@ impl Transactions {
             view.committed(batch, header, records, tally.now())?
         };
         let decided = self.coordinators.check_marker(id, named, &closed, tally);
-        self.clients.closed(id, &closed, decided, tally);
+        if self.coordinators.is_blind(closed.producer) {
+            self.clients.closed_somehow(&closed);
+        } else {
+            self.clients.closed(id, &closed, decided, tally);
+        }
         closed.decided = decided.map(|(_, at)| at);
         self.marked(id, &closed);
         Some(closed)
@@ -230,6 +235,10 @@ impl Checkers {
         decision: Decision,
         outcome: &Outcome,
     ) {
+        // Its decision may be lost between the first marker and the answer.
+        if self.transactions.clients.decided_for(transaction).is_some_and(|it| self.is_orphan(it)) {
+            return;
+        }
         let Checkers { transactions, groups, history, partitions, image, tally, .. } = self;
         let excused = |id: PartitionId| partitions.get(&id).is_none_or(|log| log.excused);
         let Transactions { clients, views, .. } = transactions;
@@ -269,7 +278,7 @@ impl Checkers {
     }
 
     fn judged_views(&self) -> impl Iterator<Item = (&PartitionId, &PartitionTransactions)> {
-        let judged = |id: &PartitionId| self.partitions.get(id).is_some_and(|p| !p.excused);
+        let judged = |id: &PartitionId| self.partitions.contains_key(id) && !self.may_hang(*id);
         self.transactions.views.iter().filter(move |(id, _)| judged(id))
     }
 

@@ -1,0 +1,36 @@
+//! Producers whose coordinator's log has lost more than the protocol promises to survive.
+//!
+//! If a decision is lost, the next one may differ. If it is lost that a partition was added, no
+//! marker comes there: the transaction stays open, or ends with a later one. Only an operator can
+//! mend that (KIP-664).
+
+use seedlog::ids::{PartitionId, ProducerId};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::record::BatchHeader;
+
+use crate::check::Checkers;
+
+impl Checkers {
+    pub(super) fn is_orphan(&self, producer: ProducerId) -> bool {
+        let log = &self.transactions.coordinators;
+        let topic = self.image.names.get(CoordinatorKind::Transaction.topic());
+        let shard = topic.zip(log.shard(producer));
+        let shard = shard.map(|(topic, partition)| PartitionId { topic: *topic, partition });
+        log.is_blind(producer) || shard.is_some_and(|shard| self.has_lost_records(shard))
+    }
+
+    /// A batch is about to be judged. The coordinator may never write of its producer again.
+    pub(in crate::check) fn note_orphan(&mut self, header: &BatchHeader) {
+        if header.is_transactional() && self.is_orphan(header.producer_id) {
+            self.transactions.coordinators.lost(header.producer_id);
+        }
+    }
+
+    /// Whether a transaction may stay open in a partition for ever: its marker may be lost, or its
+    /// coordinator may have forgotten it.
+    #[must_use]
+    pub(crate) fn may_hang(&self, id: PartitionId) -> bool {
+        let mut open = self.transactions.views.get(&id).into_iter().flat_map(|it| it.all_open());
+        self.has_lost_records(id) || open.any(|(producer, ..)| self.is_orphan(producer))
+    }
+}
