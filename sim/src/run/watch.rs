@@ -146,8 +146,8 @@ impl Observer<Process> for Watch {
         let Some(checkers) = &mut self.checkers else { return };
         checkers.at(world.now(), world.events());
         if let Some(conduct) = &mut self.conduct {
-            conduct.rests(world, process, checkers);
             conduct.delivered(input);
+            conduct.rests(world, process, checkers);
         }
         if let (Some(node), Input::Flushed { log, upto }) = (node, input) {
             checkers.flushed(node, *log, upto.offset);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog::config::{CleanupPolicy, TopicConfig};
-use seedlog::ids::Offset;
+use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::log::Log;
 use seedlog::machine::{Effect, Effects};
 use seedlog::record::{self, BatchHeader, Compression, Record};
@@ -13,7 +13,7 @@ use seedlog::rng::Rng;
 use seedlog::time::Now;
 
 use super::history::misplaced;
-use super::restart::Image;
+use super::restart::{Image, flipped};
 use super::retention::active;
 use super::trial::{Stored, Trial};
 use crate::codecs::CODECS;
@@ -56,12 +56,49 @@ pub fn miscompacted(
     now: Now,
     rng: &mut Rng,
 ) -> Option<String> {
+    if let wrong @ Some(_) = disturbed(log.clone(), committed, stored, now, rng) {
+        return wrong;
+    }
     let old = stored.clone();
     drive(log, committed, stored, now, rng);
+    // What is compacted is not read again.
+    log.compact(committed, &mut Effects::new());
     match Stored::are_indexed(stored, log) && !log.is_compacting() {
         true => misjudged(log, (&old, stored), upto, now).or_else(|| misplaced(log)),
         false => Some("its batches".into()),
     }
+}
+
+/// A compaction goes on only with the very batches that it has asked for, and once at a time.
+fn disturbed(
+    mut log: Log,
+    committed: Offset,
+    stored: &[Stored],
+    now: Now,
+    rng: &mut Rng,
+) -> Option<String> {
+    let first = stored.iter().find(|it| it.header.last_offset() >= log.start_offset())?;
+    let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
+    log.compact(committed, &mut Effects::new());
+    let (was_compacting, kind, out) = (log.is_compacting(), rng.below(6), &mut Effects::new());
+    match kind {
+        0 => log.compact(committed, out),
+        1 => log.loaded(now, from.next(), std::slice::from_ref(&first.bytes), out),
+        2 => log.loaded(now, from, &[flipped(&first.bytes, first.bytes.len() - 1)], out),
+        3 => log.loaded(
+            now,
+            from,
+            &[record::stamp(&first.bytes, from, LeaderEpoch(epoch.0 + 1))],
+            out,
+        ),
+        4 => log.loaded(now, from, &[], out),
+        _ => {
+            log.truncate(log.end_offset() + -1, out);
+        }
+    }
+    let loads = out.as_slice().iter().any(|it| matches!(it, Effect::Load { .. }));
+    let is_right = !loads && log.is_compacting() == (was_compacting && kind < 2);
+    (!is_right).then(|| "a compaction that is disturbed".into())
 }
 
 /// Is the disk of a compaction, and gives it its batches in parts of any size.
@@ -129,14 +166,17 @@ fn misjudged(
         let has_horizon = left.header.delete_horizon() == header.delete_horizon().or(horizon);
         let compression = if kept.is_empty() { Compression::None } else { header.compression() };
         let is_packed = left.header.compression() == compression;
-        !has_horizon || !is_packed || records_of(left) != kept
+        let is_spare = kept.is_empty()
+            && header.base_offset > log.start_offset()
+            && !is_needed(log, old, *number);
+        is_spare || !has_horizon || !is_packed || records_of(left) != kept
     })?;
     Some(format!("the batch at offset {}", wrong.header.base_offset))
 }
 
 /// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
 /// the log ends, or what its producer has to send next.
-pub fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
+fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
     let header = &all[number].header;
     let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());
     number == 0

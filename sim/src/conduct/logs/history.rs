@@ -12,6 +12,7 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
 use super::sessions::{Batch, Sessions};
+use super::twin::knows_its_start;
 use crate::conduct::court::Court;
 use crate::scenario::Scenario;
 
@@ -24,7 +25,7 @@ pub struct History {
     batches: VecDeque<Batch>,
     sessions: Sessions,
     /// A truncation below goes back into what compaction may have thinned out.
-    pub compacted: Offset,
+    compacted: Offset,
     /// The lowest offset to which the present step has truncated it.
     cut: Option<Offset>,
     /// What a flush has covered.
@@ -36,6 +37,12 @@ pub struct History {
     expiration: Duration,
     /// Whether that is so short that producers may have expired in earlier lives, by wrong clocks.
     pub may_forget: bool,
+    /// Whether batches have been missing between others in this life, or have rotted. Then it may
+    /// know more of their producers than a replay can give.
+    pub has_gaps: bool,
+    end: Offset,
+    /// Its end at the last flush that it has asked for, unless it was truncated since.
+    pub flush_asked: Option<Offset>,
 }
 
 impl History {
@@ -51,6 +58,9 @@ impl History {
             // An operator may have raised it since an earlier life.
             expiration: scenario.broker.producer_id_expiration,
             may_forget: false,
+            has_gaps: has_gaps(log),
+            end: log.end_offset(),
+            flush_asked: None,
         };
         history.configured(log, scenario.phases.safety);
         history.sessions = history.sessions_of(log);
@@ -64,8 +74,8 @@ impl History {
         self.may_forget = self.expiration <= 100 * run;
     }
 
-    /// What this log has to know, or a copy of it that was truncated.
-    pub fn sessions_of(&self, log: &Log) -> Sessions {
+    /// What this log has to know.
+    fn sessions_of(&self, log: &Log) -> Sessions {
         let batches = self.batches.iter().take_while(|batch| batch.base < log.end_offset());
         Sessions::of(batches.copied(), log, self.may_forget)
     }
@@ -88,13 +98,19 @@ impl History {
                 rule!(court, TrueAnswer, may, "takes a batch out of turn at {id} offset {base}");
                 self.sessions.add(&batch, forgotten, sequence_max);
                 self.batches.push_back(batch);
+                self.has_gaps |= base > std::mem::replace(&mut self.end, batch.last.next());
             }
             Effect::Truncate { to, .. } => {
                 self.batches.retain(|batch| batch.base < *to);
                 self.cut = Some(self.cut.map_or(*to, |cut| cut.min(*to)));
                 self.durable = self.durable.min(*to);
+                (self.end, self.flush_asked) = (own.log().end_offset(), None);
             }
-            Effect::Rewrite { .. } => self.compacted = self.compacted.max(own.log().end_offset()),
+            Effect::Flush { upto, .. } => self.flush_asked = Some(upto.offset),
+            Effect::Rewrite { .. } => {
+                (self.compacted, self.has_gaps) =
+                    (self.compacted.max(own.log().end_offset()), true);
+            }
             Effect::Save { file: FileKey::LogStart(_), value } => {
                 self.start = decode_offset(value).unwrap_or(Offset::NONE);
             }
@@ -127,6 +143,8 @@ impl History {
         let wrong = self.sessions.misjudged(own.log()).or_else(|| misplaced(own.log()));
         let (id, knows) = (own.id(), wrong.is_none());
         rule!(court, LogKnowledge, knows, "is wrong in {id} about {}", wrong.unwrap_or_default());
+        let knows = self.has_gaps || knows_its_start(own.log());
+        rule!(court, LogKnowledge, knows, "is wrong about the producers at the start of {id}");
     }
 
     pub fn flushed(&mut self, upto: LogPoint, log: &Log) {
@@ -170,6 +188,12 @@ impl History {
 
 fn last_batches(log: &Log) -> VecDeque<Batch> {
     log.batches().skip(log.batch_count().saturating_sub(KEPT)).map(Batch::indexed).collect()
+}
+
+fn has_gaps(log: &Log) -> bool {
+    let bases = log.batches().skip(1).map(|batch| batch.base).chain([log.end_offset()]);
+    let mut batches = log.batches().map(Batch::indexed).zip(bases);
+    batches.any(|(batch, next)| batch.last.next() != next || batch.is_rotten())
 }
 
 /// Where the leader epochs or the segments of a log do not agree with its batches.

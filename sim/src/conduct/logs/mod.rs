@@ -1,13 +1,17 @@
 //! D5, D6: what a log knows is what its batches say, and it deletes what its settings say.
 
 mod cleaner;
+mod copying;
 #[cfg(test)]
 mod drill;
 mod history;
+mod model;
 mod restart;
 mod retention;
 mod sessions;
 mod trial;
+mod twin;
+mod walk;
 
 use std::collections::BTreeMap;
 
@@ -17,11 +21,13 @@ use seedlog::event::Event;
 use seedlog::ids::{LogId, Offset};
 use seedlog::log::decode_offset;
 use seedlog::machine::{Effect, FileKey, Input};
-use seedlog::message::Response;
+use seedlog::message::{Request, Response};
 use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
+use self::copying::Exchange;
 use self::history::History;
+use self::twin::Twin;
 use super::answers::{replica, replica_of};
 use super::court::{Court, Step};
 
@@ -40,6 +46,8 @@ pub struct Logs {
     found: Option<Bytes>,
     /// The latest time that its clock has shown.
     latest: Timestamp,
+    /// Followers as they were before the answer that this step brings.
+    followers: Vec<Twin>,
     /// Files that are not on the disk yet.
     saving: usize,
     inputs: u64,
@@ -57,6 +65,7 @@ impl Logs {
             history.flushed(*upto, own.log());
         }
         self.follow(step, broker, court);
+        self.copies(step, broker, court);
         for effect in step.effects {
             self.effect(effect, step, broker, court);
         }
@@ -93,6 +102,22 @@ impl Logs {
                 && let Some((history, own)) = self.of(*log, broker)
             {
                 history.written(own, court);
+            }
+        }
+    }
+
+    fn copies(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        for mut twin in self.followers.drain(..).filter(|_| !step.applies_metadata()) {
+            let Some((Request::Fetch(asked), Response::Fetch(told))) = step.heard() else { return };
+            let (id, config) = (twin.own.id(), &broker.setup().broker);
+            let is_own = asked.replica.is_some_and(|(_, epoch)| epoch == broker.epoch());
+            for (sent, told) in asked.partitions.iter().zip(&told.partitions).filter(|_| is_own) {
+                let own = replica(broker, &sent.topic, sent.partition).filter(|it| it.id() == id);
+                let Some(own) = own else { continue };
+                let (now, effects) = (step.now.mono, step.effects);
+                let wrong = twin.hears(&Exchange { sent, told, now, config, own, effects }).err();
+                let (holds, what) = (wrong.is_none(), wrong.unwrap_or_default());
+                rule!(court, LogKnowledge, holds, "follows in {id}, and is wrong about {what}");
             }
         }
     }
@@ -209,6 +234,7 @@ fn log_of(effect: &Effect) -> Option<LogId> {
     match effect {
         Effect::Append { log, .. }
         | Effect::Truncate { log, .. }
+        | Effect::Flush { log, .. }
         | Effect::Rewrite { log, .. }
         | Effect::Save { file: FileKey::LogStart(log) | FileKey::LeaderEpochs(log), .. } => {
             Some(*log)

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use seedlog::ids::Offset;
-use seedlog::log::{Log, Producer, decode_offset};
+use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
+use seedlog::log::{Epochs, Log, Producer, Producers, decode_offset};
 use seedlog::machine::{Effect, Effects, FileKey, Survived, SurvivedLog};
 use seedlog::record::HEADER_BYTES;
 use seedlog::rng::Rng;
 use seedlog::time::Now;
 
-use super::history::misplaced;
-use super::sessions::{Batch, Sessions};
+use super::model::Write;
 use super::trial::{Stored, Trial};
+use super::twin::{Twin, expect, remembers};
 
 /// Where the leader epoch of a batch begins.
 const LEADER_EPOCH: usize = 12;
@@ -98,14 +98,25 @@ impl Image {
         whole
     }
 
+    pub fn snapshot(&self, log: &Log) -> Option<(LogPoint, Producers)> {
+        Producers::decode(self.files.get(&FileKey::Producers(log.id()))?)
+    }
+
+    /// Carries out what these effects do to files.
+    pub fn write(&mut self, effects: &[Effect]) {
+        for effect in effects {
+            if let Effect::Save { file, value } = effect {
+                self.files.insert(*file, value.clone());
+            } else if let Effect::Delete { file } = effect {
+                self.files.remove(file);
+            }
+        }
+    }
+
     fn shut_down(&mut self, log: &Log) {
         let mut out = Effects::new();
         log.checkpoint(&mut out);
-        for effect in out.drain() {
-            if let Effect::Save { file, value } = effect {
-                self.files.insert(file, value);
-            }
-        }
+        self.write(out.as_slice());
         self.files.insert(FileKey::CleanShutdown, Bytes::from_static(b"0"));
     }
 
@@ -147,7 +158,7 @@ impl Image {
     }
 }
 
-fn flipped(bytes: &Bytes, at: usize) -> Bytes {
+pub fn flipped(bytes: &Bytes, at: usize) -> Bytes {
     let mut bytes = bytes.to_vec();
     bytes[at] ^= 1;
     bytes.into()
@@ -174,60 +185,74 @@ pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     }
 }
 
-pub fn restart(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
-    let end = draw(trial.stored, rng);
-    match misjudged(trial, end, rng) {
-        Some(what) => Err(format!("that is opened again ({end:?}), and is wrong about {what}")),
-        None => Ok(()),
+/// Opens a log again after that end, with these files. Gives it, unless it is beyond the model.
+pub fn open(
+    twin: &mut Twin,
+    image: &mut Image,
+    end: End,
+    (now, out): (Now, &mut Effects),
+    rng: &mut Rng,
+) -> Result<Option<Log>, String> {
+    let (old, model) = (&twin.own.log().clone(), &mut twin.model);
+    if model.batches.is_empty() && model.start < model.end {
+        return Ok(None);
     }
-}
-
-fn misjudged(trial: &Trial<'_>, end: End, rng: &mut Rng) -> Option<String> {
-    let (old, out) = (trial.own.log(), &mut Effects::new());
-    let mut image = Image::of(trial, trial.stored);
-    let whole = &trial.stored[..image.end(end, old, trial.stored, rng)];
+    *image = Image::new(std::mem::take(&mut image.files), &model.batches);
+    let whole = image.end(end, old, &model.batches, rng);
     // KIP-966: its broker must not pass for one that has all its records, unless it does.
     let (own, files) = image.clone().survived(old);
-    if Log::keeps_clean_end(&own, &files) == end.breaks_clean_end() {
-        return Some("whether it has lost batches".into());
-    } else if end.breaks_clean_end() {
-        return None;
+    let is_told = Log::keeps_clean_end(&own, &files) != end.breaks_clean_end();
+    expect(is_told, "whether it has lost batches")?;
+    if end.breaks_clean_end() {
+        return Ok(None);
     }
-    let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
-    let first = whole.first().map(|it| it.header.base_offset);
-    let start = saved.max(first).unwrap_or_default();
-    let log = image.open(old, trial.now, out);
-    let cuts = out.as_slice().iter().any(|it| matches!(it, Effect::Truncate { .. }));
+    let log = image.clone().open(old, now, out);
+    image.files.remove(&FileKey::CleanShutdown);
     if let End::RottenAfterShutdown(_) = end {
-        return (cuts || log.end_offset() != old.end_offset()).then(|| "its end".into());
+        let cuts = out.as_slice().iter().any(|it| matches!(it, Effect::Truncate { .. }));
+        return expect(!cuts && log.end_offset() == old.end_offset(), "its end").map(|()| None);
     }
-    let last = whole.last().map_or(Offset::ZERO, |it| it.header.last_offset().next());
-    let last = if end == End::Shutdown { old.end_offset() } else { last };
-    if (log.start_offset(), log.end_offset()) != (start, last.max(start))
-        || cuts != (whole.len() < trial.stored.len() || start > last)
-    {
-        return Some("its start or its end".into());
+    let is_cut = model.batches.drain(whole..).len() > 0;
+    let last = model.last().map(|it| it.last_offset().next());
+    model.writes.extend(is_cut.then_some(Write::Truncate(last.unwrap_or_default())));
+    let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
+    let start = saved.max(model.first().map(|it| it.base_offset)).unwrap_or_default();
+    let last = if end == End::Shutdown { model.end } else { last.unwrap_or(start) };
+    // Its batches give the epochs, but for those that begin in a gap or in a deleted batch.
+    let saved = image.files.get(&FileKey::LeaderEpochs(old.id())).and_then(|it| Epochs::decode(it));
+    let has_epochs = saved.is_some_and(|saved| saved.entries() == model.epochs)
+        && model.first().is_none_or(|first| first.last_offset() >= start);
+    let snapshot = image.snapshot(old);
+    // It had begun anew, and the batches are of before that.
+    let reset = LogPoint { epoch: LeaderEpoch::NONE, offset: start };
+    let is_undone = snapshot.as_ref().is_some_and(|(at, _)| *at == reset);
+    if is_undone && model.last().is_some_and(|last| last.last_offset() < start) {
+        model.reset(start, !log.producers().is_empty());
+    } else {
+        model.open((start, last), !log.producers().is_empty(), &old.config().topic);
     }
-    if start > last {
-        return None;
+    if !has_epochs {
+        let is_within = |it: &&LogPoint| it.offset == start || (start..last).contains(&it.offset);
+        model.epochs = log.epochs().entries().iter().filter(is_within).copied().collect();
     }
-    let first = whole.partition_point(|it| it.header.last_offset() < start);
-    if !Stored::are_indexed(&whole[first.min(whole.len().saturating_sub(1))..], &log) {
-        return Some("its batches".into());
+    twin.compare(&log, out.as_slice())?;
+    if log.batch_count() == 0 && !twin.may_forget {
+        let saved = snapshot.filter(|(at, _)| at.offset >= start).unwrap_or_default().1;
+        expect(remembers(&saved, log.producers(), start), "the producers that it has saved")?;
     }
-    let batches = whole.iter().map(|it| Batch::read(&it.header, &it.bytes));
-    let wrong = Sessions::of(batches, &log, trial.history.may_forget).misjudged(&log);
-    wrong.or_else(|| misplaced(&log)).or_else(|| forgotten(trial, end, &log))
+    forgotten(twin, end, &log, now).map_or(Ok(Some(log)), Err)
 }
 
 /// What the log knew of producers whose batches are gone, too, and its files should have kept.
-fn forgotten(trial: &Trial<'_>, end: End, log: &Log) -> Option<String> {
-    let oldest = trial.now.wall.saturating_sub(log.config().producer_id_expiration);
+fn forgotten(twin: &Twin, end: End, log: &Log, now: Now) -> Option<String> {
+    let oldest = now.wall.saturating_sub(log.config().producer_id_expiration);
     let is_silent = |it: &Producer| it.transaction_start.is_none() && it.last_timestamp <= oldest;
-    let is_kept = end == End::Crash
-        && !trial.history.may_forget
-        && log.end_offset() == trial.own.log().end_offset();
-    let (id, _) = trial.own.log().producers().iter().find(|(id, old)| {
+    let old = twin.own.log();
+    let is_kept = end == End::Crash && !twin.may_forget && log.end_offset() == old.end_offset();
+    if is_kept && !twin.has_gaps && !remembers(old.producers(), log.producers(), Offset::MAX) {
+        return Some("the batches and transactions of the producers that it knew".into());
+    }
+    let (id, _) = old.producers().iter().find(|(id, old)| {
         let new = log.producers().get(*id);
         if end == End::Shutdown {
             return new.map_or(!is_silent(old), |new| is_silent(old) || !is_same(old, new));

@@ -65,6 +65,11 @@ impl Batch {
         }
     }
 
+    /// A batch that has rotted on the disk shows neither its time nor its producer.
+    pub fn is_rotten(&self) -> bool {
+        self.timestamp == Timestamp::NONE && self.producer.0 < 0
+    }
+
     fn coordinator_epoch(&self) -> Option<i32> {
         match self.kind {
             BatchKind::Commit { coordinator_epoch } | BatchKind::Abort { coordinator_epoch } => {
@@ -125,8 +130,7 @@ impl Sessions {
 
     /// `forgotten`: a producer that has been silent since then need not be known any more.
     pub fn add(&mut self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) {
-        // A batch that has rotted on the disk shows neither its time nor its producer.
-        let is_rotten = batch.timestamp == Timestamp::NONE && batch.producer.0 < 0;
+        let is_rotten = batch.is_rotten();
         let goes_on = self.run.filter(|(_, end)| *end == batch.base && !is_rotten);
         if goes_on.is_none() {
             *self = Sessions::default();

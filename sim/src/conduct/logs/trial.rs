@@ -2,16 +2,19 @@
 //! a stray client, a restart, a compaction, a truncation. The run goes on as it would without.
 
 use bytes::Bytes;
-use seedlog::ids::Offset;
+use seedlog::broker::Broker;
 use seedlog::log::Log;
-use seedlog::machine::{Effect, Effects, FileKey};
+use seedlog::machine::{FileKey, Input};
+use seedlog::message::Response;
+use seedlog::message::fetch::FetchResponse;
 use seedlog::record::{self, BatchHeader};
 use seedlog::replica::Replica;
 use seedlog::rng::Rng;
 use seedlog::time::Now;
 
-use super::history::{History, misplaced};
-use super::{cleaner, restart};
+use super::history::History;
+use super::twin::Twin;
+use super::{Logs, cleaner, walk};
 use crate::check::Checkers;
 use crate::cluster::Process;
 use crate::conduct::court::Court;
@@ -34,6 +37,7 @@ pub struct Stored {
 /// A log between two steps, with all that its disk has of it.
 pub struct Trial<'a> {
     pub now: Now,
+    pub broker: &'a Broker,
     pub own: &'a Replica,
     pub history: &'a History,
     pub disk: &'a Disk,
@@ -50,6 +54,12 @@ impl Conduct {
             logs.found = disk.file(FileKey::HighWatermarks).cloned();
         }
         logs.inputs += 1;
+        logs.followers.clear();
+        if let Some(Input::Response { response, .. }) = &self.input
+            && let Response::Fetch(told) = &**response
+        {
+            logs.await_answer(told, broker, disk);
+        }
         if !logs.inputs.is_multiple_of(EVERY) || broker.is_shutting_down() || !is_registered(broker)
         {
             return;
@@ -58,22 +68,46 @@ impl Conduct {
         let rng = &mut Rng::from_number(now.mono.as_nanos());
         let court = &mut Court { name: world.name(process), checkers, debts: &mut seen.debts };
         let replicas = broker.replicas().map(|(_, own)| own);
-        let used: Vec<&Replica> = replicas.filter(|own| own.log().batch_count() > 0).collect();
+        let used: Vec<&Replica> = replicas.filter(|it| it.log().end_offset().0 > 0).collect();
         let Some(own) = used.get(rng.index(used.len().max(1))) else { return };
-        if rng.index(own.log().batch_count()) >= SHORT {
+        if rng.index(own.log().batch_count().max(1)) >= SHORT {
             return;
         }
         let Some(stored) = &Stored::all(disk, own.log()) else { return };
-        if own.leads() && rng.chance(2, 3) || rng.chance(1, 8) {
+        if !stored.is_empty() && (own.leads() && rng.chance(2, 3) || rng.chance(1, 8)) {
             let waiting = seen.requests.waiting().map(|(conn, _)| conn);
             answers::strays::visit(broker, waiting, (own.id(), stored), now, court);
         } else if let Some(history) = logs.histories.get(&own.log().id())
             && logs.saving == 0
         {
-            let trial = Trial { now, own, history, disk, stored };
+            let trial = Trial { now, broker, own, history, disk, stored };
             let (id, wrong) = (own.id(), trial.hold(rng).err());
             let holds = wrong.is_none();
             rule!(court, LogKnowledge, holds, "has a copy of {id} {}", wrong.unwrap_or_default());
+        }
+    }
+}
+
+impl Logs {
+    /// Notes the followers for which an answer is more than the next batches, and now and then the
+    /// others.
+    fn await_answer(&mut self, told: &FetchResponse, broker: &Broker, disk: &Disk) {
+        for told in told.partitions.iter().filter(|_| told.error.is_ok()) {
+            let Some(own) = answers::replica(broker, &told.topic, told.partition) else { continue };
+            let (log, has_batches) = (own.log(), !told.records.chunks().is_empty());
+            let is_bare = log.batch_count() == 0 || log.start_offset() == log.end_offset();
+            let is_news = told.diverging.is_some()
+                || told.log_start_offset > log.start_offset()
+                || (has_batches && (is_bare || self.inputs.is_multiple_of(EVERY)));
+            if is_news
+                && log.batch_count() <= 4 * SHORT
+                && !broker.is_shutting_down()
+                && let Some(history) = self.histories.get(&log.id())
+                && let Some(stored) = Stored::all(disk, log)
+                && Stored::are_indexed(&stored, log)
+            {
+                self.followers.push(Twin::of(own, &stored, history));
+            }
         }
     }
 }
@@ -106,46 +140,6 @@ impl Trial<'_> {
         if !Stored::are_indexed(self.stored, self.own.log()) {
             return Err("with other batches in its index than on its disk".into());
         }
-        match rng.below(6) {
-            0 => cleaner::compact(self, rng),
-            1 | 2 => self.truncate(rng),
-            _ => restart::restart(self, rng),
-        }
-    }
-
-    /// A log that is truncated is as it was before those batches, and takes them again.
-    fn truncate(&self, rng: &mut Rng) -> Result<(), String> {
-        let (mut log, out) = (self.own.log().clone(), &mut Effects::new());
-        let floor = self.history.compacted.max(log.start_offset());
-        let first = self.stored.partition_point(|it| it.header.last_offset() < floor);
-        if first == self.stored.len() {
-            return Ok(());
-        }
-        let (kept, gone) = self.stored.split_at(first + rng.index(self.stored.len() - first));
-        let (base, last) = (gone[0].header.base_offset, gone[0].header.last_offset());
-        let to = if rng.chance(1, 2) { base.max(floor) } else { last };
-        log.truncate(to, out);
-        let newest = |from: Offset| {
-            let active = kept.iter().filter(|it| it.header.base_offset >= from);
-            active.map(|it| it.header.max_timestamp).max()
-        };
-        let is_cut = log.end_offset() == base
-            && Stored::are_indexed(kept, &log)
-            && out.as_slice().contains(&Effect::Truncate { log: log.id(), to: base })
-            && log.epochs().entries().iter().all(|entry| entry.offset < base)
-            && log.segments().last().is_some_and(|active| {
-                newest(active.base).is_none_or(|newest| newest == active.max_timestamp)
-            });
-        let wrong = |log: &Log| self.history.sessions_of(log).misjudged(log).or(misplaced(log));
-        if let Some(what) = if is_cut { wrong(&log) } else { Some("its end".into()) } {
-            return Err(format!("that is truncated to offset {to}, and is wrong about {what}"));
-        }
-        let chunks: Vec<Bytes> = gone.iter().map(|it| it.bytes.clone()).collect();
-        let is_whole = log.append_as_follower(self.now, &chunks, out).is_ok()
-            && Stored::are_indexed(self.stored, &log);
-        match if is_whole { wrong(&log) } else { Some("its end".into()) } {
-            Some(what) => Err(format!("that takes offset {base} again, and is wrong about {what}")),
-            None => Ok(()),
-        }
+        if rng.chance(1, 6) { cleaner::compact(self, rng) } else { walk::walk(self, rng) }
     }
 }

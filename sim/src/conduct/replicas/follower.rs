@@ -75,7 +75,7 @@ impl Backoffs {
 }
 
 /// Whether a replica is as it is in that fetch (KIP-320, KIP-595).
-fn is_asked(own: &Replica, ask: &FetchPartition) -> bool {
+pub fn is_asked(own: &Replica, ask: &FetchPartition) -> bool {
     let end = LogPoint { epoch: ask.last_fetched_epoch, offset: ask.fetch_offset };
     own.follows().is_some()
         && ask.current_leader_epoch == own.leader_epoch()

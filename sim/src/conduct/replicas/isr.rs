@@ -28,7 +28,7 @@ pub const DECIDED: [ErrorCode; 7] = [
     ErrorCode::NewLeaderElected,
 ];
 /// Longer than any back-off before a proposal is sent.
-const PAUSE: Duration = Duration::from_secs(2);
+pub const PAUSE: Duration = Duration::from_secs(2);
 
 /// A change of the ISR that is under way.
 #[derive(Clone, Default)]

@@ -6,23 +6,27 @@ mod drill;
 mod follower;
 mod isr;
 mod leader;
+mod trial;
 
 use std::collections::BTreeMap;
 
 use seedlog::broker::Broker;
+use seedlog::defect::Defects;
 use seedlog::event::Event;
 use seedlog::ids::{NodeId, Offset, PartitionId};
 use seedlog::machine::{Effect, Input};
 use seedlog::message::fetch::FetchRequest;
 use seedlog::message::{Request, Response};
-use seedlog::replica::Replica;
-use seedlog::time::Duration;
+use seedlog::replica::{Context, Replica};
+use seedlog::time::{Duration, Now};
 
 use self::follower::Backoffs;
 use self::leader::Leadership;
 use super::answers::replica_of;
 use super::court::{Court, Step};
 use super::requests::Requests;
+
+pub use self::follower::is_asked;
 
 /// The roles of a broker's replicas.
 #[derive(Clone, Default)]
@@ -146,6 +150,10 @@ impl Leaderships {
                 for asked in &request.partitions {
                     if let Some((leadership, own)) = self.of(asked.partition, broker) {
                         leadership.sends(asked, own, step, court);
+                        let wrong = trial::answer(asked, own, broker, step.now).err();
+                        let (id, holds) = (own.id(), wrong.is_none());
+                        let what = wrong.unwrap_or_default();
+                        rule!(court, JustReplica, holds, "has a copy of {id} that {what}");
                     }
                 }
             }
@@ -185,6 +193,18 @@ impl Leaderships {
 pub(super) fn is_registered(broker: &Broker) -> bool {
     let registered = broker.image().brokers.get(&broker.setup().server.node);
     registered.is_some_and(|it| it.epoch == broker.epoch())
+}
+
+/// What a broker gives a replica with each call, for a copy of that replica.
+pub(super) fn context(broker: &Broker, now: Now) -> Context<'_> {
+    Context {
+        now,
+        node: broker.setup().server.node,
+        broker_epoch: broker.epoch(),
+        config: &broker.setup().broker,
+        defects: Defects::NONE,
+        image: broker.image(),
+    }
 }
 
 fn roles(broker: &Broker, court: &mut Court<'_>) {

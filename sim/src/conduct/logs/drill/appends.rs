@@ -175,7 +175,6 @@ impl Drill {
         expect(!is_taken && out.is_empty(), "its lost disk")
     }
 
-    /// A flush counts if its last batch is still there.
     pub(super) fn complete_flush(&mut self) -> Verdict {
         if self.rng.chance(1, 2) {
             self.log.flush(&mut self.out);
@@ -185,12 +184,7 @@ impl Drill {
         for _ in 0..self.flushes.len().min(3) {
             let upto = self.flushes.swap_remove(self.rng.index(self.flushes.len()));
             self.log.flushed(upto);
-            let last = self.model.since(upto.offset + -1).first().map(|it| it.header);
-            if last
-                .is_some_and(|it| it.leader_epoch == upto.epoch && it.last_offset() < upto.offset)
-            {
-                self.model.flushed = self.model.flushed.max(upto.offset);
-            }
+            self.model.flushed(upto);
         }
         Ok(())
     }

@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use seedlog::config::{CleanupPolicy, TopicConfig};
-use seedlog::ids::{LeaderEpoch, Offset};
-use seedlog::log::{Log, Producer};
-use seedlog::machine::{Effect, Effects};
-use seedlog::record::stamp;
+use seedlog::ids::Offset;
+use seedlog::log::Producer;
+use seedlog::machine::Effects;
 use seedlog::time::{Duration, Timestamp};
 
 use super::model::size;
 use super::{Drill, Verdict, expect};
-use crate::conduct::logs::cleaner::{is_needed, miscompacted};
+use crate::conduct::logs::cleaner::miscompacted;
 
 impl Drill {
     fn set_policy(&mut self, cleanup_policy: CleanupPolicy) {
@@ -32,7 +30,6 @@ impl Drill {
         Ok(())
     }
 
-    /// Whole segments go, from the oldest on, if they are committed and too old or too many.
     pub(super) fn retain(&mut self) -> Verdict {
         use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
         let cleanup_policy = self.one(&[Delete, Delete, Delete, CompactDelete, Compact, Keep]);
@@ -48,20 +45,8 @@ impl Drill {
         let topic = TopicConfig::clone(&self.topic());
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
         self.log.set_topic_config(Arc::new(topic));
-        let ends = segments.iter().skip(1).map(|next| next.base).chain([self.model.end]);
-        let gone = segments.iter().zip(ends).take_while(|(segment, end)| {
-            let newest = Some(segment.max_timestamp).filter(|it| *it != Timestamp::NONE);
-            let is_old = |(time, newest)| newest < self.now.wall.saturating_sub(time);
-            let is_spare = |limit| size(self.model.since(*end)) >= limit;
-            matches!(cleanup_policy, Delete | CompactDelete)
-                && *end <= committed
-                && !self.model.between(segment.base, *end).is_empty()
-                && (retention.zip(newest).is_some_and(is_old)
-                    || retention_bytes.is_some_and(is_spare))
-        });
-        let start = gone.last().map_or(Offset::ZERO, |(_, end)| end);
+        self.model.retain(&self.log, self.now.wall, committed);
         self.log.retain(self.now, committed, &mut self.out);
-        self.model.trim(start);
         Ok(())
     }
 
@@ -107,48 +92,13 @@ impl Drill {
         if !is_due || !is_plain {
             return Ok(());
         }
-        self.disturb(copy)?;
-        let (old, now) = (self.model.batches.clone(), self.now);
-        let (log, batches) = (&mut self.log, &mut self.model.batches);
+        let (log, batches, now) = (&mut self.log, &mut self.model.batches, self.now);
         let wrong = miscompacted(log, (self.committed, upto), batches, now, &mut self.rng);
         wrong.map_or(Ok(()), Err)?;
-        let is_spare = |number: usize| {
-            let base = old[number].header.base_offset;
-            let left = self.model.between(base, base.next()).first();
-            let is_empty = left.is_some_and(|it| it.header.record_count == 0);
-            base < upto && is_empty && !is_needed(&self.log, &old, number)
-        };
-        expect(!(0..old.len()).any(is_spare), "empty batches that nobody needs")?;
         self.model.drop_empty_segments();
         self.compacted = upto;
         self.memory.has_lost_batches = true;
         self.memory.is_snapshot_stale |= self.saved_producers().is_none_or(|it| it.0.offset < upto);
         Ok(())
-    }
-
-    /// A compaction goes on only with the very batches that it has asked for.
-    fn disturb(&mut self, mut log: Log) -> Verdict {
-        let (first, out) = (self.model.batches[0].clone(), &mut Effects::new());
-        let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
-        let mut rotten = first.bytes.to_vec();
-        *rotten.last_mut().expect("a batch has bytes") ^= 1;
-        let other = stamp(&first.bytes, from, LeaderEpoch(epoch.0 + 1));
-        let kind = self.rng.below(6);
-        match kind {
-            0 => log.compact(self.committed, out),
-            1 => log.loaded(self.now, from.next(), &[first.bytes], out),
-            2 => log.loaded(self.now, from, &[Bytes::from(rotten)], out),
-            3 => log.loaded(self.now, from, &self.one(&[vec![other], Vec::new()]), out),
-            4 => {
-                log.truncate(self.model.end + -1, out);
-            }
-            _ => {
-                log = self.log.clone();
-                log.lost();
-                log.compact(self.committed, out);
-            }
-        }
-        let loads = out.as_slice().iter().any(|it| matches!(it, Effect::Load { .. }));
-        expect(!loads && log.is_compacting() == (kind < 2), "a compaction that is disturbed")
     }
 }

@@ -3,7 +3,6 @@
 
 mod appends;
 mod chores;
-mod model;
 mod questions;
 mod restarts;
 mod validation;
@@ -19,9 +18,9 @@ use seedlog::machine::{Effect, Effects, FileKey, LogName};
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant, Now, Timestamp};
 
-use self::model::{Model, Write};
 use super::Stored;
 use super::history::misplaced;
+use super::model::{self, Model, Write};
 use crate::codecs::CODECS;
 
 const CHANGES: usize = 48;

@@ -1,13 +1,14 @@
 //! A log as plain lists, with what it has to write for each change.
 
 use bytes::Bytes;
-use seedlog::config::TopicConfig;
+use seedlog::config::{CleanupPolicy, TopicConfig};
 use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
+use seedlog::log::Log;
 use seedlog::machine::{Effect, FileKey};
 use seedlog::record::BatchHeader;
-use seedlog::time::millis;
+use seedlog::time::{Timestamp, millis};
 
-use crate::conduct::logs::Stored;
+use super::Stored;
 
 /// An effect on a disk, without the content of files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,13 +42,13 @@ impl Write {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Model {
     pub batches: Vec<Stored>,
     pub start: Offset,
     pub end: Offset,
     pub flushed: Offset,
-    flush_asked: Offset,
+    pub flush_asked: Offset,
     /// Where each begins.
     pub epochs: Vec<LogPoint>,
     pub segments: Vec<Offset>,
@@ -119,6 +120,14 @@ impl Model {
         }
     }
 
+    /// A flush that is done counts if its last batch is still there.
+    pub fn flushed(&mut self, upto: LogPoint) {
+        let last = self.since(upto.offset + -1).first().map(|it| it.header);
+        if last.is_some_and(|it| it.leader_epoch == upto.epoch && it.last_offset() < upto.offset) {
+            self.flushed = self.flushed.max(upto.offset);
+        }
+    }
+
     pub fn roll(&mut self, has_producers: bool) {
         self.flush();
         self.writes.extend(has_producers.then_some(Write::Producers));
@@ -175,6 +184,25 @@ impl Model {
             self.writes.push(Write::Start);
             self.remove_deleted();
         }
+    }
+
+    /// Whole segments go, from the oldest on, if they are committed and too old or too many. `log`
+    /// gives the settings, and the times of the segments.
+    pub fn retain(&mut self, log: &Log, now: Timestamp, committed: Offset) {
+        let TopicConfig { cleanup_policy, retention, retention_bytes, .. } = *log.config().topic;
+        let ends = log.segments().skip(1).map(|next| next.base).chain([self.end]);
+        let gone = log.segments().zip(ends).take_while(|(segment, end)| {
+            let newest = Some(segment.max_timestamp).filter(|it| *it != Timestamp::NONE);
+            let is_old = |(time, newest)| newest < now.saturating_sub(time);
+            let is_spare = |limit| size(self.since(*end)) >= limit;
+            matches!(cleanup_policy, CleanupPolicy::Delete | CleanupPolicy::CompactDelete)
+                && *end <= committed
+                && !self.between(segment.base, *end).is_empty()
+                && (retention.zip(newest).is_some_and(is_old)
+                    || retention_bytes.is_some_and(is_spare))
+        });
+        let start = gone.last().map_or(Offset::ZERO, |(_, end)| end);
+        self.trim(start);
     }
 
     fn trim_epochs(&mut self) -> bool {
