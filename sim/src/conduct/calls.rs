@@ -42,16 +42,8 @@ impl Calls {
             let known = self.0.remove(call);
             rule!(court, JustClient, known.is_some(), "answers a call twice");
             let Some(Call { op, since, .. }) = known else { continue };
-            let took = step.now.mono.since(since);
-            if let (Op::Poll { max_records, .. }, Outcome::Polled(records)) = (&*op, outcome) {
-                rule!(
-                    court,
-                    JustClient,
-                    records.len() <= *max_records,
-                    "gives a poll more than {max_records} records"
-                );
-            } else {
-                step.longest_call = step.longest_call.max(took);
+            if !matches!((&*op, outcome), (Op::Poll { .. }, Outcome::Polled(_))) {
+                step.longest_call = step.longest_call.max(step.now.mono.since(since));
             }
         }
         if let Process::Producer(_) = machine {

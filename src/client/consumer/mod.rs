@@ -134,6 +134,11 @@ impl Consumer {
         }
     }
 
+    #[must_use]
+    pub fn setup(&self) -> &Arc<ConsumerSetup> {
+        &self.setup
+    }
+
     fn backoff(&self) -> Backoff {
         let config = &self.setup.config;
         Backoff { base: config.retry_backoff, max: config.retry_backoff_max }

@@ -17,8 +17,6 @@ use super::turn::{Deed, Kind, Partition, Turn, is_outdated};
 pub struct Leaders {
     brokers: Vec<NodeId>,
     topics: BTreeMap<TopicName, Topic>,
-    /// How often it was told of another number of partitions than before.
-    pub changes: u64,
     /// Where it last got metadata, and when; none while it asks.
     refreshed: Option<(ConnId, NodeId, Instant)>,
     /// For how many topics it last asked.
@@ -135,11 +133,10 @@ impl Leaders {
             counts: count..=count,
         });
         topic.counts = count.min(*topic.counts.start())..=count.max(*topic.counts.end());
-        let was_missing = std::mem::replace(&mut topic.is_missing, !info.error.is_ok());
+        topic.is_missing = !info.error.is_ok();
         if topic.is_missing {
             return;
         }
-        self.changes += u64::from(was_missing || count != topic.partitions.len());
         if std::mem::replace(&mut topic.id, info.id) != info.id {
             topic.partitions.clear();
         }
@@ -209,11 +206,6 @@ impl Leaders {
         let is_led = |topic: &Topic| !topic.is_missing && topic.partitions.iter().all(has_leader);
         u32::try_from(self.brokers.len()) == Ok(turn.step.scenario.cluster.brokers)
             && self.topics.values().all(is_led)
-    }
-
-    pub fn name(&self, id: TopicId) -> Option<&TopicName> {
-        let mut topics = self.topics.iter();
-        topics.find(|(_, topic)| topic.id == id && !topic.is_missing).map(|(name, _)| name)
     }
 
     pub fn partition(&self, topic: &TopicRef, partition: i32) -> Option<Partition> {

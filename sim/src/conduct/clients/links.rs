@@ -95,11 +95,15 @@ impl Links {
         Some(self.flights.remove(self.flights.iter().position(is_it)?))
     }
 
-    /// The client closes a connection itself.
-    pub fn hangs_up(&self, conn: ConnId, turn: &mut Turn<'_, '_>) {
+    pub fn is_overdue(&self, conn: ConnId, now: Instant) -> bool {
         let flights = self.flights.iter().filter(|flight| flight.conn == conn);
         let dial = self.links.get(&conn).and_then(|link| link.until);
-        let is_overdue = flights.map(|flight| flight.until).chain(dial).any(|at| at <= turn.now);
+        flights.map(|flight| flight.until).chain(dial).any(|at| at <= now)
+    }
+
+    /// The client closes a connection itself.
+    pub fn hangs_up(&self, conn: ConnId, turn: &mut Turn<'_, '_>) {
+        let is_overdue = self.is_overdue(conn, turn.now);
         must!(turn, self.is_open(conn), "closes a connection that it does not have");
         let may = is_overdue || self.is_closing || !turn.shows_calls();
         must!(turn, may, "gives a connection up on which nothing is overdue");
@@ -149,6 +153,11 @@ impl Links {
 
     pub fn is_open(&self, conn: ConnId) -> bool {
         self.links.contains_key(&conn)
+    }
+
+    /// If it has no connection to that broker: when something last failed.
+    pub fn cut_off(&self, node: NodeId) -> Option<Instant> {
+        self.links.values().all(|link| link.node != node).then_some(self.troubled)
     }
 
     pub fn is_shut(&self) -> bool {

@@ -66,7 +66,8 @@ pub struct Clients {
 struct Client {
     known: Known,
     producer: Producer,
-    consumer: Consumer,
+    /// If it has its process to itself.
+    consumer: Option<Consumer>,
     admin: Admin,
 }
 
@@ -127,19 +128,40 @@ impl Clients {
             consumer: app.map_or(&scenario.consumer, |app| &app.consumer),
             wake: machine.deadline().unwrap_or(Instant::FAR),
         };
-        self.take(&scene, court);
-        for effect in step.effects {
-            self.effect(effect, &scene, calls, court);
+        if let Process::Consumer(consumer) = machine {
+            let model = &mut self.spaces.entry(SPACE).or_default().consumer;
+            model.get_or_insert_with(|| Consumer::new(consumer.setup()));
         }
-        for (space, client) in &mut self.spaces {
-            client.settled(&mut scene.turn(*space, court));
-        }
+        self.follow(&scene, calls, court);
         if let (Some(app), Process::App(hosted)) = (app, machine)
             && let Some(journal) = hosted.journal()
         {
             self.engine.step(app, journal, &mut scene.turn(SPACE, court));
         }
-        self.try_copy(&scene, machine, court);
+        self.try_copy((&scene, calls), machine, court);
+    }
+
+    /// Holds each client to its model.
+    fn follow(&mut self, scene: &Scene<'_>, calls: &Calls, court: &mut Court<'_>) {
+        let step = scene.step;
+        self.take(scene, court);
+        let (first, rest) = step.effects.split_at(self.timeouts(step));
+        first.iter().for_each(|effect| self.effect(effect, scene, calls, court));
+        if scene.role == Role::Consumer {
+            self.tell(SPACE, Deed::Woken, scene, court);
+        }
+        rest.iter().for_each(|effect| self.effect(effect, scene, calls, court));
+        for (space, client) in &mut self.spaces {
+            client.settled(&mut scene.turn(*space, court));
+        }
+    }
+
+    /// How many connections a wake-up gives up before it does anything else.
+    fn timeouts(&self, step: &Step<'_>) -> usize {
+        let (Input::Wake, Some(client)) = (step.input, self.spaces.get(&SPACE)) else { return 0 };
+        let is_overdue = |conn: ConnId| client.known.links.is_overdue(conn, step.now.mono);
+        let effects = step.effects.iter();
+        effects.take_while(|it| matches!(it, Effect::Close { conn } if is_overdue(*conn))).count()
     }
 
     fn take(&mut self, scene: &Scene<'_>, court: &mut Court<'_>) {
@@ -160,9 +182,6 @@ impl Clients {
             && !Operator::is_of_stray(op)
         {
             self.tell(SPACE, Deed::Called(*call, op), scene, court);
-        }
-        if scene.role == Role::Consumer {
-            self.tell(SPACE, Deed::Woken, scene, court);
         }
     }
 
@@ -232,17 +251,16 @@ impl Client {
     fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
         let known = &mut self.known;
         known.links.take(deed, turn);
-        if matches!(turn.kind, Kind::Producer | Kind::Consumer) {
-            known.leaders.take(deed, turn);
-            known.coordinators.take(deed, turn);
-        } else if turn.kind == Kind::Admin && !turn.shows_calls() {
-            known.leaders.take(deed, turn);
-        }
-        match turn.kind {
-            Kind::Producer => self.producer.take(deed, known, turn),
-            Kind::Consumer if turn.shows_calls() => self.consumer.take(deed, known, turn),
-            Kind::Admin if turn.shows_calls() => self.admin.take(deed, turn),
-            Kind::Consumer | Kind::Admin | Kind::Store => {}
+        match (turn.kind, &mut self.consumer) {
+            (_, Some(consumer)) => consumer.take(deed, &known.links, turn),
+            (Kind::Producer, _) => {
+                known.leaders.take(deed, turn);
+                known.coordinators.take(deed, turn);
+                self.producer.take(deed, known, turn);
+            }
+            (Kind::Admin, _) if turn.shows_calls() => self.admin.take(deed, turn),
+            (Kind::Consumer | Kind::Admin, _) => known.leaders.take(deed, turn),
+            (Kind::Store, _) => {}
         }
     }
 
@@ -253,9 +271,11 @@ impl Client {
         known.leaders.settled(&known.links, turn);
         match turn.kind {
             Kind::Producer if turn.shows_calls() => self.producer.settled(known, turn),
-            Kind::Consumer if turn.shows_calls() => self.consumer.settled(known, turn),
+            Kind::Consumer => {
+                self.consumer.iter_mut().for_each(|it| it.settled(&known.links, turn))
+            }
             Kind::Admin if turn.shows_calls() => self.admin.settled(turn),
-            Kind::Producer | Kind::Consumer | Kind::Admin | Kind::Store => {}
+            Kind::Producer | Kind::Admin | Kind::Store => {}
         }
     }
 }

@@ -69,6 +69,12 @@ impl Turn<'_, '_> {
     pub fn owes(&mut self, due: Instant, what: &str) {
         must!(self, self.wake <= due.max(self.now), "sleeps beyond the time to {what}");
     }
+
+    /// Nothing keeps the client from sending a request at that time, which cannot be over then.
+    pub fn sends_by(&mut self, due: Instant, what: &str) {
+        must!(self, self.now < due, "could {what} now, and does not");
+        self.owes(due, what);
+    }
 }
 
 pub struct Settings<'a> {
@@ -117,6 +123,19 @@ pub struct Retry {
     pub latest: Instant,
 }
 
+/// One end of the time in which a retry is due.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Bound {
+    Earliest,
+    Latest,
+}
+
+impl Bound {
+    pub fn of(self, retry: Retry) -> Instant {
+        if self == Bound::Earliest { retry.earliest } else { retry.latest }
+    }
+}
+
 impl Retry {
     /// After a success.
     pub fn at(due: Instant) -> Self {
@@ -131,6 +150,11 @@ impl Retry {
         self.failures += 1;
     }
 
+    /// There is reason to cut the pause short.
+    pub fn is_due_by(&mut self, due: Instant) {
+        (self.earliest, self.latest) = (self.earliest.min(due), self.latest.min(due));
+    }
+
     /// The client tries again now.
     pub fn tries(&self, what: &str, turn: &mut Turn<'_, '_>) {
         must!(turn, self.earliest <= turn.now, "sends {what} before its time");
@@ -143,7 +167,11 @@ pub fn passes(error: ErrorCode) -> bool {
         || is_outdated(error)
         || matches!(
             error,
-            ErrorCode::ConcurrentTransactions
+            ErrorCode::BrokerNotAvailable
+                | ErrorCode::FetchSessionIdNotFound
+                | ErrorCode::NotController
+                | ErrorCode::StaleBrokerEpoch
+                | ErrorCode::ConcurrentTransactions
                 | ErrorCode::CoordinatorLoadInProgress
                 | ErrorCode::CorruptMessage
                 | ErrorCode::NotEnoughReplicas
@@ -153,6 +181,11 @@ pub fn passes(error: ErrorCode) -> bool {
                 | ErrorCode::UnknownLeaderEpoch
                 | ErrorCode::UnstableOffsetCommit
         )
+}
+
+/// Whether a consumer asks again, as the same member or from the same position.
+pub fn is_passing(error: ErrorCode) -> bool {
+    passes(error) || error == ErrorCode::UnknownServerError
 }
 
 /// Whether it says that the client has not asked the coordinator.

@@ -1,140 +1,145 @@
-//! The leader of a classic group gives each partition to one member that wants it, evenly, and with
-//! a sticky assignor leaves members what they have (KIP-54, KIP-429).
+//! What the leader of a classic group has to assign, by each of Kafka's assignors.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use bytes::{Buf as _, Bytes};
-use seedlog::client::consumer::decode_assignment;
+use bytes::Bytes;
+use seedlog::config::AssignmentStrategy;
 use seedlog::ids::TopicName;
-use seedlog::message::group::{JoinedMember, SyncGroupRequest};
+use seedlog::message::group::JoinedMember;
 
-use crate::conduct::clients::leaders::Leaders;
-use crate::conduct::clients::turn::{Partition, Turn};
+use super::embedded::{Assignment, Subscription};
+use super::holding::Partitions;
+use crate::conduct::clients::turn::Partition;
 
-/// Kafka's ConsumerProtocolSubscription.
-#[derive(Default)]
-pub struct Subscription {
-    pub topics: BTreeSet<TopicName>,
-    pub owned: BTreeSet<Partition>,
-    /// What it had before it gave all up, from the user data of the sticky assignor.
-    had: BTreeSet<Partition>,
-}
-
-impl Subscription {
-    pub fn read(bytes: &Bytes) -> Option<Self> {
-        let bytes = &mut bytes.clone();
-        let _version = bytes.try_get_i16().ok()?;
-        let topics = (0..bytes.try_get_i32().ok()?).map(|_| name(bytes)).collect::<Option<_>>()?;
-        let size = usize::try_from(bytes.try_get_i32().ok()?).unwrap_or(0);
-        let had = partitions(&mut part(bytes, size)?).unwrap_or_default();
-        Some(Subscription { topics, had, owned: partitions(bytes)? })
-    }
-}
-
-fn part(bytes: &mut Bytes, size: usize) -> Option<Bytes> {
-    (size <= bytes.len()).then(|| bytes.split_to(size))
-}
-
-fn name(bytes: &mut Bytes) -> Option<TopicName> {
-    let size = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
-    str::from_utf8(&part(bytes, size)?).ok().map(TopicName::from)
-}
-
-fn partitions(bytes: &mut Bytes) -> Option<BTreeSet<Partition>> {
-    let mut all = BTreeSet::new();
-    for _ in 0..bytes.try_get_i32().ok()? {
-        let topic = name(bytes)?;
-        for _ in 0..bytes.try_get_i32().ok()? {
-            all.insert((topic.clone(), bytes.try_get_i32().ok()?));
-        }
-    }
-    Some(all)
-}
+/// The partitions of each wanted topic that exists.
+pub type Counts = BTreeMap<TopicName, usize>;
+pub type Assignments = Vec<(Arc<str>, Bytes)>;
 
 /// What a member has asked for, and what it gets.
-struct Share {
+struct Share<'a> {
+    member: &'a JoinedMember,
     asked: Subscription,
-    given: Vec<Partition>,
+    given: Partitions,
 }
 
-impl Share {
-    fn claims(&self) -> impl Iterator<Item = &Partition> {
-        self.asked.owned.union(&self.asked.had)
+pub fn name(strategy: AssignmentStrategy) -> &'static str {
+    match strategy {
+        AssignmentStrategy::Range => "range",
+        AssignmentStrategy::RoundRobin => "roundrobin",
+        AssignmentStrategy::Sticky => "sticky",
+        AssignmentStrategy::CooperativeSticky => "cooperative-sticky",
     }
 }
 
-pub fn judge(
-    members: &[JoinedMember],
-    sync: &SyncGroupRequest,
-    leaders: &Leaders,
-    turn: &mut Turn<'_, '_>,
-) {
-    let assignor = sync.protocol.as_deref().unwrap_or_default();
-    let share = |member: &JoinedMember| {
-        let given = sync.assignments.iter().find(|(id, _)| *id == member.member);
-        let given = given.and_then(|(_, bytes)| decode_assignment(bytes).ok()).unwrap_or_default();
-        Some(Share { asked: Subscription::read(&member.subscription)?, given })
+pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts) -> Assignments {
+    let mut shares = Vec::new();
+    for member in members {
+        let mut asked = Subscription::read(&member.subscription).unwrap_or_default();
+        if let Some(memory) = asked.memory.take().filter(|_| by == AssignmentStrategy::Sticky) {
+            (asked.owned, asked.generation) = memory;
+        }
+        shares.push(Share { member, asked, given: Partitions::new() });
+    }
+    // Static members come first, by their names (KIP-345).
+    shares.sort_by_key(|Share { member, .. }| {
+        (member.instance.is_none(), Arc::clone(member.instance.as_ref().unwrap_or(&member.member)))
+    });
+    let each = |(topic, count): (&TopicName, &usize)| {
+        (0..).take(*count).map(|at| (topic.clone(), at)).collect::<Vec<Partition>>()
     };
-    let shares: Option<Vec<Share>> = members.iter().map(share).collect();
-    let Some(shares) = shares.filter(|_| assignor != "custom") else { return };
-    let mut given = BTreeSet::new();
-    for (share, partition) in shares.iter().flat_map(|it| it.given.iter().map(move |one| (it, one)))
-    {
-        let may = given.insert(partition) && share.asked.topics.contains(&partition.0);
-        must!(turn, may, "assigns a partition twice, or to a member that does not want it");
-        let is_free = share.asked.owned.contains(partition)
-            || shares.iter().all(|other| !other.asked.owned.contains(partition));
-        let may = is_free || assignor != "cooperative-sticky";
-        must!(turn, may, "assigns a partition that another member has not given up");
+    let all: Vec<Partition> = counts.iter().flat_map(each).collect();
+    let is_cooperative = by == AssignmentStrategy::CooperativeSticky;
+    match by {
+        AssignmentStrategy::Range => in_ranges(&mut shares, &all),
+        AssignmentStrategy::RoundRobin => in_turn(&mut shares, &all),
+        AssignmentStrategy::Sticky | AssignmentStrategy::CooperativeSticky => {
+            as_before(&mut shares, &all);
+        }
     }
-    let Some(counts) = counts(&shares, leaders) else { return };
-    let mut all = counts
-        .iter()
-        .flat_map(|(topic, count)| (0..).take(*count).map(|at| ((*topic).clone(), at)));
-    let is_held = |it: &Partition| shares.iter().any(|share| share.asked.owned.contains(it));
-    let is_whole = all.all(|it| given.contains(&it) || is_held(&it));
-    must!(turn, is_whole, "leaves a partition without a member");
-    if shares.iter().all(|share| share.asked.topics.len() == counts.len()) {
-        is_fair(assignor, &shares, &counts, turn);
-    }
-}
-
-/// How many partitions each wanted topic has; none if the leader was told different numbers.
-fn counts<'a>(shares: &'a [Share], leaders: &Leaders) -> Option<BTreeMap<&'a TopicName, usize>> {
-    let count = |topic: &'a TopicName| {
-        let counts = leaders.counts(topic).filter(|counts| counts.start() == counts.end())?;
-        Some((topic, *counts.start()))
+    let assignment = |(index, share): (usize, &Share<'_>)| {
+        // KIP-429: what another member may still read is assigned in the next round.
+        let is_free = |it: &&Partition| {
+            let mut others = shares.iter().filter(|other| other.member != share.member);
+            others.all(|other| !other.asked.owned.contains(*it))
+                || owner(&shares, it) == Some(index)
+        };
+        let partitions = share.given.iter().filter(|it| !is_cooperative || is_free(it));
+        let partitions: Partitions = partitions.cloned().collect();
+        let is_static = share.member.instance.is_some();
+        let is_interim = is_cooperative && is_static && !share.asked.owned.is_subset(&partitions);
+        (Arc::clone(&share.member.member), Assignment { partitions, is_interim }.write())
     };
-    shares.iter().flat_map(|share| &share.asked.topics).map(count).collect()
+    let mut assignments: Assignments = shares.iter().enumerate().map(assignment).collect();
+    assignments.sort();
+    assignments
 }
 
-/// All members want the same topics.
-fn is_fair(
-    assignor: &str,
-    shares: &[Share],
-    counts: &BTreeMap<&TopicName, usize>,
-    turn: &mut Turn<'_, '_>,
-) {
-    let total: usize = counts.values().sum();
-    let (least, most) = (total / shares.len(), total.div_ceil(shares.len()));
-    for share in shares {
-        let is_even = match assignor {
-            "range" => counts.iter().all(|(topic, count)| {
-                let own = share.given.iter().filter(|(of, _)| of == *topic).count();
-                (count / shares.len()..=count.div_ceil(shares.len())).contains(&own)
-            }),
-            // What moves is assigned in the next round.
-            "cooperative-sticky" => share.given.len() <= most,
-            _ => (least..=most).contains(&share.given.len()),
-        };
-        must!(turn, is_even, "does not assign evenly, as {assignor} does");
-        let is_own = |it: &&Partition| {
-            let claims = shares.iter().filter(|other| other.claims().any(|claim| claim == *it));
-            counts.contains_key(&it.0) && claims.count() == 1
-        };
-        let own = share.claims().filter(is_own).count();
-        let kept = share.claims().filter(|it| share.given.contains(it)).count();
-        let may = !assignor.ends_with("sticky") || kept >= own.min(least);
-        must!(turn, may, "moves more partitions than it has to");
+/// The members that want a topic.
+fn takers(shares: &[Share<'_>], topic: &TopicName) -> Vec<usize> {
+    (0..shares.len()).filter(|index| shares[*index].asked.topics.contains(topic)).collect()
+}
+
+fn in_ranges(shares: &mut [Share<'_>], all: &[Partition]) {
+    for mut left in all.chunk_by(|one, other| one.0 == other.0) {
+        let takers = takers(shares, &left[0].0);
+        for (place, taker) in takers.iter().enumerate() {
+            let (own, rest) = left.split_at(left.len().div_ceil(takers.len() - place));
+            shares[*taker].given.extend(own.iter().cloned());
+            left = rest;
+        }
+    }
+}
+
+fn in_turn(shares: &mut [Share<'_>], all: &[Partition]) {
+    let mut next = 0;
+    for partition in all {
+        let takers = takers(shares, &partition.0);
+        if let Some(taker) = takers.iter().find(|it| **it >= next).or(takers.first()) {
+            shares[*taker].given.insert(partition.clone());
+            next = taker + 1;
+        }
+    }
+}
+
+/// The only member that claims a partition with the newest generation (KAFKA-12984).
+fn owner(shares: &[Share<'_>], partition: &Partition) -> Option<usize> {
+    let claims = || shares.iter().enumerate().filter(|(_, it)| it.asked.owned.contains(partition));
+    let newest = claims().map(|(_, it)| it.asked.generation).max()?;
+    let mut owners = claims().filter(|(_, it)| it.asked.generation == newest);
+    owners.next().map(|(index, _)| index).filter(|_| owners.next().is_none())
+}
+
+/// KIP-54: members keep what they have, unless another that wants it has at least two fewer.
+fn as_before(shares: &mut [Share<'_>], all: &[Partition]) {
+    let poorest = |shares: &[Share<'_>], (topic, _): &Partition| {
+        takers(shares, topic).into_iter().min_by_key(|it| shares[*it].given.len())
+    };
+    let mut free = Vec::new();
+    for partition in all {
+        match owner(shares, partition).filter(|it| takers(shares, &partition.0).contains(it)) {
+            Some(owner) => shares[owner].given.extend([partition.clone()]),
+            None => free.push(partition),
+        }
+    }
+    for partition in free {
+        if let Some(taker) = poorest(shares, partition) {
+            shares[taker].given.insert(partition.clone());
+        }
+    }
+    let unfair = |shares: &[Share<'_>]| {
+        let mut richest: Vec<_> = shares.iter().map(|it| &it.given).enumerate().collect();
+        richest.sort_by_key(|(_, given)| Reverse(given.len()));
+        richest.into_iter().find_map(|(from, given)| {
+            given.iter().rev().find_map(|partition| {
+                let to = poorest(shares, partition)?;
+                (shares[to].given.len() + 2 <= given.len()).then(|| (from, to, partition.clone()))
+            })
+        })
+    };
+    while let Some((from, to, partition)) = unfair(shares) {
+        shares[from].given.remove(&partition);
+        shares[to].given.insert(partition);
     }
 }

@@ -4,53 +4,37 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use seedlog::client::consumer::decode_assignment;
+use seedlog::config::AssignmentStrategy;
 use seedlog::error::ErrorCode;
-use seedlog::ids::CorrelationId;
-use seedlog::message::Response;
-use seedlog::message::group::{
-    HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, JoinedMember, SyncGroupRequest,
-};
+use seedlog::ids::{CorrelationId, TopicName};
+use seedlog::message::group::{JoinGroupResponse, SyncGroupResponse};
+use seedlog::message::{Request, Response};
+use seedlog::time::Instant;
 
-use super::assignments::{self, Subscription};
-use super::member::{CONFIRMED, Loss, Member, Stage, is_passing};
-use crate::conduct::clients::leaders::Leaders;
-use crate::conduct::clients::turn::{Partition, Retry, Turn};
+use super::Reply;
+use super::assignments::{self, Counts};
+use super::embedded::{Assignment, Subscription};
+use super::holding::Partitions;
+use super::member::{Member, Stage};
+use super::view::View;
+use crate::conduct::clients::links::Flight;
+use crate::conduct::clients::turn::{Bound, Retry, Turn, is_passing};
 
 /// What only a member of the classic protocol keeps.
 #[derive(Clone, Default)]
 pub struct Round {
     /// Of JoinGroup and SyncGroup.
-    pub retry: Retry,
-    pub is_cooperative: bool,
+    retry: Retry,
     pub must_rejoin: bool,
-    /// Its last assignment lacks something, or has too much.
-    is_displaced: bool,
-    /// If it leads: all members.
-    pub members: Vec<JoinedMember>,
-    /// KIP-814: it leads, and the last assignment stands.
-    skips: bool,
-    /// [`Leaders::changes`] when it joined.
-    changes: u64,
-    pub assignment: BTreeSet<Partition>,
-    /// It has joined with partitions.
-    claims: bool,
-    seen: Generations,
-}
-
-/// The last generations that a member has had a part in.
-#[derive(Clone, Copy, Default)]
-struct Generations {
-    assigned: i32,
-    /// As far as its coordinator is sure to know.
-    joined: i32,
-}
-
-impl Round {
-    pub fn may_rejoin(&self, leaders: &Leaders) -> bool {
-        let has_grown = !self.members.is_empty() && self.changes != leaders.changes;
-        self.must_rejoin || self.is_displaced || has_grown
-    }
+    /// The generation that has assigned what it holds.
+    holds_since: Option<i32>,
+    /// The last one in which it has claimed that, as far as its coordinator is sure to know.
+    claimed_until: Option<i32>,
+    /// Its last assignment, with the generation.
+    memory: Option<(Partitions, i32)>,
+    /// If it leads: the topics of all members, and their partitions when it assigned them.
+    pub wanted: BTreeSet<TopicName>,
+    counts: Option<Counts>,
 }
 
 fn is_put_out(error: ErrorCode) -> bool {
@@ -59,163 +43,198 @@ fn is_put_out(error: ErrorCode) -> bool {
 }
 
 impl Member {
-    pub(super) fn joins(
-        &mut self,
-        correlation: CorrelationId,
-        join: &JoinGroupRequest,
-        leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let may = self.stage == Stage::Out
-            || (self.stage == Stage::Stable && self.round.may_rejoin(leaders));
-        must!(turn, may, "joins its group without a reason");
-        let is_own = join.member == self.id || self.loss == Loss::Maybe;
-        must!(turn, is_own, "joins with another member id than it has");
-        self.round.retry.tries("JoinGroup", turn);
-        let Some((assignor, subscription)) = join.protocols.first() else { return };
-        // KIP-429: only with a cooperative assignor does it keep partitions while it joins.
-        let is_cooperative = &**assignor == "cooperative-sticky";
-        let keeps = is_cooperative && self.loss != Loss::Yes;
-        must!(turn, keeps || self.held.is_empty(), "joins before it has given its partitions up");
-        let said = Subscription::read(subscription).unwrap_or_default();
-        let is_true = said.topics == self.topics
-            && self.held.is_subset(&said.owned)
-            && said.owned.is_subset(&self.round.assignment);
-        must!(turn, is_true, "joins with other topics or partitions than it has");
-        (self.is_classic, self.is_static) = (true, join.instance.is_some());
-        (self.stage, self.id) = (Stage::Joining(correlation), Arc::clone(&join.member));
-        (self.loss, self.beating, self.beats) = (Loss::No, None, Retry::default());
-        let (retry, assignment) = (self.round.retry, std::mem::take(&mut self.round.assignment));
-        let (changes, claims, seen) = (leaders.changes, !said.owned.is_empty(), self.round.seen);
-        self.round =
-            Round { retry, is_cooperative, changes, assignment, claims, seen, ..Round::default() };
+    /// None if the application has an assignor of its own.
+    fn strategy(&self) -> Option<AssignmentStrategy> {
+        let is_known = self.group.as_ref().is_some_and(|it| it.assignor.is_none());
+        is_known.then_some(self.config.partition_assignment_strategy)
     }
 
-    pub(super) fn syncs(
-        &mut self,
-        correlation: CorrelationId,
-        sync: &SyncGroupRequest,
-        leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let is_own = (&sync.member, sync.generation) == (&self.id, self.generation);
-        must!(
-            turn,
-            self.stage == Stage::Joined && is_own,
-            "syncs with a round that is not its own"
-        );
-        self.stage = Stage::Syncing(correlation);
-        if self.round.members.is_empty() || self.round.skips {
-            must!(turn, sync.assignments.is_empty(), "assigns partitions, though it must not");
-        } else {
-            assignments::judge(&self.round.members, sync, leaders, turn);
+    fn assignor(&self) -> &'static str {
+        self.strategy().map_or("custom", assignments::name)
+    }
+
+    fn counts(&self, view: &View) -> Counts {
+        let count = |it: &TopicName| Some((it.clone(), view.topic(it)?.leaders.len()));
+        self.round.wanted.iter().filter_map(count).collect()
+    }
+
+    pub(super) fn goes_round(&mut self, view: &View) {
+        if let (Stage::Reconciling(target), true) = (&self.stage, self.holding.is_settled()) {
+            self.round.memory = Some((target.clone(), self.generation));
+            self.round.holds_since = Some(self.generation);
+            self.takes(target.clone());
+            self.stage = Stage::Stable;
+        }
+        if self.stage == Stage::Stable {
+            let has_changed = |counts: &Counts| {
+                let differs = |it| view.topic(it).map(|topic| topic.leaders.len());
+                let mut wanted = self.round.wanted.iter();
+                wanted.any(|it| differs(it).is_some_and(|now| counts.get(it) != Some(&now)))
+            };
+            self.round.must_rejoin |= self.round.counts.as_ref().is_some_and(has_changed);
+            if self.round.must_rejoin && self.holding.is_settled() {
+                // KIP-429: only with a cooperative assignor does it keep partitions while it joins.
+                if self.strategy() != Some(AssignmentStrategy::CooperativeSticky) {
+                    self.holding.keeps(&Partitions::new());
+                }
+                self.stage = if self.holding.is_settled() { Stage::Out } else { Stage::Stable };
+            }
+        }
+        if let (Stage::Assigning(members), false) = (&self.stage, view.is_behind) {
+            let counts = self.counts(view);
+            let assigned = self.strategy().map(|it| assignments::assign(it, members, &counts));
+            (self.stage, self.round.counts) = (Stage::Joined(assigned), Some(counts));
         }
     }
 
-    pub(super) fn beats(
-        &mut self,
-        correlation: CorrelationId,
-        beat: &HeartbeatRequest,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let is_in = matches!(self.stage, Stage::Joined | Stage::Syncing(_) | Stage::Stable);
-        let is_own = (&beat.member, beat.generation) == (&self.id, self.generation);
-        must!(turn, is_in && is_own, "sends a heartbeat for a place that it does not have");
-        let is_alone = self.beating.replace(correlation).is_none();
-        must!(turn, is_alone, "sends a heartbeat while it waits for one");
-        // It may ask a new coordinator at once to confirm its partitions.
-        if self.accepted >= CONFIRMED || self.beats.failures > 0 {
-            self.beats.tries("a heartbeat", turn);
-            let may = self.silent.is_none_or(|since| self.beats.earliest <= since);
-            must!(turn, may, "sends a heartbeat while its application works");
-        }
-        let due = turn.now + turn.settings.consumer.heartbeat_interval;
-        self.beats = Retry { failures: self.beats.failures, ..Retry::at(due) };
+    fn is_in_generation(&self) -> bool {
+        !matches!(self.stage, Stage::Out | Stage::Joining(_) | Stage::Away | Stage::Failed(_))
     }
 
-    /// A heartbeat is answered, or will not be.
-    pub(super) fn heard(&mut self, error: ErrorCode, turn: &Turn<'_, '_>) {
-        if error.is_ok() || error == ErrorCode::RebalanceInProgress {
-            self.beats.failures = 0;
-            self.round.must_rejoin |= !error.is_ok() && self.stage == Stage::Stable;
-            self.accepted *= u32::from(self.stage == Stage::Stable);
-        } else if is_passing(error) {
-            self.beats.failed(turn);
-        } else {
-            self.put_out(error);
+    pub(super) fn round_due(&self, bound: Bound) -> Option<Instant> {
+        let joins = self.stage == Stage::Out && self.holding.is_settled();
+        let step = joins || matches!(self.stage, Stage::Joined(_));
+        let beat = self.is_in_generation() && self.beating.is_none();
+        let due = [step.then(|| bound.of(self.round.retry)), beat.then(|| bound.of(self.beats))];
+        due.into_iter().flatten().min()
+    }
+
+    /// Whether the request is the one that is due.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are of the other protocol")]
+    pub(super) fn asks_in_round(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) -> bool {
+        let own = self.named();
+        let (names, generation) = ((&own.group, &own.member, &own.instance), own.generation);
+        match &*flight.request {
+            Request::JoinGroup(it) => {
+                self.round.retry.tries("JoinGroup", turn);
+                let is_due = self.stage == Stage::Out && self.holding.is_settled();
+                (self.stage, self.beating) = (Stage::Joining(flight.correlation), None);
+                self.round.must_rejoin = false;
+                let protocols = [(self.assignor().into(), self.subscription().write(3))];
+                is_due
+                    && (&it.group, &it.member, &it.instance) == names
+                    && it.protocols == protocols
+            }
+            Request::SyncGroup(it) => {
+                let stage = std::mem::replace(&mut self.stage, Stage::Syncing(flight.correlation));
+                let Stage::Joined(assigned) = stage else { return false };
+                ((&it.group, &it.member, &it.instance), it.generation) == (names, generation)
+                    && assigned.is_none_or(|assigned| assigned == it.assignments)
+            }
+            Request::Heartbeat(it) => {
+                self.beats.tries("a heartbeat", turn);
+                let due = turn.now + turn.settings.consumer.heartbeat_interval;
+                self.beats = Retry { failures: self.beats.failures, ..Retry::at(due) };
+                self.beating.replace(flight.correlation).is_none()
+                    && self.is_in_generation()
+                    && ((&it.group, &it.member, &it.instance), it.generation) == (names, generation)
+            }
+            _ => false,
         }
     }
 
-    /// A JoinGroup or a SyncGroup is answered, or will not be.
-    pub(super) fn round_ended(
-        &mut self,
-        response: Option<&Response>,
-        error: ErrorCode,
-        turn: &Turn<'_, '_>,
-    ) {
+    fn subscription(&self) -> Subscription {
+        let remembers = self.strategy() == Some(AssignmentStrategy::Sticky);
+        Subscription {
+            topics: self.topics.clone(),
+            memory: self.round.memory.clone().filter(|_| remembers),
+            owned: self.holding.owned.clone(),
+            generation: self.round.holds_since.unwrap_or(-1),
+        }
+    }
+
+    /// A request is answered, or will not be. True if that confirms the member's partitions.
+    pub(super) fn has_heard(&mut self, reply: Reply<'_>, view: &View, turn: &Turn<'_, '_>) -> bool {
+        let Reply { of, response, error } = reply;
+        if self.beating.take_if(|beating| *beating == of).is_some() {
+            if error.is_ok() || error == ErrorCode::RebalanceInProgress {
+                self.beats.failures = 0;
+                self.round.must_rejoin |= !error.is_ok() && self.has_place();
+            } else if is_passing(error) {
+                self.beats.failed(turn);
+            } else {
+                self.is_put_out(error);
+            }
+            return error.is_ok() && self.has_place();
+        }
+        if self.stage != Stage::Joining(of) && self.stage != Stage::Syncing(of) {
+            return false;
+        }
         match (response, error) {
             (Some(Response::JoinGroup(it)), ErrorCode::MemberIdRequired) => {
                 (self.stage, self.id) = (Stage::Out, Arc::clone(&it.member));
             }
-            (Some(Response::JoinGroup(it)), ErrorCode::None) if self.was_passed_over(it) => {
-                self.id = Arc::clone(&it.member);
-                self.lose(Stage::Out);
-            }
-            (Some(Response::JoinGroup(it)), ErrorCode::None) => {
-                self.round.seen.joined = it.generation;
-                (self.stage, self.generation) = (Stage::Joined, it.generation);
-                (self.id, self.accepted) = (Arc::clone(&it.member), 0);
-                self.beats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
-                (self.round.retry, self.round.skips) = (Retry::default(), it.skip_assignment);
-                self.round.members.clone_from(&it.members);
-            }
+            (Some(Response::JoinGroup(it)), ErrorCode::None) => self.has_joined(it, view, turn),
             (Some(Response::SyncGroup(it)), ErrorCode::None) => {
-                let given = decode_assignment(&it.assignment).unwrap_or_default();
-                let wanted = given.iter().filter(|(topic, _)| self.topics.contains(topic));
-                let (wanted, round): (BTreeSet<_>, _) =
-                    (wanted.cloned().collect(), &mut self.round);
-                // KIP-429: what it gives up goes to another member in the next round.
-                round.must_rejoin |= !self.held.is_subset(&wanted) || wanted.len() < given.len();
-                round.must_rejoin |= it.assignment.ends_with(b"rejoin");
-                round.is_displaced = round.is_cooperative && !round.assignment.is_subset(&wanted);
-                round.seen.assigned = self.generation;
-                (round.assignment, self.stage) = (wanted, Stage::Stable);
+                self.has_synced(it);
+                return true;
             }
             (_refused, _) => {
-                (self.stage, self.beating, self.beats) = (Stage::Out, None, Retry::default());
+                (self.stage, self.beating) = (Stage::Out, None);
                 self.round.retry.failed(turn);
                 if is_passing(error) {
-                    self.round.seen.joined = self.round.seen.assigned;
+                    self.round.claimed_until = self.round.holds_since;
                 } else if error != ErrorCode::RebalanceInProgress {
-                    self.put_out(error);
+                    self.is_put_out(error);
                 }
             }
         }
+        false
     }
 
-    /// KIP-345: a leader may have given its partitions away in a round without it.
-    fn was_passed_over(&self, answer: &JoinGroupResponse) -> bool {
-        let is_next = answer.generation <= self.round.seen.joined.saturating_add(1);
-        self.is_static && self.round.claims && !is_next && !answer.leader.is_empty()
+    fn has_joined(&mut self, answer: &JoinGroupResponse, view: &View, turn: &Turn<'_, '_>) {
+        if answer.protocol.as_deref() != Some(self.assignor()) {
+            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+        }
+        self.id = Arc::clone(&answer.member);
+        // KIP-345: a leader may have given its partitions away in a round without it.
+        let has_leapt =
+            answer.generation > self.round.claimed_until.unwrap_or(-1).saturating_add(1);
+        let claims = self.named().instance.is_some() && !self.holding.owned.is_empty();
+        if has_leapt && claims && !answer.leader.is_empty() {
+            return self.is_put_out(ErrorCode::IllegalGeneration);
+        }
+        (self.generation, self.round.claimed_until) = (answer.generation, Some(answer.generation));
+        self.beats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
+        self.round.retry = Retry::at(turn.now);
+        let leads = answer.leader == answer.member;
+        let members = answer.members.iter().filter(|_| leads);
+        let subscriptions = members.filter_map(|it| Subscription::read(&it.subscription));
+        self.round.wanted = subscriptions.flat_map(|it| it.topics).collect();
+        // KIP-814: the last assignment of a static leader may stand.
+        self.round.counts = (leads && answer.skip_assignment).then(|| self.counts(view));
+        self.stage = match leads && !answer.skip_assignment {
+            true => Stage::Assigning(answer.members.clone()),
+            false => Stage::Joined(Some(Vec::new())),
+        };
     }
 
-    /// A commit in the name of its present generation is answered.
-    pub(super) fn commit_ended(&mut self, error: ErrorCode) {
+    fn has_synced(&mut self, answer: &SyncGroupResponse) {
+        let Some(Assignment { partitions, is_interim }) = Assignment::read(&answer.assignment)
+        else {
+            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+        };
+        let wanted = partitions.iter().filter(|(topic, _)| self.topics.contains(topic));
+        let target: Partitions = wanted.cloned().collect();
+        // KIP-429: what it gives up, or does not want, goes to another member in the next round.
+        let leaves_some = !self.holding.owned.is_subset(&target) || target != partitions;
+        self.round.must_rejoin |= leaves_some || is_interim;
+        self.holding.keeps(&target);
+        self.stage = Stage::Reconciling(target);
+    }
+
+    /// A commit in the name of its present generation is refused.
+    pub(super) fn commit_refused(&mut self, error: ErrorCode) {
         self.round.must_rejoin |= error == ErrorCode::RebalanceInProgress;
-        if !is_put_out(error) && error != ErrorCode::FencedInstanceId {
-            return;
-        }
-        let round = &self.round;
-        if round.must_rejoin || round.is_displaced || !round.members.is_empty() {
-            (self.stage, self.loss, self.losses) = (Stage::Out, Loss::Maybe, self.losses + 1);
-            self.beating = None;
-        } else {
-            self.put_out(error);
+        if is_put_out(error) || error == ErrorCode::FencedInstanceId {
+            self.is_put_out(error);
         }
     }
 
-    fn put_out(&mut self, error: ErrorCode) {
-        self.lose(if is_put_out(error) { Stage::Out } else { Stage::Failed });
+    fn is_put_out(&mut self, error: ErrorCode) {
+        self.holding.loses();
+        self.stage = if is_put_out(error) { Stage::Out } else { Stage::Failed(error) };
+        (self.generation, self.round.holds_since, self.beating) = (-1, None, None);
         if error != ErrorCode::IllegalGeneration {
             self.id = Arc::default();
         }

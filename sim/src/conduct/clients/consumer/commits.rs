@@ -1,204 +1,168 @@
 //! A consumer commits what its application asks for, in order and in the name of its membership,
-//! and tells it what came of that. One that commits by itself does so in time.
+//! and tells it what came of that. One that commits by itself does so in time, and no more often.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CallId, LeaderEpoch, TopicRef};
-use seedlog::message::commit::{CommittedPartition, OffsetCommitRequest};
-use seedlog::message::{Request, Response};
-use seedlog::op::{Op, Outcome, Position, Rebalance};
+use seedlog::ids::{CallId, LeaderEpoch, NodeId, TopicRef};
+use seedlog::message::Response;
+use seedlog::message::commit::{CommittedPartition, Committer, OffsetCommitRequest};
+use seedlog::op::{GroupMetadata, Outcome, Position};
 use seedlog::time::Instant;
 
-use super::member::{Member, Stage};
-use crate::conduct::calls::Call;
-use crate::conduct::calm::error_of;
-use crate::conduct::clients::Known;
-use crate::conduct::clients::turn::{Deed, Retry, Turn, is_elsewhere, passes};
-
-#[derive(Clone, Default)]
-pub struct Commits {
-    /// The application's, oldest first.
-    calls: VecDeque<Commit>,
-    is_in_flight: bool,
-    /// The last request has failed, so that a commit may wait for its next try.
-    has_failed: bool,
-    /// When records were polled that nothing has kept the consumer from committing.
-    polled: Option<Instant>,
-    /// It has to commit these in this step.
-    is_due: bool,
-}
+use super::{Consumer, Reply};
+use crate::conduct::clients::turn::{Bound, Retry, Turn, passes};
 
 #[derive(Clone)]
-struct Commit {
-    call: CallId,
-    op: Arc<Op>,
-    /// [`Member::losses`] at the time of the call.
+pub struct Commit {
+    /// None if it is the consumer's own.
+    call: Option<CallId>,
+    /// What is not accepted yet.
+    positions: Vec<Position>,
+    /// [`super::holding::Holding::losses`] when it was asked for.
     losses: u64,
+    until: Instant,
     retry: Retry,
+    /// The membership that its request names, while that has no answer.
+    sent_by: Option<GroupMetadata>,
     /// A try may have had its effect.
     is_in_doubt: bool,
-    /// The last answer, unless that only says to try again.
-    verdict: Option<ErrorCode>,
 }
 
-impl Commits {
-    pub fn take(
-        &mut self,
-        deed: Deed<'_>,
-        member: &Member,
-        known: &Known,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let config = turn.settings.consumer;
-        match deed {
-            Deed::Called(call, op) if matches!(**op, Op::Commit(_)) => {
-                let (op, losses, retry) = (Arc::clone(op), member.losses, Retry::default());
-                let commit = Commit { call, op, losses, retry, is_in_doubt: false, verdict: None };
-                self.calls.push_back(commit);
-            }
-            Deed::Called(_, op) => {
-                let has_waited = |at| turn.now.since(at) >= config.auto_commit_interval;
-                let polls = matches!(**op, Op::Poll { .. }) && self.polled.is_some_and(has_waited);
-                self.is_due |= polls || (**op == Op::Close && !member.is_leaving);
-            }
-            Deed::Sent(flight) => {
-                if let Request::OffsetCommit(request) = &*flight.request {
-                    self.sent(request, member, turn);
-                }
-            }
-            Deed::Answered(_, response @ Response::OffsetCommit(_)) => {
-                self.ended(error_of(response).unwrap_or_default(), turn);
-            }
-            Deed::Answered(_, response) if may_end_position(response) => self.polled = None,
-            Deed::Unanswered(flight) if matches!(*flight.request, Request::OffsetCommit(_)) => {
-                self.ended(ErrorCode::NetworkException, turn);
-            }
-            Deed::Returned(_, Outcome::Polled(records)) if !records.is_empty() => {
-                self.polled = self.polled.or(config.enable_auto_commit.then_some(turn.now));
-            }
-            Deed::Returned(_, Outcome::Rebalanced(change)) => {
-                let revokes = matches!(**change, Rebalance::Revoked(_));
-                self.is_due |= revokes && config.commit_before_rejoin;
-                self.polled = self.polled.filter(|_| self.is_due || !revokes);
-            }
-            Deed::Returned(call, outcome) => {
-                self.returned(call, outcome, (member, member.is_at_rest(&known.leaders)), turn);
-            }
-            Deed::Woken | Deed::Answered(..) | Deed::Disconnected | Deed::Unanswered(_) => {}
-        }
+impl Consumer {
+    pub(super) fn polled(&self) -> Vec<Position> {
+        let all = self.readings.iter().filter_map(|(key, it)| Some((key.clone(), it.at()?)));
+        all.map(|((topic, partition), at)| Position {
+            topic,
+            partition,
+            offset: at.offset,
+            leader_epoch: at.epoch,
+            metadata: None,
+        })
+        .collect()
     }
 
-    fn sent(&mut self, request: &OffsetCommitRequest, member: &Member, turn: &mut Turn<'_, '_>) {
-        must!(turn, !self.is_in_flight, "sends a commit while it waits for one");
-        (self.is_in_flight, self.polled) = (true, None);
-        let is_nobody = member.topics.is_empty() || member.is_leaving;
-        let is_own =
-            member.is(&request.committer) || (is_nobody && request.committer.generation < 0);
-        must!(turn, is_own, "commits in the name of a place that it does not have");
-        if turn.settings.consumer.enable_auto_commit {
-            return;
-        }
-        let Some(first) = self.calls.front_mut() else {
-            return must!(turn, false, "commits, though nobody has asked it to");
-        };
-        let may = first.verdict.take().is_none_or(|it| it == ErrorCode::StaleMemberEpoch);
-        must!(turn, may, "repeats a commit that has its answer");
-        first.retry.tries("a commit", turn);
-        if let Op::Commit(Some(positions)) = &*first.op {
-            let is_asked = |sent| positions.iter().any(|asked| is_same(asked, sent));
-            must!(
-                turn,
-                request.partitions.iter().all(is_asked),
-                "commits other offsets than asked"
-            );
-        }
+    pub(super) fn queues(&mut self, call: Option<CallId>, mut all: Vec<Position>, until: Instant) {
         // KIP-320: the next owner has to find out whether the log was truncated.
-        let has_epochs = request.partitions.iter().all(|it| it.leader_epoch != LeaderEpoch::NONE);
-        must!(turn, has_epochs, "commits an offset without its leader epoch");
-    }
-
-    fn ended(&mut self, error: ErrorCode, turn: &Turn<'_, '_>) {
-        (self.is_in_flight, self.has_failed) = (false, passes(error));
-        let is_called = !turn.settings.consumer.enable_auto_commit;
-        let Some(first) = self.calls.front_mut().filter(|_| is_called) else { return };
-        if passes(error) {
-            first.retry.failed(turn);
-            first.is_in_doubt |= is_elsewhere(error)
-                || matches!(error, ErrorCode::NetworkException | ErrorCode::RequestTimedOut);
-        } else {
-            first.verdict = Some(error);
+        for it in all.iter_mut().filter(|it| it.leader_epoch == LeaderEpoch::NONE) {
+            let handed = self.handed.get(&(it.topic.clone(), it.partition));
+            it.leader_epoch = handed.map_or(LeaderEpoch::NONE, |(_, epoch)| *epoch);
         }
+        let (losses, retry) = (self.member.holding.losses, Retry::default());
+        let (positions, sent_by, is_in_doubt) = (all, None, false);
+        let commit = Commit { call, positions, losses, until, retry, sent_by, is_in_doubt };
+        self.commits.push_back(commit);
     }
 
-    fn returned(
-        &mut self,
-        call: &Call,
-        outcome: &Outcome,
-        (member, is_at_rest): (&Member, bool),
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let index = self.calls.iter().position(|commit| commit.call == call.id);
-        let Some(commit) = index.and_then(|index| self.calls.remove(index)) else { return };
-        let config = turn.settings.consumer;
-        if config.enable_auto_commit {
-            return;
-        }
-        let is_accepted = commit.verdict == Some(ErrorCode::None);
-        let (Outcome::Failed(error) | Outcome::Unknown(error)) = *outcome else {
-            let is_empty = !matches!(&*call.op, Op::Commit(Some(it)) if !it.is_empty());
-            return must!(turn, is_accepted || is_empty, "tells of a commit that nobody accepted");
-        };
-        let is_true = match matches!(outcome, Outcome::Failed(_)) {
-            true => !commit.is_in_doubt,
-            false => commit.retry.failures > 0,
-        };
-        must!(turn, is_true && !is_accepted, "tells its application {outcome:?} of a commit");
-        let has_reason = commit.verdict.is_some()
-            || turn.now.since(call.since) >= config.api_timeout
-            || commit.losses != member.losses
-            || member.is_leaving
-            || (turn.brings(call.id) && !is_at_rest);
-        must!(turn, has_reason, "gives a commit up with {error:?}, without a reason");
+    fn is_automatic(&self) -> bool {
+        self.config.enable_auto_commit && self.member.group.is_some()
     }
 
-    pub fn settled(&mut self, member: &Member, can: bool, turn: &mut Turn<'_, '_>) {
-        let config = turn.settings.consumer;
-        let can = can && member.stage == Stage::Stable;
-        let is_due = std::mem::take(&mut self.is_due);
-        self.polled = self.polled.filter(|_| can && !self.is_busy());
-        if let Some(at) = self.polled {
-            must!(turn, !is_due, "does not commit what its application has polled");
-            self.polled = self.polled.filter(|_| !member.is_leaving);
-            if config.auto_commit_in_background && !member.is_leaving {
-                turn.owes(at + config.auto_commit_interval, "commit");
+    pub(super) fn commits_by_itself(&mut self, until: Instant) {
+        if self.is_automatic() && self.member.hindrance().is_none() {
+            let positions = self.polled();
+            let is_new = self.commits.back().is_none_or(|last| last.positions != positions);
+            if is_new && !positions.is_empty() {
+                self.queues(None, positions, until);
             }
         }
-        let Some(first) = self.calls.front().filter(|_| !config.enable_auto_commit) else { return };
-        let is_open = first.verdict.is_none_or(|it| it == ErrorCode::StaleMemberEpoch);
-        must!(turn, is_open, "does not tell what has come of a commit");
-        if can && !self.is_in_flight && !member.round.must_rejoin {
-            turn.owes(first.retry.latest, "send a commit");
+    }
+
+    /// `auto.commit.interval.ms` counts when the application polls, or else in the background.
+    pub(super) fn commits_in_time(&mut self, is_in_background: bool, now: Instant) {
+        let config = &self.config;
+        let is_free = self.commits.is_empty() && self.leaving.is_none();
+        if is_free && self.auto_at <= now && config.auto_commit_in_background == is_in_background {
+            self.auto_at = now + config.auto_commit_interval;
+            self.commits_by_itself(self.auto_at);
         }
     }
 
-    /// Whether a commit may be under way.
-    pub fn is_busy(&self) -> bool {
-        self.is_in_flight || self.has_failed || !self.calls.is_empty()
+    pub(super) fn gives_commits_up(&mut self, now: Instant) {
+        while let Some(first) = self.commits.front().filter(|it| it.sent_by.is_none()) {
+            if first.until <= now {
+                self.ends_commit(ErrorCode::RequestTimedOut);
+            } else if first.losses == self.member.holding.losses {
+                return;
+            } else {
+                self.ends_commit(ErrorCode::IllegalGeneration);
+            }
+        }
     }
-}
 
-/// Whether a consumer may have no position after this answer, and so nothing to commit.
-fn may_end_position(response: &Response) -> bool {
-    let ends = |error: ErrorCode| {
-        error == ErrorCode::OffsetOutOfRange || !(error.is_ok() || passes(error))
-    };
-    matches!(response, Response::Fetch(it) if it.partitions.iter().any(|part| ends(part.error)))
-        || matches!(response, Response::OffsetForLeaderEpoch(_))
-}
+    fn ends_commit(&mut self, error: ErrorCode) {
+        let Some(Commit { call, is_in_doubt, .. }) = self.commits.pop_front() else { return };
+        let failure = if is_in_doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };
+        let outcome = if error.is_ok() { Outcome::Done } else { failure };
+        self.outcomes.extend(call.map(|call| (call, outcome)));
+    }
 
-fn is_same(asked: &Position, sent: &CommittedPartition) -> bool {
-    matches!(&sent.topic, TopicRef::Name(name) if *name == asked.topic)
-        && (sent.partition, sent.offset) == (asked.partition, asked.offset)
+    pub(super) fn commit_due(&self, bound: Bound) -> Option<Instant> {
+        let first = self.commits.front().filter(|it| it.sent_by.is_none())?;
+        self.member.hindrance().is_none().then(|| bound.of(first.retry))
+    }
+
+    /// Whether it is the request of the first commit.
+    pub(super) fn sends_commit(&mut self, request: &OffsetCommitRequest) -> bool {
+        let mut by = self.member.named();
+        if !self.member.is_subscribed() {
+            (by.member, by.instance, by.generation) = (Arc::default(), None, -1);
+        }
+        let Some(first) = self.commits.front_mut() else { return false };
+        first.sent_by = Some(by.clone());
+        let GroupMetadata { group, member, instance, generation } = by;
+        let partitions = first.positions.iter().cloned().map(|it| {
+            let Position { topic, partition, offset, leader_epoch, metadata } = it;
+            let topic = TopicRef::Name(topic);
+            CommittedPartition { topic, partition, offset, leader_epoch, metadata }
+        });
+        request.committer == Committer { group, member, instance, generation }
+            && partitions.eq(request.partitions.iter().cloned())
+    }
+
+    pub(super) fn commit_ended(&mut self, node: NodeId, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+        let Some(first) = self.commits.front_mut() else { return };
+        let by = first.sent_by.take();
+        let Some(Response::OffsetCommit(answer)) = reply.response else {
+            first.is_in_doubt = true;
+            return first.retry.failed(turn);
+        };
+        first.positions.retain(|it| {
+            let accepted = (TopicRef::Name(it.topic.clone()), it.partition, ErrorCode::None);
+            !answer.partitions.contains(&accepted)
+        });
+        // An error that no retry can mend counts first.
+        let errors = answer.partitions.iter().map(|it| it.2).filter(|it| !it.is_ok());
+        let error = errors.min_by_key(|it| passes(*it)).unwrap_or(ErrorCode::NetworkException);
+        let place = self.member.has_place().then(|| self.member.named());
+        if first.positions.is_empty() {
+            self.ends_commit(ErrorCode::None);
+        } else if passes(error) {
+            use ErrorCode::{CoordinatorLoadInProgress, UnknownTopicOrPartition};
+            first.retry.failed(turn);
+            if !matches!(error, CoordinatorLoadInProgress | UnknownTopicOrPartition) {
+                first.is_in_doubt = true;
+                self.coordinator.is_denied(node, turn.now);
+            }
+        } else if error == ErrorCode::StaleMemberEpoch && place.is_some() && place != by {
+            // KIP-848: it tries again with its newer epoch.
+            first.retry.is_due_by(turn.now);
+        } else {
+            if self.member.is_classic() && place == by {
+                self.member.commit_refused(error);
+            }
+            self.ends_commit(error);
+        }
+    }
+
+    pub(super) fn owes_commits(&self, turn: &mut Turn<'_, '_>) {
+        let has_timer = self.is_automatic() && self.config.auto_commit_in_background;
+        match self.commits.front() {
+            Some(first) if first.sent_by.is_none() => turn.owes(first.until, "give a commit up"),
+            None if has_timer && !self.readings.is_empty() && self.leaving.is_none() => {
+                turn.owes(self.auto_at, "commit");
+            }
+            Some(_) | None => {}
+        }
+    }
 }

@@ -1,95 +1,158 @@
-//! A member of KIP-848 sends its heartbeats in time, with its epoch, and with all that its
-//! coordinator may not know.
+//! A member of KIP-848 sends its heartbeats in time, with its epoch, and with just what its
+//! coordinator may not know. It gives partitions up before it takes new ones.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use seedlog::error::ErrorCode;
-use seedlog::ids::CorrelationId;
-use seedlog::message::Response;
-use seedlog::message::consumer_group::{ConsumerGroupHeartbeatRequest, TopicPartitions};
-use seedlog::time::Duration;
+use seedlog::ids::{TopicId, TopicName};
+use seedlog::message::consumer_group::TopicPartitions;
+use seedlog::message::{Request, Response};
+use seedlog::time::{Duration, Instant};
 
-use super::member::{CONFIRMED, Loss, Member, Stage, is_passing};
-use crate::conduct::clients::leaders::Leaders;
-use crate::conduct::clients::turn::{Partition, Retry, Turn};
+use super::Reply;
+use super::holding::Partitions;
+use super::member::{Member, Stage};
+use super::view::View;
+use crate::conduct::clients::links::Flight;
+use crate::conduct::clients::turn::{Bound, Retry, Turn, is_passing};
+
+/// What only a member of KIP-848 keeps.
+#[derive(Clone, Default)]
+pub struct Reports {
+    /// Its assignment, until it has all of it.
+    target: Option<TopicPartitions>,
+    /// Of the topics that it holds.
+    ids: BTreeMap<TopicName, TopicId>,
+    sent: Option<Report>,
+    acknowledged: Option<Report>,
+    /// It has found another coordinator since, and so may have forgotten that.
+    pub has_strayed: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Report {
+    epoch: i32,
+    topics: BTreeSet<TopicName>,
+    owned: Partitions,
+    /// Assigned, and not held yet. It names these too, or its coordinator would give them away.
+    untaken: Vec<(TopicId, i32)>,
+}
 
 impl Member {
-    pub(super) fn reports(
-        &mut self,
-        correlation: CorrelationId,
-        beat: &ConsumerGroupHeartbeatRequest,
-        leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        let joins = self.stage == Stage::Out;
-        let is_own = (joins || self.stage == Stage::Stable) && beat.member_epoch == self.generation;
-        must!(turn, is_own, "sends a heartbeat for a place that it does not have");
-        must!(turn, !joins || self.held.is_empty(), "joins before it has given its partitions up");
-        let is_alone = self.beating.replace(correlation).is_none();
-        must!(turn, is_alone, "sends a heartbeat while it waits for one");
-        let has_news = beat.owned.is_some() || beat.subscribed_topics.is_some();
-        let (has_failed, is_confirmed) = (self.beats.failures > 0, self.accepted >= CONFIRMED);
-        if has_failed || (is_confirmed && !has_news) {
-            self.beats.tries("a heartbeat", turn);
+    fn held_name(&self, id: TopicId) -> Option<&TopicName> {
+        self.reports.ids.iter().find(|(_, held)| **held == id).map(|(name, _)| name)
+    }
+
+    fn name(&self, id: TopicId, view: &View) -> Option<&TopicName> {
+        let has_id = |name: &&TopicName| view.topic(name).is_some_and(|it| it.id == id);
+        self.held_name(id).or_else(|| self.topics.iter().find(has_id))
+    }
+
+    /// Whether it misses a topic of its subscription or of its assignment in the metadata.
+    pub fn lacks_topic(&self, view: &View) -> bool {
+        self.topics.iter().any(|topic| view.topic(topic).is_none())
+            || self.reports.target.iter().flatten().any(|(id, _)| self.name(*id, view).is_none())
+    }
+
+    pub(super) fn reconciles(&mut self, view: &View) {
+        let target = self.reports.target.as_ref().filter(|_| self.holding.is_settled());
+        let Some(target) = target else { return };
+        let (mut named, mut ids) = (Partitions::new(), BTreeMap::new());
+        for (id, partitions) in target {
+            let Some(name) = self.name(*id, view) else { continue };
+            named.extend(partitions.iter().map(|at| (name.clone(), *at)));
+            ids.insert(name.clone(), *id);
         }
-        let has_all = beat.rebalance_timeout.is_some()
-            && beat.owned.is_some()
-            && beat.subscribed_topics.is_some();
-        let is_right = if has_all { !is_confirmed } else { !joins && !has_failed };
-        must!(turn, is_right, "does not send just what its coordinator may lack");
+        let is_whole = ids.len() == target.len();
+        self.holding.keeps(&named);
+        if self.holding.is_settled() && (is_whole || named != self.holding.owned) {
+            self.reports.target.take_if(|_| is_whole);
+            self.reports.ids = ids;
+            self.takes(named);
+        }
+    }
+
+    fn untaken(&self) -> Vec<(TopicId, i32)> {
+        let is_held = |(id, at): &(TopicId, i32)| {
+            self.held_name(*id).is_some_and(|it| self.holding.owned.contains(&(it.clone(), *at)))
+        };
+        let target = self.reports.target.iter().flatten();
+        let all = target.flat_map(|(id, partitions)| partitions.iter().map(|at| (*id, *at)));
+        all.filter(|it| !is_held(it)).collect()
+    }
+
+    /// A change goes out at once, unless the last heartbeat has failed.
+    pub(super) fn report_due(&self, bound: Bound) -> Option<Instant> {
+        let joins = self.stage == Stage::Out && self.holding.is_settled();
+        let is_known = bound == Bound::Earliest || !self.reports.has_strayed;
+        let has_news = self.reports.acknowledged.as_ref().is_some_and(|it| {
+            it.owned != self.holding.owned
+                || it.topics != self.topics
+                || it.untaken != self.untaken()
+        });
+        let due = if has_news && is_known { Instant::ZERO } else { bound.of(self.beats) };
+        ((joins || self.stage == Stage::Stable) && self.beating.is_none()).then_some(due)
+    }
+
+    /// Whether the heartbeat says what it has to.
+    pub(super) fn asks_by_report(&mut self, flight: &Flight, is_confirmed: bool) -> bool {
+        let Request::ConsumerGroupHeartbeat(beat) = &*flight.request else { return false };
+        let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
+        let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
+        let has_all = beat.rebalance_timeout.is_some();
+        let remembers = is_confirmed && !(self.reports.has_strayed && has_all);
+        let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
         // A late heartbeat with an earlier subscription may be why its epoch has moved.
-        let has_moved =
-            std::mem::replace(&mut self.reported_epoch, beat.member_epoch) != beat.member_epoch;
-        let is_sure = !has_moved || self.subscriptions <= 1 || beat.subscribed_topics.is_some();
-        must!(turn, is_sure, "does not say in a new epoch which of its subscriptions counts");
-        let mut topics = beat.subscribed_topics.iter();
-        let are_own = topics.all(|topics| topics.iter().eq(&self.topics));
-        must!(turn, are_own, "names other topics than its application has");
-        if let Some(owned) = &beat.owned {
-            self.reported.clone_from(owned);
-            let is_true = self.named(owned, leaders).is_none_or(|it| self.held.is_subset(&it));
-            must!(turn, is_true, "gives a partition up before its application has");
-        }
-        if joins {
-            (self.is_classic, self.is_static) = (false, beat.instance.is_some());
-            (self.id, self.loss) = (Arc::clone(&beat.member), Loss::No);
-        }
+        let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
+        let topics = known.is_none_or(|it| it.topics != report.topics || may_be_undone(it));
+        let owned = known.is_none_or(|it| it.owned != report.owned || it.untaken != report.untaken);
+        let is_right = has_all == known.is_none()
+            && beat.assignor.is_some() == has_all
+            && beat.subscribed_topics == topics.then(|| self.topics.iter().cloned().collect())
+            && beat.owned == owned.then(|| self.by_id(&report))
+            && beat.member_epoch == self.generation
+            && (self.id.is_empty() || beat.member == self.id);
+        (self.id, self.beating) = (Arc::clone(&beat.member), Some(flight.correlation));
+        self.reports.sent = Some(report);
+        is_right
     }
 
-    /// A heartbeat is answered, or will not be.
-    pub(super) fn reported(
-        &mut self,
-        response: Option<&Response>,
-        error: ErrorCode,
-        turn: &Turn<'_, '_>,
-    ) {
-        match (response, error) {
-            (Some(Response::ConsumerGroupHeartbeat(it)), ErrorCode::None) => {
-                (self.stage, self.generation) = (Stage::Stable, it.member_epoch);
-                self.beats =
-                    Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));
-                if let Some(target) = &it.assignment {
-                    self.target.clone_from(target);
-                }
+    fn by_id(&self, report: &Report) -> TopicPartitions {
+        let ids = &self.reports.ids;
+        let owned = report.owned.iter().filter_map(|(name, at)| Some((*ids.get(name)?, *at)));
+        let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
+        for (id, at) in owned.chain(report.untaken.iter().copied()) {
+            topics.entry(id).or_default().insert(at);
+        }
+        topics.into_iter().map(|(id, all)| (id, all.into_iter().collect())).collect()
+    }
+
+    /// A heartbeat is answered, or will not be. True if that confirms the member's partitions.
+    pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) -> bool {
+        let Reply { of, response, error } = reply;
+        if self.beating.take_if(|beating| *beating == of).is_none() {
+            return false;
+        }
+        let sent = self.reports.sent.take().filter(|_| error.is_ok());
+        (self.reports.acknowledged, self.reports.has_strayed) = (sent, false);
+        if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
+            self.stage = Stage::Stable;
+            self.beats = Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));
+            self.reports.target = it.assignment.clone().or(self.reports.target.take());
+            if std::mem::replace(&mut self.generation, it.member_epoch) != it.member_epoch {
+                self.holding.news = Some(self.named());
             }
-            (_, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch) => self.lose(Stage::Out),
-            (_, error) if is_passing(error) => self.beats.failed(turn),
-            (_refused, _) => self.lose(Stage::Failed),
+        } else if is_passing(error) {
+            self.beats.failed(turn);
+        } else {
+            let rejoins =
+                matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch);
+            self.stage = if rejoins { Stage::Out } else { Stage::Failed(error) };
+            (self.generation, self.beats) = (0, Retry::at(turn.now));
+            self.reports = Reports::default();
+            self.holding.loses();
         }
-    }
-
-    /// By the names of their topics; none unless it knows all of them, and subscribes to them.
-    pub(super) fn named(
-        &self,
-        partitions: &TopicPartitions,
-        leaders: &Leaders,
-    ) -> Option<BTreeSet<Partition>> {
-        let mut named = BTreeSet::new();
-        for (id, partitions) in partitions {
-            let name = leaders.name(*id).filter(|name| self.topics.contains(*name))?;
-            named.extend(partitions.iter().map(|partition| (name.clone(), *partition)));
-        }
-        Some(named)
+        error.is_ok()
     }
 }

@@ -1,146 +1,97 @@
-//! A poll waits as long as it may. A member whose application does not poll in time leaves its
-//! group (KIP-62), as does one that unsubscribes; no other does.
+//! A poll gets a change of the assignment, else an error, else records. It waits as long as it may.
+
+use std::sync::Arc;
 
 use seedlog::ids::CallId;
-use seedlog::message::Request;
-use seedlog::op::{Op, Outcome};
+use seedlog::op::{ConsumedRecord, Outcome, Rebalance};
+use seedlog::record::Record;
 use seedlog::time::Instant;
 
-use super::member::{Member, Stage};
-use crate::conduct::calls::Call;
-use crate::conduct::clients::Known;
-use crate::conduct::clients::turn::{Deed, Turn};
+use super::Consumer;
+use super::member::Stage;
+use super::reading::Reading;
+use crate::conduct::clients::turn::Partition;
 
-#[derive(Clone, Default)]
-pub struct Polls {
-    /// The poll that waits, and its timeout.
-    open: Option<(CallId, Instant)>,
-    /// When the application has to poll again.
-    next: Option<Instant>,
-    /// The call to unsubscribe or to close, and its timeout.
-    leaving: Option<(CallId, Instant)>,
-    farewell: Farewell,
+#[derive(Clone, Copy)]
+pub struct Poll {
+    pub call: CallId,
+    pub max_records: usize,
+    pub until: Instant,
 }
 
-/// Whether the member tells its coordinator that it leaves.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Farewell {
-    #[default]
-    No,
-    May,
-    Must,
-}
+impl Consumer {
+    pub(super) fn polls(&mut self, poll: Poll, now: Instant) {
+        self.poll = Some(poll);
+        self.commits_in_time(false, now);
+        self.member.is_polled();
+    }
 
-impl Polls {
-    pub fn take(
-        &mut self,
-        deed: Deed<'_>,
-        member: &mut Member,
-        known: &Known,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        if !known.coordinators.reaches_group(&known.links) && self.farewell == Farewell::Must {
-            self.farewell = Farewell::May;
-        }
-        match deed {
-            Deed::Called(id, op) => self.called(id, op, member, turn),
-            Deed::Woken if self.leaving.is_none() && self.next.is_some_and(|at| at <= turn.now) => {
-                self.next = None;
-                self.leaves(member);
-                member.begin(Stage::Away);
-            }
-            Deed::Sent(flight) => self.sent(&flight.request, member, turn),
-            Deed::Returned(call, outcome) => self.returned(call, outcome, member, turn),
-            Deed::Woken | Deed::Answered(..) | Deed::Disconnected | Deed::Unanswered(_) => {}
+    pub(super) fn ends_poll(&mut self, outcome: Outcome) {
+        self.outcomes.extend(self.poll.take().map(|poll| (poll.call, outcome)));
+    }
+
+    pub(super) fn delivers(&mut self, now: Instant) {
+        let Some(poll) = self.poll else { return };
+        let found = self.change(now).or_else(|| self.records(poll.max_records));
+        let late = || (poll.until <= now).then(|| Outcome::Polled(Arc::new([])));
+        if let Some(outcome) = found.or_else(late) {
+            self.answers_poll(outcome, now);
         }
     }
 
-    fn called(&mut self, id: CallId, op: &Op, member: &mut Member, turn: &Turn<'_, '_>) {
-        let config = turn.settings.consumer;
-        if let (Op::Poll { timeout, .. }, None) = (op, self.open) {
-            (self.open, self.next) = (Some((id, turn.now + *timeout)), None);
-            member.silent = None;
-            if member.stage == Stage::Away {
-                member.stage = Stage::Out;
-            }
-        } else if let (Op::Subscribe(topics), None) = (op, self.leaving) {
-            if member.topics.is_empty() || member.stage == Stage::Failed {
-                self.next = Some(turn.now + config.max_poll_interval);
-                member.begin(Stage::Out);
-                member.silent = None;
-            }
-            member.subscribes(topics);
-        } else if let (Op::Unsubscribe | Op::Close, None) = (op, self.leaving) {
-            self.leaving = Some((id, turn.now + config.request_timeout));
-            self.leaves(member);
-            member.is_leaving = true;
+    pub(super) fn answers_poll(&mut self, outcome: Outcome, now: Instant) {
+        if self.poll.is_some() {
+            self.ends_poll(outcome);
+            self.member.lets_work(now);
         }
     }
 
-    fn leaves(&mut self, member: &Member) {
-        // A static member of the classic protocol keeps its place (KIP-345).
-        let must = member.stage == Stage::Stable && !(member.is_classic && member.is_static);
-        self.farewell = if must { Farewell::Must } else { Farewell::May };
-    }
-
-    #[expect(clippy::wildcard_enum_match_arm, reason = "no other request leaves a group")]
-    fn sent(&mut self, request: &Request, member: &Member, turn: &mut Turn<'_, '_>) {
-        let is_right = match request {
-            Request::LeaveGroup(_) => !member.is_static,
-            Request::ConsumerGroupHeartbeat(beat) if beat.member_epoch < 0 => {
-                beat.member_epoch == if beat.instance.is_some() { -2 } else { -1 }
-            }
-            _ => return,
+    fn change(&mut self, now: Instant) -> Option<Outcome> {
+        let Some(change) = self.member.holding.tells() else {
+            let Stage::Failed(error) = self.member.stage else { return None };
+            return Some(Outcome::Failed(error));
         };
-        must!(turn, is_right, "takes a static member for another, as it leaves");
-        let may = std::mem::take(&mut self.farewell) != Farewell::No;
-        must!(turn, may, "leaves its group without a reason");
+        if matches!(change, Rebalance::Revoked(_)) && self.config.commit_before_rejoin {
+            self.commits_by_itself(now + self.config.api_timeout);
+        }
+        Some(Outcome::Rebalanced(Arc::new(change)))
     }
 
-    fn returned(
-        &mut self,
-        call: &Call,
-        outcome: &Outcome,
-        member: &mut Member,
-        turn: &mut Turn<'_, '_>,
-    ) {
-        if let Some((_, until)) = self.open.take_if(|(id, _)| *id == call.id) {
-            let is_empty = matches!(outcome, Outcome::Polled(records) if records.is_empty());
-            let may = !is_empty || until <= turn.now || self.leaving.is_some();
-            must!(turn, may, "ends a poll without records before its time");
-            let next = turn.now + turn.settings.consumer.max_poll_interval;
-            self.next = (!member.topics.is_empty()).then_some(next);
-            member.silent = (!turn.settings.consumer.heartbeat_while_working).then_some(turn.now);
-        } else if let Some((_, until)) = self.leaving.take_if(|(id, _)| *id == call.id) {
-            let owes = self.farewell == Farewell::Must && member.stage == Stage::Stable;
-            must!(turn, !owes || until <= turn.now, "leaves its group without a word");
-            (self.farewell, self.next) = (Farewell::No, None);
-            member.has_left();
-        } else if let Op::Poll { .. } = *call.op {
-            must!(turn, matches!(outcome, Outcome::Failed(_)), "takes two polls at a time");
-        }
+    fn failure(&self) -> Option<Outcome> {
+        self.readings.values().find_map(Reading::failure).map(Outcome::Failed)
     }
 
-    pub fn settled(&mut self, member: &Member, reaches: bool, turn: &mut Turn<'_, '_>) {
-        if let Some((_, until)) = self.open {
-            turn.owes(until, "end a poll");
+    fn records(&mut self, most: usize) -> Option<Outcome> {
+        if self.member.holding.is_given_up() {
+            return None;
         }
-        if !reaches && self.farewell == Farewell::Must {
-            self.farewell = Farewell::May;
+        if self.failure().is_some() || self.readings.values().all(|it| it.fetched.is_empty()) {
+            return self.failure();
         }
-        match (self.leaving, self.next) {
-            (Some((_, until)), _) => turn.owes(until, "give up leaving its group"),
-            // Without a coordinator there is nobody to tell, and any later step will do.
-            (None, Some(next)) if reaches && member.stage == Stage::Stable => {
-                turn.owes(next, "leave for want of a poll");
+        let mut order: Vec<_> = self.readings.iter_mut().collect();
+        let (first, mut taken) = (self.rotation % order.len(), Vec::new());
+        order.rotate_left(first);
+        for (partition, reading) in order.into_iter().filter(|(_, it)| !it.is_paused) {
+            let before = taken.len();
+            let records = std::iter::from_fn(|| reading.hands_over()).take(most - before);
+            taken.extend(records.map(|record| consumed(partition, record)));
+            if let Some(at) = reading.at().filter(|_| taken.len() > before) {
+                let old = self.handed.get(partition).filter(|(topic, _)| *topic == at.topic);
+                let epoch = old.map_or(at.epoch, |(_, epoch)| at.epoch.max(*epoch));
+                self.handed.insert(partition.clone(), (at.topic, epoch));
             }
-            (None, _) => {}
         }
-        let is_silent = member.stage == Stage::Away && self.farewell == Farewell::Must;
-        must!(turn, !is_silent || member.is_leaving, "leaves its group without a word");
+        if taken.is_empty() {
+            return self.failure();
+        }
+        self.rotation += 1;
+        Some(Outcome::Polled(taken.into()))
     }
+}
 
-    pub fn is_open(&self) -> bool {
-        self.open.is_some()
-    }
+fn consumed(partition: &Partition, record: Record) -> ConsumedRecord {
+    let (topic, partition) = partition.clone();
+    let Record { offset, timestamp, key, value, headers } = record;
+    let headers = headers.into_iter().map(|(key, it)| (String::from_utf8_lossy(&key).into(), it));
+    ConsumedRecord { topic, partition, offset, timestamp, key, value, headers: headers.collect() }
 }

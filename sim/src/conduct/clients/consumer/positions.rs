@@ -1,235 +1,230 @@
 //! A consumer fetches from where its last answer, its group, a seek or `auto.offset.reset` has put
 //! it, and checks that position with each new leader (KIP-320).
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use seedlog::config::IsolationLevel;
+use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CorrelationId, LeaderEpoch, Offset, TopicRef};
+use seedlog::ids::{LeaderEpoch, Offset, TopicId, TopicRef};
 use seedlog::message::fetch::{FetchRequest, FetchedPartition, Isolation};
-use seedlog::message::offsets::OffsetSpec;
-use seedlog::message::{Request, Response};
-use seedlog::op::{Op, Outcome, Rebalance, SeekTo};
+use seedlog::message::offsets::{EpochEnd, ListedOffset, OffsetSpec};
+use seedlog::message::{Api, Request, Response};
+use seedlog::time::Instant;
 
-use super::reading::{Place, Reading};
-use crate::conduct::clients::leaders::Leaders;
-use crate::conduct::clients::links::Flight;
-use crate::conduct::clients::turn::{Deed, Partition, Retry, Turn};
+use super::reading::{Asked, At, Place, Reading};
+use super::view::View;
+use super::{Consumer, Reply};
+use crate::conduct::clients::links::{Flight, Links};
+use crate::conduct::clients::turn::{Partition, Retry, Turn};
 
-#[derive(Clone, Default)]
-pub struct Positions(BTreeMap<Partition, Reading>);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Question {
+    Offset(OffsetSpec),
+    End(LeaderEpoch),
+    Records(Offset),
+}
 
-impl Positions {
-    pub fn take(&mut self, deed: Deed<'_>, leaders: &mut Leaders, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Sent(flight) => self.sent(flight, leaders, turn),
-            Deed::Answered(flight, response) => {
-                self.answered(flight.correlation, response, leaders, turn);
-                self.failed(flight.correlation, turn);
-            }
-            Deed::Unanswered(flight) => self.failed(flight.correlation, turn),
-            Deed::Called(_, op) if **op == Op::Unsubscribe => self.0.clear(),
-            Deed::Returned(call, Outcome::Done) => self.done(&call.op, turn),
-            Deed::Returned(_, Outcome::Rebalanced(change)) => {
-                if let Rebalance::Lost(_) = **change {
-                    self.0.clear();
-                }
-            }
-            Deed::Returned(_, Outcome::Polled(records)) => {
-                for ((topic, partition), _) in self.0.iter().filter(|(_, it)| it.is_paused) {
-                    let mut own = records.iter().filter(|it| it.partition == *partition);
-                    must!(turn, own.all(|it| it.topic != *topic), "gives records though paused");
-                }
-            }
-            Deed::Called(..) | Deed::Woken | Deed::Disconnected | Deed::Returned(..) => {}
+/// A part of a request, with the leader epoch that it names.
+type Part = (TopicRef, i32, LeaderEpoch, Question);
+
+impl Question {
+    fn of(reading: &Reading, leader: LeaderEpoch) -> Option<Self> {
+        match reading.place {
+            _ if !reading.is_idle() => None,
+            Place::Reset(spec) => Some(Question::Offset(spec)),
+            Place::At(at) if at.checked < leader => Some(Question::End(at.epoch)),
+            Place::At(at) => Some(Question::Records(at.offset)),
+            Place::Committed | Place::Failed(_) => None,
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no position")]
-    fn done(&mut self, op: &Op, turn: &mut Turn<'_, '_>) {
-        match op {
-            Op::Assign(all) => {
-                self.0.retain(|partition, _| all.contains(partition));
-                for partition in all {
-                    self.0.entry(partition.clone()).or_insert(Reading::new(Place::reset(turn)));
-                }
-            }
-            Op::Seek { topic, partition, to } => {
-                let place = match *to {
-                    SeekTo::Earliest => Place::Reset(OffsetSpec::Earliest),
-                    SeekTo::Latest => Place::Reset(OffsetSpec::Latest),
-                    SeekTo::Time(time) => Place::Reset(OffsetSpec::At(time)),
-                    SeekTo::Offset(offset) => Place::at(offset, LeaderEpoch::NONE),
-                };
-                let is_negative = matches!(to, SeekTo::Offset(offset) if offset.0 < 0);
-                must!(turn, !is_negative, "seeks to a negative offset");
-                if let Some(it) = self.0.get_mut(&(topic.clone(), *partition)) {
-                    (it.place, it.asked, it.retry) = (place, None, Retry::default());
-                }
-            }
-            Op::Pause { topic, partition } | Op::Resume { topic, partition } => {
-                let reading = self.0.get_mut(&(topic.clone(), *partition));
-                reading.into_iter().for_each(|it| it.is_paused = matches!(op, Op::Pause { .. }));
-            }
-            _ => {}
+    fn api(self) -> Api {
+        match self {
+            Question::Offset(_) => Api::ListOffsets,
+            Question::End(_) => Api::OffsetForLeaderEpoch,
+            Question::Records(_) => Api::Fetch,
         }
     }
+}
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about positions")]
-    fn sent(&mut self, flight: &Flight, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
-        let name = flight.request.api().name();
-        let mut asks = |topic: &TopicRef, partition, epoch, is_due: &dyn Fn(&mut Place) -> bool| {
-            let reading = leaders.partition(topic, partition).and_then(|it| self.0.get_mut(&it));
-            let Some(it) = reading.filter(|it| !it.is_paused && it.asked.is_none()) else {
-                return must!(
-                    turn,
-                    false,
-                    "sends {name} for a partition that does not wait for it"
-                );
+impl Consumer {
+    /// Partitions that stay keep their positions.
+    pub(super) fn reads(&mut self, partitions: BTreeSet<Partition>) {
+        let has_group = self.member.group.is_some();
+        let first = if has_group { Place::Committed } else { Place::reset(&self.config) };
+        self.readings.retain(|partition, _| partitions.contains(partition));
+        for partition in partitions {
+            self.readings.entry(partition).or_insert_with(|| Reading::new(first));
+        }
+        self.watches();
+    }
+
+    pub(super) fn watches(&mut self) {
+        let read = self.readings.keys().map(|(topic, _)| topic);
+        self.view.watches(self.member.needs().chain(read).cloned().collect());
+    }
+
+    pub(super) fn looks_at_leaders(&mut self) {
+        for (partition, reading) in &mut self.readings {
+            let Some(((_, epoch), topic)) = self.view.leader(partition) else {
+                let refusal = self.view.refused.get(&partition.0).copied();
+                reading.place = refusal.map_or(reading.place, Place::Failed);
+                self.view.is_fresh = false;
+                continue;
             };
-            must!(turn, is_due(&mut it.place), "sends {name}, against its position");
-            it.retry.tries(name, turn);
-            it.asked = Some((flight.correlation, epoch));
-        };
-        match &*flight.request {
-            Request::Fetch(request) => {
-                for it in &request.partitions {
-                    let leader = it.current_leader_epoch;
-                    asks(&it.topic, it.partition, leader, &|place| {
-                        let Place::At { offset, epoch, checked } = place else { return false };
-                        let is_checked = *epoch == LeaderEpoch::NONE || *checked >= leader;
-                        *checked = leader.max(*checked);
-                        is_checked && *offset == it.fetch_offset
-                    });
+            if let (true, Place::At(at)) = (reading.is_idle(), &mut reading.place) {
+                // A topic that was made anew has another log.
+                if ![topic, TopicId::ZERO].contains(&std::mem::replace(&mut at.topic, topic)) {
+                    at.checked = LeaderEpoch::NONE;
                 }
-                must!(turn, keeps_settings(request, turn), "fetches against its settings");
-            }
-            Request::ListOffsets(request) => request.partitions.iter().for_each(|it| {
-                let is_due = |place: &mut Place| *place == Place::Reset(it.spec);
-                asks(&it.topic, it.partition, it.current_leader_epoch, &is_due);
-            }),
-            Request::OffsetForLeaderEpoch(request) => request.partitions.iter().for_each(|it| {
-                let is_due = |place: &mut Place| {
-                    matches!(place, Place::At { epoch, .. } if *epoch == it.leader_epoch)
-                };
-                asks(&it.topic, it.partition, it.current_leader_epoch, &is_due);
-            }),
-            Request::OffsetFetch(request) => {
-                must!(turn, request.require_stable, "takes offsets that may still change");
-                let all = request.groups.iter().flat_map(|it| it.partitions.iter().flatten());
-                for partition in all.filter_map(|(topic, index)| leaders.partition(topic, *index)) {
-                    let asked = Some((flight.correlation, LeaderEpoch::NONE));
-                    self.0.insert(partition, Reading { asked, ..Reading::new(Place::Committed) });
+                if at.epoch == LeaderEpoch::NONE {
+                    at.checked = at.checked.max(epoch);
                 }
             }
-            _ => {}
         }
     }
 
-    /// The partition that waits for this answer, with the leader epoch that it has named.
-    fn waiting(
+    /// It asks all at once that it has to ask of that leader.
+    pub(super) fn asks_leader(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        let (api, sent) = (flight.request.api(), parts(&flight.request));
+        let mut due = Vec::new();
+        for (partition, reading) in &mut self.readings {
+            let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
+            let question = Question::of(reading, epoch).filter(|it| it.api() == api);
+            let Some(question) = question.filter(|_| node == flight.node) else { continue };
+            let is_by_id = api == Api::Fetch && id != TopicId::ZERO;
+            let topic =
+                if is_by_id { TopicRef::Id(id) } else { TopicRef::Name(partition.0.clone()) };
+            let part = (topic, partition.1, epoch, question);
+            if let Some(index) = sent.iter().position(|it| *it == part) {
+                reading.retry.tries(api.name(), turn);
+                reading.asked = Some(Asked { correlation: flight.correlation, index, epoch });
+            }
+            if reading.asked.is_some() || reading.retry.latest <= turn.now {
+                due.push(part);
+            }
+        }
+        if let Request::Fetch(fetch) = &*flight.request {
+            let first = self.rotation.checked_rem(due.len()).unwrap_or(0);
+            due.rotate_left(first);
+            self.rotation += 1;
+            must!(turn, keeps_settings(fetch, turn), "fetches against its settings");
+        }
+        let node = flight.node;
+        must!(turn, sent == due && !sent.is_empty(), "asks b{node} for {sent:?}, not for {due:?}");
+        self.lines.insert(node, flight.conn);
+    }
+
+    /// A partition that an answer leaves out has failed, as if there were none.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are no answers of a leader")]
+    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+        let (view, config) = (&mut self.view, &*self.config);
+        for (key, it) in &mut self.readings {
+            let Some(asked) = it.asked.take_if(|it| it.correlation == reply.of) else { continue };
+            let mut hint = None;
+            let error = reply.response.and_then(|response| match response {
+                Response::Fetch(all) if all.error.is_ok() => {
+                    let own = all.partitions.get(asked.index)?;
+                    hint = own.current_leader;
+                    Some(it.is_sent(key, own, config))
+                }
+                Response::ListOffsets(all) => {
+                    Some(it.is_listed(key, all.partitions.get(asked.index)?, view))
+                }
+                Response::OffsetForLeaderEpoch(all) => {
+                    Some(it.is_checked(asked.epoch, all.partitions.get(asked.index)?, config))
+                }
+                _ => None,
+            });
+            if error != Some(ErrorCode::None) {
+                it.is_refused(error.unwrap_or(ErrorCode::NetworkException), view, turn);
+                // KIP-951: a new leader is asked at once.
+                if hint.is_some_and(|hint| view.takes_hint(key, hint)) {
+                    it.retry.is_due_by(turn.now);
+                }
+            }
+        }
+    }
+
+    pub(super) fn owes_leaders(&self, links: &Links, turn: &mut Turn<'_, '_>) {
+        for (partition, reading) in self.readings.iter().filter(|(_, it)| it.is_idle()) {
+            let Some(((node, epoch), _)) = self.view.leader(partition) else { continue };
+            let Some(api) = Question::of(reading, epoch).map(Question::api) else { continue };
+            let fetches = |it: &Flight| it.node == node && it.request.api() == Api::Fetch;
+            if !self.lines.get(&node).is_some_and(|conn| links.is_open(*conn)) {
+                let pause = self.config.reconnect_backoff_max * 6 / 5;
+                let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
+                turn.owes(reading.retry.latest.max(since), "connect to a leader");
+            } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
+                turn.sends_by(reading.retry.latest, "ask a leader");
+            }
+        }
+    }
+}
+
+/// Each takes the partition's part of an answer, and gives the error that is left to deal with.
+impl Reading {
+    fn is_sent(
         &mut self,
-        of: CorrelationId,
         key: &Partition,
-    ) -> Option<(&mut Reading, LeaderEpoch)> {
-        let reading = self.0.get_mut(key)?;
-        let (_, epoch) = reading.asked.take_if(|(asked, _)| *asked == of)?;
-        Some((reading, epoch))
+        it: &FetchedPartition,
+        by: &ConsumerConfig,
+    ) -> ErrorCode {
+        match self.at().filter(|_| it.partition == key.1) {
+            Some(at) if it.error.is_ok() => self.fills(at.offset, it, by),
+            Some(_) if it.error == ErrorCode::OffsetOutOfRange => self.moves(Place::reset(by)),
+            Some(_) => return it.error,
+            None => return ErrorCode::None,
+        }
+        self.retry = Retry::default();
+        ErrorCode::None
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about positions")]
-    fn answered(
+    fn is_listed(&mut self, key: &Partition, it: &ListedOffset, view: &mut View) -> ErrorCode {
+        let (Place::Reset(spec), true) = (self.place, it.error.is_ok()) else { return it.error };
+        self.moves(Place::Reset(OffsetSpec::Latest));
+        if it.offset != Offset::NONE {
+            self.place = Place::at(it.offset, it.leader_epoch, it.leader_epoch);
+            self.since = if let OffsetSpec::At(time) = spec { Some(time) } else { None };
+            view.hears(key, it.leader_epoch);
+        }
+        ErrorCode::None
+    }
+
+    fn is_checked(
         &mut self,
-        of: CorrelationId,
-        response: &Response,
-        leaders: &mut Leaders,
-        turn: &Turn<'_, '_>,
-    ) {
-        match response {
-            Response::Fetch(answer) => {
-                answer.partitions.iter().for_each(|it| self.fetched(of, it, leaders, turn));
-            }
-            Response::ListOffsets(answer) => {
-                for it in answer.partitions.iter().filter(|it| it.error.is_ok()) {
-                    let key = leaders.partition(&it.topic, it.partition);
-                    let Some((reading, _)) = key.and_then(|it| self.waiting(of, &it)) else {
-                        continue;
-                    };
-                    let (offset, epoch) = (it.offset, it.leader_epoch);
-                    reading.retry = Retry::default();
-                    reading.place = match offset == Offset::NONE {
-                        true => Place::Reset(OffsetSpec::Latest),
-                        false => Place::At { offset, epoch, checked: epoch },
-                    };
-                }
-            }
-            Response::OffsetForLeaderEpoch(answer) => {
-                for it in answer.partitions.iter().filter(|it| it.error.is_ok()) {
-                    let key = leaders.partition(&it.topic, it.partition);
-                    if let Some((reading, epoch)) = key.and_then(|it| self.waiting(of, &it)) {
-                        reading.checked(epoch, it, turn);
-                    }
-                }
-            }
-            Response::OffsetFetch(answer) => {
-                let groups = answer.groups.iter().filter(|group| group.error.is_ok());
-                for it in groups.flat_map(|it| &it.partitions).filter(|it| it.error.is_ok()) {
-                    let key = leaders.partition(&it.topic, it.partition);
-                    let Some((reading, _)) = key.and_then(|it| self.waiting(of, &it)) else {
-                        continue;
-                    };
-                    reading.place = match it.offset == Offset::NONE {
-                        true => Place::reset(turn),
-                        false => Place::at(it.offset, it.leader_epoch),
-                    };
-                }
-            }
-            _ => {}
+        checked: LeaderEpoch,
+        it: &EpochEnd,
+        by: &ConsumerConfig,
+    ) -> ErrorCode {
+        let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
+        let diverges = it.leader_epoch < at.epoch || it.end_offset < at.offset;
+        let is_unknown = it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE;
+        let epoch = if diverges { it.leader_epoch } else { at.epoch };
+        self.place = Place::At(At { offset: at.offset.min(it.end_offset), epoch, checked, ..at });
+        self.retry = Retry::default();
+        if is_unknown || (diverges && by.auto_offset_reset == OffsetReset::None) {
+            self.moves(Place::reset(by));
         }
+        ErrorCode::None
     }
+}
 
-    fn fetched(
-        &mut self,
-        of: CorrelationId,
-        answer: &FetchedPartition,
-        leaders: &mut Leaders,
-        turn: &Turn<'_, '_>,
-    ) {
-        let Some(key) = leaders.partition(&answer.topic, answer.partition) else { return };
-        let Some((reading, _)) = self.waiting(of, &key) else { return };
-        if answer.error.is_ok() {
-            reading.fetched(answer);
-        } else if answer.error == ErrorCode::OffsetOutOfRange {
-            (reading.place, reading.retry) = (Place::reset(turn), Retry::default());
-        } else {
-            reading.retry.failed(turn);
-            // KIP-951: a new leader is asked at once.
-            if answer.current_leader.is_some_and(|(_, epoch)| epoch > leaders.epoch(&key)) {
-                reading.retry.earliest = turn.now;
-            }
-            if !reading.is_assigned {
-                leaders.redirected(&key, answer.error, answer.current_leader);
-            }
-        }
-    }
-
-    /// A poll waits, so the consumer asks again as soon as a back-off is over.
-    pub fn settled(&self, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
-        for (partition, it) in &self.0 {
-            let backs_off = turn.now < it.retry.earliest && !it.is_paused && !it.is_assigned;
-            if backs_off && leaders.newest(partition).is_some() && leaders.is_complete(turn) {
-                turn.owes(it.retry.latest, "ask a leader again");
-            }
-        }
-    }
-
-    /// What still waits for this request will ask again.
-    fn failed(&mut self, of: CorrelationId, turn: &Turn<'_, '_>) {
-        for reading in self.0.values_mut() {
-            if reading.asked.take_if(|(asked, _)| *asked == of).is_some() {
-                reading.retry.failed(turn);
-            }
-        }
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no leader")]
+fn parts(request: &Request) -> Vec<Part> {
+    match request {
+        Request::Fetch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            let question = Question::Records(it.fetch_offset);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+        })),
+        Request::ListOffsets(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            (it.topic.clone(), it.partition, it.current_leader_epoch, Question::Offset(it.spec))
+        })),
+        Request::OffsetForLeaderEpoch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            let question = Question::End(it.leader_epoch);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+        })),
+        _ => Vec::new(),
     }
 }
 

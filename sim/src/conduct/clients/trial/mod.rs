@@ -1,6 +1,7 @@
 //! Now and then a copy of a client that has just sent a request meets what simulated brokers and
 //! applications seldom or never do. The run goes on as it would without.
 
+mod reader;
 mod refusals;
 mod walk;
 
@@ -20,6 +21,7 @@ use seedlog::time::Now;
 pub use self::walk::Memories;
 use super::{Clients, Scene};
 use crate::cluster::Process;
+use crate::conduct::calls::Calls;
 use crate::conduct::court::Court;
 
 /// One of so many requests has a trial; fewer of those that go out all the time.
@@ -36,7 +38,12 @@ struct Double {
 }
 
 impl Clients {
-    pub(super) fn try_copy(&self, scene: &Scene<'_>, machine: &Process, court: &mut Court<'_>) {
+    pub(super) fn try_copy(
+        &self,
+        (scene, calls): (&Scene<'_>, &Calls),
+        machine: &Process,
+        court: &mut Court<'_>,
+    ) {
         let now = scene.step.now;
         for effect in scene.step.effects {
             let Effect::Send { conn, correlation, request } = effect else { continue };
@@ -61,8 +68,8 @@ impl Clients {
                 }
             } else if matches!(machine, Process::Producer(_)) && is_open {
                 double().meets_as_producer(flight, &client.producer, court);
-            } else if matches!(machine, Process::Consumer(_)) && is_open {
-                double().meets_as_consumer(flight, &client.consumer, court);
+            } else if matches!(machine, Process::Consumer(_)) {
+                double().walks(self, scene, calls, court);
             } else if matches!(machine, Process::Admin(_)) {
                 double().meets_as_admin(flight, &client.admin, court);
             }

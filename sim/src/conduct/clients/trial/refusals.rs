@@ -13,16 +13,12 @@ use seedlog::time::Duration;
 
 use super::{Double, bare_answer};
 use crate::conduct::clients::admin::Admin;
-use crate::conduct::clients::consumer::Consumer;
 use crate::conduct::clients::links::Flight;
 use crate::conduct::clients::producer::Producer;
 use crate::conduct::clients::turn::passes;
 use crate::conduct::court::Court;
 
 const POLL: Op = Op::Poll { max_records: 0, timeout: Duration::ZERO };
-/// After so many polls a member has told of all changes of its assignment.
-const POLLS: usize = 6;
-
 /// These say that the producer itself is outdated.
 const OF_PRODUCER: [E; 4] =
     [E::ProducerFenced, E::InvalidProducerEpoch, E::InvalidProducerIdMapping, E::InvalidTxnState];
@@ -113,48 +109,6 @@ impl Double {
         rule!(court, JustClient, is_over == is_fatal, "misjudges whether {error:?} is fatal");
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "no poll waits for the others")]
-    pub fn meets_as_consumer(mut self, flight: &Flight, model: &Consumer, court: &mut Court<'_>) {
-        if model.is_leaving() {
-            return;
-        }
-        if !model.is_subscribed() {
-            return self.meets_as_reader(flight, court);
-        }
-        let of_member = [E::GroupAuthorizationFailed, E::FencedInstanceId, E::UnknownServerError];
-        let error = match &*flight.request {
-            Request::JoinGroup(_) | Request::SyncGroup(_) | Request::Heartbeat(_) => {
-                Some(self.any(&of_member))
-            }
-            Request::ConsumerGroupHeartbeat(it) if it.member_epoch >= 0 => {
-                Some(self.any(&of_member))
-            }
-            Request::OffsetCommit(_) if model.is_classic() => Some(E::FencedInstanceId),
-            Request::FindCoordinator(_) if model.is_polled() => Some(E::GroupAuthorizationFailed),
-            _ => None,
-        };
-        if let Some(error) = error {
-            let mut outcomes = self.is_refused(flight, error);
-            if let Request::OffsetCommit(_) = *flight.request {
-                outcomes.clear();
-            }
-            outcomes.extend((0..POLLS).filter_map(|_| self.call(POLL)));
-            let is_right = tells(&outcomes, error) == (error != E::UnknownServerError);
-            rule!(court, JustClient, is_right, "misjudges whether {error:?} ends its membership");
-        }
-        let is_right = self.refuses(Op::Subscribe(Vec::new())).is_some()
-            && self.refuses(Op::Assign(Vec::new())).is_some()
-            && self.call(Op::Commit(Some(Vec::new()))) == Some(Outcome::Done);
-        rule!(court, JustClient, is_right, "takes a call that no member may make, or no other");
-        if self.rng.chance(1, 2) {
-            self.closes((POLL, Op::Flush), court);
-        } else if self.call(Op::Unsubscribe).is_none() {
-            let calls = [Op::Subscribe(vec!["any".into()]), Op::Unsubscribe];
-            let is_right = calls.into_iter().all(|op| self.refuses(op).is_some());
-            rule!(court, JustClient, is_right, "changes its subscription while it leaves");
-        }
-    }
-
     pub fn meets_as_admin(mut self, flight: &Flight, model: &Admin, court: &mut Court<'_>) {
         if let Request::FindCoordinator(_) = *flight.request {
             let is_told = !self.is_refused(flight, E::GroupAuthorizationFailed).is_empty();
@@ -166,25 +120,5 @@ impl Double {
             |id| effects.iter().any(|it| matches!(it, Effect::Return { call, .. } if *call == id));
         let is_closed = model.calls().all(ends) && self.refuses(Op::Close).is_some();
         rule!(court, JustClient, is_closed, "keeps or takes a call though it is closed");
-    }
-
-    /// A consumer without a group.
-    fn meets_as_reader(&mut self, flight: &Flight, court: &mut Court<'_>) {
-        if !matches!(
-            *flight.request,
-            Request::Fetch(_) | Request::ListOffsets(_) | Request::OffsetForLeaderEpoch(_)
-        ) {
-            return;
-        }
-        let error = self.any(&[E::TopicAuthorizationFailed, E::UnknownServerError]);
-        let mut outcomes = self.is_refused(flight, error);
-        outcomes.extend(self.call(POLL));
-        // Another partition may have failed before, and a second poll is refused in any case.
-        let is_right = match error == E::UnknownServerError {
-            true => !tells(&outcomes, error),
-            false => outcomes.iter().filter_map(failure).any(|it| it != E::InvalidRequest),
-        };
-        rule!(court, JustClient, is_right, "misjudges whether {error:?} stops a partition");
-        self.closes((POLL, Op::Flush), court);
     }
 }
