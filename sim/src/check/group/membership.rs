@@ -24,6 +24,8 @@ pub struct Membership {
     /// What each client believes, by its number.
     believers: BTreeMap<u32, Believer>,
     claims: Claims,
+    /// The last event in which a group's generation has fallen, as after its deletion.
+    begun_anew: BTreeMap<Arc<str>, u64>,
     /// The partitions of groups that have had two owners by [`Hole::LateMember`].
     shared: BTreeSet<(Arc<str>, Named)>,
 }
@@ -105,6 +107,9 @@ impl Membership {
             )
         });
         let said = self.groups.entry(Arc::clone(&note.group)).or_default();
+        if said.newest().is_some_and(|known| note.generation < known.note.generation) {
+            self.begun_anew.insert(Arc::clone(&note.group), tally.event());
+        }
         let known = KnownGroup::after(said.upto(note.coordinator_epoch), note);
         said.say(note.coordinator_epoch, known, |known, new| *known = new);
     }
@@ -119,8 +124,14 @@ impl Membership {
         self.groups.get(group)?.upto(reign)
     }
 
+    /// Whether a group has begun anew since that event. A member of KIP-848 may have the same id
+    /// and epoch then as before.
+    pub fn has_begun_anew(&self, group: &str, since: u64) -> bool {
+        self.begun_anew.get(group).is_some_and(|event| *event >= since)
+    }
+
     /// Whether a commit of these partitions names a removed member or an old generation. Once
-    /// stale, it stays stale.
+    /// stale, it stays stale, unless the group begins anew.
     /// `is_lenient`: the group speaks KIP-848, whose members may be an epoch late.
     pub fn is_stale(&self, by: &Committer, partitions: &[Named], is_lenient: bool) -> bool {
         let Committer { group, member, generation, .. } = by;

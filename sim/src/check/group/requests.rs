@@ -173,11 +173,11 @@ impl Checkers {
         } else if let (Response::OffsetCommit(answer), RequestKind::Stale(by)) =
             (response, &question.kind)
         {
-            self.check_taken(by, &answer.partitions);
+            self.check_taken(by, question.event, &answer.partitions);
         } else if let (Response::TxnOffsetCommit(answer), RequestKind::Stale(by)) =
             (response, &question.kind)
         {
-            self.check_taken(by, &answer.partitions);
+            self.check_taken(by, question.event, &answer.partitions);
         } else if let (Response::SyncGroup(answer), RequestKind::Sync(asked)) =
             (response, &question.kind)
             && answer.error.is_ok()
@@ -191,8 +191,15 @@ impl Checkers {
 
     /// G4. A coordinator answers a commit of a member that was already fenced: it may not accept
     /// it.
-    fn check_taken(&mut self, by: &Committer, outcomes: &[(TopicRef, i32, ErrorCode)]) {
-        if self.is_shard_excused(&by.group) {
+    fn check_taken(
+        &mut self,
+        by: &Committer,
+        arrived: u64,
+        outcomes: &[(TopicRef, i32, ErrorCode)],
+    ) {
+        if self.is_shard_excused(&by.group)
+            || self.groups.membership.has_begun_anew(&by.group, arrived)
+        {
             return;
         }
         let accepted = outcomes.iter().find(|(_, _, error)| error.is_ok());
