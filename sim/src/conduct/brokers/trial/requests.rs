@@ -55,10 +55,12 @@ impl Trial {
 
     /// The first few partitions that it leads, so that requests meet there.
     fn led(&self, with_internal: bool) -> Vec<(TopicRef, i32)> {
-        let name = |id: PartitionId| &self.broker.image().topics[&id.topic].name;
+        // One that is leaving hears of deleted topics, and keeps their replicas.
+        let named = |id: PartitionId| Some((&self.broker.image().topics.get(&id.topic)?.name, id));
         let led = self.broker.replicas().filter(|(_, own)| own.leads()).map(|(id, _)| id);
-        let meant = led.filter(|id| with_internal || !CoordinatorKind::owns(name(*id)));
-        meant.take(3).map(|id| (TopicRef::Name(name(id).clone()), id.partition)).collect()
+        let meant =
+            led.filter_map(named).filter(|(name, _)| with_internal || !CoordinatorKind::owns(name));
+        meant.take(3).map(|(name, id)| (TopicRef::Name(name.clone()), id.partition)).collect()
     }
 
     fn session(&mut self) -> (ProducerId, ProducerEpoch, TransactionVersion) {
