@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use seedlog::config::AssignmentStrategy;
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CorrelationId, TopicName};
+use seedlog::ids::TopicName;
 use seedlog::message::group::{JoinGroupResponse, SyncGroupResponse};
 use seedlog::message::{Request, Response};
 use seedlog::time::Instant;
