@@ -79,8 +79,14 @@ fn disturbed(
 ) -> Option<String> {
     let first = stored.iter().find(|it| it.header.last_offset() >= log.start_offset())?;
     let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
+    let (kind, out) = (rng.below(6), &mut Effects::new());
+    // KAFKA-10778: nothing is written behind a write that has failed.
+    let is_lost = kind == 0 && rng.chance(1, 2);
+    if is_lost {
+        log.lost();
+    }
     log.compact(committed, &mut Effects::new());
-    let (was_compacting, kind, out) = (log.is_compacting(), rng.below(6), &mut Effects::new());
+    let was_compacting = log.is_compacting() && !is_lost;
     match kind {
         0 => log.compact(committed, out),
         1 => log.loaded(now, from.next(), std::slice::from_ref(&first.bytes), out),

@@ -13,8 +13,7 @@ use seedlog::time::{Duration, Timestamp};
 
 use super::sessions::{Batch, Sessions};
 use super::twin::knows_its_start;
-use crate::conduct::court::Court;
-use crate::scenario::Scenario;
+use crate::conduct::court::{Court, Step};
 
 /// So many batches are kept at least.
 const KEPT: usize = 256;
@@ -46,7 +45,10 @@ pub struct History {
 }
 
 impl History {
-    pub fn opened(log: &Log, scenario: &Scenario) -> Self {
+    pub fn opened(log: &Log, step: &Step<'_>) -> Self {
+        // A power loss may bring back deleted batches, and with them the gaps of a compaction.
+        let trims = |it: &Effect| matches!(it, Effect::Trim { log: id, .. } if *id == log.id());
+        let (scenario, has_unseen_batches) = (step.scenario, step.effects.iter().any(trims));
         let mut history = History {
             batches: last_batches(log),
             sessions: Sessions::default(),
@@ -58,7 +60,7 @@ impl History {
             // An operator may have raised it since an earlier life.
             expiration: scenario.broker.producer_id_expiration,
             may_forget: false,
-            has_gaps: has_gaps(log),
+            has_gaps: has_unseen_batches || has_gaps(log),
             end: log.end_offset(),
             flush_asked: None,
         };

@@ -130,7 +130,7 @@ impl Logs {
         }
         self.histories
             .entry(log.id())
-            .or_insert(History::opened(log, step.scenario))
+            .or_insert(History::opened(log, step))
             .judge(own, court);
         let text = String::from_utf8_lossy(self.found.as_deref().unwrap_or_default());
         let name = format!("{} {} ", id.topic, id.partition);
