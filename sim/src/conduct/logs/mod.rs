@@ -128,10 +128,7 @@ impl Logs {
         if let Some(history) = self.histories.get_mut(&log.id()) {
             return history.configured(log, run);
         }
-        self.histories
-            .entry(log.id())
-            .or_insert(History::opened(log, step))
-            .judge(own, court);
+        self.histories.entry(log.id()).or_insert(History::opened(log, step)).judge(own, court);
         let text = String::from_utf8_lossy(self.found.as_deref().unwrap_or_default());
         let name = format!("{} {} ", id.topic, id.partition);
         let saved = text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
 use seedlog::event::Event;
-use seedlog::ids::{LogPoint, PartitionId};
+use seedlog::ids::{LeaderEpoch, LogPoint, PartitionId};
 use seedlog::machine::Effect;
 use seedlog::message::fetch::{FetchPartition, FetchRequest, FetchedPartition};
 use seedlog::message::{Request, Response};
@@ -17,9 +17,13 @@ use seedlog::time::Instant;
 use crate::conduct::answers::replica;
 use crate::conduct::court::{Court, Step};
 
-/// Until when partitions are not fetched.
 #[derive(Clone, Default)]
-pub struct Backoffs(BTreeMap<PartitionId, Instant>);
+pub struct Backoffs {
+    /// Until when partitions are not fetched.
+    until: BTreeMap<PartitionId, Instant>,
+    /// In which each has begun to follow. Only a new one ends a pause early.
+    epochs: BTreeMap<PartitionId, LeaderEpoch>,
+}
 
 impl Backoffs {
     pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
@@ -34,7 +38,7 @@ impl Backoffs {
                 } else if told.error.is_ok() {
                     copies(own, ask, told, court);
                 } else if told.error != ErrorCode::OffsetOutOfRange && is_asked(own, ask) {
-                    self.0.insert(
+                    self.until.insert(
                         own.id(),
                         step.now.mono + step.scenario.broker.replica_fetch_backoff,
                     );
@@ -42,8 +46,12 @@ impl Backoffs {
             }
         }
         for effect in step.effects {
-            if let Effect::Note(Event::FollowerStarted { partition, .. }) = effect {
-                self.0.remove(partition);
+            if let Effect::Note(Event::FollowerStarted { partition, leader_epoch, .. }) = effect {
+                self.until.remove(partition);
+                let is_new = self.epochs.insert(*partition, *leader_epoch) != Some(*leader_epoch);
+                rule!(court, JustReplica, is_new, "begins to follow in {partition} twice an epoch");
+            } else if let Effect::Note(Event::ReplicaStopped { partition }) = effect {
+                self.epochs.remove(partition);
             } else if let Effect::Send { request, .. } = effect
                 && let Request::Fetch(fetch) = &**request
             {
@@ -66,7 +74,7 @@ impl Backoffs {
                 is_asked(own, ask) && ask.log_start_offset == own.log().start_offset()
             });
             rule!(court, JustReplica, is_own && is_true, "is not what its fetch says: {ask:?}");
-            if let Some((id, until)) = own.and_then(|own| self.0.remove_entry(&own.id())) {
+            if let Some((id, until)) = own.and_then(|own| self.until.remove_entry(&own.id())) {
                 let may = step.now.mono >= until;
                 rule!(court, NoFlood, may, "fetches {id} again at once after an error");
             }

@@ -141,6 +141,14 @@ impl Leadership {
         if is_more && is_single(step) {
             let (id, may) = (own.id(), offset <= self.replicated(own, broker));
             rule!(court, JustReplica, may, "commits {id} to offset {offset} without its whole ISR");
+            // KAFKA-7128: one that keeps up would never reach a high watermark that runs ahead.
+            let max_lag = step.scenario.broker.replica_lag_time_max;
+            let leaves_behind = self.followers.iter().any(|(node, it)| {
+                let keeps_up = it.caught_up.0.is_some_and(|at| step.now.mono.since(at) <= max_lag);
+                it.end < offset && keeps_up && it.is_eligible(*node, broker)
+            });
+            let may = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
+            rule!(court, JustReplica, may, "commits {id} without a follower that is about to join");
         }
     }
 
