@@ -66,8 +66,8 @@ pub trait Invariant: Send + Sync {
 pub struct Invariants {
     /// With their names.
     all: Vec<(Arc<str>, Box<dyn Invariant>)>,
-    /// More was lost than the protocol promises to survive: users' invariants are not checked any
-    /// more.
+    /// More was lost than the protocol promises to survive: none is checked any more. An
+    /// application whose offsets or state are gone cannot keep its promises.
     is_lost: bool,
 }
 
@@ -107,11 +107,10 @@ impl Invariants {
         unless_told: u64,
         mut look: impl FnMut(&mut dyn Invariant) -> Result<(), String>,
     ) {
-        let is_lost = self.is_lost;
+        if self.is_lost {
+            return;
+        }
         for (name, invariant) in &mut self.all {
-            if is_lost && invariant.promise() == Check::UserInvariant {
-                continue;
-            }
             let before = invariant.judged();
             let result = blaming(|| format!("the invariant {name}"), || look(&mut **invariant));
             match (result, before.zip(invariant.judged())) {

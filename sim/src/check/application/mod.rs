@@ -5,7 +5,7 @@ mod invariant;
 mod pipeline;
 mod values;
 
-use seedlog::event::{ApplicationNote, Event};
+use seedlog::event::Event;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::machine::Effect;
 use seedlog::op::ConsumedRecord;
@@ -95,16 +95,13 @@ impl Checkers {
         if let (Some(reader), Event::Reset(note)) = (reader, event) {
             self.reset(reader, note);
         }
-        let restored = |note: &ApplicationNote| matches!(note, ApplicationNote::Restored(_));
-        // Where more was lost than must survive, no application can restore its whole state.
-        if matches!(event, Event::Application(note) if restored(note))
+        // Where more was lost than must survive, no application can keep its promises.
+        if matches!(event, Event::Application(_))
             && self.partitions.values().any(|shadow| shadow.excused)
         {
             return;
         }
-        if self.applications.duties.concerns(event)
-            && !self.partitions.values().any(|shadow| shadow.excused)
-        {
+        if self.applications.duties.concerns(event) {
             self.applications.duties.noted(event, &mut self.tally);
         }
         self.applications.invariants.noted(event, &mut self.tally);
