@@ -180,8 +180,9 @@ impl Consumer {
         if membership.is_some() && group.holding.is_acknowledged() && group.commits.is_empty() {
             return Some(now);
         }
+        let ends = leaving.or(membership.and_then(Membership::poll_by));
         let membership = membership.and_then(|own| own.deadline(&group.holding));
-        let own = [group.commit_deadline(now), self.committed_deadline(now), membership, leaving];
+        let own = [group.commit_deadline(now), self.committed_deadline(now), membership, ends];
         let own = own.into_iter().flatten();
         // While the coordinator cannot be reached, requests that are due already set no wake-up:
         // they wait for the connection.

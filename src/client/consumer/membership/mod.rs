@@ -27,7 +27,7 @@ use crate::ids::{TopicName, Uuid};
 use crate::message::{Request, Response};
 use crate::op::GroupMetadata;
 use crate::rng::Rng;
-use crate::time::{Duration, Instant, earliest};
+use crate::time::{Duration, Instant};
 
 use classic::Classic;
 use consumer848::Consumer848;
@@ -329,16 +329,19 @@ impl Membership {
         unknown || lost
     }
 
-    /// When [`Self::drive`] or [`Self::wants`] has something to do, if no answer and no poll comes
-    /// first.
+    /// When [`Self::wants`] has a request, if no answer and no poll comes first.
     pub fn deadline(&self, holding: &Holding) -> Option<Instant> {
         let protocol = match &self.protocol {
             Protocol::Classic(classic) => classic.deadline(holding),
             Protocol::Consumer(consumer) => consumer.deadline(holding),
             Protocol::Away => None,
         };
-        let is_heard = |at: &Instant| self.silent_since.is_none_or(|since| *at <= since);
-        earliest([protocol.filter(is_heard), self.poll_by])
+        protocol.filter(|at| self.silent_since.is_none_or(|since| *at <= since))
+    }
+
+    /// When the member leaves unless the application polls.
+    pub fn poll_by(&self) -> Option<Instant> {
+        self.poll_by
     }
 }
 

@@ -227,11 +227,8 @@ impl Consumer {
         self.lookups.iter().for_each(|it| turn.owes(it.until, "give up asking for offsets"));
         match (self.leaving, self.member.poll_by) {
             (Some(leaving), _) => turn.owes(leaving.until, "give up leaving its group"),
-            // While a request waits for a coordinator, there is nobody to tell.
-            (None, Some(at)) if !is_due(self.member_due(Bound::Earliest), now) => {
-                turn.owes(at, "leave for want of a poll");
-            }
-            (None, _) => {}
+            (None, Some(at)) => turn.owes(at, "leave for want of a poll"),
+            (None, None) => {}
         }
         if self.may_release() {
             turn.owes(now, "give revoked partitions up");
