@@ -395,3 +395,19 @@ fn a_log_that_has_lost_all_after_its_start_knows_the_producers_before_it() {
     assert_eq!(lead(&mut recovered, 1, &sent(0, 0, 1)), Ok((1, true)));
     assert_eq!(lead(&mut recovered, 1, &sent(0, 1, 1)), Ok((2, false)));
 }
+
+#[test]
+fn batches_that_a_power_loss_has_brought_back_are_known_by_their_epoch() {
+    let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
+    let at = |base, epoch| stamp(&data(1, 5), Offset(base), LeaderEpoch(epoch));
+    log.append_as_follower(now(0), &[at(0, 0), at(1, 2), at(2, 2)], &mut out).unwrap();
+    disk.apply(&mut out);
+    let before = disk.batches.clone();
+    log.truncate(Offset(1), &mut out);
+    log.append_as_follower(now(0), &[at(1, 3), at(2, 3)], &mut out).unwrap();
+    disk.apply(&mut out);
+    let files = Survived { files: disk.files.clone(), logs: vec![] };
+    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), Offset(3));
+    disk.batches = before;
+    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), Offset(1));
+}

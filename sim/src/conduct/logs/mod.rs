@@ -4,6 +4,7 @@ mod cleaner;
 mod copying;
 #[cfg(test)]
 mod drill;
+mod found;
 mod history;
 mod model;
 mod restart;
@@ -15,7 +16,6 @@ mod walk;
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use seedlog::broker::Broker;
 use seedlog::event::Event;
 use seedlog::ids::{LogId, Offset};
@@ -26,6 +26,7 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
 use self::copying::Exchange;
+use self::found::Found;
 use self::history::History;
 use self::twin::Twin;
 use super::answers::{replica, replica_of};
@@ -42,8 +43,7 @@ pub struct Logs {
     compacted: BTreeMap<LogId, Offset>,
     /// How often it has saved its high watermarks, and their sum at the last time.
     checkpoints: (u64, Option<i64>),
-    /// The checkpoint of high watermarks that it has started with.
-    found: Option<Bytes>,
+    found: Found,
     /// The latest time that its clock has shown.
     latest: Timestamp,
     /// Followers as they were before the answer that this step brings.
@@ -129,11 +129,7 @@ impl Logs {
             return history.configured(log, run);
         }
         self.histories.entry(log.id()).or_insert(History::opened(log, step)).judge(own, court);
-        let text = String::from_utf8_lossy(self.found.as_deref().unwrap_or_default());
-        let name = format!("{} {} ", id.topic, id.partition);
-        let saved = text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
-        let end = own.epoch_start().unwrap_or(log.end_offset());
-        let mark = Offset(saved.unwrap_or(0)).min(end).max(log.start_offset());
+        let mark = self.found.high_watermark(own);
         // A leader whose ISR is itself commits at once.
         let has = own.high_watermark() == mark || (own.leads() && own.high_watermark() > mark);
         rule!(court, LogKeeping, has, "opens {id} with another high watermark than it has saved");

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use seedlog::broker::Broker;
 use seedlog::log::Log;
-use seedlog::machine::{FileKey, Input};
+use seedlog::machine::Input;
 use seedlog::message::Response;
 use seedlog::message::fetch::FetchResponse;
 use seedlog::record::{self, BatchHeader};
@@ -12,6 +12,7 @@ use seedlog::replica::Replica;
 use seedlog::rng::Rng;
 use seedlog::time::Now;
 
+use super::found::Found;
 use super::history::History;
 use super::twin::Twin;
 use super::{Logs, cleaner, walk};
@@ -51,7 +52,7 @@ impl Conduct {
         let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
         let (logs, disk) = (&mut seen.logs, world.disk(process));
         if logs.inputs == 0 {
-            logs.found = disk.file(FileKey::HighWatermarks).cloned();
+            logs.found = Found::on(disk);
         }
         logs.inputs += 1;
         logs.followers.clear();
