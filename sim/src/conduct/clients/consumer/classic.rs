@@ -49,7 +49,7 @@ impl Member {
         is_known.then_some(self.config.partition_assignment_strategy)
     }
 
-    fn assignor(&self) -> &'static str {
+    pub fn assignor(&self) -> &'static str {
         self.strategy().map_or("custom", assignments::name)
     }
 

@@ -5,7 +5,7 @@ mod assignments;
 mod classic;
 mod commits;
 mod consumer848;
-mod embedded;
+pub mod embedded;
 mod group;
 mod holding;
 mod lookups;
@@ -13,7 +13,7 @@ mod member;
 mod polls;
 mod positions;
 mod reading;
-mod view;
+pub mod view;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ use crate::conduct::calm::error_of;
 #[derive(Clone, Default)]
 pub struct Consumer {
     config: Arc<ConsumerConfig>,
-    view: View,
+    pub view: View,
     readings: BTreeMap<Partition, Reading>,
     /// Fetches and polls with records so far. With each, another partition comes first.
     rotation: usize,
@@ -50,7 +50,7 @@ pub struct Consumer {
     lines: BTreeMap<NodeId, ConnId>,
     poll: Option<Poll>,
     coordinator: Coordinator,
-    member: Member,
+    pub member: Member,
     commits: VecDeque<Commit>,
     /// When it may next commit by itself.
     auto_at: Instant,
@@ -61,7 +61,7 @@ pub struct Consumer {
     outcomes: VecDeque<(CallId, Outcome)>,
     /// It is done with its group for this step.
     has_turned: bool,
-    is_closed: bool,
+    pub is_closed: bool,
 }
 
 /// What has come of a request.
@@ -229,6 +229,14 @@ impl Consumer {
         self.turns_to_leaders(turn);
         self.owes_leaders(links, turn);
         self.view.settled(turn);
+    }
+
+    pub fn is_polled(&self) -> bool {
+        self.poll.is_some()
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.readings.keys()
     }
 }
 

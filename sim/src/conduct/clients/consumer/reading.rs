@@ -129,7 +129,7 @@ impl Reading {
     pub fn fills(&mut self, mut next: Offset, answer: &FetchedPartition, config: &ConsumerConfig) {
         let hides_aborted = config.isolation_level == IsolationLevel::ReadCommitted;
         let mut coming: Vec<_> = answer.aborted.iter().filter(|_| hides_aborted).collect();
-        let (mut aborting, mut has_batches) = (BTreeSet::new(), false);
+        let (mut aborting, mut has_batches, before) = (BTreeSet::new(), false, self.place);
         for batch in answer.records.chunks().iter().flat_map(record::batches) {
             let checked = batch.and_then(|(header, bytes)| {
                 let is_checked = config.check_crcs && header.last_offset() >= next;
@@ -152,6 +152,8 @@ impl Reading {
             if !header.is_control() && !is_aborted {
                 self.opens(next, &header, &bytes);
             } else if self.fetched.is_empty() {
+                // It passes over all that is hidden at once, in one leap.
+                self.place = before;
                 self.reaches(end, epoch);
             } else {
                 self.fetched.push_back(Piece::Open(None, end, epoch));

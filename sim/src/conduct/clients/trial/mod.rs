@@ -1,6 +1,7 @@
 //! Now and then a copy of a client that has just sent a request meets what simulated brokers and
 //! applications seldom or never do. The run goes on as it would without.
 
+mod answers;
 mod reader;
 mod refusals;
 mod walk;
@@ -69,7 +70,7 @@ impl Clients {
             } else if matches!(machine, Process::Producer(_)) && is_open {
                 double().meets_as_producer(flight, &client.producer, court);
             } else if matches!(machine, Process::Consumer(_)) {
-                double().walks(self, scene, calls, court);
+                self.walk_consumer(double(), (scene, calls), court);
             } else if matches!(machine, Process::Admin(_)) {
                 double().meets_as_admin(flight, &client.admin, court);
             }
