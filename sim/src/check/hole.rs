@@ -85,10 +85,12 @@ impl Holes {
         !self.shown
     }
 
-    /// Whether something is not judged any more.
+    /// Whether the outputs of applications are not judged any more. `is_lost`: a partition has lost
+    /// more than must survive. A raised minimum does no harm before that.
     #[must_use]
-    pub fn has_excused(&self) -> bool {
-        self.any() && !self.shown
+    pub fn has_excused(&self, is_lost: bool) -> bool {
+        let has_harmed = self.counts.keys().any(|hole| *hole != Hole::RaisedMinimum);
+        (is_lost || has_harmed) && !self.shown
     }
 
     #[must_use]

@@ -45,6 +45,8 @@ pub struct Partition {
     /// What was committed from here on was committed by a leader that had not heard of a raised
     /// min.insync.replicas, with fewer replicas than that.
     unheard: Option<Offset>,
+    /// The members of the ELR that lack some of that. Nothing is lost until one of them is elected.
+    left_behind: BTreeSet<NodeId>,
     /// Everything committed is on at least this many disks, by the settings in force when it was
     /// committed.
     copies: Option<usize>,
@@ -499,10 +501,29 @@ impl Partition {
         image.elr.contains(&node) && holds(from) && !holds(wanted)
     }
 
+    /// Follows the replicas that [`Hole::RaisedMinimum`] leaves behind, until they leave the ELR.
+    fn follow_left_behind(&mut self, image: &PartitionImage, tally: &mut Tally) {
+        for node in image.elr.iter() {
+            if self.is_left_behind(*node, image)
+                && (!self.left_behind.is_empty() || tally.holes.excuse(Hole::RaisedMinimum))
+            {
+                self.left_behind.insert(*node);
+            }
+        }
+        if self.left_behind.contains(&image.leader) {
+            let wanted = self.true_high_watermark();
+            self.excused |= !self.verify(image.leader, wanted).is_ok_and(|upto| upto >= wanted);
+        }
+        self.left_behind.retain(|node| image.elr.contains(node));
+    }
+
     /// R4: each replica that the controller may elect holds everything committed.
     pub fn check_candidates(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
         let Some(image) = around.image else { return };
         self.weigh_losses(around);
+        if !self.excused {
+            self.follow_left_behind(image, tally);
+        }
         if self.excused {
             return;
         }
@@ -510,11 +531,7 @@ impl Partition {
         let isr = image.isr.iter().map(|node| (node, "is in the ISR and may be elected"));
         let elr = image.elr.iter().map(|node| (node, "is in the ELR and may be elected"));
         for (node, role) in isr.chain(elr) {
-            if (around.current)(*node) {
-                if self.is_left_behind(*node, image) && tally.holes.excuse(Hole::RaisedMinimum) {
-                    self.excused = true;
-                    return;
-                }
+            if (around.current)(*node) && !self.left_behind.contains(node) {
                 self.expect_complete(Check::CandidateCompleteness, *node, wanted, role, tally);
             }
         }

@@ -141,7 +141,7 @@ impl Checkers {
                 is_new = true;
                 let (partition, at) = (id.partition, tally.now());
                 let visible = Visible { topic, partition, record, at };
-                if !tally.holes.has_excused() {
+                if !tally.holes.has_excused(is_lost) {
                     applications.pipelines.visible(&visible, header.producer_id, tally);
                 }
                 if !is_lost {
@@ -198,7 +198,8 @@ impl Checkers {
     /// below their groups' committed offsets.
     pub(super) fn work_ended(&mut self, judged: &[Promise]) {
         let Checkers { applications, groups, partitions, image, tally, .. } = self;
-        if partitions.values().any(|shadow| shadow.excused) {
+        let is_lost = partitions.values().any(|shadow| shadow.excused);
+        if is_lost {
             return;
         }
         let is_gone = |topic: &TopicName, partition: i32, offset: Offset| {
@@ -206,7 +207,7 @@ impl Checkers {
             id.and_then(|id| partitions.get(&id)).is_some_and(|shadow| shadow.is_gone(offset))
         };
         // After a hole their outputs are not looked at.
-        if !tally.holes.has_excused() {
+        if !tally.holes.has_excused(is_lost) {
             applications.pipelines.ended(judged, groups, is_gone, tally);
         }
         applications.duties.ended(judged, groups, is_gone, tally);

@@ -83,6 +83,14 @@ fn a_minimum_that_was_raised_behind_the_leader() {
     }
 }
 
+#[test]
+fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
+    let mut t = left_behind(false, true, true, false);
+    assert!(!t.checkers.has_lost_records(P0));
+    t.change(PartitionChange { leader: Some(B3), elr: Some(vec![B1, B2]), ..isr(&[B3]) });
+    assert!(t.checkers.has_lost_records(P0));
+}
+
 /// A batch is committed and deleted; B3 leads then, and takes another one of that number.
 fn forgotten(anew: bool, knows: bool, number: i32) -> Script {
     let mut t = Script::new();
