@@ -23,6 +23,7 @@ mod outcome;
 mod partition;
 mod payload;
 mod producer;
+mod proposals;
 mod quorum;
 mod retry;
 mod rule;

@@ -13,6 +13,7 @@ use seedlog::time::Timestamp;
 use super::compaction::Compactions;
 use super::hole::Hole;
 use super::producer::Sessions;
+use super::proposals::Proposals;
 use super::shadow::{Mismatch, Replica, ShadowBatch, ShadowLog, Survivor};
 use super::tally::{Check, Tally};
 use super::transaction::{Fate, PartitionTransactions};
@@ -36,6 +37,7 @@ pub struct Partition {
     /// The last high watermark of each broker as a leader.
     leader_marks: BTreeMap<NodeId, (LeaderEpoch, Offset)>,
     pub sessions: Sessions,
+    pub proposals: Proposals,
     /// What brokers have lost and not got back: they were not admitted to the ISR since.
     losses: BTreeMap<NodeId, Loss>,
     /// Records below were deleted by retention or on request, at least at one replica: nobody needs
@@ -521,6 +523,7 @@ impl Partition {
     pub fn check_candidates(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
         let Some(image) = around.image else { return };
         self.weigh_losses(around);
+        self.excused |= self.views.values().any(|view| self.proposals.has_slipped_in(view, image));
         if !self.excused {
             self.follow_left_behind(image, tally);
         }
@@ -580,7 +583,8 @@ impl Partition {
         }
         let Some(view) = self.views.get(&image.leader) else { return };
         let may_commit = view.committed.len() >= around.min_insync_replicas;
-        if view.leader_epoch != image.leader_epoch || !may_commit {
+        let is_deceived = self.proposals.has_slipped_in(view, image);
+        if view.leader_epoch != image.leader_epoch || !may_commit || is_deceived {
             return;
         }
         let missing =

@@ -52,6 +52,12 @@ impl Checkers {
             self.history.requested((node, from, correlation), records);
             let (event, request) = (self.tally.event(), Arc::clone(request));
             self.asked = Some(LastProduce { event, node, from, correlation, request });
+        } else if let Request::AlterPartition(alter) = &**request {
+            for proposal in &alter.partitions {
+                if let Some(partition) = self.partitions.get_mut(&proposal.partition) {
+                    partition.proposals.arrived((node, from, correlation), proposal);
+                }
+            }
         } else {
             self.group_requested(node, from, correlation, request);
         }

@@ -1,0 +1,47 @@
+//! AlterPartition requests that the network has delivered twice, which no real connection does.
+//!
+//! A controller may refuse the first copy, as a new member is fenced, and accept the second. The
+//! leader has withdrawn its proposal by then, and commits without that member. No leader can know
+//! of such a copy.
+
+use std::collections::BTreeSet;
+
+use seedlog::event::IsrView;
+use seedlog::ids::{ConnId, CorrelationId, NodeId, PartitionEpoch};
+use seedlog::message::partition::AlterPartition;
+use seedlog::metadata::PartitionImage;
+
+/// So many partition epochs are remembered, however far a leader lags behind its controller.
+const REMEMBERED: i32 = 64;
+
+/// A request: its controller, connection and correlation id.
+type RequestName = (NodeId, ConnId, CorrelationId);
+
+/// The proposals for one partition, by the partition epochs that they build on.
+#[derive(Clone, Debug, Default)]
+pub struct Proposals {
+    arrived: BTreeSet<(PartitionEpoch, RequestName)>,
+    /// The members of those that have arrived twice.
+    copied: BTreeSet<(PartitionEpoch, NodeId)>,
+}
+
+impl Proposals {
+    pub fn arrived(&mut self, request: RequestName, proposal: &AlterPartition) {
+        let epoch = proposal.partition_epoch;
+        let oldest = PartitionEpoch(epoch.0.saturating_sub(REMEMBERED));
+        self.arrived.retain(|(it, _)| *it >= oldest);
+        self.copied.retain(|(it, _)| *it >= oldest);
+        if !self.arrived.insert((epoch, request)) {
+            self.copied.extend(proposal.new_isr.iter().map(|(member, _)| (epoch, *member)));
+        }
+    }
+
+    /// Whether a second copy has brought in a member for which the leader no longer waits.
+    pub fn has_slipped_in(&self, view: &IsrView, image: &PartitionImage) -> bool {
+        let has_slipped_in = |member: &NodeId| {
+            self.copied.contains(&(view.partition_epoch, *member)) && !view.maximal.contains(member)
+        };
+        view.partition_epoch < image.partition_epoch
+            && image.isr.iter().chain(image.elr.iter()).any(has_slipped_in)
+    }
+}
