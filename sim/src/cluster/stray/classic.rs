@@ -96,12 +96,12 @@ impl<'a> Stray<'a> {
         let usual =
             known.filter(|it| !it.members.is_empty()).and_then(|it| it.protocol_type.clone());
         // The first member decides for the whole life of the group.
-        let usual = usual.unwrap_or_else(|| self.one(&FIRST_TYPES).into());
+        let usual = usual.unwrap_or_else(|| self.rng.pick(&FIRST_TYPES).into());
         Request::JoinGroup(JoinGroupRequest {
             group,
             member: member.id,
             instance: member.instance,
-            client_id: self.one(&["s1", "s2"]).into(),
+            client_id: self.rng.pick(&["s1", "s2"]).into(),
             client_host: "here".into(),
             session_timeout: self.mostly(session, &[least - moment, most + moment]),
             rebalance_timeout: self.millis(&[100, 250, 600]),
@@ -113,7 +113,7 @@ impl<'a> Stray<'a> {
 
     fn protocols(&mut self, generation: i32) -> Protocols {
         let usual: [&[&str]; 3] = [&["range"], &["range", "sticky"], &["sticky", "range"]];
-        let usual = self.one(&usual);
+        let usual = self.rng.pick(&usual);
         let names = self.mostly(usual, &[&["sticky"], &[]]);
         let subscription = self.embedded_subscription(generation);
         names.iter().map(|name| (Arc::from(*name), subscription.clone())).collect()
@@ -124,12 +124,12 @@ impl<'a> Stray<'a> {
         if self.rng.chance(1, 40) {
             return Bytes::from_static(b"?");
         }
-        let (version, topics) = (self.one(&[0, 1, 2, 3]), self.subscription());
+        let (version, topics) = (self.rng.pick(&[0, 1, 2, 3]), self.subscription());
         let mut out = Writer::new();
         out.i16(version);
         out.length(topics.len());
         topics.iter().for_each(|topic| out.string(topic));
-        out.blob(self.one(&["", "own"]).as_bytes());
+        out.blob(self.rng.pick(&["", "own"]).as_bytes());
         if version >= 1 {
             let owned: Vec<_> = (0..self.rng.below(3)).map(|_| self.partition()).collect();
             write_partitions(&mut out, &owned);
@@ -138,7 +138,7 @@ impl<'a> Stray<'a> {
             out.i32(generation);
         }
         if version >= 3 {
-            out.nullable(self.one(&[None, Some("east")]));
+            out.nullable(self.rng.pick(&[None, Some("east")]));
         }
         out.finish().into()
     }
@@ -163,7 +163,7 @@ impl<'a> Stray<'a> {
         let mut names = [kind, protocol];
         // A group has members of both protocols only for a short time.
         if self.rng.chance(if known.is_some() { 2 } else { 6 }, 12) {
-            names[self.rng.index(2)] = self.one(&[None, Some("other".into())]);
+            names[self.rng.index(2)] = self.rng.pick(&[None, Some("other".into())]);
         }
         let [protocol_type, protocol] = names;
         Request::SyncGroup(SyncGroupRequest {
@@ -182,7 +182,7 @@ impl<'a> Stray<'a> {
         let other = self.member(&self.members(&group));
         let mut members = vec![LeavingMember { member: member.id, instance: member.instance }];
         if self.rng.chance(1, 3) {
-            let member = self.one(&["".into(), other.id, "nobody".into()]);
+            let member = self.rng.pick(&["".into(), other.id, "nobody".into()]);
             members.push(LeavingMember { member, instance: other.instance });
         }
         Request::LeaveGroup(LeaveGroupRequest { group, members })

@@ -21,7 +21,7 @@ impl Stray<'_> {
             1 if member.instance.is_some() || self.rng.chance(1, 4) => member.generation = -2,
             2 => member.generation = 0,
             turn if members.is_empty() || turn == 3 || (turn == 4 && members.len() < 3) => {
-                let id = self.one(&["m1", "m2", "m3", "m4"]).into();
+                let id = self.rng.pick(&["m1", "m2", "m3", "m4"]).into();
                 member = Member { id, instance: self.instance(), generation: 0 };
             }
             _ => {}
@@ -44,8 +44,8 @@ impl Stray<'_> {
             client_host: "here".into(),
             rebalance_timeout: says_timeout.then(|| self.millis(&[100, 250, 600])),
             subscribed_topics: says_topics.then(|| self.subscription()),
-            subscribed_regex: self.rng.chance(1, 10).then(|| self.one(&PATTERNS).into()),
-            assignor: self.rng.chance(1, 8).then(|| self.one(&["uniform", "range"]).into()),
+            subscribed_regex: self.rng.chance(1, 10).then(|| self.rng.pick(&PATTERNS).into()),
+            assignor: self.rng.chance(1, 8).then(|| self.rng.pick(&["uniform", "range"]).into()),
             owned: says_owned.then(|| if joins { Vec::new() } else { self.owned(&current) }),
         };
         if self.rng.chance(1, if is_full { 4 } else { 16 }) {
@@ -63,7 +63,7 @@ impl Stray<'_> {
 
     /// What it was given, with or without what it has to give up; or nothing.
     fn owned(&mut self, current: &CurrentValue) -> TopicPartitions {
-        let kept = current.revoking.keys().take(self.one(&[0, 1, usize::MAX]));
+        let kept = current.revoking.keys().take(self.rng.pick(&[0, 1, usize::MAX]));
         let all = current.assigned.keys().chain(kept).take(self.mostly(usize::MAX, &[0]));
         all.map(|(topic, index)| (*topic, vec![*index])).collect()
     }

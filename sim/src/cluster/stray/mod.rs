@@ -75,16 +75,12 @@ struct Member {
 }
 
 impl<'a> Stray<'a> {
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     fn mostly<T: Clone>(&mut self, right: T, wrong: &[T]) -> T {
-        if self.rng.chance(1, 12) { self.one(wrong) } else { right }
+        if self.rng.chance(1, 12) { self.rng.pick(wrong) } else { right }
     }
 
     fn millis(&mut self, of: &[u64]) -> Duration {
-        Duration::from_millis(self.one(of))
+        Duration::from_millis(self.rng.pick(of))
     }
 
     fn coordinator(&self, kind: CoordinatorKind, key: &str) -> Option<(&'a Broker, PartitionId)> {
@@ -120,20 +116,20 @@ impl<'a> Stray<'a> {
 
     /// One of these, now and then with another id, instance id or generation.
     fn member(&mut self, of: &[Member]) -> Member {
-        let mut member = if of.is_empty() { Member::default() } else { self.one(of) };
+        let mut member = if of.is_empty() { Member::default() } else { self.rng.pick(of) };
         match self.rng.below(32) {
-            0 => member.id = self.one(&["", "nobody"]).into(),
+            0 => member.id = self.rng.pick(&["", "nobody"]).into(),
             1 => member.instance = self.instance(),
             2 => member.instance = None,
             3 | 4 => member.generation -= 1,
-            5 => member.generation = self.one(&[-1, 0, member.generation + 1]),
+            5 => member.generation = self.rng.pick(&[-1, 0, member.generation + 1]),
             _ => {}
         }
         member
     }
 
     fn instance(&mut self) -> Option<Arc<str>> {
-        self.one(&[None, None, Some("one"), Some("two")]).map(Arc::from)
+        self.rng.pick(&[None, None, Some("one"), Some("two")]).map(Arc::from)
     }
 
     /// The scenario's first topic, and their own.
@@ -145,14 +141,14 @@ impl<'a> Stray<'a> {
     fn subscription(&mut self) -> Vec<TopicName> {
         let [first, own] = self.topics();
         let both = vec![first.clone(), own.clone()];
-        self.one(&[both.clone(), both, vec![first], vec![own], Vec::new()])
+        self.rng.pick(&[both.clone(), both, vec![first], vec![own], Vec::new()])
     }
 
     /// A partition that may not exist.
     fn partition(&mut self) -> (TopicName, i32) {
-        let topic = self.one(&self.topics());
+        let topic = self.rng.pick(&self.topics());
         let count = i32::try_from(self.view.partitions_of(&topic).len()).unwrap_or(0);
-        let index = self.one(&[0, 1]);
+        let index = self.rng.pick(&[0, 1]);
         (topic, self.mostly(index, &[-1, count]))
     }
 

@@ -35,22 +35,22 @@ impl Stray<'_> {
 
     fn with_others(&mut self, group: Arc<str>) -> Vec<Arc<str>> {
         let others = GROUPS.into_iter().filter(|other| **other != *group).map(Arc::from);
-        let others: Vec<_> = others.take(self.one(&[0, 0, 1, 2])).collect();
+        let others: Vec<_> = others.take(self.rng.pick(&[0, 0, 1, 2])).collect();
         [group].into_iter().chain(others).collect()
     }
 
     fn fetch(&mut self, group: Arc<str>) -> OffsetFetchGroup {
         let member = self.member(&self.members(&group));
-        let member = self.one(&[None, Some((member.id, member.generation))]);
+        let member = self.rng.pick(&[None, Some((member.id, member.generation))]);
         let partitions = vec![self.named_partition(), self.named_partition()];
-        OffsetFetchGroup { group, member, partitions: self.one(&[None, Some(partitions)]) }
+        OffsetFetchGroup { group, member, partitions: self.rng.pick(&[None, Some(partitions)]) }
     }
 
     /// By its topic's name or id.
     fn named_partition(&mut self) -> (TopicRef, i32) {
         let (name, index) = self.partition();
         let id = self.view.image.names.get(&name).copied().unwrap_or_default();
-        (self.one(&[TopicRef::Name(name), TopicRef::Id(id)]), index)
+        (self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id)]), index)
     }
 
     /// A member, or somebody who names none or only a part of one.
@@ -59,8 +59,8 @@ impl Stray<'_> {
         let mut member = self.member(&members);
         if self.rng.chance(if members.is_empty() { 3 } else { 1 }, 4) {
             member.generation = -1;
-            member.id = self.one(&["".into(), "".into(), member.id]);
-            member.instance = self.one(&[None, None, member.instance]);
+            member.id = self.rng.pick(&["".into(), "".into(), member.id]);
+            member.instance = self.rng.pick(&[None, None, member.instance]);
         }
         let (instance, generation) = (member.instance, member.generation);
         Committer { group, member: member.id, instance, generation }
@@ -75,8 +75,8 @@ impl Stray<'_> {
             CommittedPartition {
                 topic,
                 partition,
-                offset: Offset(self.one(&[0, 1, 7, 99, i64::MAX])),
-                leader_epoch: LeaderEpoch(self.one(&[-1, 3])),
+                offset: Offset(self.rng.pick(&[0, 1, 7, 99, i64::MAX])),
+                leader_epoch: LeaderEpoch(self.rng.pick(&[-1, 3])),
                 metadata: length.map(|length| "m".repeat(length).into()),
             }
         });
@@ -85,15 +85,15 @@ impl Stray<'_> {
 
     pub(super) fn describe(&mut self, group: Arc<str>) -> Request {
         let groups = self.with_others(group);
-        self.one(&[
+        self.rng.pick(&[
             Request::DescribeGroups(DescribeGroupsRequest { groups: groups.clone() }),
             Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups }),
         ])
     }
 
     pub(super) fn list_groups(&mut self) -> Request {
-        let states = self.one(&[vec![], vec!["stable".into()], vec!["Empty".into()]]);
-        let types = self.one(&[vec![], vec!["Classic".into()], vec!["consumer".into()]]);
+        let states = self.rng.pick(&[vec![], vec!["stable".into()], vec!["Empty".into()]]);
+        let types = self.rng.pick(&[vec![], vec!["Classic".into()], vec!["consumer".into()]]);
         Request::ListGroups(ListGroupsRequest { states, types })
     }
 }

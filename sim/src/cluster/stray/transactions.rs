@@ -23,11 +23,11 @@ const IDS: [&str; 3] = ["stray.old\u{fdd0}", "stray.new\u{fdd0}", "stray.seldom\
 
 impl<'a> Stray<'a> {
     pub(super) fn producer(&mut self) -> Request {
-        let usual = self.one(&IDS[..2]);
+        let usual = self.rng.pick(&IDS[..2]);
         let id = self.mostly(usual, &[IDS[2], IDS[2], ""]);
         let version = if id == IDS[0] { TransactionVersion::V1 } else { TransactionVersion::V2 };
         let (producer_id, producer_epoch) = self.session(id);
-        let (transactional_id, group) = (Arc::from(id), Arc::from(self.one(&GROUPS)));
+        let (transactional_id, group) = (Arc::from(id), Arc::from(self.rng.pick(&GROUPS)));
         match self.rng.below(20) {
             number if number < 10 && self.entry(id).is_none() => self.init(id),
             0..=2 => self.init(id),
@@ -79,10 +79,10 @@ impl<'a> Stray<'a> {
         let last = self.view.scenario.broker.producer_epoch_max - 1;
         let (producer, epoch) = match self.rng.below(16) {
             0..=2 => (producer, (epoch - 1).max(0)),
-            3 => (producer, self.one(&[0, epoch.saturating_add(1)])),
-            4 => (unknown, self.one(&[epoch, last])),
+            3 => (producer, self.rng.pick(&[0, epoch.saturating_add(1)])),
+            4 => (unknown, self.rng.pick(&[epoch, last])),
             5..=9 if entry.previous_producer_id != producer => {
-                (entry.previous_producer_id, self.one(&[last, last, 0]))
+                (entry.previous_producer_id, self.rng.pick(&[last, last, 0]))
             }
             _ => (producer, epoch),
         };
@@ -92,7 +92,7 @@ impl<'a> Stray<'a> {
     fn init(&mut self, id: &str) -> Request {
         let session = self.session(id);
         let (producer_id, producer_epoch) =
-            self.one(&[session, session, (ProducerId::NONE, ProducerEpoch::NONE)]);
+            self.rng.pick(&[session, session, (ProducerId::NONE, ProducerEpoch::NONE)]);
         // No transaction of a scenario may be open for longer than those of its producers.
         let longest = self.view.scenario.producer.transaction_timeout;
         let usual = self.millis(&[50, 300, 60_000]).min(longest);
@@ -108,7 +108,7 @@ impl<'a> Stray<'a> {
     fn added(&mut self, id: &str) -> AddedTransaction {
         let (producer_id, producer_epoch) = self.session(id);
         let [first, _] = self.topics();
-        let mut partitions = vec![(first, self.one(&[0, 1]))];
+        let mut partitions = vec![(first, self.rng.pick(&[0, 1]))];
         match self.rng.below(8) {
             0 => partitions.push((CoordinatorKind::Group.topic().into(), 0)),
             1 | 2 => partitions.push(self.partition()),
@@ -128,10 +128,10 @@ impl<'a> Stray<'a> {
         let ongoing = TransactionState::Ongoing.name();
         let patterns = [None, None, None, Some(""), Some("stray.o.*"), Some("(")];
         Request::ListTransactions(ListTransactionsRequest {
-            states: self.one(&[vec![], vec![], vec![ongoing.into(), "Other".into()]]),
-            producer_ids: self.one(&[vec![], vec![], vec![producer]]),
-            longer_than: self.one(&[None, None, Some(Duration::from_millis(200))]),
-            pattern: self.one(&patterns).map(Arc::from),
+            states: self.rng.pick(&[vec![], vec![], vec![ongoing.into(), "Other".into()]]),
+            producer_ids: self.rng.pick(&[vec![], vec![], vec![producer]]),
+            longer_than: self.rng.pick(&[None, None, Some(Duration::from_millis(200))]),
+            pattern: self.rng.pick(&patterns).map(Arc::from),
         })
     }
 }

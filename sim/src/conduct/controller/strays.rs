@@ -155,7 +155,7 @@ pub fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
         0..=3 => Request::BrokerHeartbeat(BrokerHeartbeatRequest {
             node,
             epoch,
-            metadata_offset: Offset(stray.one(&[epoch.0 - 1, epoch.0, i64::MAX])),
+            metadata_offset: Offset(stray.rng.pick(&[epoch.0 - 1, epoch.0, i64::MAX])),
             want_fence: stray.rng.chance(1, 2),
             want_shutdown: stray.rng.chance(1, 3),
         }),
@@ -174,11 +174,11 @@ fn registration(stray: &mut Stray<'_>, node: NodeId) -> Option<Request> {
         node,
         cluster_id: stray.mostly(&[Cluster::ID], &["another"]).into(),
         incarnation: stray.mostly(&[new], &[broker.incarnation]),
-        directory: stray.one(&[broker.directory, broker.directory, new]),
+        directory: stray.rng.pick(&[broker.directory, broker.directory, new]),
         endpoint: broker.endpoint.clone(),
         listeners: broker.listeners.clone(),
         rack: broker.rack.clone(),
-        previous_epoch: stray.one(&[
+        previous_epoch: stray.rng.pick(&[
             broker.epoch,
             BrokerEpoch(broker.epoch.0 - 1),
             BrokerEpoch::NONE,

@@ -75,13 +75,13 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
 
 impl Walk<'_> {
     fn go(&mut self) -> Verdict {
-        for _ in 0..self.one(&[0, 2, 4, MOVES]) {
+        for _ in 0..self.rng.pick(&[0, 2, 4, MOVES]) {
             self.epoch.0 += 1;
             match self.rng.below(12) {
                 0..=8 => self.fetch()?,
                 9 => self.retain()?,
                 _ => {
-                    let end = self.one(&[End::Crash, End::Crash, End::Shutdown]);
+                    let end = self.rng.pick(&[End::Crash, End::Crash, End::Shutdown]);
                     self.restart(end)?;
                 }
             }
@@ -90,10 +90,6 @@ impl Walk<'_> {
         let batches = &self.twin.model.batches;
         let end = if batches.is_empty() { End::Crash } else { restart::draw(batches, self.rng) };
         self.restart(end)
-    }
-
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
     }
 
     fn log(&self) -> &Log {
@@ -110,8 +106,8 @@ impl Walk<'_> {
         let (start, end) = (model.start, model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         let segment = model.segments[self.rng.index(model.segments.len())];
-        let offset = self.one(&[start, end, end, end, segment, within, within]);
-        (offset + self.one(&[-1, 0, 0, 0, 1])).max(Offset::ZERO)
+        let offset = self.rng.pick(&[start, end, end, end, segment, within, within]);
+        (offset + self.rng.pick(&[-1, 0, 0, 0, 1])).max(Offset::ZERO)
     }
 
     /// Carries out what the copy has written.
@@ -156,11 +152,11 @@ impl Walk<'_> {
     /// The limit of its retention is right at one of its segments.
     fn retain(&mut self) -> Verdict {
         let segments: Vec<_> = self.log().segments().copied().collect();
-        let (edge, less, now) = (self.one(&segments), self.rng.below(2), self.ctx.now);
+        let (edge, less, now) = (self.rng.pick(&segments), self.rng.below(2), self.ctx.now);
         let age = (now.wall.0 - edge.max_timestamp.0).unsigned_abs().saturating_sub(less);
         let bytes = size(self.twin.model.since(edge.base)) + less;
         let limits = [(Some(Duration::from_millis(age)), None), (None, Some(bytes))];
-        let ((retention, retention_bytes), cleanup_policy) = (self.one(&limits), Delete);
+        let ((retention, retention_bytes), cleanup_policy) = (self.rng.pick(&limits), Delete);
         let topic = TopicConfig::clone(&self.log().config().topic);
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
         self.story.push(format!("keeps {retention:?} or {retention_bytes:?} bytes"));
@@ -181,7 +177,7 @@ impl Walk<'_> {
         let mut told = FetchedPartition::refused(&sent, ErrorCode::None);
         (told.high_watermark, told.log_start_offset) = (self.offset(), self.offset());
         let (offset, near) = (self.offset(), self.offset());
-        let epoch = self.log().epoch_at(near).map_or(0, |it| it.0) + self.one(&[-1, 0, 0, 1]);
+        let epoch = self.log().epoch_at(near).map_or(0, |it| it.0) + self.rng.pick(&[-1, 0, 0, 1]);
         let leader = LogPoint { epoch: LeaderEpoch(epoch.max(0)), offset };
         match self.rng.below(8) {
             0 | 1 => told.diverging = Some(leader),
@@ -193,7 +189,7 @@ impl Walk<'_> {
             4 => told.high_watermark = told.log_start_offset,
             _ => {
                 told.records = Records::Inline(self.batches());
-                told.log_start_offset = self.one(&[told.log_start_offset, Offset::ZERO]);
+                told.log_start_offset = self.rng.pick(&[told.log_start_offset, Offset::ZERO]);
             }
         }
         // It is late, and was meant for a log that ended otherwise.
@@ -226,7 +222,7 @@ impl Walk<'_> {
     /// What a leader whose log starts there tells of its producers, if anything.
     fn producers(&mut self, start: Offset) -> Vec<Bytes> {
         let early = Producers::decode(&self.log().producers_at_start()).unwrap_or_default().1;
-        let producers = self.one(&[self.log().producers().clone(), early]);
+        let producers = self.rng.pick(&[self.log().producers().clone(), early]);
         let file = |offset| producers.encode(LogPoint { epoch: LeaderEpoch::NONE, offset });
         match self.rng.below(10) {
             0 => Vec::new(),
@@ -256,7 +252,7 @@ impl Walk<'_> {
         for (number, batch) in stored.iter().cycle().skip(first).take(count).enumerate() {
             let mut chunk = stamp(&batch.bytes, base, epoch);
             if number == flawed {
-                let odd = self.one(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
+                let odd = self.rng.pick(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
                 // It would be a good one, of a history that the files on the disk may tell of.
                 let is_good =
                     number == 0 && odd >= self.log().last_epoch().0.max(0) && odd < epoch.0;
@@ -268,7 +264,7 @@ impl Walk<'_> {
             }
             chunks.push(chunk);
             base += i64::from(batch.header.last_offset_delta) + 1;
-            epoch = self.one(&[epoch, self.epoch]);
+            epoch = self.rng.pick(&[epoch, self.epoch]);
         }
         chunks
     }

@@ -16,19 +16,15 @@ pub struct Stray<'a> {
 }
 
 impl Stray<'_> {
-    pub fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     /// Mostly one that is right, if there is one.
     pub fn mostly<T: Clone>(&mut self, right: &[T], wrong: &[T]) -> T {
         let is_wrong = self.rng.chance(1, 8) || right.is_empty();
-        self.one(if is_wrong { wrong } else { right })
+        self.rng.pick(if is_wrong { wrong } else { right })
     }
 
     /// One, or sometimes two.
     fn some<T>(&mut self, draw: impl Fn(&mut Self) -> T) -> Vec<T> {
-        (0..self.one(&[1, 1, 2])).map(|_| draw(self)).collect()
+        (0..self.rng.pick(&[1, 1, 2])).map(|_| draw(self)).collect()
     }
 
     pub fn broker(&mut self) -> NodeId {
@@ -82,7 +78,7 @@ impl Stray<'_> {
                 }),
             }),
             7 | 8 => Request::ElectLeaders(admin::ElectLeadersRequest {
-                election: self.one(&[Election::Preferred, Election::Unclean]),
+                election: self.rng.pick(&[Election::Preferred, Election::Unclean]),
                 partitions: some_or_all,
                 timeout,
             }),
@@ -116,7 +112,7 @@ impl Stray<'_> {
     fn named_or_by_id(&mut self) -> TopicRef {
         let name = self.topic();
         let id = self.image.names.get(&name).copied().unwrap_or_default();
-        self.one(&[TopicRef::Name(name), TopicRef::Id(id)])
+        self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id)])
     }
 
     fn growth(&mut self) -> admin::CreatePartitionsTopic {
@@ -145,7 +141,7 @@ impl Stray<'_> {
         let change = match self.rng.below(8) {
             0 => return AlterConfig { name: "".into(), change: ConfigChange::DeleteOthers },
             1 => self.mostly(&[ConfigChange::Delete], &[ConfigChange::Invalid]),
-            kind if kind == 2 || name == "cleanup.policy" => self.one(&[
+            kind if kind == 2 || name == "cleanup.policy" => self.rng.pick(&[
                 set,
                 ConfigChange::Append(value.into()),
                 ConfigChange::Subtract(value.into()),
@@ -164,10 +160,10 @@ impl Stray<'_> {
     }
 
     fn of_other(&mut self) -> (ConfigResource, Vec<AlterConfig>) {
-        let (kind, name, value, _) = self.one(&SAMPLES);
+        let (kind, name, value, _) = self.rng.pick(&SAMPLES);
         let (node, owner) = (self.broker(), self.mostly(&["stray"], &[""]).into());
         let resource = match kind {
-            ConfigResource::BROKER => ConfigResource::Broker(self.one(&[None, Some(node)])),
+            ConfigResource::BROKER => ConfigResource::Broker(self.rng.pick(&[None, Some(node)])),
             ConfigResource::GROUP => ConfigResource::Group(owner),
             ConfigResource::CLIENT_METRICS => ConfigResource::ClientMetrics(owner),
             ConfigResource::LOGGER => ConfigResource::Logger(node.to_string().into()),

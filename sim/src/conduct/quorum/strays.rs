@@ -58,28 +58,24 @@ struct Stray<'a> {
 }
 
 impl Stray<'_> {
-    fn one<T: Copy>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())]
-    }
-
     /// A place in its log, or just beside one.
     fn point(&mut self) -> LogPoint {
         let (start, last) = (self.node.storage.start, self.raft.last());
-        let near = self.one(&[start, last, last]);
-        let epoch = LeaderEpoch((near.epoch.0 + self.one(&[-1, 0, 0, 1])).max(0));
-        LogPoint { epoch, offset: (near.offset + self.one(&[-1, 0, 0, 1])).max(Offset::ZERO) }
+        let near = self.rng.pick(&[start, last, last]);
+        let epoch = LeaderEpoch((near.epoch.0 + self.rng.pick(&[-1, 0, 0, 1])).max(0));
+        LogPoint { epoch, offset: (near.offset + self.rng.pick(&[-1, 0, 0, 1])).max(Offset::ZERO) }
     }
 
     fn request(&mut self) -> Request {
         let (own, standing) = (self.raft.key(), &self.node.standing);
-        let epoch = QuorumEpoch((standing.epoch.0 + self.one(&[-1, 0, 0, 0, 1])).max(0));
+        let epoch = QuorumEpoch((standing.epoch.0 + self.rng.pick(&[-1, 0, 0, 0, 1])).max(0));
         let is_other = |key: &ReplicaKey| key.node != own.node && key.directory != Uuid::ZERO;
         let others: Vec<ReplicaKey> = self.node.voters.iter().copied().filter(is_other).collect();
         if others.is_empty() || self.rng.chance(1, 3) {
             return self.fetch(epoch, others.first().map_or(NodeId(0), |it| it.node));
         }
-        let (other, wiped) = (self.one(&others), ReplicaKey { directory: Uuid::ZERO, ..own });
-        let voter = self.one(&[own, own, own, own, wiped]);
+        let (other, wiped) = (self.rng.pick(&others), ReplicaKey { directory: Uuid::ZERO, ..own });
+        let voter = self.rng.pick(&[own, own, own, own, wiped]);
         // An epoch has one leader.
         let leader = standing.leader.filter(|_| epoch == standing.epoch).unwrap_or(other.node);
         match self.rng.below(6) {
@@ -87,7 +83,7 @@ impl Stray<'_> {
                 Request::BeginQuorumEpoch(BeginQuorumEpochRequest { epoch, leader, voter })
             }
             1 if leader != own.node => {
-                let preferred = self.one(&[[own, other], [other, own]]).into();
+                let preferred = self.rng.pick(&[[own, other], [other, own]]).into();
                 Request::EndQuorumEpoch(EndQuorumEpochRequest { epoch, leader, preferred })
             }
             kind => {
@@ -109,9 +105,9 @@ impl Stray<'_> {
             return Request::FetchSnapshot(FetchSnapshotRequest {
                 replica,
                 epoch,
-                snapshot: self.one(&[newest, newest, point]),
-                position: self.one(&[0, 7, size, u64::MAX]),
-                max_bytes: self.one(&[0, 100]),
+                snapshot: self.rng.pick(&[newest, newest, point]),
+                position: self.rng.pick(&[0, 7, size, u64::MAX]),
+                max_bytes: self.rng.pick(&[0, 100]),
             });
         }
         Request::QuorumFetch(QuorumFetchRequest {
@@ -119,8 +115,8 @@ impl Stray<'_> {
             epoch,
             fetch_offset: point.offset,
             last_fetched_epoch: QuorumEpoch(point.epoch.0),
-            high_watermark: self.one(&[Offset::ZERO, point.offset]),
-            max_wait: Duration::from_millis(self.one(&[0, 100])),
+            high_watermark: self.rng.pick(&[Offset::ZERO, point.offset]),
+            max_wait: Duration::from_millis(self.rng.pick(&[0, 100])),
         })
     }
 }

@@ -13,7 +13,7 @@ const GROUP: &str = "tool";
 impl Tool<'_> {
     /// Commits, reads and deletes offsets, as `kafka-consumer-groups` does.
     pub(super) fn offsets(&mut self) -> Request {
-        let Part { topic, partition } = self.one(&self.view.partitions());
+        let Part { topic, partition } = self.rng.pick(&self.view.partitions());
         let group: Arc<str> = GROUP.into();
         match self.rng.below(6) {
             0 => Request::DeleteGroups(group::DeleteGroupsRequest { groups: vec![group] }),
@@ -22,7 +22,8 @@ impl Tool<'_> {
                 partitions: vec![(topic, partition)],
             }),
             2 | 3 => {
-                let partitions = self.one(&[None, Some(vec![(TopicRef::Name(topic), partition)])]);
+                let partitions =
+                    self.rng.pick(&[None, Some(vec![(TopicRef::Name(topic), partition)])]);
                 let groups = vec![commit::OffsetFetchGroup { group, member: None, partitions }];
                 Request::OffsetFetch(commit::OffsetFetchRequest { groups, require_stable: false })
             }
@@ -36,7 +37,7 @@ impl Tool<'_> {
                 partitions: vec![commit::CommittedPartition {
                     topic: TopicRef::Name(topic),
                     partition,
-                    offset: Offset(self.one(&[0, 7, i64::MAX - 1])),
+                    offset: Offset(self.rng.pick(&[0, 7, i64::MAX - 1])),
                     leader_epoch: LeaderEpoch::NONE,
                     metadata: None,
                 }],
@@ -48,7 +49,7 @@ impl Tool<'_> {
         let groups: Vec<_> =
             self.view.scenario.group.iter().map(|it| it.id.clone()).chain([GROUP.into()]).collect();
         let transactional_ids = vec!["p1".into(), "p2".into()];
-        self.one(&[
+        self.rng.pick(&[
             Request::DescribeGroups(group::DescribeGroupsRequest { groups: groups.clone() }),
             Request::ConsumerGroupDescribe(consumer_group::ConsumerGroupDescribeRequest { groups }),
             Request::ListGroups(group::ListGroupsRequest { states: Vec::new(), types: Vec::new() }),

@@ -32,13 +32,9 @@ pub fn request(number: u64, view: View<'_>) -> Request {
 }
 
 impl Tool<'_> {
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     /// Mostly one that is right.
     fn mostly<T: Clone>(&mut self, right: &[T], wrong: &[T]) -> T {
         let is_wrong = self.rng.chance(1, 8);
-        self.one(if is_wrong { wrong } else { right })
+        self.rng.pick(if is_wrong { wrong } else { right })
     }
 }

@@ -17,7 +17,7 @@ impl Tool<'_> {
         let ask = |Part { topic, partition }| {
             let at =
                 OffsetSpec::At(now.saturating_sub(Duration::from_millis(self.rng.below(10_000))));
-            let spec = self.one(&[
+            let spec = self.rng.pick(&[
                 at,
                 at,
                 OffsetSpec::MaxTimestamp,
@@ -32,7 +32,7 @@ impl Tool<'_> {
             }
         };
         let partitions = parts.into_iter().map(ask).collect();
-        let isolation = self.one(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
+        let isolation = self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
         Request::ListOffsets(offsets::ListOffsetsRequest { isolation, partitions })
     }
 
@@ -56,7 +56,7 @@ impl Tool<'_> {
             partitions: partitions.collect(),
             transactional_id: None,
             version: transaction::TransactionVersion::V2,
-            acks: self.one(&[produce::Acks::All, produce::Acks::Leader]),
+            acks: self.rng.pick(&[produce::Acks::All, produce::Acks::Leader]),
             timeout: Duration::from_millis(300),
         })
     }

@@ -20,7 +20,7 @@ impl Tool<'_> {
     /// Two or three, so that they survive a fault; or none, one twice, or one that there is not.
     fn replicas(&mut self) -> Vec<NodeId> {
         let brokers: Vec<NodeId> = self.view.image.brokers.keys().copied().collect();
-        let (first, count) = (self.rng.index(brokers.len().max(1)), self.one(&[3, 3, 3, 2]));
+        let (first, count) = (self.rng.index(brokers.len().max(1)), self.rng.pick(&[3, 3, 3, 2]));
         let right =
             brokers.iter().cycle().skip(first).take(count.min(brokers.len())).copied().collect();
         self.mostly(&[right], &[vec![], vec![NodeId(1); 2], vec![NodeId(1), NodeId(100)]])
@@ -61,10 +61,11 @@ impl Tool<'_> {
     pub(super) fn oversee(&mut self) -> Request {
         let partitions = Some(vec![(self.own_topic(), 0)]);
         let (name, value) = self
-            .one(&[("message.max.bytes", "2000000"), ("producer.id.expiration.ms", "90000000")]);
-        let change = self.one(&[ConfigChange::Set(value.into()), ConfigChange::Delete]);
+            .rng
+            .pick(&[("message.max.bytes", "2000000"), ("producer.id.expiration.ms", "90000000")]);
+        let change = self.rng.pick(&[ConfigChange::Set(value.into()), ConfigChange::Delete]);
         let changes = vec![admin::AlterConfig { name: name.into(), change }];
-        self.one(&[
+        self.rng.pick(&[
             Request::DescribeQuorum(DescribeQuorumRequest),
             Request::ListPartitionReassignments(admin::ListReassignmentsRequest {
                 partitions: None,
@@ -86,14 +87,14 @@ impl Tool<'_> {
         match self.rng.below(5) {
             0 => {
                 let id = self.view.image.names.get(&name).copied().unwrap_or_default();
-                let topics = vec![self.one(&[TopicRef::Name(name), TopicRef::Id(id)])];
+                let topics = vec![self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id)])];
                 Request::DeleteTopics(admin::DeleteTopicsRequest { timeout, topics })
             }
             1 => {
                 let assignments = self.rng.chance(1, 2).then(|| vec![self.replicas()]);
                 let topics = vec![admin::CreatePartitionsTopic {
                     name,
-                    count: self.one(&[1, 2, 3]),
+                    count: self.rng.pick(&[1, 2, 3]),
                     assignments,
                 }];
                 Request::CreatePartitions(admin::CreatePartitionsRequest {

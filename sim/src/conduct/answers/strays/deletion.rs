@@ -20,8 +20,9 @@ impl Stray {
         // Then it is known where their logs begin.
         live.iter().for_each(|node| self.follow(*node, Offset::ZERO, start));
         live.retain(|node| self.broker.image().brokers.get(node).is_some_and(|it| !it.fenced));
-        let (within, odd) = (self.offset(), Offset(self.one(&[-1, -1, -2, 0])));
-        let (before, (topic, partition)) = (self.one(&[within, within, odd]), self.named(self.id));
+        let (within, odd) = (self.offset(), Offset(self.rng.pick(&[-1, -1, -2, 0])));
+        let (before, (topic, partition)) =
+            (self.rng.pick(&[within, within, odd]), self.named(self.id));
         let own = self.own();
         let to = if before == Offset::NONE { own.high_watermark() } else { before };
         let is_compact = own.log().config().topic.cleanup_policy == CleanupPolicy::Compact;

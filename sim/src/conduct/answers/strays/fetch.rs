@@ -25,7 +25,7 @@ impl Stray {
         let mut fetch = self.draw_fetch();
         let mut due = answers(&fetch, &self.broker);
         let bytes: u32 = due.iter().map(size).sum();
-        fetch.min_bytes = self.one(&[0, 1, bytes, bytes + 1]);
+        fetch.min_bytes = self.rng.pick(&[0, 1, bytes, bytes + 1]);
         let waits = bytes < fetch.min_bytes
             && !fetch.max_wait.is_zero()
             && due.iter().all(|it| QUIET.contains(&it.error) && it.diverging.is_none());
@@ -107,11 +107,13 @@ impl Stray {
         let mut replica = None;
         if !self.is_internal() && self.rng.chance(1, 2) {
             let nodes: Vec<NodeId> = self.broker.image().brokers.keys().copied().collect();
-            let node = self.one(&nodes);
+            let node = self.rng.pick(&nodes);
             let earlier = BrokerEpoch(self.broker.image().brokers[&node].epoch.0 - 1);
             let later = BrokerEpoch(i64::MAX);
-            replica =
-                Some((node, self.one(&[BrokerEpoch::NONE, BrokerEpoch::NONE, earlier, later])));
+            replica = Some((
+                node,
+                self.rng.pick(&[BrokerEpoch::NONE, BrokerEpoch::NONE, earlier, later]),
+            ));
         } else if self.rng.chance(1, 2) {
             let other = self.elsewhere();
             let other = self.draw_partition(other);
@@ -120,10 +122,10 @@ impl Stray {
         let max_bytes = self.limit(partitions[0].fetch_offset);
         FetchRequest {
             replica,
-            max_wait: self.one(&[Duration::ZERO, PATIENCE]),
+            max_wait: self.rng.pick(&[Duration::ZERO, PATIENCE]),
             min_bytes: 0,
             max_bytes,
-            isolation: self.one(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]),
+            isolation: self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]),
             partitions,
         }
     }
@@ -131,7 +133,7 @@ impl Stray {
     fn draw_partition(&mut self, (topic, partition): (TopicRef, i32)) -> FetchPartition {
         let fetch_offset = self.offset();
         let last = self.own().log().epoch_at(fetch_offset + -1).map_or(0, |epoch| epoch.0);
-        let last = self.one(&[-1, -1, last, last, last - 1, last + 1]);
+        let last = self.rng.pick(&[-1, -1, last, last, last - 1, last + 1]);
         FetchPartition {
             topic,
             partition,
@@ -148,7 +150,7 @@ impl Stray {
         let count = self.rng.index(4);
         let batches = self.own().log().batches().filter(|batch| batch.last >= from);
         let size: u32 = batches.take(count).map(|batch| batch.size).sum();
-        self.one(&[size, size.saturating_sub(1), 1 << 20])
+        self.rng.pick(&[size, size.saturating_sub(1), 1 << 20])
     }
 
     /// Whether a fetch has counted for no more than `end`, which is none if it must not count.

@@ -20,15 +20,15 @@ impl Stray {
         if all.is_empty() || self.is_internal() {
             return Ok(());
         }
-        let (producer_id, known) = self.one(&all);
-        let epoch = known.epoch.0.saturating_add(self.one(&[1, 1, 0, 0, -1]));
+        let (producer_id, known) = self.rng.pick(&all);
+        let epoch = known.epoch.0.saturating_add(self.rng.pick(&[1, 1, 0, 0, -1]));
         let marker = TxnMarker {
             producer_id,
             producer_epoch: ProducerEpoch(epoch.max(0)),
             commit: self.rng.chance(1, 2),
-            coordinator_epoch: (known.coordinator_epoch + self.one(&[1, 0, 0, -1])).max(0),
+            coordinator_epoch: (known.coordinator_epoch + self.rng.pick(&[1, 0, 0, -1])).max(0),
             partitions: vec![self.named(self.id)],
-            version: self.one(&[TransactionVersion::V1, TransactionVersion::V2]),
+            version: self.rng.pick(&[TransactionVersion::V1, TransactionVersion::V2]),
         };
         let (open, end) = (known.transaction_start, log.end_offset());
         // With version 2 the marker of an open transaction has a newer epoch than its records.

@@ -99,25 +99,21 @@ impl Stray {
         kind_of(self.broker.image(), self.id).is_some()
     }
 
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     /// A partition by its topic's name or id.
     fn named(&mut self, id: PartitionId) -> (TopicRef, i32) {
         let name = self.broker.image().topics[&id.topic].name.clone();
-        (self.one(&[TopicRef::Name(name), TopicRef::Id(id.topic)]), id.partition)
+        (self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id.topic)]), id.partition)
     }
 
     /// Any partition, which need not be here, or exist at all.
     fn elsewhere(&mut self) -> (TopicRef, i32) {
         let all: Vec<PartitionId> = self.broker.image().partitions().map(|(id, _)| id).collect();
-        let id = self.one(&all);
+        let id = self.rng.pick(&all);
         let (topic, partition) = self.named(id);
-        let unknown = self.one(&[TopicRef::Name("stray".into()), TopicRef::Id(TopicId::ZERO)]);
+        let unknown = self.rng.pick(&[TopicRef::Name("stray".into()), TopicRef::Id(TopicId::ZERO)]);
         match self.rng.below(4) {
             0 => (unknown, 0),
-            1 => (topic, self.one(&[-1, i32::MAX])),
+            1 => (topic, self.rng.pick(&[-1, i32::MAX])),
             _ => (topic, partition),
         }
     }
@@ -125,7 +121,7 @@ impl Stray {
     /// The leader epoch that it believes in: mostly the right one, or none.
     fn leader_epoch(&mut self) -> LeaderEpoch {
         let right = self.own().leader_epoch().0;
-        LeaderEpoch(self.one(&[right, right, right, right, -1, -1, right - 1, right + 1]))
+        LeaderEpoch(self.rng.pick(&[right, right, right, right, -1, -1, right - 1, right + 1]))
     }
 
     /// An offset of the log, or one next to where something begins or ends.
@@ -137,7 +133,7 @@ impl Stray {
         let within = self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         match self.rng.chance(1, 2) {
             true => start + within,
-            false => self.one(&marks) + self.one(&[-1, 0, 0, 1]),
+            false => self.rng.pick(&marks) + self.rng.pick(&[-1, 0, 0, 1]),
         }
     }
 

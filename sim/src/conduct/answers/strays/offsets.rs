@@ -34,7 +34,7 @@ impl Stray {
         let (topic, partition) = self.named(self.id);
         let (current_leader_epoch, spec) = (self.leader_epoch(), self.draw_spec(stored));
         let ask = ListOffsetsPartition { topic, partition, current_leader_epoch, spec };
-        let isolation = self.one(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
+        let isolation = self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
         let is_twice = self.rng.chance(1, 16);
         let found = match is_twice {
             true => Err(ErrorCode::InvalidRequest),
@@ -61,11 +61,11 @@ impl Stray {
         let number = if self.rng.chance(1, 4) { 0 } else { self.rng.index(stored.len()) };
         let mut times: Vec<Timestamp> = records_of(&stored[number]).map(|(time, _)| time).collect();
         times.push(stored[number].header.max_timestamp);
-        let time = Timestamp(self.one(&times).0 + self.one(&[0, 0, 1]));
+        let time = Timestamp(self.rng.pick(&times).0 + self.rng.pick(&[0, 0, 1]));
         match self.rng.below(16) {
             0 | 1 => OffsetSpec::Latest,
             2 | 3 => OffsetSpec::MaxTimestamp,
-            4 => self.one(&[OffsetSpec::Earliest, OffsetSpec::Tiered, OffsetSpec::Unknown]),
+            4 => self.rng.pick(&[OffsetSpec::Earliest, OffsetSpec::Tiered, OffsetSpec::Unknown]),
             _ => OffsetSpec::At(time),
         }
     }

@@ -68,14 +68,14 @@ impl Stray {
                 let partitions = Vec::new();
                 Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions })
             }
-            6 => self.one(&[
+            6 => self.rng.pick(&[
                 Request::CreateAcls(CreateAclsRequest { acls: vec![None] }),
                 Request::Store(StoreRequest::Get { key: "stray".into() }),
             ]),
             7 => {
                 let kinds =
                     [Some(CoordinatorKind::Group), Some(CoordinatorKind::Transaction), None];
-                let (kind, keys) = (self.one(&kinds), vec!["stray".into(), "astray".into()]);
+                let (kind, keys) = (self.rng.pick(&kinds), vec!["stray".into(), "astray".into()]);
                 Request::FindCoordinator(FindCoordinatorRequest { kind, keys })
             }
             4 | 5 => {

@@ -30,8 +30,9 @@ impl Stray {
         let (topic, partition) = self.named(self.id);
         let ask = ProducePartition { topic, partition, records: Records::Inline(draft.chunks()) };
         let is_named = draft.is_transactional && self.rng.chance(7, 8);
-        let odd = self.one(&[Acks::None, Acks::None, Acks::Invalid]);
-        let acks = self.one(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::Leader, odd]);
+        let odd = self.rng.pick(&[Acks::None, Acks::None, Acks::Invalid]);
+        let acks =
+            self.rng.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::Leader, odd]);
         let known = draft.sender.and_then(|it| self.own().log().producers().get(it.id)).cloned();
         let is_enrolled = draft.sender.zip(known.as_ref()).is_some_and(|(sender, known)| {
             known.epoch == sender.epoch && known.transaction_start.is_some()
@@ -83,7 +84,7 @@ impl Stray {
         let topic = self.own().log().config().topic.clone();
         let (sender, count) = self.draw_sender();
         let latest = self.now.wall.0 + topic.message_timestamp_after_max_ms.min(1 << 40);
-        let late = Timestamp(latest + self.one(&[0, 1]));
+        let late = Timestamp(latest + self.rng.pick(&[0, 1]));
         let mut draft = Draft {
             sender,
             is_transactional: sender.is_some() && self.rng.chance(1, 3),
@@ -99,7 +100,7 @@ impl Stray {
             BrokerCompression::Producer | BrokerCompression::Uncompressed
         );
         if self.rng.chance(1, 4) {
-            (draft.flaw, draft.is_transactional) = (Some(self.one(&Flaw::ALL)), false);
+            (draft.flaw, draft.is_transactional) = (Some(self.rng.pick(&Flaw::ALL)), false);
         } else if is_plain && limit <= LARGE && self.rng.chance(1, 6) {
             let wanted = limit + self.rng.index(2);
             // The second time for the lengths, which grow with the value.
@@ -112,23 +113,24 @@ impl Stray {
 
     /// Mostly a producer that the log knows, and how many records it sends.
     fn draw_sender(&mut self) -> (Option<Sender>, i64) {
-        let (log, count) = (self.own().log().clone(), self.one(&[1, 2, 3]));
+        let (log, count) = (self.own().log().clone(), self.rng.pick(&[1, 2, 3]));
         let all: Vec<(ProducerId, &Producer)> = log.producers().iter().collect();
         if all.is_empty() || self.rng.chance(1, 6) {
             let (id, epoch) = (ProducerId(i64::MAX), ProducerEpoch(1));
-            let new = Sender { id, epoch, sequence: self.one(&[0, 1, log.config().sequence_max]) };
-            return (self.one(&[None, Some(new)]), count);
+            let new =
+                Sender { id, epoch, sequence: self.rng.pick(&[0, 1, log.config().sequence_max]) };
+            return (self.rng.pick(&[None, Some(new)]), count);
         }
-        let (id, known) = self.one(&all);
+        let (id, known) = self.rng.pick(&all);
         let epoch =
-            ProducerEpoch(known.epoch.0.saturating_add(self.one(&[0, 0, 0, 0, 1, -1])).max(0));
+            ProducerEpoch(known.epoch.0.saturating_add(self.rng.pick(&[0, 0, 0, 0, 1, -1])).max(0));
         let after = |sequence, by| sequence_after(sequence, by, log.config().sequence_max);
         let next = known.batches().last().map_or(0, |last| after(last.last_sequence, 1));
         let (sequence, count) = if !known.batches().is_empty() && self.rng.chance(1, 3) {
-            let sent = self.one(known.batches());
-            (sent.first_sequence, sent.last - sent.base + self.one(&[1, 1, 1, 2]))
+            let sent = self.rng.pick(known.batches());
+            (sent.first_sequence, sent.last - sent.base + self.rng.pick(&[1, 1, 1, 2]))
         } else {
-            (self.one(&[next, next, next, after(next, 1), after(next, -1), 0]), count)
+            (self.rng.pick(&[next, next, next, after(next, 1), after(next, -1), 0]), count)
         };
         (Some(Sender { id, epoch, sequence }), count)
     }

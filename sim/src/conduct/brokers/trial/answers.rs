@@ -17,14 +17,14 @@ use super::Trial;
 impl Trial {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the controller refuses the others")]
     pub(super) fn answer(&mut self, request: &Request) -> Option<Response> {
-        let error = self.one(&[ErrorCode::None, ErrorCode::None, ErrorCode::NotController]);
+        let error = self.rng.pick(&[ErrorCode::None, ErrorCode::None, ErrorCode::NotController]);
         Some(match request {
             Request::Fetch(fetch) => self.failed_fetch(fetch),
             Request::AddPartitionsToTxn(add) => self.added(add),
             Request::WriteTxnMarkers(write) => self.written(write),
             Request::BrokerRegistration(_) => {
                 // The metadata has no registration with either.
-                let epoch = BrokerEpoch(self.one(&[-2, 0, i64::MAX]));
+                let epoch = BrokerEpoch(self.rng.pick(&[-2, 0, i64::MAX]));
                 Response::BrokerRegistration(BrokerRegistrationResponse { error, epoch })
             }
             Request::BrokerHeartbeat(_) => Response::BrokerHeartbeat(BrokerHeartbeatResponse {
@@ -34,12 +34,13 @@ impl Trial {
                 should_shutdown: self.rng.chance(1, 2),
             }),
             Request::AllocateProducerIds(_) => {
-                let (first, count) = self.one(&[(0, 1), (1 << 40, 2), (1 << 40, 0), (-1, 2)]);
+                let (first, count) = self.rng.pick(&[(0, 1), (1 << 40, 2), (1 << 40, 0), (-1, 2)]);
                 let first = ProducerId(first);
                 Response::AllocateProducerIds(AllocateProducerIdsResponse { error, first, count })
             }
             _ => {
-                let error = self.one(&[ErrorCode::NotController, ErrorCode::UnknownServerError]);
+                let error =
+                    self.rng.pick(&[ErrorCode::NotController, ErrorCode::UnknownServerError]);
                 refusal::controlled(request, error)?
             }
         })
@@ -65,8 +66,8 @@ impl Trial {
         let mut transactions = Vec::new();
         for added in &request.transactions {
             let outcomes = added.partitions.iter().map(|(topic, partition)| {
-                let error = self.one(&refusals);
-                (topic.clone(), *partition, self.one(&[error, ErrorCode::None]))
+                let error = self.rng.pick(&refusals);
+                (topic.clone(), *partition, self.rng.pick(&[error, ErrorCode::None]))
             });
             transactions.push((added.transactional_id.clone(), outcomes.collect()));
         }
@@ -84,7 +85,7 @@ impl Trial {
         ];
         let lacks = self.rng.chance(1, 4);
         let markers = request.markers.iter().skip(usize::from(lacks)).map(|marker| {
-            let error = self.one(&errors);
+            let error = self.rng.pick(&errors);
             let partitions = marker.partitions.iter().map(|it| (it.0.clone(), it.1, error));
             WrittenMarker { producer_id: marker.producer_id, partitions: partitions.collect() }
         });

@@ -99,12 +99,8 @@ pub fn try_on_copy(server: &Server, at: Moment<'_>, court: &mut Court<'_>) {
 }
 
 impl Trial {
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     fn any<T: Clone>(&mut self, of: &[T]) -> Option<T> {
-        (!of.is_empty()).then(|| self.one(of))
+        (!of.is_empty()).then(|| self.rng.pick(of))
     }
 
     /// Numbers of connections and calls count down, and those of the run count up.
@@ -113,7 +109,7 @@ impl Trial {
         let is_leaving = self.theme == Theme::Shutdown;
         let input = match self.rng.below(16) {
             0..=2 if is_leaving => {
-                let op = Arc::new(self.one(&[Op::Close, Op::Close, Op::Close, Op::Flush]));
+                let op = Arc::new(self.rng.pick(&[Op::Close, Op::Close, Op::Close, Op::Flush]));
                 Some(Input::Call { call: CallId(number), op })
             }
             3..=5 if is_leaving => self.disk(),
@@ -129,7 +125,7 @@ impl Trial {
                 self.any(&all).map(|conn| Input::Closed { conn })
             }
             13 => {
-                let time = self.one(&[PAUSE, PAUSE / 100, PAUSE / 100]);
+                let time = self.rng.pick(&[PAUSE, PAUSE / 100, PAUSE / 100]);
                 self.pass(time);
                 Some(Input::Wake)
             }
@@ -151,9 +147,11 @@ impl Trial {
         if self.rng.chance(1, 16) {
             let log = self.broker.replicas().next().map(|(_, own)| own.log().id());
             let file = FileKey::HighWatermarks;
-            return self.one(&[log.map(|log| Input::Lost { log }), Some(Input::LostFile { file })]);
+            return self
+                .rng
+                .pick(&[log.map(|log| Input::Lost { log }), Some(Input::LostFile { file })]);
         } else if shutdown.is_marking() {
-            let file = self.one(&[FileKey::CleanShutdown, FileKey::HighWatermarks]);
+            let file = self.rng.pick(&[FileKey::CleanShutdown, FileKey::HighWatermarks]);
             return Some(Input::Saved { file });
         }
         shutdown.flushes.first().map(|(log, upto)| Input::Flushed { log: *log, upto: *upto })

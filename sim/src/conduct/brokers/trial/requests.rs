@@ -42,7 +42,7 @@ impl Trial {
             }),
             2 => Request::DescribeQuorum(DescribeQuorumRequest),
             3 => {
-                let kind = self.one(&[CoordinatorKind::Group, CoordinatorKind::Transaction]);
+                let kind = self.rng.pick(&[CoordinatorKind::Group, CoordinatorKind::Transaction]);
                 let keys = vec!["stray".into()];
                 Request::FindCoordinator(FindCoordinatorRequest { kind: Some(kind), keys })
             }
@@ -65,8 +65,8 @@ impl Trial {
 
     fn session(&mut self) -> (ProducerId, ProducerEpoch, TransactionVersion) {
         let producer = PRODUCERS[usize::from(self.rng.chance(1, 4))];
-        let version = self.one(&[TransactionVersion::V1, TransactionVersion::V2]);
-        (producer, ProducerEpoch(self.one(&[1, 1, 2])), version)
+        let version = self.rng.pick(&[TransactionVersion::V1, TransactionVersion::V2]);
+        (producer, ProducerEpoch(self.rng.pick(&[1, 1, 2])), version)
     }
 
     /// The first batches of a transaction.

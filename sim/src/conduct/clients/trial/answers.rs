@@ -67,7 +67,7 @@ impl Brokers {
         Brokers {
             nodes: model.view.brokers.clone().into_iter().collect(),
             topics: real.into_iter().chain(["made-up".into()]).collect(),
-            odds: double.any(&[4, 8, 24]),
+            odds: double.rng.pick(&[4, 8, 24]),
         }
     }
 
@@ -112,7 +112,7 @@ impl Dice<'_> {
     }
 
     fn error(&mut self, of: &[E]) -> E {
-        if self.is_odd() { self.double.any(of) } else { E::None }
+        if self.is_odd() { self.double.rng.pick(of) } else { E::None }
     }
 
     fn node(&mut self) -> NodeId {
@@ -133,7 +133,7 @@ impl Dice<'_> {
 
     fn cut(&mut self, bytes: Bytes) -> Bytes {
         let lengths = [0, bytes.len() / 2, bytes.len() - 1];
-        if self.is_odd() { bytes.slice(..self.double.any(&lengths)) } else { bytes }
+        if self.is_odd() { bytes.slice(..self.double.rng.pick(&lengths)) } else { bytes }
     }
 
     /// An odd topic was made anew.
@@ -154,7 +154,7 @@ impl Dice<'_> {
 
     fn near(&mut self, epoch: LeaderEpoch) -> LeaderEpoch {
         let others = [-1, epoch.0.max(0) - 1, epoch.0.saturating_add(1), epoch.0.saturating_add(1)];
-        LeaderEpoch(if self.is_odd() { self.double.any(&others) } else { epoch.0.max(0) })
+        LeaderEpoch(if self.is_odd() { self.double.rng.pick(&others) } else { epoch.0.max(0) })
     }
 
     fn metadata(&mut self, answer: &mut MetadataResponse) {
@@ -182,7 +182,7 @@ impl Dice<'_> {
                 });
             }
             if let Some(last) = topic.partitions.last_mut().filter(|_| self.is_odd()) {
-                last.partition = 2 * last.partition + self.double.any(&[1, 2]);
+                last.partition = 2 * last.partition + self.double.rng.pick(&[1, 2]);
             }
             topic.partitions.truncate(8);
             self.spoil(&mut topic.partitions);
@@ -198,11 +198,12 @@ impl Dice<'_> {
                 answer.assignment = self.cut(bytes);
             }
             (_, Response::Heartbeat(answer)) if answer.error.is_ok() => {
-                answer.error = self.double.any(&[E::None, E::None, E::RebalanceInProgress]);
+                answer.error = self.double.rng.pick(&[E::None, E::None, E::RebalanceInProgress]);
             }
             (Request::ConsumerGroupHeartbeat(beat), Response::ConsumerGroupHeartbeat(answer)) => {
-                answer.member_epoch = (beat.member_epoch + self.double.any(&[0, 1])).max(1);
-                answer.heartbeat_interval = Duration::from_millis(self.double.any(&[0, 200, 200]));
+                answer.member_epoch = (beat.member_epoch + self.double.rng.pick(&[0, 1])).max(1);
+                answer.heartbeat_interval =
+                    Duration::from_millis(self.double.rng.pick(&[0, 200, 200]));
                 let topics = self.double.some(&self.brokers.topics);
                 let mut all: Vec<_> =
                     topics.iter().map(|it| (self.id(it), self.double.some(&[0, 1, 2]))).collect();
@@ -212,18 +213,18 @@ impl Dice<'_> {
             }
             (Request::OffsetCommit(commit), Response::OffsetCommit(answer)) => {
                 if commit.committer.generation != self.model.member.generation {
-                    let error = self.double.any(&[E::StaleMemberEpoch, E::IllegalGeneration]);
+                    let error = self.double.rng.pick(&[E::StaleMemberEpoch, E::IllegalGeneration]);
                     answer.partitions.iter_mut().for_each(|it| it.2 = error);
                 }
                 if let Some(last) = answer.partitions.last_mut().filter(|_| self.is_odd()) {
-                    last.2 = self.double.any(&OF_TOPIC);
+                    last.2 = self.double.rng.pick(&OF_TOPIC);
                 }
                 self.spoil(&mut answer.partitions);
             }
             (_, Response::OffsetFetch(answer)) => {
                 let partitions = &mut answer.groups[0].partitions;
                 for it in partitions.iter_mut() {
-                    it.offset = self.double.any(&[Offset::NONE, Offset(2), Offset(4)]);
+                    it.offset = self.double.rng.pick(&[Offset::NONE, Offset(2), Offset(4)]);
                     it.leader_epoch = self.epoch(&it.topic, it.partition);
                 }
                 if let Some(last) = partitions.last_mut() {
@@ -241,26 +242,28 @@ impl Dice<'_> {
         if join.member.is_empty() && self.double.rng.chance(1, 2) {
             answer.error = E::MemberIdRequired;
         }
-        answer.generation = self.model.member.generation.max(-1) + self.double.any(&[1, 1, 1, 2]);
+        answer.generation =
+            self.model.member.generation.max(-1) + self.double.rng.pick(&[1, 1, 1, 2]);
         answer.protocol = Some(self.model.member.assignor().into());
         answer.protocol.take_if(|_| self.is_odd() && self.double.rng.chance(1, 4));
         answer.skip_assignment = self.is_odd();
         if self.double.rng.chance(1, 4) {
-            answer.leader = self.double.any(&["", "other"]).into();
+            answer.leader = self.double.rng.pick(&["", "other"]).into();
             return;
         }
         answer.leader = answer.member.clone();
         for name in ["a", "b", "x", "y"].into_iter().skip(self.double.rng.index(4)) {
             let (double, topics) = (&mut *self.double, &self.brokers.topics);
-            let had = (double.partitions(topics).into_iter().collect(), double.any(&[-1, 0, 1]));
+            let had =
+                (double.partitions(topics).into_iter().collect(), double.rng.pick(&[-1, 0, 1]));
             let subscription = Subscription {
                 topics: double.some(topics).into_iter().collect(),
                 memory: double.rng.chance(1, 2).then_some(had),
                 owned: double.partitions(topics).into_iter().collect(),
-                generation: double.any(&[-1, 0, 1]),
+                generation: double.rng.pick(&[-1, 0, 1]),
             };
             let instance = double.rng.chance(1, 3).then(|| name.into());
-            let subscription = subscription.write(double.any(&[0, 1, 2, 3]));
+            let subscription = subscription.write(double.rng.pick(&[0, 1, 2, 3]));
             let subscription = self.cut(subscription);
             answer.members.push(JoinedMember { member: name.into(), instance, subscription });
         }
@@ -281,7 +284,8 @@ impl Dice<'_> {
             (_, Response::ListOffsets(answer)) => {
                 for it in &mut answer.partitions {
                     it.error = self.error(&OF_LEADER);
-                    it.offset = self.double.any(&[Offset::NONE, Offset(0), Offset(2), Offset(4)]);
+                    it.offset =
+                        self.double.rng.pick(&[Offset::NONE, Offset(0), Offset(2), Offset(4)]);
                     it.leader_epoch = self.epoch(&it.topic, it.partition);
                 }
                 self.spoil(&mut answer.partitions);
@@ -289,7 +293,7 @@ impl Dice<'_> {
             (Request::OffsetForLeaderEpoch(asked), Response::OffsetForLeaderEpoch(answer)) => {
                 for (asked, it) in asked.partitions.iter().zip(&mut answer.partitions) {
                     it.error = self.error(&OF_LEADER);
-                    it.end_offset = Offset(self.double.any(&[-1, 2, 4, 4, 1 << 20, 1 << 20]));
+                    it.end_offset = Offset(self.double.rng.pick(&[-1, 2, 4, 4, 1 << 20, 1 << 20]));
                     it.leader_epoch = self.near(asked.leader_epoch);
                 }
                 self.spoil(&mut answer.partitions);
@@ -300,15 +304,17 @@ impl Dice<'_> {
 
     /// Batches of two producers. The first may begin, or even end, before that offset.
     fn records(&mut self, from: Offset, epoch: LeaderEpoch, answer: &mut FetchedPartition) {
-        let (mut next, mut chunk) = ((from.0 - self.double.any(&[0, 0, 1, 2])).max(0), Vec::new());
+        let (mut next, mut chunk) =
+            ((from.0 - self.double.rng.pick(&[0, 0, 1, 2])).max(0), Vec::new());
         for _ in 0..self.double.rng.index(5) {
-            let (id, count) = (ProducerId(self.double.any(&[1, 2])), self.double.any(&[1, 2, 3]));
+            let (id, count) =
+                (ProducerId(self.double.rng.pick(&[1, 2])), self.double.rng.pick(&[1, 2, 3]));
             let mut builder = Builder::new().producer(id, ProducerEpoch(0), 0);
             if self.double.rng.chance(2, 3) {
                 builder = builder.transactional();
             }
             for _ in 0..count {
-                builder.append(Timestamp(self.double.any(&[0, 1, 2])), None, Some(b"v"));
+                builder.append(Timestamp(self.double.rng.pick(&[0, 1, 2])), None, Some(b"v"));
             }
             if self.double.rng.chance(1, 4) {
                 answer

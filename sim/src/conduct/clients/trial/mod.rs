@@ -98,10 +98,6 @@ impl Double {
             (call == self.call).then_some(outcome)
         })
     }
-
-    fn any<T: Copy>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())]
-    }
 }
 
 /// An answer that has nothing but this code in each of its parts.

@@ -66,7 +66,7 @@ impl Double {
         } else if self.rng.chance(1, 48) {
             // As after a pause, what comes next comes late.
             let config = at.consumer;
-            let pause = self.any(&[config.heartbeat_interval, config.request_timeout]);
+            let pause = self.rng.pick(&[config.heartbeat_interval, config.request_timeout]);
             self.now.mono += pause;
         } else if flights.is_empty() && dial.is_none() || self.rng.chance(1, 8) {
             self.now.mono = self.now.mono.max(deadline);
@@ -78,8 +78,8 @@ impl Double {
                 Input::Closed { conn }
             };
         } else if !model.is_polled() && self.rng.chance(1, 3) {
-            let timeout = self.any(&[Duration::ZERO, Duration::from_secs(1)]);
-            let max_records = self.any(&[0, 1, 2, 9]);
+            let timeout = self.rng.pick(&[Duration::ZERO, Duration::from_secs(1)]);
+            let max_records = self.rng.pick(&[0, 1, 2, 9]);
             return self.calling(Op::Poll { max_records, timeout });
         } else if self.rng.chance(1, 6) {
             return self.calls(model, brokers);
@@ -100,7 +100,7 @@ impl Double {
         let own: Vec<&Partition> = model.partitions().collect();
         let (topic, partition) = match own.is_empty() || self.rng.chance(1, 8) {
             true => (brokers.topics[0].clone(), 0),
-            false => self.any(&own).clone(),
+            false => self.rng.pick(&own).clone(),
         };
         let op = match self.rng.index(32) {
             0 => Op::Close,
@@ -112,14 +112,15 @@ impl Double {
             12 => Op::Pause { topic, partition },
             13..15 => Op::Resume { topic, partition },
             15..20 => {
-                let (offset, time) = (Offset(self.any(&[-1, 0, 5])), SeekTo::Time(Timestamp(1)));
+                let (offset, time) =
+                    (Offset(self.rng.pick(&[-1, 0, 5])), SeekTo::Time(Timestamp(1)));
                 let all = [SeekTo::Earliest, SeekTo::Latest, SeekTo::Offset(offset), time, time];
-                Op::Seek { topic, partition, to: self.any(&all) }
+                Op::Seek { topic, partition, to: self.rng.pick(&all) }
             }
             20..24 => Op::Commit(None),
             24..28 => {
                 let leader_epoch =
-                    self.any(&[LeaderEpoch::NONE, LeaderEpoch::NONE, LeaderEpoch(0)]);
+                    self.rng.pick(&[LeaderEpoch::NONE, LeaderEpoch::NONE, LeaderEpoch(0)]);
                 let position = |(topic, partition): &Partition| {
                     let (topic, metadata) = (topic.clone(), Some("note".into()));
                     Position {

@@ -61,7 +61,7 @@ impl Double {
     pub fn meets_as_producer(mut self, flight: &Flight, model: &Producer, court: &mut Court<'_>) {
         let request = &*flight.request;
         if let Request::Produce(_) = request {
-            let error = self.any(&[E::InvalidRecord, E::DuplicateSequenceNumber]);
+            let error = self.rng.pick(&[E::InvalidRecord, E::DuplicateSequenceNumber]);
             let outcomes = self.is_refused(flight, error);
             // The batch is there, and nobody knows where.
             let is_sent = |it: &Outcome| matches!(it, Outcome::Sent { offset: Offset::NONE, .. });
@@ -73,20 +73,20 @@ impl Double {
         } else if let Request::FindCoordinator(find) = request
             && find.kind == Some(CoordinatorKind::Transaction)
         {
-            let error = self.any(&[E::TransactionalIdAuthorizationFailed, E::NotCoordinator]);
+            let error = self.rng.pick(&[E::TransactionalIdAuthorizationFailed, E::NotCoordinator]);
             self.transaction_fails(flight, error, false, court);
         } else if matches!(request, Request::InitProducerId(it) if it.transactional_id.is_some()) {
-            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            let error = self.rng.pick([OF_PRODUCER, OF_TRANSACTION].as_flattened());
             self.transaction_fails(flight, error, false, court);
         } else if let Request::AddPartitionsToTxn(_) = request {
-            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            let error = self.rng.pick([OF_PRODUCER, OF_TRANSACTION].as_flattened());
             self.transaction_fails(flight, error, !OF_PRODUCER.contains(&error), court);
         } else if let Request::EndTxn(end) = request {
             // A call that has timed out may be made again, and no other.
             let again = if end.commit { Op::CommitTransaction } else { Op::AbortTransaction };
             let is_right = self.refuses(again).is_some() == model.is_called();
             rule!(court, JustClient, is_right, "does not take one call at a time to end it");
-            let error = self.any([OF_PRODUCER, OF_TRANSACTION].as_flattened());
+            let error = self.rng.pick([OF_PRODUCER, OF_TRANSACTION].as_flattened());
             let may_abort = matches!(error, E::TransactionAbortable | E::UnknownProducerId);
             self.transaction_fails(flight, error, end.commit && may_abort, court);
         }

@@ -124,7 +124,7 @@ impl Walk<'_> {
             now.mono = now.mono.max(machine.deadline().unwrap_or(now.mono));
             return Input::Wake;
         }
-        let conn = self.double.any(&conns);
+        let conn = self.double.rng.pick(&conns);
         let first = self.requests.iter().position(|(other, ..)| *other == conn);
         let (_, correlation, request) = self.requests.remove(first.expect("it was just seen"));
         let Some(response) = self.answer(&request) else {
@@ -141,7 +141,7 @@ impl Walk<'_> {
             return of_store(request, double).map(|answer| Arc::new(Response::Store(answer)));
         }
         if double.rng.chance(1, 3) {
-            let error = double.any(errors(api)?);
+            let error = double.rng.pick(errors(api)?);
             return bare_answer(request, error).map(Arc::new);
         }
         if REMEMBERED.contains(&api) {
@@ -153,7 +153,7 @@ impl Walk<'_> {
         } else if let Response::OffsetFetch(answer) = &mut response {
             // As from a coordinator that was replaced, and has missed commits.
             for it in answer.groups.iter_mut().flat_map(|group| &mut group.partitions) {
-                it.offset = double.any(&[Offset::NONE, Offset::ZERO]);
+                it.offset = double.rng.pick(&[Offset::NONE, Offset::ZERO]);
             }
         } else if let (Request::EndTxn(end), Response::EndTxn(answer)) = (request, &mut response) {
             let epoch = ProducerEpoch(end.producer_epoch.0.checked_add(1)?);

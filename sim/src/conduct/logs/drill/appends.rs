@@ -14,7 +14,7 @@ use crate::conduct::logs::{Stored, sequence_after};
 impl Drill {
     pub(super) fn append(&mut self) -> Verdict {
         for _ in 0..=self.rng.index(self.burst) {
-            self.now.wall.0 += self.one(&[0, 1, 2, 3]);
+            self.now.wall.0 += self.rng.pick(&[0, 1, 2, 3]);
             let batch = self.draw_batch();
             self.append_one(&batch)?;
         }
@@ -68,7 +68,7 @@ impl Drill {
             let timestamp = if self.rng.chance(1, 8) { Timestamp::NONE } else { self.now.wall };
             return self.fill(Builder::new(), timestamp);
         }
-        let id = ProducerId(self.one(&[0, 1, 1, 1, 1, 2, 2]));
+        let id = ProducerId(self.rng.pick(&[0, 1, 1, 1, 1, 2, 2]));
         let known = self.log.producers().get(id).cloned();
         let is_open = known.as_ref().is_some_and(|it| it.transaction_start.is_some());
         let is_marker = self.rng.chance(1, if is_open { 3 } else { 12 });
@@ -84,14 +84,14 @@ impl Drill {
         if is_open || self.rng.chance(self.transactions, 4) {
             builder = builder.transactional();
         }
-        let timestamp = Timestamp(self.now.wall.0 - self.one(&[0, 0, 5]));
+        let timestamp = Timestamp(self.now.wall.0 - self.rng.pick(&[0, 0, 5]));
         self.fill(builder, timestamp)
     }
 
     fn fill(&mut self, mut builder: Builder, timestamp: Timestamp) -> Bytes {
-        for _ in 0..self.one(&[1, 1, 2, 3]) {
-            let key = self.one(&[b"a", b"b", b"c", b"d"]);
-            let value = self.one(&[None, Some(&b"v"[..]), Some(b"vw"), Some(b"vvvvv")]);
+        for _ in 0..self.rng.pick(&[1, 1, 2, 3]) {
+            let key = self.rng.pick(&[b"a", b"b", b"c", b"d"]);
+            let value = self.rng.pick(&[None, Some(&b"v"[..]), Some(b"vw"), Some(b"vvvvv")]);
             builder.append(timestamp, Some(key), value);
         }
         let batch = builder.build();

@@ -20,7 +20,9 @@ impl Drill {
 
     /// The time since then, or a moment more or less.
     fn age(&mut self, then: Timestamp) -> Duration {
-        Duration::from_millis((self.now.wall.0 - then.0 + self.one(&[-1, 0, 1])).unsigned_abs())
+        Duration::from_millis(
+            (self.now.wall.0 - then.0 + self.rng.pick(&[-1, 0, 1])).unsigned_abs(),
+        )
     }
 
     pub(super) fn trim(&mut self) -> Verdict {
@@ -32,15 +34,15 @@ impl Drill {
 
     pub(super) fn retain(&mut self) -> Verdict {
         use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
-        let cleanup_policy = self.one(&[Delete, Delete, Delete, CompactDelete, Compact, Keep]);
+        let cleanup_policy = self.rng.pick(&[Delete, Delete, Delete, CompactDelete, Compact, Keep]);
         let segments: Vec<_> = self.log.segments().copied().collect();
-        let (edge, committed) = (self.one(&segments), self.high_watermark());
+        let (edge, committed) = (self.rng.pick(&segments), self.high_watermark());
         let (mut retention, mut retention_bytes) = (None, None);
         if self.rng.chance(1, 2) {
             retention = Some(self.age(edge.max_timestamp));
         } else {
-            let from = self.one(&[edge.base, edge.base, edge.base, Offset::MAX]);
-            retention_bytes = Some(size(self.model.since(from)) + self.one(&[0, 0, 1]));
+            let from = self.rng.pick(&[edge.base, edge.base, edge.base, Offset::MAX]);
+            retention_bytes = Some(size(self.model.since(from)) + self.rng.pick(&[0, 0, 1]));
         }
         let topic = TopicConfig::clone(&self.topic());
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
@@ -54,7 +56,7 @@ impl Drill {
         let (was, usual) = (self.log.producers().clone(), self.log.config().producer_id_expiration);
         let mut times: Vec<Timestamp> = was.iter().map(|(_, it)| it.last_timestamp).collect();
         times.push(self.now.wall);
-        let then = self.one(&times);
+        let then = self.rng.pick(&times);
         let silence = self.age(then);
         self.set_policy(CleanupPolicy::Keep);
         self.log.expire_producers_after(silence);
@@ -71,7 +73,8 @@ impl Drill {
     /// It compacts what is sealed and stable, once.
     pub(super) fn compact(&mut self) -> Verdict {
         use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
-        let policy = self.one(&[Compact, Compact, Compact, Compact, CompactDelete, Delete, Keep]);
+        let policy =
+            self.rng.pick(&[Compact, Compact, Compact, Compact, CompactDelete, Delete, Keep]);
         self.set_policy(policy);
         self.committed = self.high_watermark();
         let unstable = self.log.producers().first_unstable(self.committed);

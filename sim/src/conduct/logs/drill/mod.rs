@@ -83,7 +83,7 @@ fn hold(number: u64) -> Verdict {
     let drawn = ALL.iter().enumerate().filter(|(at, _)| *at == 0 || drill.rng.chance(2, 3));
     let changes: Vec<_> = drawn.flat_map(|(_, it)| std::iter::repeat_n(it, it.1)).collect();
     for turn in 0..CHANGES {
-        let (words, _, change) = drill.one(&changes);
+        let (words, _, change) = drill.rng.pick(&changes);
         let verdict = change(&mut drill).and_then(|()| drill.compare()).and_then(|()| drill.ask());
         verdict.map_err(|what| {
             format!("is wrong about {what} after {words} (drill {number}, change {turn})")
@@ -130,17 +130,13 @@ impl Drill {
         }
     }
 
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     /// An offset of the log, or one next to where something begins or ends.
     fn offset(&mut self) -> Offset {
         let (start, end) = (self.model.start, self.model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         let segment = self.model.segments[self.rng.index(self.model.segments.len())];
-        let offset = self.one(&[start, end, end, segment, within, within]);
-        (offset + self.one(&[-1, 0, 0, 1])).max(Offset::ZERO)
+        let offset = self.rng.pick(&[start, end, end, segment, within, within]);
+        (offset + self.rng.pick(&[-1, 0, 0, 1])).max(Offset::ZERO)
     }
 
     /// A high watermark, which lies between two batches.

@@ -51,7 +51,7 @@ impl Drill {
     fn search(&mut self, from: Offset) -> Verdict {
         let near = self.offset();
         let near = self.model.since(near).first().map(|it| it.header);
-        let time = near.map_or(self.now.wall, |it| it.max_timestamp).0 + self.one(&[0, 0, 1]);
+        let time = near.map_or(self.now.wall, |it| it.max_timestamp).0 + self.rng.pick(&[0, 0, 1]);
         let (log, model) = (&self.log, &self.model);
         let find = |time, from: Offset| {
             let mut later = model.since(from.max(model.start)).iter().map(|it| it.header);

@@ -127,7 +127,7 @@ impl Drill {
     /// It begins again behind its end with the producers of its leader, or anywhere without.
     pub(super) fn reset(&mut self) -> Verdict {
         let (to, was) = match self.rng.chance(3, 4) {
-            true => (self.model.end + self.one(&[0, 1, 3]), self.log.producers().clone()),
+            true => (self.model.end + self.rng.pick(&[0, 1, 3]), self.log.producers().clone()),
             false => (self.offset(), Producers::default()),
         };
         let file = was.encode(self.log.end_point());
@@ -189,11 +189,11 @@ impl Drill {
 
     /// A file with a good checksum counts only if it is of this version and makes sense.
     fn refuses_nonsense(&mut self) -> Verdict {
-        let version = self.one(&[1, 1, 1, 2]);
+        let version = self.rng.pick(&[1, 1, 1, 2]);
         let file = |body: &[u8]| [&[version][..], &crc32c(body).to_be_bytes(), body].concat();
-        let (epoch, offset) = (self.one(&[0_i32, 1]), self.one(&[-1_i64, 0, 1]));
+        let (epoch, offset) = (self.rng.pick(&[0_i32, 1]), self.rng.pick(&[-1_i64, 0, 1]));
         let epochs = [&[0; 12][..], &epoch.to_be_bytes(), &offset.to_be_bytes()].concat();
-        let start = [&offset.to_be_bytes()[..], self.one(&[&[][..], &[], &[0]])].concat();
+        let start = [&offset.to_be_bytes()[..], self.rng.pick(&[&[][..], &[], &[0]])].concat();
         let are_read =
             [Epochs::decode(&file(&epochs)).is_some(), decode_offset(&file(&start)).is_some()];
         let are_good = [epoch > 0 && offset > 0, offset >= 0 && start.len() == 8];

@@ -50,7 +50,7 @@ impl Drill {
         use BrokerCompression::{Gzip, Lz4, Producer, Snappy, Uncompressed, Zstd};
         use TimestampType::{CreateTime, LogAppendTime};
         TopicConfig {
-            compression_type: self.one(&[
+            compression_type: self.rng.pick(&[
                 Producer,
                 Producer,
                 Uncompressed,
@@ -69,18 +69,18 @@ impl Drill {
     pub(super) fn validate(&mut self) -> Verdict {
         let (now, is_stamped) = (self.now, self.rng.chance(1, 3));
         let mut topic = self.draw_topic(is_stamped);
-        let (ahead, mut builder) = (self.one(&[-3, -2, 0, 0, 0, 0, 1, 2]), Builder::new());
-        for value in [&b"v"[..], self.one(&[&b"w"[..], &[b'w'; 40]])] {
+        let (ahead, mut builder) = (self.rng.pick(&[-3, -2, 0, 0, 0, 0, 1, 2]), Builder::new());
+        for value in [&b"v"[..], self.rng.pick(&[&b"w"[..], &[b'w'; 40]])] {
             builder.append(Timestamp(now.wall.0 + ahead), None, Some(value));
         }
         // It is in a transaction, and names no producer.
         let is_nameless = self.rng.chance(1, 16);
         let plain = if is_nameless { builder.transactional() } else { builder }.build();
         let header = BatchHeader::parse(&plain).expect("a good batch");
-        let source = self.one(&[Compression::None, Compression::Gzip, Compression::Lz4]);
+        let source = self.rng.pick(&[Compression::None, Compression::Gzip, Compression::Lz4]);
         let (mut records, is_numbered) = (plain[HEADER_BYTES..].to_vec(), self.rng.chance(3, 4));
         records[OFFSET_DELTA] = if is_numbered { 0 } else { 2 };
-        let claimed = header.with_times(self.one(&[header.max_timestamp, now.wall]), false);
+        let claimed = header.with_times(self.rng.pick(&[header.max_timestamp, now.wall]), false);
         let sent = packed(&claimed, source, CLIENT_LEVEL, &records);
 
         let (how, level) = target(&topic, source);
@@ -91,7 +91,8 @@ impl Drill {
         let stored = packed(&header, how, level, &plain[HEADER_BYTES..]);
         let sizes = [&sent, &stored].map(|it| u32::try_from(it.len()).unwrap_or(u32::MAX));
         let limits = [1 << 20, 1 << 20, 1 << 20, sizes[0], sizes[0] - 1, sizes[1], sizes[1] - 1];
-        (topic.max_message_bytes, topic.segment_bytes) = (self.one(&limits), self.one(&limits));
+        (topic.max_message_bytes, topic.segment_bytes) =
+            (self.rng.pick(&limits), self.rng.pick(&limits));
         let causes = [
             (sizes[0] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (is_nameless, ErrorCode::InvalidRecord),

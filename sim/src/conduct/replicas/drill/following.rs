@@ -50,8 +50,8 @@ impl Drill {
         let is_elected = must_follow || stage.rng.chance(2, 3);
         stage.state.partition_epoch.0 += 1;
         if is_elected {
-            stage.state.leader_epoch.0 += stage.one(&[1, 2]);
-            stage.state.leader = stage.one(&[OTHERS[0], OTHERS[0], OTHERS[1], NodeId::NONE]);
+            stage.state.leader_epoch.0 += stage.rng.pick(&[1, 2]);
+            stage.state.leader = stage.rng.pick(&[OTHERS[0], OTHERS[0], OTHERS[1], NodeId::NONE]);
         }
         let third = if stage.rng.chance(7, 8) { ME } else { OTHERS[2] };
         stage.state.replicas = [OTHERS[0], OTHERS[1], third].into();
@@ -82,14 +82,14 @@ impl Drill {
 
     fn offset(&mut self) -> Offset {
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
-        let offset = self.stage.one(&[start, self.high_watermark, end, end]);
-        (offset + self.stage.one(&[-2, -1, 0, 0, 1, 2])).max(Offset::ZERO)
+        let offset = self.stage.rng.pick(&[start, self.high_watermark, end, end]);
+        (offset + self.stage.rng.pick(&[-2, -1, 0, 0, 1, 2])).max(Offset::ZERO)
     }
 
     fn epoch(&mut self) -> LeaderEpoch {
         let (last, present) = (self.log.last_epoch().0.max(1), self.stage.state.leader_epoch.0);
-        let usual = self.stage.one(&[last, present]);
-        LeaderEpoch(usual + self.stage.one(&[-1, 0, 0, 0, 0, 1]))
+        let usual = self.stage.rng.pick(&[last, present]);
+        LeaderEpoch(usual + self.stage.rng.pick(&[-1, 0, 0, 0, 0, 1]))
     }
 
     fn fetch(&mut self) -> Verdict {

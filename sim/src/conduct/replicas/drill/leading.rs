@@ -112,7 +112,7 @@ impl Drill {
         let (end, stage) = (self.end(), &mut self.stage);
         let is_elected = is_first || stage.rng.chance(1, 4);
         if is_elected || stage.rng.chance(1, 2) {
-            let others = &OTHERS[..stage.one(&[0, 1, 2, 2, 2, 2, 3, 3])];
+            let others = &OTHERS[..stage.rng.pick(&[0, 1, 2, 2, 2, 2, 3, 3])];
             let in_sync = others.iter().copied().filter(|_| stage.rng.chance(1, 2));
             stage.state.isr = in_sync.chain([ME]).collect();
             stage.state.replicas = others.iter().copied().chain([ME]).collect();
@@ -137,7 +137,7 @@ impl Drill {
     }
 
     fn change_broker(&mut self) {
-        let (node, change) = (self.stage.one(&OTHERS), self.stage.rng.below(4));
+        let (node, change) = (self.stage.rng.pick(&OTHERS), self.stage.rng.below(4));
         let broker = self.stage.world.image.brokers.get_mut(&node).expect("all are registered");
         (broker.fenced, broker.in_controlled_shutdown) = (change == 0, change == 1);
         broker.epoch.0 += i64::from(change == 2);
@@ -169,16 +169,20 @@ impl Drill {
     }
 
     fn fetch(&mut self) -> Verdict {
-        let (node, leader_end) = (self.stage.one(&OTHERS), self.end());
+        let (node, leader_end) = (self.stage.rng.pick(&OTHERS), self.end());
         let Some(follower) = self.followers.get_mut(&node) else { return Ok(()) };
         let (stage, mark) = (&mut self.stage, self.high_watermark);
         let had = follower.last.map_or(leader_end, |last| last.leader_end);
-        let end = stage.one(&[leader_end, leader_end, had, had, had + -1, mark, self.began + -1]);
-        let (end, start) = (end.max(Offset::ZERO), Offset(stage.one(&[0, 0, 0, 1])));
+        let end =
+            stage.rng.pick(&[leader_end, leader_end, had, had, had + -1, mark, self.began + -1]);
+        let (end, start) = (end.max(Offset::ZERO), Offset(stage.rng.pick(&[0, 0, 0, 1])));
         let registered = stage.world.image.brokers[&node].epoch;
         let newest = follower.last.map_or(registered, |last| last.life.max(registered));
-        let odd =
-            stage.one(&[BrokerEpoch::NONE, BrokerEpoch(newest.0 - 1), BrokerEpoch(newest.0 + 1)]);
+        let odd = stage.rng.pick(&[
+            BrokerEpoch::NONE,
+            BrokerEpoch(newest.0 - 1),
+            BrokerEpoch(newest.0 + 1),
+        ]);
         let life = if stage.rng.chance(1, 6) { odd } else { newest };
         let ask = FetchPartition {
             topic: TopicRef::Id(ID.topic),

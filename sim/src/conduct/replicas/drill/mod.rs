@@ -128,10 +128,6 @@ impl Stage {
         }
     }
 
-    fn one<T: Clone>(&mut self, of: &[T]) -> T {
-        of[self.rng.index(of.len())].clone()
-    }
-
     fn now(&self) -> Instant {
         self.world.now.mono
     }
@@ -139,7 +135,7 @@ impl Stage {
     /// Mostly whole beats pass, so that what is due is just due.
     fn pass(&mut self) {
         let moment = Duration::from_nanos(1);
-        let time = self.one(&[BEAT, BEAT, BEAT, BEAT, 2 * BEAT, BEAT - moment, moment]);
+        let time = self.rng.pick(&[BEAT, BEAT, BEAT, BEAT, 2 * BEAT, BEAT - moment, moment]);
         self.world.now.mono += time;
     }
 

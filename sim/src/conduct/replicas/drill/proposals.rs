@@ -94,8 +94,8 @@ impl Drill {
         let (stage, mut sent) = (&mut self.stage, proposal.request.clone());
         let (now, other) = (stage.now(), [ErrorCode::NotController, ErrorCode::RequestTimedOut]);
         let errors = [&[ErrorCode::None][..], &REFUSED, &UNANSWERED, &DECIDED, &other];
-        let errors = errors[stage.one(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
-        let error = stage.one(errors);
+        let errors = errors[stage.rng.pick(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
+        let error = stage.rng.pick(errors);
         let is_of_request = errors == UNANSWERED || (errors == other && stage.rng.chance(1, 2));
         let mut told = AlteredPartition {
             partition: ID,
