@@ -206,10 +206,40 @@ fn what_the_small_swarms_have_found_stays_mended() {
         ("transactions", 101_535),
         // The first batch of an unclean leader overlaps what a follower had kept.
         ("replicas", 400_178),
+        // A member is reset to deleted offsets; a static one misses a generation.
+        ("clients", 101_533),
+        ("store", 201_649),
+        // A leader has let a producer expire.
+        ("transactions", 7076),
     ] {
         let file = |folder| format!("{}/{folder}/swarm_{name}.toml", env!("CARGO_MANIFEST_DIR"));
         let kept = file("tests/swarms");
         let file = if Path::new(&kept).exists() { kept } else { file("scenarios") };
+        seedlog_sim::check(file.as_str(), seed..seed + 1);
+    }
+}
+
+/// The same for the swarms as they are today.
+#[test]
+fn what_the_present_swarms_have_found_stays_mended() {
+    for (name, seed) in [
+        // The first batch of a session is split.
+        ("swarm_clients", 500_137),
+        // The log of transactions loses that a partition was added.
+        ("swarm_transactions", 510_023),
+        // A group is deleted, and begins anew with the same members.
+        ("swarm_applications", 510_259),
+        ("swarm_store", 501_457),
+        // An unclean election loses the offsets of a ledger.
+        ("swarm_applications", 610_240),
+        // A power loss undoes a truncation below the saved high watermark.
+        ("swarm_mixed_groups", 610_001),
+        // A power loss brings back deleted batches with the gaps of a compaction.
+        ("swarm_replicas", 600_458),
+        // A topic is deleted while its broker shuts down.
+        ("swarm", 510_834),
+    ] {
+        let file = format!("{}/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         seedlog_sim::check(file.as_str(), seed..seed + 1);
     }
 }
