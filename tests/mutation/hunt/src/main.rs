@@ -75,7 +75,7 @@ struct Sweep {
     #[arg(long, default_value_t = 72)]
     each: usize,
     /// Draws the sample.
-    #[arg(long, default_value_t = 4)]
+    #[arg(long, default_value_t = 5)]
     seed: u64,
     /// The budget of each mistake.
     #[arg(long, default_value_t = 3_500_000)]
