@@ -236,6 +236,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_mixed_groups", 610_001),
         // A power loss brings back deleted batches with the gaps of a compaction.
         ("swarm_replicas", 600_458),
+        // A high watermark rises in the step that saves it, and is truncated to what was saved.
+        ("swarm_replicas", 810_373),
         // A topic is deleted while its broker shuts down.
         ("swarm", 510_834),
     ] {

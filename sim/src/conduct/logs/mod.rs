@@ -171,8 +171,9 @@ impl Logs {
                 self.compacted.remove(log);
                 self.histories.remove(log);
             }
-            Effect::Save { file: FileKey::HighWatermarks, .. } => {
-                self.checkpoints = (self.checkpoints.0 + 1, Some(high_watermarks(broker)));
+            // They may move later in the same step.
+            Effect::Save { file: FileKey::HighWatermarks, value } => {
+                self.checkpoints = (self.checkpoints.0 + 1, Some(saved_high_watermarks(value)));
             }
             Effect::Save { file: FileKey::CleanShutdown, .. } => {
                 let is_clean = broker.replicas().map(|(_, own)| own.log()).all(|log| {
@@ -238,6 +239,12 @@ fn log_of(effect: &Effect) -> Option<LogId> {
 
 fn high_watermarks(broker: &Broker) -> i64 {
     broker.replicas().map(|(_, own)| own.high_watermark().0).sum()
+}
+
+/// The same sum in a checkpoint, whose lines are a topic, a partition and an offset.
+fn saved_high_watermarks(checkpoint: &[u8]) -> i64 {
+    let text = String::from_utf8_lossy(checkpoint);
+    text.lines().filter_map(|line| line.split(' ').nth(2)?.parse::<i64>().ok()).sum()
 }
 
 /// Once a log is open, only its leader's answer truncates it.
