@@ -105,7 +105,7 @@ impl Walk<'_> {
         let model = &self.twin.model;
         let (start, end) = (model.start, model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
-        let segment = model.segments[self.rng.index(model.segments.len())];
+        let segment = self.rng.pick(&model.segments);
         let offset = self.rng.pick(&[start, end, end, end, segment, within, within]);
         (offset + self.rng.pick(&[-1, 0, 0, 0, 1])).max(Offset::ZERO)
     }

@@ -82,10 +82,10 @@ fn draw(sent: &AlterPartition, own: &Replica, rng: &mut Rng) -> (AlteredPartitio
     let others = [ErrorCode::NotController, ErrorCode::StaleBrokerEpoch];
     let kinds =
         [&UNANSWERED[..], &UNANSWERED, &REFUSED, &REFUSED, &DECIDED, &[ErrorCode::None], &others];
-    let errors = kinds[rng.index(kinds.len())];
+    let errors = rng.pick(&kinds);
     let mut told = AlteredPartition {
         partition: sent.partition,
-        error: errors[rng.index(errors.len())],
+        error: rng.pick(errors),
         leader: own.leader(),
         leader_epoch: sent.leader_epoch,
         partition_epoch: sent.partition_epoch,

@@ -134,7 +134,7 @@ impl Drill {
     fn offset(&mut self) -> Offset {
         let (start, end) = (self.model.start, self.model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
-        let segment = self.model.segments[self.rng.index(self.model.segments.len())];
+        let segment = self.rng.pick(&self.model.segments);
         let offset = self.rng.pick(&[start, end, end, segment, within, within]);
         (offset + self.rng.pick(&[-1, 0, 0, 1])).max(Offset::ZERO)
     }
