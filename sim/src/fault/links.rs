@@ -50,7 +50,7 @@ impl Survivors<'_> {
                     |process: &ProcessId| !inside.contains(process) && !away.contains(process);
                 let all: Vec<ProcessId> = cluster.all(role).filter(is_left).collect();
                 if !all.is_empty() {
-                    inside.push(all[rng.index(all.len())]);
+                    inside.push(rng.pick(&all));
                 }
             }
         }
@@ -88,7 +88,7 @@ impl Survivors<'_> {
     pub(super) fn strand(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.target(source).filter(|process| self.may_be_away(*process))?;
         let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
-        let others = &others[source.rng.index(others.len())];
+        let others = source.rng.pick(&others);
         let link =
             |act| vec![Action::Link(act, self.view.cluster.only(process), others.clone(), true)];
         Some(PlannedFault {
@@ -108,7 +108,7 @@ impl Survivors<'_> {
             return None;
         }
         let rng = &mut source.rng;
-        let to = peers[rng.index(peers.len())];
+        let to = rng.pick(&peers);
         let (from, to) = (self.view.cluster.only(from), self.view.cluster.only(to));
         let (from, to) = if rng.chance(1, 2) { (from, to) } else { (to, from) };
         Some(PlannedFault {

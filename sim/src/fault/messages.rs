@@ -64,7 +64,7 @@ impl Survivors<'_> {
         let Source { settings, rng, .. } = source;
         let apis =
             if settings.apis.is_empty() { &spoken(self.view.scenario) } else { &settings.apis };
-        let api = Some(apis[rng.index(apis.len())]);
+        let api = Some(rng.pick(apis));
         let kind = if rng.chance(1, 2) { MessageKind::Request } else { MessageKind::Response };
         let (name, count) = (format!("late{number}"), 1 + rng.below(3));
         let in_order = settings.kind == FaultKind::Hold;

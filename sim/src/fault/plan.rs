@@ -101,7 +101,7 @@ impl Survivors<'_> {
                 && !self.faults.is_affected(*process)
         };
         let well: Vec<ProcessId> = all.into_iter().filter(is_well).collect();
-        (!well.is_empty()).then(|| well[source.rng.index(well.len())])
+        (!well.is_empty()).then(|| source.rng.pick(&well))
     }
 
     pub(super) fn random_partition(&self, source: &mut Source) -> Option<Part> {
@@ -110,7 +110,7 @@ impl Survivors<'_> {
             [] => self.view.partitions(),
             topics => topics.iter().flat_map(|topic| self.view.partitions_of(topic)).collect(),
         };
-        (!parts.is_empty()).then(|| parts[rng.index(parts.len())].clone())
+        (!parts.is_empty()).then(|| rng.pick(&parts))
     }
 
     /// Stops or pauses one process, for a time or for good.
@@ -142,7 +142,7 @@ impl Survivors<'_> {
                 Unflushed::Kept,
                 Unflushed::Torn,
             ];
-            Action::Power(group.clone(), unflushed[source.rng.index(unflushed.len())])
+            Action::Power(group.clone(), source.rng.pick(&unflushed))
         } else {
             Action::Process(begin, group.clone())
         };

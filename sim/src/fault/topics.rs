@@ -118,7 +118,7 @@ impl Survivors<'_> {
         match rng.below(4) {
             0 => ("retention.ms", (500 + rng.below(10_000)).to_string()),
             1 => ("retention.bytes", (1_000 + rng.below(50_000)).to_string()),
-            _ => ("cleanup.policy", policies[rng.index(policies.len())].to_owned()),
+            _ => ("cleanup.policy", rng.pick(policies).to_owned()),
         }
     }
 

@@ -66,7 +66,7 @@ impl Whims {
         if !self.strikes(now) || self.undo.is_some() {
             return self.undo.take();
         }
-        let (topic, partition) = all[self.rng.index(all.len())].clone();
+        let (topic, partition) = self.rng.pick(all);
         Some(match self.rng.index(6) {
             0 => Op::Seek { topic, partition, to: SeekTo::Offset(Offset(-2)) },
             1 => Op::Poll { max_records: 0, timeout: Duration::ZERO },
@@ -88,7 +88,7 @@ impl Whims {
         }
         self.undo.take().or_else(|| {
             self.undo = Some(Op::Subscribe(topics.to_vec()));
-            Some(Op::Subscribe(vec![topics[self.rng.index(topics.len())].clone()]))
+            Some(Op::Subscribe(vec![self.rng.pick(topics)]))
         })
     }
 }

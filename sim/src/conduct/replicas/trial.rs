@@ -72,7 +72,7 @@ pub fn answer(
         } else if UNANSWERED.contains(&error) {
             lost = Some(now);
         }
-        ctx.now.mono += [MOMENT, timeout, timeout][rng.index(3)];
+        ctx.now.mono += rng.pick(&[MOMENT, timeout, timeout]);
     }
     Ok(())
 }
@@ -92,7 +92,7 @@ fn draw(sent: &AlterPartition, own: &Replica, rng: &mut Rng) -> (AlteredPartitio
         isr: sent.new_isr.iter().map(|(node, _)| *node).collect(),
         recovery: sent.recovery,
     };
-    told.partition_epoch.0 += [-1, 0, 1, 1][rng.index(4)];
+    told.partition_epoch.0 += rng.pick(&[-1, 0, 1, 1]);
     told.leader_epoch.0 += i32::from(rng.chance(1, 4));
     (told, errors == UNANSWERED || (errors == others && rng.chance(1, 2)))
 }

@@ -100,14 +100,14 @@ impl Drill {
     fn new(number: u64) -> Self {
         let mut rng = Rng::from_number(number);
         let topic = TopicConfig {
-            segment_bytes: [250, 400, 1 << 20][rng.index(3)],
-            segment_records: [4, 9, 60][rng.index(3)],
-            segment_age: Duration::from_millis([8, 1_000][rng.index(2)]),
-            flush_messages: [1, 5, i64::MAX][rng.index(3)],
+            segment_bytes: rng.pick(&[250, 400, 1 << 20]),
+            segment_records: rng.pick(&[4, 9, 60]),
+            segment_age: Duration::from_millis(rng.pick(&[8, 1_000])),
+            flush_messages: rng.pick(&[1, 5, i64::MAX]),
             delete_retention: Duration::from_millis(10),
             ..TopicConfig::default()
         };
-        let (topic, sequence_max) = (Arc::new(topic), [23, i32::MAX][rng.index(2)]);
+        let (topic, sequence_max) = (Arc::new(topic), rng.pick(&[23, i32::MAX]));
         let config = LogConfig { topic, sequence_max, codecs: Some(CODECS), ..Default::default() };
         let name = LogName::Partition { topic: "drill".into(), id: PartitionId::default() };
         Drill {
@@ -125,7 +125,7 @@ impl Drill {
             memory: restarts::Memory::default(),
             is_anonymous: rng.chance(1, 4),
             transactions: rng.below(3),
-            burst: if rng.chance(1, 64) { 400 } else { [2, 4, 4, 16][rng.index(4)] },
+            burst: if rng.chance(1, 64) { 400 } else { rng.pick(&[2, 4, 4, 16]) },
             rng,
         }
     }

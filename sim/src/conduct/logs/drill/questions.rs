@@ -33,7 +33,7 @@ impl Drill {
         let (count, at_least_one) = (self.rng.index(4), self.rng.chance(1, 2));
         let later = self.model.since(from);
         let edge = size(&later[..count.min(later.len())]);
-        let limit = [edge, edge.saturating_sub(1), 1 << 30][self.rng.index(3)];
+        let limit = self.rng.pick(&[edge, edge.saturating_sub(1), 1 << 30]);
         let mut bytes = 0;
         let fit = later.iter().take_while(|it| {
             let is_forced = bytes == 0 && at_least_one;
@@ -63,7 +63,7 @@ impl Drill {
             && log.max_timestamp() == newest.and_then(|newest| find(newest, model.start));
         expect(is_found, "the offset of a time")?;
         let asked =
-            LeaderEpoch(near.map_or(0, |it| it.leader_epoch.0) + [-1, 0, 1][self.rng.index(3)]);
+            LeaderEpoch(near.map_or(0, |it| it.leader_epoch.0) + self.rng.pick(&[-1, 0, 1]));
         let (begun, later) =
             model.epochs.split_at(model.epochs.partition_point(|it| it.epoch <= asked));
         let due = match model.epochs.last() {

@@ -102,7 +102,7 @@ impl Stage {
         };
         let brokers = OTHERS.into_iter().chain([ME]).map(|node| (node, broker.clone())).collect();
         let image = Image { brokers, ..Image::default() };
-        let min_insync_replicas = [1, 2, 2, 3][rng.index(4)];
+        let min_insync_replicas = rng.pick(&[1, 2, 2, 3]);
         let topic = Arc::new(TopicConfig { min_insync_replicas, ..TopicConfig::default() });
         let name = Arc::new(LogName::Partition { topic: "drill".into(), id: ID });
         let log = LogConfig::new(topic, &config, Defects::NONE);
