@@ -69,7 +69,8 @@ pub enum Op {
     AbortTransaction,
     /// Admin: one request; the client finds the right broker, follows redirects and retries.
     Admin(Request),
-    /// Closes the client: a producer flushes first.
+    /// Closes the client. A producer flushes first. A consumer waits for its commits for one
+    /// request timeout; calls that are open then end with NETWORK_EXCEPTION.
     Close,
 }
 

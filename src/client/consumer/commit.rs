@@ -257,6 +257,14 @@ impl Group {
         }
     }
 
+    /// Ends all commits. One that is on its way may still have its effect.
+    pub(super) fn abandon_commits(&mut self, error: ErrorCode, out: &mut Effects) {
+        while let Some(first) = self.commits.front_mut() {
+            first.doubt |= first.in_flight;
+            self.end_commit(error, out);
+        }
+    }
+
     /// When the first commit needs a wake-up. One that is due waits for the member to join, and no
     /// timer can say when that is: so only its timeout counts.
     pub(super) fn commit_deadline(&self, now: Instant) -> Option<Instant> {

@@ -77,6 +77,12 @@ impl Group {
     pub fn is_closing(&self) -> bool {
         self.leaving.is_some_and(|leaving| leaving.closes)
     }
+
+    pub fn fail_lookups(&mut self, error: ErrorCode, out: &mut Effects) {
+        for lookup in self.lookups.drain(..) {
+            out.push(Effect::Return { call: lookup.call, outcome: Outcome::Failed(error) });
+        }
+    }
 }
 
 impl Consumer {
@@ -370,9 +376,7 @@ impl Consumer {
     /// No broker will coordinate this group, so every call that waits for a coordinator fails.
     fn no_coordinator(&mut self, now: Instant, error: ErrorCode, out: &mut Effects) {
         let Some(group) = &mut self.group else { return };
-        for lookup in group.lookups.drain(..) {
-            out.push(Effect::Return { call: lookup.call, outcome: Outcome::Failed(error) });
-        }
+        group.fail_lookups(error, out);
         self.answer_poll(now, Outcome::Failed(error), out);
     }
 

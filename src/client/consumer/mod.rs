@@ -272,6 +272,10 @@ impl Consumer {
             let outcome = Outcome::Polled(Arc::new([]));
             out.push(Effect::Return { call: poll.call, outcome });
         }
+        if let Some(group) = &mut self.group {
+            group.abandon_commits(ErrorCode::NetworkException, out);
+            group.fail_lookups(ErrorCode::NetworkException, out);
+        }
         self.slots.clear();
         self.network.shut_down(out);
         self.closed = true;

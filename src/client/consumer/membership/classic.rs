@@ -173,9 +173,10 @@ impl Classic {
     }
 
     /// [`super::Membership::shall_confirm`]: a heartbeat goes out at once, unless the last ones
-    /// have failed. A member without a generation holds nothing to confirm.
+    /// have failed, or the member is to join again: a group that rebalances confirms no heartbeat,
+    /// however often it is asked. A member without a generation holds nothing to confirm.
     pub fn shall_confirm(&mut self, now: Instant) -> bool {
-        if self.standing().is_ok() && self.beat.failures == 0 {
+        if self.standing().is_ok() && self.beat.failures == 0 && !self.rejoin {
             self.beat.at = self.beat.at.min(now);
         }
         self.generation >= 0

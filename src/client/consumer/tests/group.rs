@@ -547,6 +547,17 @@ fn a_new_coordinator_confirms_the_generation_before_it_is_asked_for_offsets() {
 }
 
 #[test]
+fn a_member_does_not_press_a_group_that_rebalances_for_a_confirmation() {
+    let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
+    coordinator_moves(&mut script);
+    script.call(6, Op::Committed(orders(&[0])));
+    let asked = asked_of(&mut script, is_beat);
+    script.answer(&asked, beaten(ErrorCode::RebalanceInProgress));
+    assert!(!is_asked(&script, is_beat), "{:?}", script.unanswered);
+    assert!(!is_asked(&script, is_offset_fetch), "{:?}", script.unanswered);
+}
+
+#[test]
 fn a_new_coordinator_is_told_what_a_member_holds_before_it_is_asked_for_offsets() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);

@@ -49,3 +49,21 @@ fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
         assert_eq!(names(&mut script, 2), expected);
     }
 }
+
+#[test]
+fn a_consumer_that_closes_answers_the_calls_that_are_open() {
+    let mut script = holding(member_with(settings(), None, Defects::NONE), "range", &[0]);
+    script.call(5, Op::Committed(orders(&[0])));
+    script.call(6, Op::Commit(None));
+    script.call(7, Op::Commit(None));
+    script.call(8, Op::Close);
+    script.pass(settings().request_timeout + secs(1));
+    let error = ErrorCode::NetworkException;
+    let outcomes = [
+        (6, Outcome::Unknown(error)),
+        (7, Outcome::Failed(error)),
+        (5, Outcome::Failed(error)),
+        (8, Outcome::Done),
+    ];
+    assert_eq!(script.take_returned(), outcomes);
+}

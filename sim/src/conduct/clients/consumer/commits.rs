@@ -90,6 +90,13 @@ impl Consumer {
         }
     }
 
+    pub(super) fn abandons_commits(&mut self, error: ErrorCode) {
+        while let Some(first) = self.commits.front_mut() {
+            first.is_in_doubt |= first.sent_by.is_some();
+            self.ends_commit(error);
+        }
+    }
+
     fn ends_commit(&mut self, error: ErrorCode) {
         let Some(Commit { call, is_in_doubt, .. }) = self.commits.pop_front() else { return };
         let failure = if is_in_doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) };

@@ -127,8 +127,11 @@ impl Consumer {
         let is_reached = own.is_reached;
         self.view.is_doubted |= !is_reached && is_due(self.next_due(Bound::Earliest), now);
         self.member.reports.has_strayed |= self.is_unconfirmed();
-        // It asks for the confirmation at once, unless its last heartbeat has failed.
-        if self.is_unconfirmed() && self.member.has_place() && self.member.beats.failures == 0 {
+        // It asks for the confirmation at once, unless its last heartbeat has failed, or its next
+        // round will bring one.
+        let awaits_round = self.member.is_classic() && self.member.round.must_rejoin;
+        let hurries = self.member.beats.failures == 0 && !awaits_round;
+        if self.is_unconfirmed() && self.member.has_place() && hurries {
             if is_reached && is_due(self.offsets_due(Bound::Latest), now) {
                 self.member.beats.is_due_by(now);
             } else if is_due(self.offsets_due(Bound::Earliest), now) {

@@ -163,6 +163,8 @@ impl Consumer {
 
     fn closes(&mut self) {
         self.ends_poll(Outcome::Polled(Arc::new([])));
+        self.abandons_commits(ErrorCode::NetworkException);
+        self.fails_lookups(Instant::FAR, ErrorCode::NetworkException);
         self.is_closed = true;
     }
 
