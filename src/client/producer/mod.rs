@@ -370,9 +370,7 @@ impl Producer {
             self.wake = None;
             return;
         }
-        let queues = &self.accumulator.queues;
-        let oldest = queues.iter().filter_map(|queue| queue.batches.front());
-        let expiry = oldest.map(|batch| batch.created + self.setup.config.delivery_timeout).min();
+        let expiry = self.next_expiry();
         let waiting = self.accumulator.waiting.front().map(|entry| entry.until);
         let network = self.network.deadline();
         self.wake = earliest([next_send, closes, expiry, waiting, network]);

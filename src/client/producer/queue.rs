@@ -138,6 +138,16 @@ impl Queue {
         is_free.then_some(numbered)
     }
 
+    /// The batch that expires first, with its index. That is the first one, unless failed batches
+    /// are brought forward.
+    pub fn oldest(&self, order: Order) -> Option<(usize, &Batch)> {
+        let mut batches = self.batches.iter().enumerate();
+        match order {
+            Order::Idempotent { .. } | Order::OneInFlight => batches.next(),
+            Order::Unordered => batches.min_by_key(|(_, batch)| batch.created),
+        }
+    }
+
     /// Moves a failed batch to the front. Gives its new index.
     pub fn bring_forward(&mut self, index: usize) -> usize {
         let batch = self.batches.remove(index).expect("the caller found it");

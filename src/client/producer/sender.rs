@@ -413,18 +413,16 @@ impl Producer {
 
     /// Gives up batches that are past their delivery timeout, in flight or not (KIP-91).
     pub(super) fn expire_batches(&mut self, now: Instant, out: &mut Effects) {
-        let timeout = self.setup.config.delivery_timeout;
+        let (timeout, order) = (self.setup.config.delivery_timeout, self.order());
         for index in 0..self.accumulator.queues.len() {
             let mut expired = false;
             loop {
                 let queue = &mut self.accumulator.queues[index];
-                match queue.batches.front_mut() {
-                    Some(batch) if batch.created + timeout <= now => {
-                        batch.doubt |= batch.is_in_flight();
-                    }
-                    Some(_) | None => break,
-                }
-                let batch = queue.given_up(0);
+                let late = queue.oldest(order).filter(|(_, batch)| batch.created + timeout <= now);
+                let Some((place, _)) = late else { break };
+                let batch = &mut queue.batches[place];
+                batch.doubt |= batch.is_in_flight();
+                let batch = queue.given_up(place);
                 self.give_up(&batch, ErrorCode::RequestTimedOut, out);
                 expired = true;
             }
@@ -433,6 +431,13 @@ impl Producer {
                 self.settle(index, out);
             }
         }
+    }
+
+    /// When the next batch reaches its delivery timeout.
+    pub(super) fn next_expiry(&self) -> Option<Instant> {
+        let order = self.order();
+        let oldest = self.accumulator.queues.iter().filter_map(|queue| queue.oldest(order));
+        oldest.map(|(_, batch)| batch.created + self.setup.config.delivery_timeout).min()
     }
 
     pub(super) fn give_up(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {

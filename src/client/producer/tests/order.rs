@@ -61,6 +61,19 @@ fn of_two_that_come_back_the_later_one_goes_first() {
     script.machine.check();
 }
 
+#[test]
+fn a_batch_expires_in_time_behind_a_later_one() {
+    let mut script = producer(ProducerConfig { request_timeout: secs(60), ..plain(5) }, &[(1, 3)]);
+    let first = send_value(&mut script, 1, "first");
+    script.pass(secs(9));
+    let second = send_value(&mut script, 2, "second");
+    script.answer(&first, no(ErrorCode::NotEnoughReplicas));
+    script.answer(&second, no(ErrorCode::NotEnoughReplicas));
+    script.pass(secs(1));
+    assert_eq!(script.returned, [(1, Outcome::Unknown(ErrorCode::RequestTimedOut))]);
+    script.machine.check();
+}
+
 /// Whether the second batch goes to the new leader while the first is on its way to the old one.
 fn overtakes(defects: Defects) -> bool {
     let mut script = producer_with(plain(1), defects, &[(1, 3)]);

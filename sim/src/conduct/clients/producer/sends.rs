@@ -224,8 +224,7 @@ impl Sends {
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         must!(turn, self.owed == 0, "does not tell its application of a send that was accepted");
         let config = turn.settings.producer;
-        // Without sequence numbers a later batch may get ahead, and then it expires first.
-        let oldest = self.sends.values().next().filter(|_| config.is_idempotent());
+        let oldest = self.sends.values().next();
         if let Some((at, _)) = oldest.and_then(|send| send.first) {
             turn.owes(at + config.delivery_timeout, "give a send up");
         }
