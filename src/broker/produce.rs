@@ -210,9 +210,23 @@ fn append_batch(
     if let Some(error) = verdicts.get(&id).filter(|error| !error.is_ok()) {
         return Err(*error);
     }
+    // While the request waited for other partitions, a marker may have ended the transaction in
+    // this one, or this one may have come here. The producer's next try makes the broker ask.
+    let was_left_out = !verdicts.is_empty() && !verdicts.contains_key(&id);
+    if was_left_out && replicas.get(id).leads() && begins_transaction(replicas, id, batch) {
+        return Err(ErrorCode::NotEnoughReplicas);
+    }
     let ctx = replicas.ctx();
     let appended = replicas.touch(id).append(&ctx, acks, batch, out)?;
     Ok((id, appended))
+}
+
+/// Whether the batch would be the first of its transaction in the partition.
+fn begins_transaction(replicas: &Replicas<'_>, id: PartitionId, batch: &Bytes) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|header| {
+        let session = (header.producer_id, header.producer_epoch);
+        header.is_transactional() && !is_enrolled(replicas, id, session)
+    })
 }
 
 /// The partition's high watermark or leadership has changed: answers the requests that waited for

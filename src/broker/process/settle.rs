@@ -176,6 +176,9 @@ impl Broker {
         }
         let resources = &mut Resources { replicas, ids: &mut errands.producer_ids };
         if changes.role {
+            if resources.replicas.get(id).leads() {
+                self.transactions.enrolments.began_to_lead(id);
+            }
             if kind_of(node.image(), id) == Some(CoordinatorKind::Transaction) {
                 self.transactions.forget_markers(id.partition);
             }

@@ -4,7 +4,7 @@
 //! Clients of version 1 add the partition themselves, and the broker only verifies that. For
 //! clients of version 2 the broker adds it. Meanwhile the client's request waits. If a marker
 //! reaches the partition during that time, the transaction has ended here, whatever the coordinator
-//! answers.
+//! answers. If the broker begins to lead the partition during that time, it cannot tell.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -52,6 +52,8 @@ struct Enrolment {
     partitions: BTreeSet<PartitionId>,
     /// Partitions that a marker has reached meanwhile.
     ended: BTreeSet<PartitionId>,
+    /// Partitions that this broker has begun to lead meanwhile.
+    newly_led: BTreeSet<PartitionId>,
     /// Until then the request is repeated after CONCURRENT_TRANSACTIONS.
     persists: Option<Instant>,
 }
@@ -96,6 +98,14 @@ impl Enrolments {
             if own == producer && ends && pending.partitions.contains(&id) {
                 pending.ended.insert(id);
             }
+        }
+    }
+
+    /// This broker begins to lead the partition. The leader before it may have written a marker
+    /// since the coordinator was asked, so the requests that wait have to be sent again.
+    pub(in crate::broker) fn began_to_lead(&mut self, id: PartitionId) {
+        for pending in self.0.iter_mut().filter(|pending| pending.partitions.contains(&id)) {
+            pending.newly_led.insert(id);
         }
     }
 }
@@ -145,6 +155,7 @@ impl Enrolments {
             version,
             partitions,
             ended: BTreeSet::new(),
+            newly_led: BTreeSet::new(),
             persists: adds.then(|| now + PERSISTENCE),
         };
         self.0.add(now, Some(now + PATIENCE), enrolment);
@@ -152,7 +163,7 @@ impl Enrolments {
 
     /// The coordinator has answered. Gives the client's request back, unless the broker has to ask
     /// again.
-    pub(super) fn answered(
+    pub(in crate::broker) fn answered(
         &mut self,
         now: Instant,
         image: &Image,
@@ -180,9 +191,11 @@ impl Enrolments {
             let own = results
                 .iter()
                 .find(|(name, partition, _)| Some(name) == topic && *partition == id.partition);
-            own.map_or(ErrorCode::UnknownTopicOrPartition, |(_, _, error)| {
-                refusal(*error, pending.version)
-            })
+            let error = own.map_or(ErrorCode::UnknownTopicOrPartition, |(_, _, error)| *error);
+            if error.is_ok() && pending.newly_led.contains(id) {
+                return ErrorCode::NotEnoughReplicas;
+            }
+            refusal(error, pending.version)
         };
         let verdicts = pending.partitions.iter().map(|id| (*id, verdict(id))).collect();
         Some(Enrolled { client: pending.client, request: pending.request, verdicts })

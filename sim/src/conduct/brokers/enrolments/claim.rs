@@ -43,6 +43,8 @@ pub struct Part {
     /// Whether a marker has ended the transaction there meanwhile; none if one was asked for, and
     /// may have been there already.
     pub is_ended: Option<bool>,
+    /// Whether the broker has begun to lead it meanwhile, and so may have missed a marker.
+    pub is_newly_led: bool,
     /// None until there is one, and if nobody can tell.
     pub verdict: Option<ErrorCode>,
 }
@@ -91,7 +93,13 @@ impl Claim {
         };
         writes.retain(|(_, id, session)| !is_open(broker, *id, *session));
         let (.., session) = *writes.first()?;
-        let part = |(place, id, _)| Part { id, place, is_ended: Some(false), verdict: None };
+        let part = |(place, id, _)| Part {
+            id,
+            place,
+            is_ended: Some(false),
+            is_newly_led: false,
+            verdict: None,
+        };
         Some(Claim {
             id: id.clone(),
             session,

@@ -1,6 +1,6 @@
 //! D11: a transaction's first write to a partition waits until its coordinator knows of the
 //! partition. It is refused if the coordinator refuses or cannot be reached, or if a marker has
-//! come meanwhile (KIP-890).
+//! come meanwhile, or may have come to another leader (KIP-890).
 
 mod claim;
 
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use seedlog::coordinator::shard_of;
 use seedlog::error::ErrorCode;
+use seedlog::event::Event;
 use seedlog::ids::Endpoint;
 use seedlog::machine::Effect;
 use seedlog::message::coordinator::CoordinatorKind;
@@ -71,6 +72,10 @@ impl Enrolment {
             self.claim.parts.iter_mut().for_each(|part| part.verdict = verdict);
             self.concludes(at);
         }
+        for note in at.step.notes() {
+            let Event::LeaderStarted { partition, .. } = note else { continue };
+            self.claim.parts.iter_mut().for_each(|part| part.is_newly_led |= part.id == *partition);
+        }
     }
 
     fn hears(&mut self, told: &AddPartitionsToTxnResponse, at: Moment<'_>) {
@@ -89,6 +94,7 @@ impl Enrolment {
             let error = own.map_or(ErrorCode::UnknownTopicOrPartition, |it| it.2);
             part.verdict = part.is_ended.map(|is_ended| match is_ended {
                 true => ErrorCode::InvalidTxnState,
+                false if error.is_ok() && part.is_newly_led => ErrorCode::NotEnoughReplicas,
                 false => self.claim.translated(error),
             });
         }

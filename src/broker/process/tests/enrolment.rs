@@ -1,0 +1,57 @@
+//! Batches that have waited for their transaction's coordinator.
+
+use super::rig::*;
+use super::*;
+use crate::ids::{ProducerEpoch, ProducerId};
+use crate::message::transaction::AddPartitionsToTxnResponse;
+
+/// The first batch of a transaction, for `t`.
+fn first_batch() -> Request {
+    let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
+    builder.append(Timestamp(900), None, Some(b"x"));
+    let Request::Produce(mut ask) = produce(Acks::Leader, "t") else { panic!("produce") };
+    ask.transactional_id = Some("a".into());
+    ask.partitions[0].records = Records::Inline(vec![builder.build()]);
+    Request::Produce(ask)
+}
+
+/// What the producer is told when the broker goes on with its request.
+fn outcome(broker: &mut Broker, enrolled: transaction::Enrolled) -> ErrorCode {
+    let mut out = Effects::new();
+    broker.enrolled(now(), [enrolled], &mut out);
+    let answer = out.drain().find(|effect| matches!(effect, Effect::Respond { .. }));
+    produced(&answer.expect("an answer")).1
+}
+
+#[test]
+fn a_new_leader_does_not_trust_what_it_has_asked_as_a_follower() {
+    for (first_leader, error) in [(1, ErrorCode::None), (2, ErrorCode::NotEnoughReplicas)] {
+        let mut broker = broker(image_with(first_leader, 0, BOTH));
+        step(&mut broker, now(), request(1, first_batch()));
+        if first_leader != 1 {
+            publish(&mut broker, image_with(1, 1, BOTH), &mut Effects::new());
+        }
+        let transactions = vec![("a".into(), vec![("t".into(), 0, ErrorCode::None)])];
+        let agreed = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
+        let enrolments = &mut broker.transactions.enrolments;
+        let enrolled = enrolments.answered(Instant::ZERO, broker.node.image(), 0, &agreed);
+        assert_eq!(outcome(&mut broker, enrolled.expect("it waits")), error);
+    }
+}
+
+#[test]
+fn no_transaction_begins_in_a_partition_that_its_coordinator_was_not_asked_about() {
+    for (leader, asked, error) in [
+        (1, 0, ErrorCode::None),
+        (1, 1, ErrorCode::NotEnoughReplicas),
+        (2, 1, ErrorCode::NotLeaderOrFollower),
+    ] {
+        let mut broker = broker(image_with(leader, 0, BOTH));
+        let enrolled = transaction::Enrolled {
+            client: (CLIENT, CorrelationId(1)),
+            request: Arc::new(first_batch()),
+            verdicts: [(PartitionId { topic: TOPIC, partition: asked }, ErrorCode::None)].into(),
+        };
+        assert_eq!(outcome(&mut broker, enrolled), error);
+    }
+}
