@@ -20,6 +20,10 @@ use crate::time::{Duration, Instant};
 const LEAVE: i32 = -1;
 /// The member epoch that says: this static member leaves and will be back.
 const AWAY: i32 = -2;
+/// After this many brief heartbeats one carries all fields, and so asks for the whole assignment.
+/// The coordinator tells a change only once, and may have told it to a late heartbeat whose answer
+/// nobody reads. Within one epoch nothing else shows that, and the new partitions would lie idle.
+const BRIEF_IN_A_ROW: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Consumer848 {
@@ -37,6 +41,8 @@ pub(super) struct Consumer848 {
     /// What the coordinator has last acknowledged; none: the next heartbeat must carry all fields.
     reported: Option<Reported>,
     in_flight: Option<Reported>,
+    /// Heartbeats since the last one that carried all fields.
+    brief_beats: u32,
     interval: Duration,
     at: Instant,
     failures: u32,
@@ -58,6 +64,8 @@ struct Reported {
     /// [`Consumer848::untaken`]
     untaken: Vec<(TopicId, i32)>,
     topics: Vec<TopicName>,
+    /// The heartbeat checks the assignment: [`BRIEF_IN_A_ROW`].
+    is_check: bool,
 }
 
 impl Consumer848 {
@@ -71,6 +79,7 @@ impl Consumer848 {
             ids: BTreeMap::new(),
             reported: None,
             in_flight: None,
+            brief_beats: 0,
             interval: Duration::ZERO,
             at: now,
             failures: 0,
@@ -218,8 +227,10 @@ impl Consumer848 {
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
         assert!(self.wants(ctx.now, holding), "somebody looked whether something is wanted");
         let (owned, untaken) = (holding.owned().clone(), self.untaken(holding));
-        let now = Reported { epoch: self.epoch, owned, untaken, topics: self.topics.clone() };
-        let reported = self.reported.as_ref().filter(|_| self.state == State::Member);
+        let is_check = self.brief_beats >= BRIEF_IN_A_ROW && self.target.is_none();
+        let topics = self.topics.clone();
+        let now = Reported { epoch: self.epoch, owned, untaken, topics, is_check };
+        let reported = self.reported.as_ref().filter(|_| self.state == State::Member && !is_check);
         let config = &ctx.setup.config;
         let all = reported.is_none();
         // A late heartbeat may bring an old subscription back, and no answer says so. But that
@@ -239,6 +250,7 @@ impl Consumer848 {
             ..self.heartbeat(ctx, self.epoch)
         };
         self.in_flight = Some(now);
+        self.brief_beats = if all { 0 } else { self.brief_beats.saturating_add(1) };
         let request = Request::ConsumerGroupHeartbeat(request);
         let sent = Sent { round: self.round, what: What::Beat };
         Outgoing { request, sent, patience: None }
@@ -307,7 +319,11 @@ impl Consumer848 {
         self.state = State::Member;
         let moved = response.member_epoch != self.epoch;
         self.epoch = response.member_epoch;
-        if let Some(target) = &response.assignment {
+        // The application hears nothing of a check that finds what the member has.
+        let checked = self.reported.as_ref().filter(|it| it.is_check).map(|it| self.by_id(it));
+        if let Some(target) = &response.assignment
+            && checked.as_ref() != Some(target)
+        {
             self.target = Some(target.clone());
         }
         if moved {
@@ -353,6 +369,7 @@ impl Consumer848 {
         self.ids.clear();
         self.reported = None;
         self.in_flight = None;
+        self.brief_beats = 0;
         self.failures = 0;
     }
 

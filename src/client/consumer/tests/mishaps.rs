@@ -51,6 +51,31 @@ fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
 }
 
 #[test]
+fn a_member_finds_out_what_only_a_late_heartbeat_was_told() {
+    let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
+    let mut script = member_with(config, None, Defects::NONE);
+    // Answers heartbeats as a coordinator does that has told this assignment already. Gives how
+    // many came before a full one.
+    let brief_ones = |script: &mut Script<Consumer>, assignment: &[i32]| {
+        (0..20).find(|_| {
+            if !script.unanswered.iter().any(|asked| is_beat(&asked.request)) {
+                script.pass(secs(5));
+            }
+            let asked = asked_of(script, is_beat);
+            let Request::ConsumerGroupHeartbeat(it) = &*asked.request else { panic!("{asked:?}") };
+            let is_full = it.rebalance_timeout.is_some();
+            script.answer(&asked, led(1, is_full.then_some(assignment)));
+            is_full
+        })
+    };
+    assert_eq!(brief_ones(&mut script, &[]), Some(0), "it joins");
+    assert!(matches!(told(&mut script), Some(Rebalance::Assigned(..))));
+    assert_eq!(brief_ones(&mut script, &[1]), Some(9));
+    let Some(Rebalance::Assigned(given, _)) = told(&mut script) else { panic!("assigned") };
+    assert_eq!(given, orders(&[1]));
+}
+
+#[test]
 fn a_consumer_that_closes_answers_the_calls_that_are_open() {
     let mut script = holding(member_with(settings(), None, Defects::NONE), "range", &[0]);
     script.call(5, Op::Committed(orders(&[0])));

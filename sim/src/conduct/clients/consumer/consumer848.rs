@@ -17,6 +17,9 @@ use super::view::View;
 use crate::conduct::clients::links::Flight;
 use crate::conduct::clients::turn::{Bound, Retry, Turn, is_passing};
 
+/// Then it asks for its whole assignment: a change may have been told to a late heartbeat.
+const BRIEF_IN_A_ROW: u32 = 9;
+
 /// What only a member of KIP-848 keeps.
 #[derive(Clone, Default)]
 pub struct Reports {
@@ -26,6 +29,10 @@ pub struct Reports {
     ids: BTreeMap<TopicName, TopicId>,
     sent: Option<Report>,
     acknowledged: Option<Report>,
+    /// Heartbeats since the last one with all fields.
+    brief: u32,
+    /// What it has named in the heartbeat under way, if that checks its assignment.
+    checked: Option<TopicPartitions>,
     /// It has found another coordinator since, and so may have forgotten that.
     pub has_strayed: bool,
 }
@@ -101,7 +108,8 @@ impl Member {
         let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
         let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
         let has_all = beat.rebalance_timeout.is_some();
-        let remembers = is_confirmed && !(self.reports.has_strayed && has_all);
+        let checks = self.reports.brief >= BRIEF_IN_A_ROW && self.reports.target.is_none();
+        let remembers = is_confirmed && !checks && !(self.reports.has_strayed && has_all);
         let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
         // A late heartbeat with an earlier subscription may be why its epoch has moved.
         let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
@@ -114,6 +122,8 @@ impl Member {
             && beat.member_epoch == self.generation
             && (self.id.is_empty() || beat.member == self.id);
         (self.id, self.beating) = (Arc::clone(&beat.member), Some(flight.correlation));
+        self.reports.brief = if has_all { 0 } else { self.reports.brief + 1 };
+        self.reports.checked = checks.then(|| self.by_id(&report));
         self.reports.sent = Some(report);
         is_right
     }
@@ -139,7 +149,9 @@ impl Member {
         if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
             self.stage = Stage::Stable;
             self.beats = Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));
-            self.reports.target = it.assignment.clone().or(self.reports.target.take());
+            if it.assignment.is_some() && it.assignment != self.reports.checked {
+                self.reports.target.clone_from(&it.assignment);
+            }
             if std::mem::replace(&mut self.generation, it.member_epoch) != it.member_epoch {
                 self.holding.news = Some(self.named());
             }
