@@ -1,5 +1,5 @@
 //! The consumer inside an application tells it what the group has committed, or gives that up when
-//! its time is over, or no retry can help.
+//! its time is over, no retry can help, or it closes.
 
 use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
 use seedlog::error::ErrorCode;
@@ -16,7 +16,7 @@ use crate::conduct::clients::turn::{Turn, passes};
 pub struct Lookups(Vec<(Purpose, Instant)>);
 
 impl Lookups {
-    pub fn take(&mut self, entry: &Entry, turn: &mut Turn<'_, '_>) {
+    pub fn take(&mut self, entry: &Entry, is_closing: bool, turn: &mut Turn<'_, '_>) {
         if let Cause::Outcome(purpose, outcome) = &entry.cause
             && let Some(index) = self.0.iter().position(|(own, _)| own == purpose)
         {
@@ -25,6 +25,8 @@ impl Lookups {
                 positions.iter().all(|position| is_answered(position, turn.step.input))
             } else if *outcome == Outcome::Failed(ErrorCode::RequestTimedOut) {
                 until <= turn.now
+            } else if *outcome == Outcome::Failed(ErrorCode::NetworkException) {
+                is_closing
             } else {
                 matches!(outcome, Outcome::Failed(error) if !passes(*error))
             };

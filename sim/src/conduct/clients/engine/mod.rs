@@ -82,7 +82,7 @@ impl Engine {
             }
             wake = duty.wake;
             duty.judge(turn);
-            self.lookups.take(entry, turn);
+            self.lookups.take(entry, matches!(self.life, Life::Closing(_)), turn);
         }
         if !matches!(self.life, Life::Closing(_)) {
             self.lookups.settled(turn);
