@@ -256,8 +256,19 @@ impl Partition {
         let Some(old) = self.replicas.remove(&node) else { return };
         if lossy {
             self.lost(node, old.log.holding(old.log.start()), around);
+        } else if self.is_unaware_of_unclean_election(node, around) {
+            // It had been removed from the partition and added again, and hears of that only now:
+            // the election has chosen an empty log.
+            self.excused |= self.true_high_watermark() > Offset::ZERO;
         }
         self.check_held_somewhere(around, tally);
+    }
+
+    /// Whether the last unclean election has chosen this broker, and it has not led since.
+    fn is_unaware_of_unclean_election(&self, node: NodeId, around: &Surroundings<'_>) -> bool {
+        let last_led = self.leaders.last_key_value().map(|(epoch, _)| *epoch);
+        let is_chosen = |it: &PartitionImage| it.isr.contains(&node) || it.elr.contains(&node);
+        last_led < self.unclean && around.image.is_some_and(is_chosen)
     }
 
     /// A disk has lost these batches: by a power loss, a failed write, or rot that was found when
