@@ -15,6 +15,7 @@ mod topics;
 
 use seedlog::time::Duration;
 
+pub(crate) use able::candidates;
 pub use atlas::{DataLoss, atlas_on};
 pub use healthy::draw_order;
 pub use source::Source;

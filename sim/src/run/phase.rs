@@ -10,7 +10,7 @@ use super::{Run, processes};
 use crate::check::{Check, Checkers};
 use crate::cluster::Timer;
 use crate::conduct::unsettled;
-use crate::fault::draw_order;
+use crate::fault::{candidates, draw_order};
 use crate::scenario::script::{Action, Part, Role};
 use crate::value::print_duration;
 use crate::workload::{ProducerClient, created};
@@ -221,9 +221,7 @@ impl Run {
         if now >= until {
             return self.stuck(missing);
         }
-        if until.since(now) < self.scenario.phases.liveness / 2 {
-            self.widen_core();
-        }
+        self.widen_core(until);
         if now >= probes.next && self.send_probes() {
             probes.next = now + PROBE;
             self.lead_abandoned();
@@ -233,11 +231,16 @@ impl Run {
 
     /// Heals a broker that was left out, if it has become the last one that may lead a partition:
     /// what was under way when the core was chosen may have cost the others their places.
-    fn widen_core(&mut self) {
+    /// The others have half of the time for progress, which ends at `until`, to do without it.
+    fn widen_core(&mut self, until: Instant) {
+        if until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
+            return;
+        }
         let (view, faults) = (self.view(), &self.faults);
         let leaderless = view.image.partitions().filter(|(_, state)| state.leader == NodeId::NONE);
         let needed = leaderless.into_iter().find_map(|(_, state)| {
-            let mut candidates = state.elr.iter().filter_map(|node| view.process(*node));
+            let mut candidates =
+                candidates(state).into_iter().filter_map(|node| view.process(*node));
             let has_none = candidates.clone().all(|process| !faults.core.contains(&process));
             candidates.find(|process| has_none && !faults.is_gone(*process))
         });
@@ -382,8 +385,10 @@ impl Run {
         }
         if self.world.now() >= until {
             let pending = || format!("{pending} sends have no answer");
-            self.stuck(missing.unwrap_or_else(pending));
+            return self.stuck(missing.unwrap_or_else(pending));
         }
+        // Probes need no group coordinator, so only readers may miss its broker.
+        self.widen_core(until);
     }
 
     /// Runs the checks that hold only at the end, when all records should have arrived.
