@@ -10,7 +10,7 @@ use seedlog::broker::Broker;
 use seedlog::coordinator::transaction::{Entry, TransactionCoordinator};
 use seedlog::coordinator::{Coordinator as _, Requester, shard_of};
 use seedlog::error::ErrorCode;
-use seedlog::event::{Event, TransactionNote};
+use seedlog::event::{Event, TransactionNote, TransactionState};
 use seedlog::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
 use seedlog::machine::Input;
 use seedlog::message::Request;
@@ -39,6 +39,14 @@ struct Written<'a> {
     note: &'a TransactionNote,
     old: Option<Entry>,
     new: Option<Entry>,
+}
+
+impl Written<'_> {
+    /// No request asks for that, and any step may bring it: a marker whose next try is due counts
+    /// as written if its partition has been deleted.
+    fn completes(&self) -> bool {
+        matches!(self.note.to, TransactionState::CompleteCommit | TransactionState::CompleteAbort)
+    }
 }
 
 /// The entry with what is pending.
@@ -92,7 +100,9 @@ impl TransactionShard {
         }
         if let Cause::Request(to, request) = turn.cause {
             for id in turn.keys(CoordinatorKind::Transaction, request) {
-                let first = records.iter().position(|it| it.note.transactional_id == *id);
+                let is_asked =
+                    |it: &Written<'_>| it.note.transactional_id == *id && !it.completes();
+                let first = records.iter().position(is_asked);
                 let record = first.map(|first| records.remove(first));
                 self.serve(turn, (to, request, id), record, now, court);
             }
