@@ -100,6 +100,7 @@ impl Consumer {
                 let (Some(leader), Some(topic)) = (leader, topic) else {
                     if let Some(error) = metadata.refusal(&slot.topic) {
                         slot.state = State::Failed(error);
+                        slot.buffer.clear();
                     }
                     lacks_leader = true;
                     continue;

@@ -1,4 +1,5 @@
-//! A member whose coordinator is refused to it, or has taken a late request for its last word.
+//! A consumer that is refused its coordinator or its topic, closes with calls open, or has a late
+//! request taken for its last word.
 
 use super::group::*;
 use super::*;
@@ -91,4 +92,18 @@ fn a_consumer_that_closes_answers_the_calls_that_are_open() {
         (8, Outcome::Done),
     ];
     assert_eq!(script.take_returned(), outcomes);
+}
+
+#[test]
+fn records_that_wait_are_dropped_when_their_topic_is_refused() {
+    let (mut script, fetch) = standing(earliest_first(), 0, 3);
+    script.answer(&fetch, fetched(ErrorCode::None, vec![batch(0, 3, &["a"])]));
+    script.metadata = metadata(&[(-1, 4)]);
+    script.pass(secs(301));
+    let error = ErrorCode::TopicAuthorizationFailed;
+    script.metadata.topics[0].error = error;
+    script.pass(secs(2));
+    script.machine.check();
+    poll(5, &mut script, 9);
+    assert_eq!(script.take_returned(), [(5, Outcome::Failed(error))]);
 }

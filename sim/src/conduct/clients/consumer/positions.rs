@@ -67,8 +67,10 @@ impl Consumer {
     pub(super) fn looks_at_leaders(&mut self) {
         for (partition, reading) in &mut self.readings {
             let Some(((_, epoch), topic)) = self.view.leader(partition) else {
-                let refusal = self.view.refused.get(&partition.0).copied();
-                reading.place = refusal.map_or(reading.place, Place::Failed);
+                if let Some(error) = self.view.refused.get(&partition.0) {
+                    reading.place = Place::Failed(*error);
+                    reading.fetched.clear();
+                }
                 self.view.is_fresh = false;
                 continue;
             };
