@@ -58,7 +58,7 @@ impl GroupShard {
             || !Arc::ptr_eq(before.timers, after.timers)
             || before.end != after.end;
         let is_known = !matches!(turn.cause, Cause::Unknown);
-        if is_known {
+        if is_known && is_foreseeable(turn, court) {
             foresee(turn, (before, after), has_changed, court);
         }
         if turn.appended().next().is_some() {
@@ -103,6 +103,12 @@ impl GroupShard {
             rule!(court, JustCoordinator, left.is_empty(), "keeps offsets of {name} for {left:?}");
         }
     }
+}
+
+/// A log that has lost committed records may give two members one partition: the protocol says
+/// nothing of such a group.
+fn is_foreseeable(turn: Turn<'_>, court: &Court<'_>) -> bool {
+    !court.checkers.has_lost_records(turn.replica.id())
 }
 
 fn topics(turn: Turn<'_>) -> Vec<TopicId> {
@@ -225,11 +231,7 @@ fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Co
 }
 
 fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
-    // Such a log may give two members one partition: the protocol says nothing of that group.
-    if court.checkers.has_lost_records(turn.replica.id()) {
-        return;
-    }
-    if model.is_blind {
+    if model.is_blind || !is_foreseeable(turn, court) {
         return;
     }
     let (name, flaw) = (model.name, model.difference());
