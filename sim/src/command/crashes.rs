@@ -22,7 +22,7 @@ struct Tally {
     recovered: u64,
     /// Those that took more than the cluster is meant to survive, and broke no promise of safety.
     safe: u64,
-    /// By the promise that was broken: how often, and the first one in words.
+    /// By the verdict in words: how often, and the first one.
     red: BTreeMap<(Verdict, String), (u64, String)>,
 }
 
@@ -32,6 +32,8 @@ struct Recovery {
     images: u64,
     what: String,
     report: Report,
+    /// Why the run could not go on. What its scenario requires does not count: it ends early.
+    given_up: Option<String>,
     story: Vec<Line>,
 }
 
@@ -82,6 +84,9 @@ fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
     if report.is_red() {
         return Err(format!("the run breaks a promise as it is; see `{}`", report.repro));
     }
+    if !run.has_booted() {
+        return Err(format!("even without a crash {}; see `{}`", report.why, report.repro));
+    }
     Ok(writes.split_off(1))
 }
 
@@ -130,7 +135,8 @@ fn recover(mut run: Run, point: CrashPoint, args: &CrashesArgs) -> Recovery {
     let finding = report.findings.first().filter(|_| run.watch.chronicle.is_some());
     let story = finding.map(|it| run.story(Some(it), &[], execute::STORY)).unwrap_or_default();
     let what = what.unwrap_or_else(|| told(&run, crashed));
-    Recovery { point, images: crashed.images, what, report, story }
+    let given_up = run.given_up().map(String::from);
+    Recovery { point, images: crashed.images, what, report, given_up, story }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others are no writes")]
@@ -162,20 +168,28 @@ impl Tally {
     fn add(&mut self, recoveries: &[Recovery], args: &CrashesArgs) {
         self.writes += 1;
         self.whole += u64::from(u64::try_from(recoveries.len()) == Ok(recoveries[0].images));
-        for Recovery { point: CrashPoint { write, image }, what, report, story, .. } in recoveries {
-            let Some(finding) = report.findings.first() else {
-                *(if report.atlas_on { &mut self.recovered } else { &mut self.safe }) += 1;
-                continue;
+        for Recovery { point, what, report, given_up, story, .. } in recoveries {
+            let (verdict, seen) = match (report.findings.first(), given_up) {
+                (Some(it), _) => {
+                    (format!("violated  {} {}: {}", it.code, it.name, it.claim), &it.detail)
+                }
+                (None, Some(why)) if report.atlas_on => {
+                    ("undecided: the run could not go on".to_owned(), why)
+                }
+                (None, _) => {
+                    *(if report.atlas_on { &mut self.recovered } else { &mut self.safe }) += 1;
+                    continue;
+                }
             };
+            let CrashPoint { write, image } = point;
             let again = report.repro.replacen("run", "crashes", 1);
             let (end, lasts) = (write + 1, print_duration(args.lasts));
             let story: String = story.iter().map(|line| format!("  {}\n", line.print())).collect();
             let first = format!(
-                "  first: {what}\n  seen:  {}\n  {again} --for {lasts} --writes {write}..{end} --image {image}\n{story}",
-                finding.detail
+                "  first: {what}\n  seen:  {seen}\n  \
+                 {again} --for {lasts} --writes {write}..{end} --image {image}\n{story}"
             );
-            let promise = format!("{} {}: {}", finding.code, finding.name, finding.claim);
-            self.red.entry((report.verdict, promise)).or_insert((0, first)).0 += 1;
+            self.red.entry((report.verdict, verdict)).or_insert((0, first)).0 += 1;
         }
     }
 
@@ -191,8 +205,8 @@ impl Tally {
                 "{safe:>7} safe: more than the cluster has to survive, so progress was not asked for"
             );
         }
-        for ((_, promise), (count, first)) in &self.red {
-            let _ = write!(text, "{count:>7} violated  {promise}\n{first}");
+        for ((_, verdict), (count, first)) in &self.red {
+            let _ = write!(text, "{count:>7} {verdict}\n{first}");
         }
         text
     }

@@ -116,6 +116,15 @@ const SUPERVISOR: Duration = Duration::from_secs(1);
 
 /// Constructors, and views of the state.
 impl Run {
+    /// Why the run could not go on, if it was given up.
+    pub(crate) fn given_up(&self) -> Option<&str> {
+        if let Some(Stop::Undecided(why)) = &self.ending.stop { Some(why) } else { None }
+    }
+
+    pub(crate) fn has_booted(&self) -> bool {
+        !matches!(self.phase, Phase::Boot { .. })
+    }
+
     /// A run at its beginning, with all checkers or with none.
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, seed: u64, with_checkers: bool) -> Self {

@@ -27,7 +27,7 @@ impl Run {
         }
         self.script = Script::new(&[]);
         self.deeds.spare = Spare::Rest;
-        if !matches!(self.phase, Phase::Boot { .. }) {
+        if self.has_booted() {
             self.phase = Phase::Safety { until: self.world.now() + time };
         }
         processes::start(crashed.process, &mut self.world, &mut self.watch);
