@@ -52,6 +52,59 @@ fn the_parts_of_a_sweep_merge_into_the_whole_and_nothing_less_holds() {
 }
 
 #[test]
+fn parts_of_scenarios_that_differ_are_not_merged_and_a_gap_is_in_the_report() {
+    let part = |folder: &str, text: &str, shard: &str| {
+        let scenario = file(&format!("{folder}/same.toml"), text);
+        let told = sim("sweep --seeds 0..2 --json --shard", &[shard, &scenario], &[]).1;
+        file(&format!("{folder}/part"), &told)
+    };
+    let text = "# A claim.\nphases.safety = \"1s\"\n";
+    let first = part("first", text, "1/2");
+    let windows = part("windows", &text.replace('\n', "\r\n"), "2/2");
+    let mut noisy = std::fs::read(&windows).expect("just written");
+    noisy.extend(b"caf\xe9 says the scheduler\n");
+    std::fs::write(&windows, noisy).expect("it is ours");
+    assert_eq!(sim("merge", &[&first, &windows], &[]).0, 0);
+    let stale = part("stale", &text.replace("1s", "2s"), "2/2");
+    let (code, told) = sim("merge", &[&first, &stale], &[]);
+    assert!(code == 2 && told.contains("is of another sweep"), "{told}");
+    let report = file("gap.xml", "");
+    assert_eq!(sim("merge --junit", &[&report, &first], &[]).0, 3);
+    let report = std::fs::read_to_string(report).expect("just written");
+    assert!(report.contains("<testsuites tests=\"2\" failures=\"1\">"), "{report}");
+    assert!(report.contains("1 of 2 runs are missing"), "{report}");
+}
+
+#[test]
+fn a_share_of_undecided_runs_may_be_let_pass() {
+    let told = sim("sweep tests/released/few/few.toml --seeds 0..5 --json", &[], &[]).1;
+    let with = |name, verdict| {
+        file(name, &told.replacen("\"verdict\":\"held\"", &format!("\"verdict\":{verdict:?}"), 1))
+    };
+    let (undecided, violated) = (with("undecided", "undecided"), with("violated", "violated"));
+    for (percent, part, code) in
+        [("19", &undecided, 3), ("20", &undecided, 0), ("100", &violated, 1)]
+    {
+        assert_eq!(sim("merge --undecided", &[percent, part], &[]).0, code, "{percent}");
+    }
+    let idle =
+        file("never.toml", "# A claim.\nrequire = [\"acked >= 9999\"]\nphases.safety = \"1s\"");
+    for (percent, code) in [("99", 3), ("100", 0)] {
+        assert_eq!(sim("sweep --seeds 0..1 --undecided", &[percent, &idle], &[]).0, code);
+    }
+}
+
+#[test]
+fn a_cluster_that_does_not_boot_has_not_recovered() {
+    let text = "# A claim.\nphases.safety = \"1s\"\ncluster.controllers = 1";
+    let crashes = |boot| sim("crashes --images 1 --set", &[boot, &file("boot.toml", text)], &[]);
+    let (code, told) = crashes("phases.boot=100ms");
+    assert!(code == 2 && told.contains("even without a crash the cluster did not boot"), "{told}");
+    let (code, told) = crashes("phases.boot=3s");
+    assert!(code == 3 && told.contains("seen:  the cluster did not boot"), "{told}");
+}
+
+#[test]
 fn of_the_zoo_only_a_violation_fails_a_sweep() {
     for (require, code, said) in
         [("acked >= 9999", 0, "1 undecided"), ("acked <= 0", 1, "1 violated")]

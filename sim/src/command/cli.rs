@@ -80,10 +80,10 @@ pub enum Command {
     Fork(ForkArgs),
     /// Crashes a server before each write of a run, and sees that the cluster recovers.
     ///
-    /// Before each effect on a disk the run is forked, once for each image that a crash or a power
-    /// loss may leave of that disk: which saves have happened, how much of each log that was not
-    /// flushed is kept, and whether the next batch is torn. The server starts again, the cluster
-    /// heals, and is judged as at the end of any run. Exit codes: as `run`.
+    /// Before each effect on a disk the run is forked, once for each of up to `--images` images
+    /// that a crash or a power loss may leave of that disk: which saves have happened, how much of
+    /// each log that was not flushed is kept, and whether the next batch is torn. The server starts
+    /// again, the cluster heals, and is judged as at the end of any run. Exit codes: as `run`.
     Crashes(CrashesArgs),
     /// Measures events per second of the bare loop and of whole clusters, and the cost of forks.
     Bench(BenchArgs),
@@ -167,8 +167,19 @@ pub struct SweepArgs {
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     /// Ends with the first run that is not held.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "undecided")]
     pub fail_fast: bool,
+    #[command(flatten)]
+    pub leeway: Leeway,
+}
+
+#[derive(Args, Clone, Copy, Debug)]
+pub struct Leeway {
+    /// So many percent of a scenario's runs may be undecided without failing the sweep: among a
+    /// thousand seeds, a few do not bring about what their scenario requires.
+    #[arg(long, value_name = "PERCENT", default_value_t = 0)]
+    #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
+    pub undecided: u8,
 }
 
 #[derive(Args, Debug)]
@@ -182,6 +193,8 @@ pub struct MergeArgs {
     /// Writes a JUnit report.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
+    #[command(flatten)]
+    pub leeway: Leeway,
 }
 
 #[derive(Args, Debug)]

@@ -23,30 +23,37 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
     for file in &args.files {
         read(file, args.json, &mut runs)?;
     }
-    let (outcomes, lines): (Vec<Outcome>, Vec<Option<String>>) = runs.into_values().unzip();
+    let (mut outcomes, lines): (Vec<Outcome>, Vec<Option<String>>) = runs.into_values().unzip();
     let all =
         outcomes.first().ok_or_else(|| format!("these files have no run; {CURE}"))?.sweep.runs;
+    let missing = all.saturating_sub(u64::try_from(outcomes.len()).expect("a count fits"));
+    let gap = (missing > 0).then(|| {
+        format!(
+            "{missing} of {all} runs are missing: a part is not among these files, or has ended \
+             early"
+        )
+    });
+    let red: String = outcomes.iter().filter(|it| it.fails()).map(Outcome::red).collect();
+    outcome::grant(args.leeway, &mut outcomes);
     if let Some(path) = &args.junit {
-        if args.files.iter().any(|file| file.canonicalize().ok() == path.canonicalize().ok()) {
+        let mut parts = args.files.iter().flat_map(|file| file.canonicalize());
+        if path.canonicalize().is_ok_and(|path| parts.any(|part| part == path)) {
             return Err(format!(
                 "--junit {}: is one of the parts; name another file",
                 path.display()
             ));
         }
-        execute::write(path, &outcome::junit(&outcomes))?;
+        execute::write(path, &outcome::junit(&outcomes, gap.as_deref()))?;
     }
     if args.json {
         lines.iter().flatten().for_each(|line| print::out(&format!("{line}\n")));
     } else {
-        outcomes.iter().filter(|it| it.fails()).for_each(|it| print::out(&it.red()));
+        print::out(&red);
         print::out(&outcome::summary(&outcomes));
     }
     let mut worst = outcome::worst(&outcomes);
-    let missing = all.saturating_sub(u64::try_from(outcomes.len()).expect("a count fits"));
-    if missing > 0 {
-        eprintln!(
-            "sim: {missing} of {all} runs are missing: a part is not among these files, or has ended early"
-        );
+    if let Some(gap) = gap {
+        eprintln!("sim: {gap}");
         worst = worst.max(Verdict::Undecided);
     }
     Ok(worst.exit_code())
@@ -54,10 +61,14 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
 
 fn read(file: &Path, keeps_lines: bool, runs: &mut Runs) -> Result<(), String> {
     let unreadable = |error| format!("{}: cannot be read: {error}; {CURE}", file.display());
-    let text = std::fs::read_to_string(file).map_err(unreadable)?;
+    let bytes = std::fs::read(file).map_err(unreadable)?;
+    if [[0xff, 0xfe], [0xfe, 0xff]].iter().any(|mark| bytes.starts_with(mark)) {
+        return Err(format!("{}: is UTF-16; save it as UTF-8", file.display()));
+    }
+    let text = String::from_utf8_lossy(&bytes);
     for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1_u64..) {
         let place = format!("{}:{number}", file.display());
-        // A scheduler's log has what the job said besides.
+        // A scheduler's log has what the job said besides, in any encoding.
         if !line.starts_with('{') {
             continue;
         }

@@ -28,9 +28,12 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
     let shard = args.shard.map_or(Ok(Shard { index: 0, count: 1 }), fleet::shard)?;
     let jobs = plan::jobs(args, shard)?;
     args.junit.as_deref().map(execute::may_write).transpose()?;
-    let (mut reports, outcomes) = run_all(&jobs, args);
+    let (mut reports, mut outcomes) = run_all(&jobs, args);
+    outcome::grant(args.leeway, &mut outcomes);
+    let gap =
+        is_interrupted().then(|| format!("ended after {} of {} runs", outcomes.len(), jobs.len()));
     if let Some(path) = &args.junit {
-        execute::write(path, &outcome::junit(&outcomes))?;
+        execute::write(path, &outcome::junit(&outcomes, gap.as_deref()))?;
     }
     if !args.json {
         let marks = marks(&reports);
@@ -41,8 +44,8 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
         print::out(&holes::of_sweep(&reports));
         print::out(&marks);
     }
-    if is_interrupted() {
-        eprintln!("sim: ended after {} of {} runs", outcomes.len(), jobs.len());
+    if let Some(gap) = gap {
+        eprintln!("sim: {gap}");
         return Ok(INTERRUPTED);
     }
     Ok(outcome::worst(&outcomes).exit_code())

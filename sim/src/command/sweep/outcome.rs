@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use serde::Deserialize;
 
 use super::plan::Place;
+use crate::command::cli::Leeway;
 use crate::run::Verdict;
 
 /// What is needed of a run's JSON.
@@ -21,6 +22,9 @@ pub struct Outcome {
     violations: Vec<Broken>,
     repro: String,
     pub sweep: Place,
+    /// Few enough runs of its scenario are undecided.
+    #[serde(skip)]
+    is_within_leeway: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -35,7 +39,7 @@ impl Outcome {
     pub fn counts_as(&self) -> Verdict {
         match self.verdict.as_str() {
             "held" => Verdict::Held,
-            "undecided" if self.sweep.zoo => Verdict::Held,
+            "undecided" if self.sweep.zoo || self.is_within_leeway => Verdict::Held,
             "undecided" => Verdict::Undecided,
             _ if self.violations.first().is_some_and(|it| it.code == "panic") => Verdict::Panicked,
             _ => Verdict::Violated,
@@ -52,6 +56,15 @@ impl Outcome {
         let told = |Broken { code, name, detail }: &Broken| format!("{code} {name}: {detail}");
         let what = self.violations.first().map_or_else(|| self.why.clone(), told);
         format!("{scenario} seed {seed}: {verdict}: {what}\n{repro}\n")
+    }
+}
+
+/// Lets the undecided runs of a scenario pass, if they are few enough.
+pub fn grant(leeway: Leeway, outcomes: &mut [Outcome]) {
+    for mine in outcomes.chunk_by_mut(|one, other| one.scenario == other.scenario) {
+        let undecided = mine.iter().filter(|it| it.counts_as() == Verdict::Undecided).count();
+        let are_few = 100 * undecided <= usize::from(leeway.undecided) * mine.len();
+        mine.iter_mut().for_each(|it| it.is_within_leeway = are_few);
     }
 }
 
@@ -82,22 +95,23 @@ pub fn summary(outcomes: &[Outcome]) -> String {
     text
 }
 
-/// A JUnit report: a suite for each scenario, and in it a case for each seed.
-pub fn junit(outcomes: &[Outcome]) -> String {
+/// A JUnit report: a suite for each scenario, and in it a case for each seed. `gap` says why there
+/// are fewer than there should be, and is a case that fails.
+pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
     let escape = |text: &str| {
         let legal = |c: &char| !c.is_control();
         let text: String = text.chars().filter(legal).collect();
         text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
     };
-    let counts = |some: &[Outcome]| {
-        let failures = some.iter().filter(|outcome| outcome.fails()).count();
-        format!("tests=\"{}\" failures=\"{failures}\"", some.len())
+    let counts = |some: &[Outcome], gaps: usize| {
+        let failures = some.iter().filter(|outcome| outcome.fails()).count() + gaps;
+        format!("tests=\"{}\" failures=\"{failures}\"", some.len() + gaps)
     };
     let mut text = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(text, "<testsuites {}>", counts(outcomes));
+    let _ = writeln!(text, "<testsuites {}>", counts(outcomes, gap.iter().len()));
     for mine in outcomes.chunk_by(|one, other| one.scenario == other.scenario) {
         let name = escape(&mine[0].scenario);
-        let _ = writeln!(text, "  <testsuite name=\"{name}\" {}>", counts(mine));
+        let _ = writeln!(text, "  <testsuite name=\"{name}\" {}>", counts(mine, 0));
         for outcome in mine {
             let seed = outcome.seed;
             let _ = write!(text, "    <testcase classname=\"{name}\" name=\"seed {seed}\"");
@@ -110,6 +124,12 @@ pub fn junit(outcomes: &[Outcome]) -> String {
             let _ = writeln!(text, "><failure type=\"{kind}\" message=\"{message}\">");
             let _ = writeln!(text, "{}</failure></testcase>", escape(&outcome.repro));
         }
+        text.push_str("  </testsuite>\n");
+    }
+    if let Some(message) = gap.map(escape) {
+        let _ = writeln!(text, "  <testsuite name=\"sweep\" {}>", counts(&[], 1));
+        text.push_str("    <testcase classname=\"sweep\" name=\"all runs were made\">");
+        let _ = writeln!(text, "<failure type=\"undecided\" message=\"{message}\"/></testcase>");
         text.push_str("  </testsuite>\n");
     }
     text.push_str("</testsuites>\n");

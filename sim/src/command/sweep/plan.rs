@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::cli::{Shard, SweepArgs};
 use crate::command::execute;
 use crate::scenario::Scenario;
+use crate::scenario::starter::read_scenario;
 use crate::world::Digest;
 
 /// One run to be made.
@@ -20,7 +21,7 @@ pub struct Job {
 /// Where a run stands in its sweep, whichever machine makes it: `sweep` in its JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    /// A hash of the sweep's scenario names, overrides and seeds.
+    /// A hash of the sweep's scenarios, overrides and seeds.
     pub id: u64,
     /// From 0.
     pub run: u64,
@@ -45,8 +46,8 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     let first =
         args.seeds.first.wrapping_add(args.fresh.as_deref().map_or(0, |it| hash(it.trim())));
     let seeds = args.seeds.end - args.seeds.first;
-    let names: Vec<&str> = scenarios.iter().map(|scenario| &*scenario.name).collect();
-    let id = hash(&format!("{} {} {first} {seeds}", names.join(" "), args.set.join(" ")));
+    let texts: String = scenarios.iter().map(|scenario| text_of(scenario)).collect();
+    let id = hash(&format!("{texts} {} {first} {seeds}", args.set.join(" ")));
     let runs = u64::try_from(scenarios.len()).expect("a count fits").saturating_mul(seeds);
     let job = |run: u64| {
         let index = usize::try_from(run / seeds).expect("the place of a scenario");
@@ -59,6 +60,14 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     };
     let step = usize::try_from(shard.count).unwrap_or(usize::MAX);
     Ok((shard.index..runs).step_by(step).map(job).collect())
+}
+
+/// Its name and its lines: the same on every machine that has the same scenario.
+fn text_of(scenario: &Scenario) -> String {
+    // A pipe cannot be read again.
+    let file = Some(Path::new(&*scenario.file)).filter(|file| file.is_file());
+    let text = file.and_then(|file| read_scenario(file).ok()).unwrap_or_default();
+    std::iter::once(&*scenario.name).chain(text.lines()).flat_map(|line| [line, "\n"]).collect()
 }
 
 /// 48 bits: tools that read JSON numbers as floating point keep them exact.
