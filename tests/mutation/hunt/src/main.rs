@@ -168,7 +168,8 @@ fn sweep(all: &[Mistake], args: &Sweep) -> Result<(), String> {
         search::search(&mistakes, events, args.jobs.map_or_else(command::cores, usize::from))?;
     rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
     print_out(&format!("found {} of {}\n", rows.iter().filter_map(Row::found).count(), rows.len()));
-    let table = Table { method: Method { mistakes: all.len(), seed, events }, rows };
+    let rooms = ROOMS.map(|room| all.iter().filter(|it| it.room() == room).count());
+    let table = Table { method: Method { mistakes: all.len(), rooms, seed, events }, rows };
     match &args.rows {
         Some(file) => table.write(file),
         None if args.only.is_empty() => table.write(Path::new(ROWS)).and_then(|()| write_page()),

@@ -24,7 +24,7 @@ pub enum Reading {
 pub type Readings = BTreeMap<String, Reading>;
 
 pub fn page(table: &Table, readings: &Readings) -> String {
-    let Method { mistakes, seed, events } = table.method;
+    let Method { mistakes, rooms, seed, events } = table.method;
     let rows: Vec<&Row> = table.rows.iter().collect();
     let count = rows.len();
     let mut text = format!(
@@ -36,7 +36,9 @@ pub fn page(table: &Table, readings: &Readings) -> String {
     text += &shares(&rows, readings);
     let of_room =
         |room| (room, rows.iter().copied().filter(|it| it.mistake.room() == room).collect());
-    text += &fates("room", ROOMS.map(of_room), readings);
+    let by_room: [(&str, Vec<&Row>); ROOMS.len()] = ROOMS.map(of_room);
+    text += &weighted(&by_room, &rooms, readings);
+    text += &fates("room", by_room, readings);
     let mut kinds: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
     rows.iter().for_each(|row| kinds.entry(row.mistake.kind.words()).or_default().push(row));
     text += &fates("kind", kinds, readings);
@@ -70,6 +72,27 @@ fn shares(rows: &[&Row], readings: &Readings) -> String {
     )
 }
 
+/// What a sample would give that is drawn from all mistakes alike.
+fn weighted(by_room: &[(&str, Vec<&Row>)], sizes: &[usize], readings: &Readings) -> String {
+    let (mut found, mut all) = (0, 0);
+    for ((_, rows), size) in by_room.iter().zip(sizes) {
+        let weight = 1_000 * size / rows.len().max(1);
+        found += weight * rows.iter().filter_map(|row| row.found()).count();
+        all += weight * changing(rows, readings);
+    }
+    let share = percent(found, all);
+    format!(
+        "\nIf each room weighs as much as it has mistakes, {share} % of those that change \
+         behaviour are found.\n"
+    )
+}
+
+/// How many change behaviour.
+fn changing(rows: &[&Row], readings: &Readings) -> usize {
+    let is_same = |row: &Row| matches!(readings.get(&row.mistake.name), Some(Reading::Same(_)));
+    rows.iter().filter(|row| row.found().is_some() || !is_same(row)).count()
+}
+
 fn fates<'a>(
     title: &str,
     groups: impl IntoIterator<Item = (&'a str, Vec<&'a Row>)>,
@@ -77,8 +100,8 @@ fn fates<'a>(
 ) -> String {
     let mut text = format!(
         "\n## By {title}\n\n| {title} | found | same behaviour | never reached \
-         | reached and unseen | share of the bugs | events, median | by rule |\n\
-         |---|---:|---:|---:|---:|---:|---:|---|\n"
+         | reached and unseen | of those that change behaviour | of the bugs | events, median \
+         | by rule |\n|---|---:|---:|---:|---:|---:|---:|---:|---|\n"
     );
     for (name, rows) in groups {
         let mut found: Vec<_> = rows.iter().filter_map(|row| row.found()).collect();
@@ -96,10 +119,11 @@ fn fates<'a>(
             row.found().is_some() || matches!(reading, None | Some(Reading::Missed(_)))
         });
         let (found, rules) = (found.len(), rules.join(", "));
-        let share = percent(found, bugs.count());
+        let [wide, narrow] = [changing(&rows, readings), bugs.count()].map(|of| percent(found, of));
         let _ = writeln!(
             text,
-            "| {name} | {found} | {same} | {never} | {unseen} | {share} % | {median} | {rules} |"
+            "| {name} | {found} | {same} | {never} | {unseen} | {wide} % | {narrow} % | {median} \
+             | {rules} |"
         );
     }
     text

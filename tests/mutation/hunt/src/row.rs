@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use seedlog_mutation_switch::Mistake;
+use seedlog_mutation_switch::{Mistake, ROOMS};
 use serde::{Deserialize, Serialize};
 
 /// From the least that a search can learn of a mistake to the most.
@@ -75,6 +75,8 @@ impl Fate {
 pub struct Method {
     /// In the build.
     pub mistakes: usize,
+    /// Of these, in each of [`ROOMS`].
+    pub rooms: [usize; ROOMS.len()],
     pub seed: u64,
     pub events: u64,
 }
