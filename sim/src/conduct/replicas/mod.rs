@@ -158,11 +158,16 @@ impl Leaderships {
                 }
             }
             Effect::Send { request, .. } if let Request::BrokerHeartbeat(beat) = &**request => {
+                // One that was shut down before it was registered asks for no consent. Its image
+                // may still have its last life as active.
+                let known = broker.image().brokers.get(&beat.node);
+                let is_active = known.is_some_and(|it| it.epoch == beat.epoch)
+                    && broker.image().is_active(beat.node);
                 let is_true = beat.metadata_offset
                     < broker.raft().high_watermark().max(Offset::ZERO)
                     && (beat.want_shutdown == broker.is_shutting_down()
                         || !broker.setup().broker.controlled_shutdown
-                        || !broker.image().is_active(beat.node));
+                        || !is_active);
                 rule!(court, JustReplica, is_true, "tells the controller what is not so: {beat:?}");
             }
             _ => {}
