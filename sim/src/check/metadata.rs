@@ -1,6 +1,7 @@
 //! What has been committed to the metadata log: the oracle's own image follows it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use seedlog::ids::{NodeId, Offset, PartitionId, TopicId};
 use seedlog::metadata::{BrokerImage, MetadataRecord, PartitionImage};
@@ -11,14 +12,21 @@ use super::tally::Check;
 use super::words;
 use super::{Birth, Checkers};
 
+/// What one record has made of a partition. A batch may have several: a controller that fences two
+/// brokers at once can elect the second in between.
+struct Transition {
+    id: PartitionId,
+    old: Arc<PartitionImage>,
+    new: Arc<PartitionImage>,
+}
+
 /// Whether a leader comes from outside of ISR and ELR where that is allowed: by the topic's config,
 /// or as the last known leader of a partition that has neither any more (KIP-966). `restarted` are
 /// those whose new incarnations registered in the same step: that takes them out of both, as
 /// the end of their replicas does.
 fn elected_unclean(
     allowed: bool,
-    old: &PartitionImage,
-    new: &PartitionImage,
+    Transition { old, new, .. }: &Transition,
     restarted: &BTreeSet<NodeId>,
 ) -> bool {
     let elected = new.leader != NodeId::NONE && new.leader != old.leader;
@@ -49,7 +57,7 @@ impl Checkers {
     pub(super) fn metadata_committed(&mut self, fresh: &[ShadowBatch]) {
         for batch in fresh {
             let mut touched: BTreeMap<PartitionId, Option<PartitionImage>> = BTreeMap::new();
-            let mut restarted = BTreeSet::new();
+            let (mut restarted, mut transitions) = (BTreeSet::new(), Vec::new());
             for record in record::records(&batch.bytes).unwrap_or_default() {
                 let Some(value) = record.value else { continue };
                 let Ok(change) = MetadataRecord::decode(&value) else { continue };
@@ -70,7 +78,7 @@ impl Checkers {
                     restarted.insert(*node);
                 }
                 let before = self.minimums(&change);
-                let _changed = self.image.apply(&change, record.offset);
+                transitions.extend(self.apply_record(&change, record.offset));
                 for (topic, old) in before {
                     let new = self.image.topic_config(topic).map(|it| it.min_insync_replicas);
                     if new > Some(old) {
@@ -78,9 +86,33 @@ impl Checkers {
                     }
                 }
             }
-            for (id, old) in touched {
-                self.registration_changed(id, old.as_ref(), &restarted);
+            for transition in &transitions {
+                self.follow_election(transition, &restarted);
             }
+            for (id, old) in touched {
+                self.registration_changed(id, old.as_ref());
+            }
+        }
+    }
+
+    fn apply_record(&mut self, change: &MetadataRecord, at: Offset) -> Option<Transition> {
+        let MetadataRecord::PartitionChange { id, .. } = *change else {
+            let _changed = self.image.apply(change, at);
+            return None;
+        };
+        let old = self.image.partition(id).cloned();
+        let _changed = self.image.apply(change, at);
+        Some(Transition { id, old: old?, new: Arc::clone(self.image.partition(id)?) })
+    }
+
+    fn follow_election(&mut self, transition: &Transition, restarted: &BTreeSet<NodeId>) {
+        let Transition { id, new, .. } = transition;
+        let allowed = self.unclean.contains(id)
+            || self.image.topic_config(id.topic).is_some_and(|c| c.unclean_leader_election);
+        if elected_unclean(allowed, transition, restarted) {
+            self.with_partition(*id, |partition, _, _| {
+                partition.elected_unclean(new.leader, new.leader_epoch);
+            });
         }
     }
 
@@ -148,25 +180,12 @@ impl Checkers {
         }
     }
 
-    fn registration_changed(
-        &mut self,
-        id: PartitionId,
-        old: Option<&PartitionImage>,
-        restarted: &BTreeSet<NodeId>,
-    ) {
+    fn registration_changed(&mut self, id: PartitionId, old: Option<&PartitionImage>) {
         let elr_enabled = self.settings.elr_enabled;
-        let allowed = self.unclean.contains(&id)
-            || self.image.topic_config(id.topic).is_some_and(|c| c.unclean_leader_election);
-        let both = self.image.partition(id).zip(old);
-        let unclean = both.filter(|(new, old)| elected_unclean(allowed, old, new, restarted));
-        let unclean = unclean.map(|(new, _)| (new.leader, new.leader_epoch));
         let brokers = &self.image.brokers;
         let fenced_now: Vec<NodeId> =
             brokers.iter().filter(|(_, broker)| broker.fenced).map(|(node, _)| *node).collect();
         self.with_partition(id, |partition, around, tally| {
-            if let Some((leader, epoch)) = unclean {
-                partition.elected_unclean(leader, epoch);
-            }
             let fenced = |node: NodeId| fenced_now.contains(&node);
             partition.registered(old, around, &fenced, elr_enabled, tally);
         });
