@@ -26,7 +26,7 @@ claims! {
     transactions_survive_small_settings = "swarm_transactions" over 0..8,
     a_changelog_survives_leaders_that_come_back = "swarm_applications" over 0..8,
     a_store_that_stalls_has_each_effect_once = "swarm_store" over 0..8,
-    what_expires_under_a_transaction_breaks_nothing = "swarm_expiry" over 0..8,
+    what_expires_under_a_transaction_breaks_no_rule = "swarm_expiry" over 0..8,
     who_has_lost_their_place_changes_nothing = "swarm_zombies" over 0..8,
     clients_with_whims_keep_to_the_protocol = "swarm_clients" over 0..8,
     stray_clients_get_the_protocols_answers = "swarm_strays" over 0..8,

@@ -29,7 +29,7 @@ jobs:
       - run: |
           chmod +x bin/sim
           bin/sim sweep scenarios/*.toml --zoo scenarios/zoo --set conduct=true \
-            --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 \
+            --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 --undecided 5 \
             --shard ${{ matrix.part }}/${{ strategy.job-total }} --json > part-${{ matrix.part }}.jsonl
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
@@ -43,4 +43,4 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with: { merge-multiple: true }
-      - run: chmod +x sim && ./sim merge part-*.jsonl
+      - run: chmod +x sim && ./sim merge part-*.jsonl --undecided 5
