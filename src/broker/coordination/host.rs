@@ -89,6 +89,11 @@ impl<C: Coordinator> Host<C> {
         Some(&hosted.coordinator)
     }
 
+    /// The leader epoch in which the coordinator of a partition was started.
+    pub(super) fn epoch(&self, id: PartitionId) -> Option<LeaderEpoch> {
+        self.shards.get(&id).map(|hosted| hosted.epoch)
+    }
+
     /// A new step begins: forgets which coordinators the last one has called.
     pub(super) fn begin(&mut self) {
         self.touched.clear();

@@ -285,6 +285,11 @@ impl Coordinators {
         let hosted: Vec<PartitionId> = self.groups.ids().collect();
         for id in hosted {
             let Some((_, ctx, mut writer)) = resources.at(id) else { continue };
+            // The same metadata may have begun another leader epoch. Then this coordinator is about
+            // to be replaced, and must not write in that epoch: the next one removes the offsets.
+            if self.groups.epoch(id) != Some(writer.replica.leader_epoch()) {
+                continue;
+            }
             let Ok(coordinator) = self.groups.serving(id) else { continue };
             coordinator.topics_deleted(&ctx, &mut writer, out);
             self.groups.called(id);

@@ -2,6 +2,7 @@
 
 mod access;
 mod answers;
+mod coordinators;
 mod enrolment;
 mod forwarded;
 pub(in crate::broker) mod rig;
