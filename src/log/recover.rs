@@ -105,12 +105,18 @@ impl Log {
             return log;
         }
         log.restore_epochs(files);
+        let is_ahead = snapshot.as_ref().is_some_and(|(at, _)| at.offset > log.end);
         if is_undone {
             log.replay_from_start(inherited(snapshot, start));
         } else {
             log.restore_producers(snapshot);
         }
         log.producers.expire(now.wall, log.config().producer_id_expiration);
+        // Such a snapshot would count again once the log has grown to it. But a leader may have
+        // batches that compaction had removed here, and the snapshot need not know of those.
+        if is_ahead {
+            log.save_snapshot(out);
+        }
         log.remove_deleted(out);
         log.flush(out);
         log.check();

@@ -283,6 +283,20 @@ fn a_snapshot_from_before_the_first_batch_keeps_no_transaction_open() {
 }
 
 #[test]
+fn a_snapshot_beyond_the_end_does_not_count_when_the_log_has_grown_again() {
+    let at = |batch: Bytes, base| stamp(&batch, Offset(base), LeaderEpoch(0));
+    // The snapshot is of a log that ended in a gap, where compaction had removed a batch.
+    let files = vec![(FileKey::Producers(ID), Producers::default().encode(point(0, 2)))];
+    let mut disk = Disk { batches: vec![at(data(1, 5), 0)], files };
+    let mut out = Effects::new();
+    disk.recover(config(&[]), &mut out);
+    disk.apply(&mut out);
+    disk.batches.push(at(sent(0, 0, 1), 1));
+    let log = disk.recover(config(&[]), &mut out);
+    assert!(log.producers().get(ProducerId(1)).is_some());
+}
+
+#[test]
 fn a_trim_that_did_not_reach_the_disk_is_made_again() {
     let (live, disk, older) = sample(Defects::NONE);
     let mut stale = older[7].clone();

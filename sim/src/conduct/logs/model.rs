@@ -240,10 +240,11 @@ impl Model {
         *self = Model { writes, ..Model::at(to) };
     }
 
-    /// Its batches are those that a start has found.
+    /// Its batches are those that a start has found. `snapshot`: where that of its producers is.
     pub fn open(
         &mut self,
         (start, end): (Offset, Offset),
+        snapshot: Option<Offset>,
         has_producers: bool,
         topic: &TopicConfig,
     ) {
@@ -260,6 +261,7 @@ impl Model {
         }
         self.epochs.retain(|it| it.offset < end);
         self.trim_epochs();
+        self.writes.extend((snapshot > Some(end)).then_some(Write::Producers));
         self.remove_deleted();
         self.flush();
     }

@@ -229,7 +229,8 @@ pub fn open(
     if is_undone && model.last().is_some_and(|last| last.last_offset() < start) {
         model.reset(start, !log.producers().is_empty());
     } else {
-        model.open((start, last), !log.producers().is_empty(), &old.config().topic);
+        let saved_at = snapshot.as_ref().map(|(at, _)| at.offset);
+        model.open((start, last), saved_at, !log.producers().is_empty(), &old.config().topic);
     }
     if !has_epochs {
         let is_within = |it: &&LogPoint| it.offset == start || (start..last).contains(&it.offset);

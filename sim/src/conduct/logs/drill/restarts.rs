@@ -171,13 +171,14 @@ impl Drill {
         // Its batches give the epochs, but for those that begin in a gap or in a deleted batch.
         let has_epochs = self.saved_epochs().is_some_and(|it| it.entries() == self.model.epochs)
             && self.model.first().is_none_or(|first| first.last_offset() >= start);
+        let saved_at = self.saved_producers().map(|(at, _)| at.offset);
         self.log = image.open(&self.log, self.now, &mut self.out);
         if start > last {
             self.memory = Memory { has_lost_batches: self.has_producers(), ..Memory::default() };
         } else {
             self.recalls(&was, is_exact)?;
         }
-        self.model.open((start, last), self.has_producers(), &self.topic());
+        self.model.open((start, last), saved_at, self.has_producers(), &self.topic());
         if !has_epochs {
             self.model.epochs = self.log.epochs().entries().to_vec();
         }
