@@ -172,7 +172,7 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
     let (to, request) = match (turn.cause, turn.step.heard()) {
         (Cause::Request(to, request), _) => (to, &**request),
         (_, Some((Request::AddPartitionsToTxn(_), _))) => {
-            return enrolled(turn).or_else(waiting);
+            return enrolled(turn, before).or_else(waiting);
         }
         _ => return None,
     };
@@ -188,15 +188,23 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
     }
 }
 
-fn enrolled(turn: Turn<'_>) -> Option<Asked<'_>> {
-    let answer =
-        turn.step.answers.iter().find(|it| matches!(*it.request, Request::TxnOffsetCommit(_)))?;
-    let to = turn.step.effects.iter().find_map(|effect| {
-        let Effect::Respond { to, correlation, response } = effect else { return None };
-        std::ptr::eq(&**response, answer.response).then_some((*to, *correlation))
-    })?;
-    let (response, committed) = (Some(answer.response), turn.replica.high_watermark());
-    Some(Asked { to, request: &answer.request, response, committed }).filter(is_of_group)
+/// The TxnOffsetCommit that is answered as soon as its turn has come. Its record may move the high
+/// watermark, and so let the answers to earlier ones go.
+fn enrolled<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
+    let has_waited = |client: Requester| {
+        before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
+    };
+    let answers = turn.step.answers.iter();
+    let commits = answers.filter(|it| matches!(*it.request, Request::TxnOffsetCommit(_)));
+    let mut asked = commits.filter_map(|answer| {
+        let to = turn.step.effects.iter().find_map(|effect| {
+            let Effect::Respond { to, correlation, response } = effect else { return None };
+            std::ptr::eq(&**response, answer.response).then_some((*to, *correlation))
+        })?;
+        let (response, committed) = (Some(answer.response), turn.replica.high_watermark());
+        Some(Asked { to, request: &answer.request, response, committed })
+    });
+    asked.find(|it| !has_waited(it.to)).filter(is_of_group)
 }
 
 /// Whether the group has answered a TxnOffsetCommit, and not the coordinator of its transaction.
