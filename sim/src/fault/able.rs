@@ -124,7 +124,7 @@ impl Survivors<'_> {
 }
 
 /// Who may be elected: ISR and ELR, and where both are empty the last known leader (KIP-966).
-pub(crate) fn candidates(partition: &PartitionImage) -> Vec<&NodeId> {
+pub(super) fn candidates(partition: &PartitionImage) -> Vec<&NodeId> {
     let mut candidates: Vec<&NodeId> = partition.isr.iter().chain(partition.elr.iter()).collect();
     if candidates.is_empty() {
         candidates.extend(partition.last_known_elr.iter());

@@ -7,6 +7,7 @@ use seedlog::message::admin::ConfigResource;
 use seedlog::metadata::PartitionImage;
 
 use super::Survivors;
+use super::able::candidates;
 use super::topics::MIN_ISR;
 use crate::cluster::{Cluster, Process};
 use crate::scenario::script::{Action, Role};
@@ -76,6 +77,27 @@ impl Survivors<'_> {
                 && partition.last_known_elr.iter().all(|node| !is_out(node));
             left >= needed.max(1) && (keeps || self.has_leader(out, partition))
         })
+    }
+
+    /// A broker outside the core without which a partition has no candidate for its leadership, or
+    /// fewer replicas than min.insync.replicas.
+    pub(crate) fn missed_by_core(&self) -> Option<ProcessId> {
+        let image = self.view.image;
+        image.partitions().find_map(|(id, partition)| {
+            let needed = image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c));
+            let leaders = usize::from(partition.leader == NodeId::NONE);
+            self.missed_among(candidates(partition), leaders)
+                .or_else(|| self.missed_among(partition.replicas.iter().collect(), needed))
+        })
+    }
+
+    /// One of these brokers that can be healed, if the core has fewer of them than `needed`.
+    fn missed_among(&self, nodes: Vec<&NodeId>, needed: usize) -> Option<ProcessId> {
+        let processes = nodes.into_iter().filter_map(|node| self.view.process(*node));
+        let (inside, outside): (Vec<ProcessId>, Vec<ProcessId>) =
+            processes.partition(|process| self.faults.core.contains(process));
+        let is_missed = inside.len() < needed;
+        outside.into_iter().find(|process| is_missed && !self.faults.is_gone(*process))
     }
 
     /// Whether a source has asked for another min.insync.replicas that is not in the metadata yet.

@@ -15,7 +15,6 @@ mod topics;
 
 use seedlog::time::Duration;
 
-pub(crate) use able::candidates;
 pub use atlas::{DataLoss, atlas_on};
 pub use healthy::draw_order;
 pub use source::Source;

@@ -10,7 +10,7 @@ use super::{Run, processes};
 use crate::check::{Check, Checkers};
 use crate::cluster::Timer;
 use crate::conduct::unsettled;
-use crate::fault::{candidates, draw_order};
+use crate::fault::draw_order;
 use crate::scenario::script::{Action, Part, Role};
 use crate::value::print_duration;
 use crate::workload::{ProducerClient, created};
@@ -229,22 +229,14 @@ impl Run {
         self.phase = Phase::Liveness { until, probes };
     }
 
-    /// Heals a broker that was left out, if it has become the last one that may lead a partition:
-    /// what was under way when the core was chosen may have cost the others their places.
-    /// The others have half of the time for progress, which ends at `until`, to do without it.
+    /// Heals a broker that was left out, if a partition has come to need it: what was under way
+    /// when the core was chosen may have cost the others their places. They have half of the time
+    /// for progress, which ends at `until`, to do without it.
     fn widen_core(&mut self, until: Instant) {
         if until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
             return;
         }
-        let (view, faults) = (self.view(), &self.faults);
-        let leaderless = view.image.partitions().filter(|(_, state)| state.leader == NodeId::NONE);
-        let needed = leaderless.into_iter().find_map(|(_, state)| {
-            let mut candidates =
-                candidates(state).into_iter().filter_map(|node| view.process(*node));
-            let has_none = candidates.clone().all(|process| !faults.core.contains(&process));
-            candidates.find(|process| has_none && !faults.is_gone(*process))
-        });
-        if let Some(process) = needed {
+        if let Some(process) = self.survivors().missed_by_core() {
             self.faults.core.push(process);
             self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
             processes::start(process, &mut self.world, &mut self.watch);
