@@ -328,11 +328,13 @@ impl Log {
     pub fn flushed(&mut self, upto: LogPoint) {
         let Some(below) = upto.offset.0.checked_sub(1).filter(|below| *below >= 0) else { return };
         let number = self.index.holding(Offset(below));
-        let still_there = number < self.index.end() && {
-            let batch = self.index.get(number);
-            batch.epoch == upto.epoch && batch.last < upto.offset
+        let last = if number < self.index.end() {
+            Some(self.index.get(number))
+        } else {
+            // A truncation may leave the log end in a gap of a compaction, behind the last batch.
+            self.index.last().filter(|_| upto.offset == self.end)
         };
-        if still_there {
+        if last.is_some_and(|batch| batch.epoch == upto.epoch && batch.last < upto.offset) {
             self.flushed = self.flushed.max(upto.offset);
         }
     }

@@ -249,6 +249,19 @@ fn a_flush_that_a_truncation_overtook_counts_for_nothing() {
 }
 
 #[test]
+fn a_flush_counts_if_the_log_ends_in_a_gap() {
+    let mut log = new(config(&[]));
+    let mut out = Effects::new();
+    let compacted = [0, 3].map(|base| stamp(&data(1, 5), Offset(base), LeaderEpoch(1)));
+    log.append_as_follower(now(0), &compacted, &mut out).unwrap();
+    assert_eq!(log.truncate(Offset(2), &mut out), Offset(2));
+    log.flush(&mut out);
+    assert_eq!(out.as_slice().last(), Some(&Effect::Flush { log: ID, upto: point(1, 2) }));
+    log.flushed(point(1, 2));
+    assert_eq!(log.flushed_offset(), Offset(2), "or a shutdown would wait for ever");
+}
+
+#[test]
 fn reads_give_whole_batches_below_the_bound() {
     let mut log = new(config(&[]));
     let batch = data(2, 5);

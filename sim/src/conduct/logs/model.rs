@@ -120,9 +120,11 @@ impl Model {
         }
     }
 
-    /// A flush that is done counts if its last batch is still there.
+    /// A flush that is done counts if its last batch is still there. The log may end in a gap
+    /// behind that.
     pub fn flushed(&mut self, upto: LogPoint) {
         let last = self.since(upto.offset + -1).first().map(|it| it.header);
+        let last = last.or_else(|| self.last().filter(|_| upto.offset == self.end));
         if last.is_some_and(|it| it.leader_epoch == upto.epoch && it.last_offset() < upto.offset) {
             self.flushed = self.flushed.max(upto.offset);
         }
