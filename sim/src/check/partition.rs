@@ -234,12 +234,16 @@ impl Partition {
         let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
         // Batches that were lost below the log start are never fetched again.
         let anew = if whole < begins { anew.max(begins) } else { anew };
+        // A power loss may undo a truncation: then what was written after it is lost, however long
+        // the log is.
+        let replaced = self.held(node).and_then(|old| old.first_replaced(&log));
+        let kept = replaced.map_or(whole, |base| base.min(whole));
         let replica = Replica { log, begins, anew, verified: Offset::ZERO };
         let old = self.replicas.insert(node, replica);
         self.leader_marks.remove(&node);
         self.views.remove(&node);
         if let Some(old) = old
-            && self.lost(node, old.log.from(whole), around)
+            && self.lost(node, old.log.from(kept), around)
         {
             self.check_held_somewhere(around, tally);
         }

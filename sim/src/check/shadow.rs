@@ -210,6 +210,14 @@ impl ShadowLog {
         self.batches.range(start..)
     }
 
+    /// Where the first of its batches begins in whose place the other log has one of another epoch.
+    pub(super) fn first_replaced(&self, other: &ShadowLog) -> Option<Offset> {
+        let is_replaced = |own: &&ShadowBatch| {
+            other.at(own.base).is_some_and(|it| it.base <= own.last && it.epoch != own.epoch)
+        };
+        self.batches.iter().find(is_replaced).map(|batch| batch.base)
+    }
+
     /// All batches, the last one first.
     pub fn latest(&self) -> impl Iterator<Item = &ShadowBatch> {
         self.batches.iter().rev()

@@ -61,6 +61,20 @@ fn the_loss_of_what_is_committed_only_afterwards_counts() {
 }
 
 #[test]
+fn a_batch_is_lost_though_a_truncated_one_has_come_back_in_its_place() {
+    let mut t = Script::new();
+    let truncated = batch(0, 0, &records(1, 1));
+    t.append(&[B2], 0, &truncated);
+    t.effect(B2, Effect::Truncate { log: DATA, to: Offset(0) });
+    t.append(&[B1, B2], 0, &batch(0, 1, &records(2, 1)));
+    t.change(isr(&[B1, B2]));
+    t.mark(B1, 1, 1, true);
+    t.restarts(B2, &kept(&[truncated]));
+    t.restarts(B1, &kept(&[]));
+    t.expect_nothing();
+}
+
+#[test]
 fn the_loss_of_what_is_never_committed_excuses_nothing() {
     let mut t = Script::new();
     let lost = batch(0, 0, &records(1, 1));
