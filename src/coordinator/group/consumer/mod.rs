@@ -91,16 +91,17 @@ impl ConsumerGroup {
             ConsumerRecord::Pattern(pattern, value) => self.set_pattern(pattern, value.clone()),
         }
         // A compacted log that an unclean election has cut short may have lost the last record of
-        // an epoch with all earlier ones. No epoch may be given a second time for that.
+        // an epoch with all earlier ones. No epoch may be given a second time for that. And the
+        // leader of such a log may write a lower epoch than that of a member which only other
+        // replicas still know.
         if let ConsumerRecord::Current(_, Some(current)) = record {
             self.target_epoch = self.target_epoch.max(current.epoch);
         }
-        if matches!(
-            record,
-            ConsumerRecord::Current(_, Some(_)) | ConsumerRecord::TargetEpoch(Some(_))
-        ) {
-            self.epoch = self.epoch.max(self.target_epoch);
+        if let ConsumerRecord::TargetEpoch(_) = record {
+            let epochs = self.members.values().map(|member| member.current.epoch);
+            self.target_epoch = epochs.fold(self.target_epoch, i32::max);
         }
+        self.epoch = self.epoch.max(self.target_epoch);
     }
 
     /// The member, made if need be: after compaction any of its records may come first.
@@ -333,4 +334,24 @@ fn found<'a>(
         let count = image.topics.get(&id)?.partitions.len();
         Some((name, (id, i32::try_from(count).expect("a topic's partitions are numbered"))))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_record_takes_a_group_back_behind_one_of_its_members() {
+        let mut group = ConsumerGroup::default();
+        let current = CurrentValue { epoch: 5, ..CurrentValue::default() };
+        for record in [
+            ConsumerRecord::Current("m".into(), Some(current)),
+            ConsumerRecord::Epoch(Some(2)),
+            ConsumerRecord::TargetEpoch(Some(2)),
+            ConsumerRecord::TargetEpoch(None),
+        ] {
+            group.apply(&record, Defects::NONE);
+            assert_eq!((group.epoch, group.target_epoch), (5, 5), "{record:?}");
+        }
+    }
 }
