@@ -241,6 +241,33 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 810_373),
         // A topic is deleted while its broker shuts down.
         ("swarm", 510_834),
+        // A member wants its partitions confirmed while its group rebalances.
+        ("swarm_store", 810_983),
+        // A failed batch goes ahead of an older one, which has to expire behind it.
+        ("swarm_quorum", 801_403),
+        // A broker begins to lead while a transaction's coordinator is asked.
+        ("swarm_strays", 801_161),
+        // A late heartbeat gets the answer that tells a new assignment.
+        ("swarm_applications", 910_023),
+        // An unclean leader removes its log after its election, or is fenced in the same batch.
+        ("swarm_replicas", 910_273),
+        ("swarm_replicas", 901_229),
+        // The healthy core lacks what a partition needs.
+        ("swarm_zombies", 910_262),
+        ("swarm", 1_021_962),
+        // A topic is deleted, and a coordinator's epoch ends, in one step.
+        ("swarm_strays", 1_010_340),
+        // A log ends in the gap of a compaction, or before its snapshot of producers.
+        ("swarm_replicas", 1_012_078),
+        ("swarm_replicas", 1_011_226),
+        // A power loss takes a batch, and brings an older one back.
+        ("swarm_store", 1_012_243),
+        // The rules of conduct have taken one thing of a step for another.
+        ("swarm_strays", 910_625),
+        ("swarm_strays", 1_021_488),
+        ("swarm_applications", 1_011_538),
+        ("swarm_mixed_groups", 910_048),
+        ("swarm_quorum", 911_015),
     ] {
         let file = format!("{}/scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
         seedlog_sim::check(file.as_str(), seed..seed + 1);
