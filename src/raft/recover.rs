@@ -92,7 +92,9 @@ pub(super) fn recover_log(
     let first = entries.iter().position(|entry| entry.base >= point.offset);
     let fits = first.is_some_and(|at| entries[at].base == point.offset) || end == point.offset;
     let mut log = QuorumLog::new(id, point);
-    if hole || !fits || end < point.offset {
+    // A lone torn batch may be from before the snapshot, where a truncation to that would miss it.
+    let is_only_torn = entries.is_empty() && tail != End::Whole;
+    if hole || !fits || end < point.offset || is_only_torn {
         log.reset(point, out);
         return Ok(log);
     }

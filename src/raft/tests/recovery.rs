@@ -110,6 +110,14 @@ fn a_torn_tail_is_cut_and_rot_halts_a_voter() {
     }
 }
 
+#[test]
+fn a_lone_torn_batch_is_cut_though_it_lies_below_the_snapshot() {
+    let torn = vec![batch(2, 1, 1).slice(..30)];
+    let (raft, out) = start(&disk(follower(3), Some(point(2, 4)), torn), true);
+    assert_eq!(raft.last(), point(2, 4));
+    assert!(out.as_slice().contains(&Effect::Truncate { log: LOG, to: Offset::ZERO }));
+}
+
 /// A flipped bit in a batch that was whole.
 fn a_voter_does_not_guess(chunks: &[Bytes], rotten: usize) {
     let mut chunks = chunks.to_vec();
