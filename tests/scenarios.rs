@@ -262,6 +262,10 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_011_226),
         // A power loss takes a batch, and brings an older one back.
         ("swarm_store", 1_012_243),
+        // Replicas of a group's log that has lost records are compacted differently.
+        ("swarm_mixed_groups", 1_121_302),
+        // A power loss brings back a torn batch of metadata, below the snapshot.
+        ("swarm_quorum", 1_111_453),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),
