@@ -266,6 +266,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_mixed_groups", 1_121_302),
         // A power loss brings back a torn batch of metadata, below the snapshot.
         ("swarm_quorum", 1_111_453),
+        // A partition that was added during the run has nobody left to lead it.
+        ("swarm_expiry", 1_112_500),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),

@@ -144,6 +144,15 @@ impl<'a> View<'a> {
         parts.collect()
     }
 
+    /// The same, and then those that these topics have got since.
+    pub(crate) fn partitions_with_grown(&self) -> Vec<Part> {
+        let grown = self.scenario.topics.iter().flat_map(|topic| {
+            let declared = usize::try_from(topic.partitions).expect("the range was checked");
+            self.partitions_of(&topic.name).into_iter().skip(declared)
+        });
+        self.partitions().into_iter().chain(grown).collect()
+    }
+
     /// The partitions that a topic has now.
     #[must_use]
     pub fn partitions_of(&self, topic: &TopicName) -> Vec<Part> {

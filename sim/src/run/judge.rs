@@ -34,7 +34,7 @@ impl Judge<'_> {
 
     /// What has not made progress since the core was healed.
     pub fn no_progress(&self, probes: &Probes) -> Option<String> {
-        let parts = self.view.partitions();
+        let parts = self.view.partitions_with_grown();
         parts.iter().find_map(|part| self.unhealthy(part)).or_else(|| self.unacknowledged(probes))
     }
 

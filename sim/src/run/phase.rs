@@ -312,7 +312,7 @@ impl Run {
                 state.leader == NodeId::NONE && known.iter().all(|nodes| nodes.is_empty())
             })
         };
-        let mut abandoned = view.partitions();
+        let mut abandoned = view.partitions_with_grown();
         abandoned.retain(is_abandoned);
         // Here it is a repair, which a run without faults needs too.
         let spare = std::mem::take(&mut self.deeds.spare);
