@@ -23,6 +23,7 @@ impl Checkers {
     ) {
         let Some(id) = self.partition_id(topic, partition) else { return };
         self.transactions.acknowledged(record, id);
+        self.note_twin(record, id, offset);
         if offset == Offset::NONE || self.partitions.get(&id).is_some_and(|p| p.excused) {
             return;
         }

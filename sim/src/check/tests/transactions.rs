@@ -484,6 +484,21 @@ fn t2_a_coordinator_whose_log_is_lost_excuses_its_own_producers_only() {
 }
 
 #[test]
+fn p4_a_record_may_pass_for_an_older_one_only_if_the_log_of_its_epoch_is_lost() {
+    for (producer, is_lost) in [(PRODUCER, true), (PRODUCER, false), (ProducerId(71), true)] {
+        let mut t = Cluster::new();
+        t.begin(0);
+        t.data_of(producer, P1, 0, 0, &ids(&[1]));
+        if is_lost {
+            lose(&mut t, DECISIONS, LogId(3), "__transaction_state");
+        }
+        t.checkers.acknowledged(&"orders".into(), 1, ids(&[2])[0], Offset(0));
+        let is_excused = producer == PRODUCER && is_lost;
+        assert_eq!(t.codes().contains(&"P4"), !is_excused, "{producer}, lost: {is_lost}");
+    }
+}
+
+#[test]
 fn t10_a_committed_transaction_whose_offsets_nobody_wrote() {
     for written in [true, false] {
         let mut t = Cluster::new();

@@ -2,13 +2,13 @@
 //!
 //! If a decision is lost, the next one may differ. If it is lost that a partition was added, no
 //! marker comes there: the transaction stays open, or ends with a later one. Only an operator can
-//! mend that (KIP-664).
+//! mend that (KIP-664). If an epoch is lost, the next session gets it again.
 
-use seedlog::ids::{PartitionId, ProducerId};
+use seedlog::ids::{Offset, PartitionId, ProducerId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::record::BatchHeader;
 
-use crate::check::Checkers;
+use crate::check::{Checkers, RecordId};
 
 impl Checkers {
     pub(super) fn is_orphan(&self, producer: ProducerId) -> bool {
@@ -23,6 +23,19 @@ impl Checkers {
     pub(in crate::check) fn note_orphan(&mut self, header: &BatchHeader) {
         if header.is_transactional() && self.is_orphan(header.producer_id) {
             self.transactions.coordinators.lost(header.producer_id);
+        }
+    }
+
+    /// A record was acknowledged. If two sessions have one epoch, a partition takes the first
+    /// batch of the second for a repetition, and answers with the offset of the other's.
+    pub(in crate::check) fn note_twin(&mut self, record: RecordId, id: PartitionId, at: Offset) {
+        if self.history.is_placed(record) {
+            return;
+        }
+        let batch = self.partitions.get(&id).and_then(|partition| partition.committed.at(at));
+        let header = batch.and_then(|batch| BatchHeader::parse(&batch.bytes).ok());
+        if header.is_some_and(|it| it.is_transactional() && self.is_orphan(it.producer_id)) {
+            self.partitions[&id].excused = true;
         }
     }
 
