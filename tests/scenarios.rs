@@ -268,6 +268,10 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_quorum", 1_111_453),
         // A partition that was added during the run has nobody left to lead it.
         ("swarm_expiry", 1_112_500),
+        // The log of transactions loses an epoch, and a second session gets it.
+        ("swarm_expiry", 1_200_185),
+        // A group's leader assigns one generation twice, before and after its topic has grown.
+        ("swarm_expiry", 1_200_376),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),

@@ -57,6 +57,14 @@ impl WaitingList {
         self.entries.remove(&(end, number))
     }
 
+    /// The assignments of a generation that are not committed yet.
+    pub fn assigned(&self, name: &str, of: i32) -> Option<&BTreeMap<Arc<str>, Bytes>> {
+        self.entries.values().find_map(|waiting| {
+            let Waiting::Assigned { group, generation, assignments } = waiting else { return None };
+            (**group == *name && *generation == of).then_some(&**assignments)
+        })
+    }
+
     /// Drops the answers to a closed connection. Gives their keys, so that the caller can cancel
     /// their timers.
     pub fn hang_up(&mut self, conn: ConnId) -> Vec<(Offset, u64)> {

@@ -69,6 +69,11 @@ impl Groups {
             }
         }
         let generation = classic.generation;
+        // A leader that has got no answer joins its generation again, and may assign otherwise.
+        // Members would get the first assignment here, and the second from the next coordinator.
+        if step.log.waiting.assigned(name, generation).is_some_and(|first| *first != assignments) {
+            return self.rebalance(step, name);
+        }
         let value = Some(classic.value(&assignments));
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
         match self.append(step, &Author::nobody(), None, record) {

@@ -212,12 +212,20 @@ impl Model<'_> {
     }
 
     fn assign(&mut self, asked: &SyncGroupRequest) {
-        if let Err(error) = self.write() {
-            return self.fail_assignment(error);
-        }
         let given: BTreeMap<_, _> = asked.assignments.iter().cloned().collect();
         let part = |id: &Id| (id.clone(), given.get(id).cloned().unwrap_or_default());
         let assignments = Arc::new(self.classic.members.keys().map(part).collect());
+        // A generation has one assignment.
+        let is_second = self.assigning.values().any(|it| {
+            matches!(it, Waiting::Assigned { generation, assignments: first, .. }
+                if *generation == asked.generation && *first != assignments)
+        });
+        if is_second {
+            return self.rebalance();
+        }
+        if let Err(error) = self.write() {
+            return self.fail_assignment(error);
+        }
         let (group, generation) = (self.name.clone(), asked.generation);
         let waiting = Waiting::Assigned { group, generation, assignments };
         self.assigning.insert((self.end, u64::MAX), waiting);

@@ -182,6 +182,21 @@ fn an_assignment_that_is_not_committed_in_time_makes_everybody_join_again() {
 }
 
 #[test]
+fn a_leader_that_assigns_one_generation_in_two_ways_makes_everybody_join_again() {
+    for (second, error) in [(0, ErrorCode::None), (1, ErrorCode::RebalanceInProgress)] {
+        let mut rig = Rig::new();
+        let asked = rig.send(join(""));
+        rig.pass(FIRST_ROUND);
+        let id = joined(rig.answer(asked)).member;
+        rig.send(sync(&id, 1, &[(&id, &[0])]));
+        let again = rig.send(sync(&id, 1, &[(&id, &[second])]));
+        rig.commit();
+        assert_eq!(synced(rig.answer(again)).error, error);
+        assert_eq!(&*state(&mut rig) == "Stable", error.is_ok());
+    }
+}
+
+#[test]
 fn whoever_does_not_ask_for_its_part_is_out() {
     let (mut rig, ids) = stable(2);
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
