@@ -84,7 +84,10 @@ fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
             version: request.version,
             partitions: BTreeSet::new(),
         });
-        claim.partitions.insert(id);
+        // What the coordinator says of one producer says nothing of another.
+        if claim.session == session {
+            claim.partitions.insert(id);
+        }
     }
     claim
 }
@@ -211,7 +214,8 @@ fn append_batch(
         return Err(*error);
     }
     // While the request waited for other partitions, a marker may have ended the transaction in
-    // this one, or this one may have come here. The producer's next try makes the broker ask.
+    // this one, or this one may have come here. Or the batch is another producer's. The next try
+    // makes the broker ask.
     let was_left_out = !verdicts.is_empty() && !verdicts.contains_key(&id);
     if was_left_out && replicas.get(id).leads() && begins_transaction(replicas, id, batch) {
         return Err(ErrorCode::NotEnoughReplicas);

@@ -3,15 +3,22 @@
 use super::rig::*;
 use super::*;
 use crate::ids::{ProducerEpoch, ProducerId};
+use crate::message::produce::ProducePartition;
 use crate::message::transaction::AddPartitionsToTxnResponse;
 
-/// The first batch of a transaction, for `t`.
-fn first_batch() -> Request {
-    let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
+/// The first batch of a producer's transaction.
+fn first_of(producer: i64) -> Records {
+    let builder = Builder::new().producer(ProducerId(producer), ProducerEpoch(0), 0);
+    let mut builder = builder.transactional();
     builder.append(Timestamp(900), None, Some(b"x"));
+    Records::Inline(vec![builder.build()])
+}
+
+/// A request with one, for `t`.
+fn first_batch() -> Request {
     let Request::Produce(mut ask) = produce(Acks::Leader, "t") else { panic!("produce") };
     ask.transactional_id = Some("a".into());
-    ask.partitions[0].records = Records::Inline(vec![builder.build()]);
+    ask.partitions[0].records = first_of(1);
     Request::Produce(ask)
 }
 
@@ -53,5 +60,30 @@ fn no_transaction_begins_in_a_partition_that_its_coordinator_was_not_asked_about
             verdicts: [(PartitionId { topic: TOPIC, partition: asked }, ErrorCode::None)].into(),
         };
         assert_eq!(outcome(&mut broker, enrolled), error);
+    }
+}
+
+#[test]
+fn no_other_producer_begins_a_transaction_on_what_was_asked_about_the_first() {
+    for (second, error) in [(1, ErrorCode::None), (2, ErrorCode::NotEnoughReplicas)] {
+        let mut image = image_with(1, 0, BOTH);
+        let partitions = &mut image.topics.get_mut(&TOPIC).expect("it has one").partitions;
+        partitions.push(partitions[0].clone());
+        let Request::Produce(mut ask) = first_batch() else { panic!("produce") };
+        let (records, first) = (first_of(second), ask.partitions[0].clone());
+        ask.partitions.push(ProducePartition { partition: 1, records, ..first });
+        let mut broker = broker(image);
+        step(&mut broker, now(), request(1, Request::Produce(ask)));
+        let both = [0, 1].map(|partition| ("t".into(), partition, ErrorCode::None));
+        let transactions = vec![("a".into(), both.into())];
+        let agreed = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
+        let enrolments = &mut broker.transactions.enrolments;
+        let enrolled = enrolments.answered(Instant::ZERO, broker.node.image(), 0, &agreed);
+        let mut out = Effects::new();
+        broker.enrolled(now(), enrolled, &mut out);
+        let answer = out.drain().find(|effect| matches!(effect, Effect::Respond { .. }));
+        let answer = answer.expect("an answer");
+        let (_, Response::Produce(told)) = response(&answer) else { panic!("produce") };
+        assert_eq!([0, 1].map(|at| told.partitions[at].error), [ErrorCode::None, error]);
     }
 }

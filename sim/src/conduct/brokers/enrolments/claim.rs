@@ -93,6 +93,7 @@ impl Claim {
         };
         writes.retain(|(_, id, session)| !is_open(broker, *id, *session));
         let (.., session) = *writes.first()?;
+        writes.retain(|(.., its)| *its == session);
         let part = |(place, id, _)| Part {
             id,
             place,
