@@ -133,9 +133,9 @@ impl Conduct {
             }
             seen.server.step(at, disk, court);
         }
+        seen.calls.take(&step);
         if machine.broker().is_none() && machine.controller().is_none() {
             let who = Cluster::of(&self.scenario).who(process);
-            seen.calls.take(&step);
             seen.clients.step(&step, (who, machine), &seen.calls, court);
         }
         seen.calls.step(&mut step, machine, court);

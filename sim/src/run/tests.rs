@@ -112,6 +112,16 @@ fn a_run_that_did_not_do_what_was_asked_is_undecided() {
 }
 
 #[test]
+fn a_second_shutdown_of_a_broker_breaks_no_rule_of_conduct() {
+    let text = "# Twice.\nconduct = true\n\
+                [[step]]\nafter = \"1s\"\ndo = [\"shutdown b3\", \"shutdown b3\"]\n\
+                [[step]]\nafter = \"2s\"\ndo = \"end\"\n";
+    let scenario = Scenario::parse("twice.toml", text, &[]).expect("a sound scenario");
+    let report = execute(&Arc::new(scenario), 1);
+    assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings);
+}
+
+#[test]
 fn a_run_in_which_nobody_does_anything_is_undecided() {
     let text = "# Nothing is lost.\n[workload]\nproducers = 0\n[phases]\nsafety = \"1s\"\n";
     let scenario = Scenario::parse("idle.toml", text, &[]).expect("a sound scenario");
