@@ -62,10 +62,7 @@ impl Partitions {
             Some(survived) => {
                 let files = self.found.files();
                 let log = Log::recover(survived.log, &survived, files, config, now, out);
-                // Revived batches were never committed, whatever the checkpoint says of their
-                // offsets. A compaction would remove committed records in their favour.
-                let saved = self.found.high_watermark(id);
-                let high_watermark = saved.map(|it| it.min(log.first_revived(files)));
+                let high_watermark = self.found.high_watermark(id, &log);
                 Replica::recover(id, log, high_watermark)
             }
         };

@@ -14,6 +14,8 @@ pub(super) struct Found {
     /// The checkpoint files, and the logs that were not taken yet.
     survived: Survived,
     high_watermarks: BTreeMap<PartitionId, Offset>,
+    /// Their checkpoint covers batches that were never committed.
+    pub is_checkpoint_wrong: bool,
 }
 
 impl Found {
@@ -21,7 +23,7 @@ impl Found {
         survived.logs.retain(|log| matches!(&*log.name, LogName::Partition { .. }));
         let file = survived.file(FileKey::HighWatermarks);
         let high_watermarks = file.map(|file| checkpoint::decode(file)).unwrap_or_default();
-        Found { survived, high_watermarks }
+        Found { survived, high_watermarks, is_checkpoint_wrong: false }
     }
 
     /// Whether logs of an unclean shutdown are left that were not recovered yet.
@@ -33,8 +35,13 @@ impl Found {
         &self.survived
     }
 
-    pub(super) fn high_watermark(&self, id: PartitionId) -> Option<Offset> {
-        self.high_watermarks.get(&id).copied()
+    /// The saved one, as far as it holds for the recovered log. Revived batches were never
+    /// committed, and a compaction would remove committed records in their favour.
+    pub(super) fn high_watermark(&mut self, id: PartitionId, log: &Log) -> Option<Offset> {
+        let saved = *self.high_watermarks.get(&id)?;
+        let revived = log.first_revived(&self.survived).filter(|first| *first < saved);
+        self.is_checkpoint_wrong |= revived.is_some();
+        Some(revived.unwrap_or(saved))
     }
 
     /// Takes the log whose name passes `same`.

@@ -148,15 +148,15 @@ impl Log {
     }
 
     /// Where the batches begin that a power loss has brought back after others had taken their
-    /// place; the LEO if there are none. The saved leader epochs are still those of the others.
-    pub(crate) fn first_revived(&self, files: &Survived) -> Offset {
+    /// place. The saved leader epochs are still those of the others.
+    pub(crate) fn first_revived(&self, files: &Survived) -> Option<Offset> {
         // With the defect the checkpoint may be older than the high watermark, and shows nothing.
         let is_current = !self.config().defects.has(Defect::CheckpointNotFsynced);
         let saved = files.file(FileKey::LeaderEpochs(self.id)).filter(|_| is_current);
         let saved = saved.and_then(|file| Epochs::decode(file)).unwrap_or_default();
         let mut batches = self.index.iter_from(self.index.holding(self.start));
         let first = batches.find(|batch| saved.at(batch.last).is_some_and(|it| it != batch.epoch));
-        first.map_or(self.end, |batch| batch.base)
+        first.map(|batch| batch.base)
     }
 
     /// Indexes the batches up to the first bad one at or after `clean_end`. True if there was none.

@@ -91,6 +91,10 @@ impl Broker {
             self.publish(now, &changes, out);
         }
         if first {
+            // Only the saved leader epochs show that, and the next truncation replaces them.
+            if self.partitions.found.is_checkpoint_wrong {
+                self.partitions.checkpoint(out);
+            }
             // Logs that are no longer needed are removed before the broker serves.
             for stray in core::mem::take(&mut self.partitions.found).into_strays() {
                 remove_log(stray.log, out);

@@ -277,6 +277,27 @@ fn a_log_that_survived_is_used_again() {
 }
 
 #[test]
+fn a_checkpoint_that_covers_revived_batches_is_replaced_at_once() {
+    let marks = |offset| crate::broker::checkpoint::encode(&[(P0, Offset(offset))].into());
+    // The one batch on the disk is of epoch 0.
+    for (saved_epoch, high_watermark) in [(0, 1), (1, 0)] {
+        let mut epochs = crate::log::Epochs::default();
+        epochs.assign(LeaderEpoch(saved_epoch), Offset(0));
+        let files = vec![
+            (FileKey::HighWatermarks, marks(1)),
+            (FileKey::LeaderEpochs(LogId(4)), epochs.encode()),
+        ];
+        let (found, mut out) = (Survived { files, ..survived(TOPIC) }, Effects::new());
+        let mut broker = Broker::start(&setup(1), [1; 32], now(), found, &mut out);
+        register(&mut broker);
+        publish(&mut broker, image_with(2, 1, BOTH), &mut out);
+        assert_eq!(broker.replica(P0).expect("hosted").high_watermark(), Offset(high_watermark));
+        let save = Effect::Save { file: FileKey::HighWatermarks, value: marks(high_watermark) };
+        assert_eq!(out.as_slice().contains(&save), high_watermark == 0);
+    }
+}
+
+#[test]
 fn the_log_of_a_topic_that_was_deleted_meanwhile_is_removed() {
     let (broker, effects) = restarted(Uuid([6; 4]), Defects::NONE);
     let log = broker.replica(P0).expect("hosted").log();

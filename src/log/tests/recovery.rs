@@ -421,7 +421,7 @@ fn batches_that_a_power_loss_has_brought_back_are_known_by_their_epoch() {
     log.append_as_follower(now(0), &[at(1, 3), at(2, 3)], &mut out).unwrap();
     disk.apply(&mut out);
     let files = Survived { files: disk.files.clone(), logs: vec![] };
-    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), Offset(3));
+    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), None);
     disk.batches = before;
-    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), Offset(1));
+    assert_eq!(disk.recover(config(&[]), &mut out).first_revived(&files), Some(Offset(1)));
 }

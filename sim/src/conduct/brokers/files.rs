@@ -21,12 +21,13 @@ pub struct Files {
     /// The last checkpoint of high watermarks of this life, and when the next is due.
     saved: Bytes,
     due: Instant,
+    was_published: bool,
 }
 
 impl Files {
     pub fn begin(at: Moment<'_>, disk: &Disk) -> Self {
         let due = at.now() + at.config().high_watermark_checkpoint_interval;
-        Files { last_log: disk.logs().map(|(log, _)| log).max(), saved: Bytes::new(), due }
+        Files { last_log: disk.logs().map(|(log, _)| log).max(), due, ..Files::default() }
     }
 
     pub fn step(
@@ -42,10 +43,14 @@ impl Files {
         }
         // Until it hosts its partitions, the checkpoint of its last life is the better one.
         let is_due = life.is_published && (is_time || shutdown.leaves_now);
+        // It may have found that one wrong.
+        let opens =
+            std::mem::replace(&mut self.was_published, life.is_published) != life.is_published;
         for effect in at.step.effects {
             if let Effect::Save { file: FileKey::HighWatermarks, value } = effect {
                 let is_new = std::mem::replace(&mut self.saved, value.clone()) != *value;
-                rule!(court, LogKeeping, is_due && is_new, "has no cause to save high watermarks");
+                let may = (is_due || opens) && is_new;
+                rule!(court, LogKeeping, may, "has no cause to save high watermarks");
             } else if let Effect::Create { log, .. } = effect
                 && *log != METADATA_LOG
             {
