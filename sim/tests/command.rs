@@ -65,6 +65,11 @@ fn parts_of_scenarios_that_differ_are_not_merged_and_a_gap_is_in_the_report() {
     noisy.extend(b"caf\xe9 says the scheduler\n");
     std::fs::write(&windows, noisy).expect("it is ours");
     assert_eq!(sim("merge", &[&first, &windows], &[]).0, 0);
+    // As Windows PowerShell redirects it.
+    let wide = format!("\u{feff}{}", std::fs::read_to_string(&first).expect("just written"));
+    let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(&first, wide).expect("it is ours");
+    assert_eq!(sim("merge", &[&first, &windows], &[]).0, 0);
     let stale = part("stale", &text.replace("1s", "2s"), "2/2");
     let (code, told) = sim("merge", &[&first, &stale], &[]);
     assert!(code == 2 && told.contains("is of another sweep"), "{told}");

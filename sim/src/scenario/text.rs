@@ -75,7 +75,7 @@ fn standard_input() -> std::io::Result<Vec<u8>> {
 }
 
 /// Text as editors save it: UTF-8, or UTF-16 that says so by the mark at its beginning.
-fn decoded(bytes: &[u8]) -> Result<String, usize> {
+pub(crate) fn decoded(bytes: &[u8]) -> Result<String, usize> {
     let wide = |order: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks(2).map(|pair| order([pair[0], *pair.get(1).unwrap_or(&0)]));
         let text: Result<String, _> = char::decode_utf16(units).collect();

@@ -8,6 +8,7 @@ use super::outcome::{self, Outcome};
 use crate::command::cli::MergeArgs;
 use crate::command::{execute, print};
 use crate::run::Verdict;
+use crate::scenario::text::decoded;
 
 /// Runs by their place in the sweep, each with its line if that is to be printed.
 type Runs = BTreeMap<u64, (Outcome, Option<String>)>;
@@ -62,10 +63,7 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
 fn read(file: &Path, keeps_lines: bool, runs: &mut Runs) -> Result<(), String> {
     let unreadable = |error| format!("{}: cannot be read: {error}; {CURE}", file.display());
     let bytes = std::fs::read(file).map_err(unreadable)?;
-    if [[0xff, 0xfe], [0xfe, 0xff]].iter().any(|mark| bytes.starts_with(mark)) {
-        return Err(format!("{}: is UTF-16; save it as UTF-8", file.display()));
-    }
-    let text = String::from_utf8_lossy(&bytes);
+    let text = decoded(&bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
     for (line, number) in text.trim_start_matches('\u{feff}').lines().zip(1_u64..) {
         let place = format!("{}:{number}", file.display());
         // A scheduler's log has what the job said besides, in any encoding.
