@@ -50,22 +50,17 @@ pub fn page(table: &Table, readings: &Readings) -> String {
 fn shares(rows: &[&Row], readings: &Readings) -> String {
     let found = rows.iter().filter_map(|row| row.found()).count();
     let survivors = rows.iter().filter(|row| row.found().is_none());
-    let read: Vec<&Reading> = survivors.filter_map(|it| readings.get(&it.mistake.name)).collect();
-    let same = read.iter().filter(|it| matches!(it, Reading::Same(_))).count();
-    let harmless = read.iter().filter(|it| matches!(it, Reading::Harmless(_))).count();
+    let read = survivors.filter(|it| readings.contains_key(&it.mistake.name)).count();
     let mut text = String::from("| of | found | share | 95 % interval |\n|---|---:|---:|---:|\n");
     for (what, all) in [
         ("all", rows.len()),
-        ("those that change behaviour: all but the *same*", rows.len() - same),
-        (
-            "those that are bugs: all but the *same* and the *harmless*",
-            rows.len() - same - harmless,
-        ),
+        ("those that change behaviour: all but the *same*", changing(rows, readings)),
+        ("those that are bugs: all but the *same* and the *harmless*", bugs(rows, readings)),
     ] {
         let ((low, high), share) = (interval(found, all), percent(found, all));
         let _ = writeln!(text, "| {what} | {found} of {all} | {share} % | {low} to {high} % |");
     }
-    let (read, left) = (read.len(), rows.len() - found);
+    let left = rows.len() - found;
     text + &format!(
         "\n{read} of {left} survivors were read. *Same*, *harmless* and *missed* are \
          model-labelled. One that was not read counts as missed.\n"
@@ -93,6 +88,13 @@ fn changing(rows: &[&Row], readings: &Readings) -> usize {
     rows.iter().filter(|row| row.found().is_some() || !is_same(row)).count()
 }
 
+/// How many do what the protocol does not allow.
+fn bugs(rows: &[&Row], readings: &Readings) -> usize {
+    let is_bug =
+        |row: &Row| matches!(readings.get(&row.mistake.name), None | Some(Reading::Missed(_)));
+    rows.iter().filter(|row| row.found().is_some() || is_bug(row)).count()
+}
+
 fn fates<'a>(
     title: &str,
     groups: impl IntoIterator<Item = (&'a str, Vec<&'a Row>)>,
@@ -114,12 +116,8 @@ fn fates<'a>(
         let rules: Vec<_> = rules.iter().map(|(rule, count)| format!("{rule} {count}")).collect();
         let [same, never, unseen] =
             Fate::SURVIVED.map(|fate| rows.iter().filter(|row| row.fate == fate).count());
-        let bugs = rows.iter().filter(|row| {
-            let reading = readings.get(&row.mistake.name);
-            row.found().is_some() || matches!(reading, None | Some(Reading::Missed(_)))
-        });
         let (found, rules) = (found.len(), rules.join(", "));
-        let [wide, narrow] = [changing(&rows, readings), bugs.count()].map(|of| percent(found, of));
+        let [wide, narrow] = [changing, bugs].map(|of| percent(found, of(&rows, readings)));
         let _ = writeln!(
             text,
             "| {name} | {found} | {same} | {never} | {unseen} | {wide} % | {narrow} % | {median} \
