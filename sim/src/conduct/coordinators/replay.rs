@@ -34,13 +34,9 @@ pub fn difference(
 
 /// A classic group as its record has to have it.
 fn stored(name: &Arc<str>, group: &ClassicGroup, live: Inside<'_>) -> ClassicGroup {
-    let last = live.groups.get(name).map(|it| it.end);
-    let parts = live.waiting.iter().rev().find_map(|((end, _), waiting)| match waiting {
+    let parts = live.waiting.values().find_map(|waiting| match waiting {
         Waiting::Assigned { group: its, generation, assignments } => {
-            // A leader may assign twice. The members get the first assignments, and those may be
-            // committed in the step that appends the second.
-            let counts = group.state == State::CompletingRebalance || Some(*end) == last;
-            (counts && its == name && *generation == group.generation).then_some(assignments)
+            (its == name && *generation == group.generation).then_some(assignments)
         }
         Waiting::Answer { .. } | Waiting::Note(_) => None,
     });
