@@ -273,6 +273,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         // A group's leader assigns one generation twice, before and after its topic has grown.
         ("swarm_expiry", 1_200_376),
         ("swarm_strays", 1_200_925),
+        // All producers wait for a partition that only an operator can give a leader.
+        ("swarm_expiry", 1_300_043),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),

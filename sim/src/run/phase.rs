@@ -222,9 +222,12 @@ impl Run {
             return self.stuck(missing);
         }
         self.widen_core(until);
-        if now >= probes.next && self.send_probes() {
-            probes.next = now + PROBE;
-            self.lead_abandoned();
+        if now >= probes.next {
+            // Producers may wait for a partition without a leader, so its election waits for none.
+            let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned());
+            if has_probed || has_elected {
+                probes.next = now + PROBE;
+            }
         }
         self.phase = Phase::Liveness { until, probes };
     }
@@ -303,8 +306,8 @@ impl Run {
     }
 
     /// Elects a leader uncleanly, as an operator would, where a partition has neither leader nor
-    /// ISR nor ELR. A change of min.insync.replicas clears the ELR (KIP-966).
-    fn lead_abandoned(&mut self) {
+    /// ISR nor ELR. A change of min.insync.replicas clears the ELR (KIP-966). False if none is so.
+    fn lead_abandoned(&mut self) -> bool {
         let view = self.view();
         let is_abandoned = |part: &Part| {
             view.partition(part).is_some_and(|state| {
@@ -316,10 +319,11 @@ impl Run {
         abandoned.retain(is_abandoned);
         // Here it is a repair, which a run without faults needs too.
         let spare = std::mem::take(&mut self.deeds.spare);
-        for part in abandoned {
-            self.perform(&Action::Elect(part, true));
+        for part in &abandoned {
+            self.perform(&Action::Elect(part.clone(), true));
         }
         self.deeds.spare = spare;
+        !abandoned.is_empty()
     }
 
     /// Reports a lack of progress; as a hanging transaction if there is one, since that explains
