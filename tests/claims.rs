@@ -145,7 +145,7 @@ const CLAIMS: [(&str, &[Harm], Cause, u64); 103] = [
     ),
     ("static_members", &[Harm::Lost], UNASKED, 3),
     ("static_members", &[Harm::Doubled, Harm::Reordered], HASTY, 3),
-    ("swarm", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
+    ("swarm", &[Harm::Reordered], HASTY, 0),
     ("tickets", &[Harm::Lost], ALONE, 11),
     ("topic_churn", &[Harm::Lost], UNASKED, 1),
     ("topic_churn", &[Harm::Doubled, Harm::Reordered], HASTY, 0),

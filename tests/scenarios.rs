@@ -275,6 +275,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_strays", 1_200_925),
         // All producers wait for a partition that only an operator can give a leader.
         ("swarm_expiry", 1_300_043),
+        // A request comes twice, and its producer hears only of the copy that is refused.
+        ("swarm", 1_601_162),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),

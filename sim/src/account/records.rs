@@ -188,6 +188,11 @@ impl Account {
                  numbers, by which brokers cannot tell that they have them",
                 "although its producer is idempotent",
             ),
+            true if end.checkers.are_doubles_excused() => (
+                "the network delivered a request twice (network.duplicate; no TCP does), and the \
+                 producer heard only of the copy that was refused",
+                "although its producer is idempotent",
+            ),
             true => ("although its producer is idempotent", "although its producer is idempotent"),
             false => (
                 "the producer retried sends whose answer it did not get, and with \

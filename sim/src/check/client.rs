@@ -33,9 +33,13 @@ pub struct RecordHistory {
     failed: IndexSet<RecordId, FxBuildHasher>,
     /// The Produce requests that have come to brokers last.
     requests: IndexSet<(NodeId, ConnId, CorrelationId), FxBuildHasher>,
-    /// Records of a request that the network has delivered twice. The second copy may be appended
-    /// though the first was refused, and no producer can know of that.
+    /// Records of a request that the network has delivered twice. One copy may be appended though
+    /// the other was refused, and no producer can know of that.
     copied: IndexSet<RecordId, FxBuildHasher>,
+    /// Such a record may be committed twice.
+    pub excuses_copied: bool,
+    /// A record was committed twice, and has no such excuse.
+    pub has_own_doubles: bool,
     /// Per source and partition, the number committed last, and where.
     order: BTreeMap<(PartitionId, u32), (u64, Offset)>,
     /// Per source and partition, the number and offset acknowledged last.
@@ -91,8 +95,17 @@ impl RecordHistory {
         tally: &mut Tally,
     ) {
         for (record, offset) in records {
-            self.committed_record((id, *offset), *record, promises, tally);
+            self.committed_record((id, *offset), *record, self.promised(*record, promises), tally);
         }
+    }
+
+    fn is_excused(&self, record: RecordId) -> bool {
+        self.excuses_copied && self.copied.contains(&record)
+    }
+
+    /// What is left of the promises for that record.
+    fn promised(&self, record: RecordId, promises: Promises) -> Promises {
+        Promises { no_duplicates: promises.no_duplicates && !self.is_excused(record), ..promises }
     }
 
     /// Records that were committed behind later ones of their session, promised or not.
@@ -124,6 +137,7 @@ impl RecordHistory {
         });
         if first != place {
             count_misplaced(&mut self.doubled, place);
+            self.has_own_doubles |= !self.is_excused(record);
         }
         if first != place && !promises.no_duplicates {
             self.kept.entry(id).or_default().records.push_back((offset, record));
@@ -216,6 +230,7 @@ impl RecordHistory {
         committed_end: Offset,
         tally: &mut Tally,
     ) {
+        let promises = self.promised(record, promises);
         if promises.durable {
             tally.expect(Check::AckedDurable, offset < committed_end, || {
                 format!(

@@ -257,12 +257,17 @@ impl Checkers {
         self.unclean.insert(id);
     }
 
-    /// The network may deliver a message twice, which a real connection never does. The second copy
-    /// of a batch may then be appended although the first was refused as out of order. If its
-    /// producer has meanwhile sent it again in a new session, it is in the log twice. Within a
-    /// session P2 still counts.
+    /// The network may deliver a message twice, which a real connection never does. One copy of a
+    /// batch may then be appended although the other was refused as out of order. If its producer
+    /// sends it again in a new session, it is in the log twice. J2 still counts for all other
+    /// records, and P2 within a session.
     pub fn excuse_second_copies(&mut self) {
-        self.settings.promises.no_duplicates = false;
+        self.history.excuses_copied = true;
+    }
+
+    /// Whether only such records were committed more than once.
+    pub(crate) fn are_doubles_excused(&self) -> bool {
+        !self.history.has_own_doubles
     }
 
     /// How many records were committed behind later ones of their producer.

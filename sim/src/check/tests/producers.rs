@@ -62,6 +62,17 @@ fn p5_a_producer_epoch_that_falls() {
     t.expect("P5");
 }
 
+fn produce(batch: Bytes) -> Arc<Request> {
+    let (topic, records) = (TopicRef::Id(TOPIC), Records::Inline(vec![batch]));
+    Arc::new(Request::Produce(ProduceRequest {
+        transactional_id: None,
+        version: TransactionVersion::V2,
+        acks: Acks::All,
+        timeout: Duration::from_secs(1),
+        partitions: vec![ProducePartition { topic, partition: 0, records }],
+    }))
+}
+
 /// What is found when b1 refuses a batch as out of order, with `held` in its log, so many events
 /// after it arrived.
 fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
@@ -69,21 +80,12 @@ fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
     for (base, batch) in (0..).zip(held) {
         t.append(&[B1], base, batch);
     }
-    let topic = TopicRef::Id(TOPIC);
-    let records = Records::Inline(vec![sent]);
-    let request = Request::Produce(ProduceRequest {
-        transactional_id: None,
-        version: TransactionVersion::V2,
-        acks: Acks::All,
-        timeout: Duration::from_secs(1),
-        partitions: vec![ProducePartition { topic: topic.clone(), partition: 0, records }],
-    });
     let (to, correlation) = (ConnId(1), CorrelationId(7));
     t.checkers.at(Instant::ZERO, 9);
-    t.checkers.requested(B1, to, correlation, &Arc::new(request));
+    t.checkers.requested(B1, to, correlation, &produce(sent));
     t.checkers.at(Instant::ZERO, 9 + later);
     let answer = ProducedPartition {
-        topic,
+        topic: TopicRef::Id(TOPIC),
         partition: 0,
         error: ErrorCode::OutOfOrderSequenceNumber,
         base_offset: Offset::NONE,
@@ -118,6 +120,22 @@ fn j1_an_offset_read_with_a_record_that_is_not_there() {
 fn j2_a_record_at_two_offsets() {
     let t = committed(&[batch(0, 0, &records(1, 1)), batch(1, 0, &records(1, 1))]);
     t.expect("J2");
+}
+
+#[test]
+fn j2_a_request_that_came_twice_excuses_its_own_records_only() {
+    for (copied, expected) in [(1, &[][..]), (2, &["J2"])] {
+        let mut t = Script::new();
+        t.checkers.excuse_second_copies();
+        let request = produce(batch(0, 0, &records(copied, 1)));
+        (0..2).for_each(|_| t.checkers.requested(B1, ConnId(1), CorrelationId(7), &request));
+        for (base, epoch) in [(0, 0), (1, 1)] {
+            t.append(&[B1, B2, B3], base, &batch_of(base, 0, epoch, 0, &records(1, 1)));
+            t.mark(B1, 0, base + 1, true);
+        }
+        assert_eq!(t.codes(), expected);
+        assert_eq!(t.checkers.are_doubles_excused(), expected.is_empty());
+    }
 }
 
 #[test]
