@@ -50,10 +50,7 @@ pub(super) fn produce(
     request: &ProduceRequest,
     out: &mut Effects,
 ) -> NextStep {
-    // Without a transactional id no coordinator would ever end the transaction, and its readers
-    // would wait for ever.
-    if request.transactional_id.is_none() && request.partitions.iter().any(is_transactional) {
-        let error = ErrorCode::TransactionalIdAuthorizationFailed;
+    if let Err(error) = check_transaction(request) {
         let refused = |each: &ProducePartition| ProducedPartition::refused(each, error);
         let answers = request.partitions.iter().map(refused).collect();
         return finish(replicas.now, produces, client, request, (answers, Vec::new()), out);
@@ -61,6 +58,25 @@ pub(super) fn produce(
     match claim(replicas, request) {
         Some(claim) => NextStep::Enrol(claim),
         None => append_all(replicas, produces, client, request, &Verdicts::new(), out),
+    }
+}
+
+/// A request writes for one transaction, and names it. No coordinator would ever end another, and
+/// its readers would wait for ever (Kafka's `ReplicaManager.handleProduceAppend`).
+fn check_transaction(request: &ProduceRequest) -> Result<(), ErrorCode> {
+    let firsts = request.partitions.iter().filter_map(|it| it.records.chunks().first());
+    let headers = firsts.filter_map(|batch| BatchHeader::parse(batch).ok());
+    let mut sessions = headers
+        .filter(BatchHeader::is_transactional)
+        .map(|header| (header.producer_id, header.producer_epoch));
+    match sessions.next() {
+        Some(_) if request.transactional_id.is_none() => {
+            Err(ErrorCode::TransactionalIdAuthorizationFailed)
+        }
+        Some(first) if sessions.any(|other| other != first) => {
+            Err(ErrorCode::InvalidProducerIdMapping)
+        }
+        Some(_) | None => Ok(()),
     }
 }
 
@@ -84,10 +100,7 @@ fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
             version: request.version,
             partitions: BTreeSet::new(),
         });
-        // What the coordinator says of one producer says nothing of another.
-        if claim.session == session {
-            claim.partitions.insert(id);
-        }
+        claim.partitions.insert(id);
     }
     claim
 }
@@ -214,8 +227,7 @@ fn append_batch(
         return Err(*error);
     }
     // While the request waited for other partitions, a marker may have ended the transaction in
-    // this one, or this one may have come here. Or the batch is another producer's. The next try
-    // makes the broker ask.
+    // this one, or this one may have come here. The producer's next try makes the broker ask.
     let was_left_out = !verdicts.is_empty() && !verdicts.contains_key(&id);
     if was_left_out && replicas.get(id).leads() && begins_transaction(replicas, id, batch) {
         return Err(ErrorCode::NotEnoughReplicas);
@@ -269,12 +281,6 @@ pub(super) fn expire(produces: &mut Produces, now: Instant, out: &mut Effects) {
 
 fn answer(client: Requester, partitions: Vec<ProducedPartition>, out: &mut Effects) {
     respond(client, Response::Produce(ProduceResponse { partitions }), out);
-}
-
-fn is_transactional(partition: &ProducePartition) -> bool {
-    let first = partition.records.chunks().first();
-    let header = first.and_then(|batch| BatchHeader::parse(batch).ok());
-    header.is_some_and(|header| header.is_transactional())
 }
 
 /// The batch for a partition; a request may have only one.

@@ -64,26 +64,13 @@ fn no_transaction_begins_in_a_partition_that_its_coordinator_was_not_asked_about
 }
 
 #[test]
-fn no_other_producer_begins_a_transaction_on_what_was_asked_about_the_first() {
-    for (second, error) in [(1, ErrorCode::None), (2, ErrorCode::NotEnoughReplicas)] {
-        let mut image = image_with(1, 0, BOTH);
-        let partitions = &mut image.topics.get_mut(&TOPIC).expect("it has one").partitions;
-        partitions.push(partitions[0].clone());
-        let Request::Produce(mut ask) = first_batch() else { panic!("produce") };
-        let (records, first) = (first_of(second), ask.partitions[0].clone());
-        ask.partitions.push(ProducePartition { partition: 1, records, ..first });
-        let mut broker = broker(image);
-        step(&mut broker, now(), request(1, Request::Produce(ask)));
-        let both = [0, 1].map(|partition| ("t".into(), partition, ErrorCode::None));
-        let transactions = vec![("a".into(), both.into())];
-        let agreed = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
-        let enrolments = &mut broker.transactions.enrolments;
-        let enrolled = enrolments.answered(Instant::ZERO, broker.node.image(), 0, &agreed);
-        let mut out = Effects::new();
-        broker.enrolled(now(), enrolled, &mut out);
-        let answer = out.drain().find(|effect| matches!(effect, Effect::Respond { .. }));
-        let answer = answer.expect("an answer");
-        let (_, Response::Produce(told)) = response(&answer) else { panic!("produce") };
-        assert_eq!([0, 1].map(|at| told.partitions[at].error), [ErrorCode::None, error]);
-    }
+fn a_request_with_transactions_of_two_producers_is_refused() {
+    let Request::Produce(mut ask) = first_batch() else { panic!("produce") };
+    ask.partitions.push(ProducePartition { records: first_of(2), ..ask.partitions[0].clone() });
+    let mut broker = broker(image_with(1, 0, BOTH));
+    let effects = step(&mut broker, now(), request(1, Request::Produce(ask)));
+    let [answer] = &effects[..] else { panic!("{effects:?}") };
+    let (_, Response::Produce(told)) = response(answer) else { panic!("produce") };
+    let errors: Vec<_> = told.partitions.iter().map(|it| it.error).collect();
+    assert_eq!(errors, [ErrorCode::InvalidProducerIdMapping; 2]);
 }

@@ -1,6 +1,7 @@
 //! What a request has to be cleared for by its transaction's coordinator, and what its client is
 //! told of the outcome.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use seedlog::broker::Broker;
@@ -70,6 +71,13 @@ pub fn producers(request: &Request) -> Vec<ProducerId> {
     }
 }
 
+/// Whether it has batches of several transactions.
+pub fn is_mixed(request: &Request) -> bool {
+    let Request::Produce(produce) = request else { return false };
+    let sessions: BTreeSet<Session> = produce.partitions.iter().filter_map(session_of).collect();
+    produce.transactional_id.is_some() && sessions.len() > 1
+}
+
 fn is_open(broker: &Broker, id: PartitionId, (producer, epoch): Session) -> bool {
     let known = broker.replica(id).and_then(|own| own.log().producers().get(producer));
     known.is_some_and(|it| it.epoch == epoch && it.transaction_start.is_some())
@@ -93,7 +101,6 @@ impl Claim {
         };
         writes.retain(|(_, id, session)| !is_open(broker, *id, *session));
         let (.., session) = *writes.first()?;
-        writes.retain(|(.., its)| *its == session);
         let part = |(place, id, _)| Part {
             id,
             place,

@@ -17,7 +17,7 @@ use seedlog::message::{Request, Response};
 use seedlog::record::BatchHeader;
 use seedlog::time::{Duration, Instant};
 
-use self::claim::{Claim, producers};
+use self::claim::{Claim, is_mixed, producers};
 use super::Moment;
 use super::links::{Links, Purpose};
 use super::peers::Attempt;
@@ -165,7 +165,13 @@ impl Enrolments {
             return;
         }
         self.waiting.iter_mut().for_each(|enrolment| enrolment.takes(at, links));
-        at.requests.begun(at.step).for_each(|(turn, request)| self.begins(turn, request, at));
+        for (turn, request) in at.requests.begun(at.step) {
+            if is_mixed(request) {
+                refuses_mixed(turn, at, court);
+            } else {
+                self.begins(turn, request, at);
+            }
+        }
         for (turn, answer) in at.requests.answers(at.step) {
             let Some(own) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
             let (told, parts) = (answer.response, &own.claim.parts);
@@ -206,6 +212,15 @@ impl Enrolments {
             own.attempt = Attempt::Sent((*conn, *correlation));
         }
     }
+}
+
+fn refuses_mixed(turn: Turn, at: Moment<'_>, court: &mut Court<'_>) {
+    let refuses = at.requests.answers(at.step).any(|(its, answer)| {
+        let Response::Produce(told) = answer.response else { return false };
+        its == turn
+            && told.partitions.iter().all(|it| it.error == ErrorCode::InvalidProducerIdMapping)
+    });
+    rule!(court, JustCoordinator, refuses, "takes a request with batches of several transactions");
 }
 
 fn is_ambiguous(at: Moment<'_>) -> bool {

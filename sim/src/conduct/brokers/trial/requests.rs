@@ -69,18 +69,25 @@ impl Trial {
         (producer, ProducerEpoch(self.rng.pick(&[1, 1, 2])), version)
     }
 
-    /// The first batches of a transaction.
+    /// The first batches of a transaction. The rarest session brings another's batch along.
     fn produce(&mut self) -> Option<Request> {
         let (producer, epoch, version) = self.session();
-        let mut batch = Builder::new().producer(producer, epoch, 0).transactional();
-        batch.append(self.now.wall, Some(b"key"), None);
-        let records = Records::Inline(vec![batch.build()]);
+        let first_of = |producer| {
+            let mut batch = Builder::new().producer(producer, epoch, 0).transactional();
+            batch.append(self.now.wall, Some(b"key"), None);
+            Records::Inline(vec![batch.build()])
+        };
         let partitions = self.led(false).into_iter().map(|(topic, partition)| ProducePartition {
             topic,
             partition,
-            records: records.clone(),
+            records: first_of(producer),
         });
-        let partitions: Vec<_> = partitions.collect();
+        let mut partitions: Vec<_> = partitions.collect();
+        if (producer, epoch) == (PRODUCERS[1], ProducerEpoch(2)) {
+            let other = partitions.first().cloned();
+            let records = first_of(PRODUCERS[0]);
+            partitions.extend(other.map(|it| ProducePartition { records, ..it }));
+        }
         (!partitions.is_empty()).then(|| {
             Request::Produce(ProduceRequest {
                 transactional_id: Some("stray".into()),
