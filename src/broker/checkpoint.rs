@@ -1,7 +1,8 @@
 //! The file with the high watermarks of all partitions: `replication-offset-checkpoint`.
 //!
-//! It only saves a restarted broker some work. A leader finds its high watermark again from its
-//! followers, and a follower truncates by leader epoch, never to the checkpoint (KIP-101).
+//! It may be too low: a leader finds its high watermark again from its followers, and a follower
+//! truncates by leader epoch, never to the checkpoint (KIP-101). It must not be too high, for
+//! retention and compaction go by it.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -1,5 +1,5 @@
-//! D6: a broker saves its high watermarks by the clock and at its end, uses a log's id once, and
-//! leaves no file of a log that it removes.
+//! D6: a broker saves its high watermarks by the clock, at its end, and when it finds the saved
+//! ones wrong. It uses a log's id once, and leaves no file of a log that it removes.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;
@@ -12,6 +12,7 @@ use super::life::Life;
 use super::shutdown::Shutdown;
 use super::{METADATA_LOG, Moment};
 use crate::conduct::court::Court;
+use crate::conduct::logs::Found;
 use crate::world::Disk;
 
 #[derive(Clone, Default)]
@@ -21,13 +22,15 @@ pub struct Files {
     /// The last checkpoint of high watermarks of this life, and when the next is due.
     saved: Bytes,
     due: Instant,
-    was_published: bool,
+    /// What it has started with, until it hosts its partitions.
+    found: Option<Found>,
 }
 
 impl Files {
     pub fn begin(at: Moment<'_>, disk: &Disk) -> Self {
         let due = at.now() + at.config().high_watermark_checkpoint_interval;
-        Files { last_log: disk.logs().map(|(log, _)| log).max(), due, ..Files::default() }
+        let last_log = disk.logs().map(|(log, _)| log).max();
+        Files { last_log, saved: Bytes::new(), due, found: Some(Found::on(disk)) }
     }
 
     pub fn step(
@@ -43,13 +46,13 @@ impl Files {
         }
         // Until it hosts its partitions, the checkpoint of its last life is the better one.
         let is_due = life.is_published && (is_time || shutdown.leaves_now);
-        // It may have found that one wrong.
-        let opens =
-            std::mem::replace(&mut self.was_published, life.is_published) != life.is_published;
+        let found = self.found.take_if(|_| life.is_published);
+        let is_wrong =
+            found.is_some_and(|it| at.broker.replicas().any(|(_, own)| it.is_wrong_about(own)));
         for effect in at.step.effects {
             if let Effect::Save { file: FileKey::HighWatermarks, value } = effect {
                 let is_new = std::mem::replace(&mut self.saved, value.clone()) != *value;
-                let may = (is_due || opens) && is_new;
+                let may = (is_due || is_wrong) && is_new;
                 rule!(court, LogKeeping, may, "has no cause to save high watermarks");
             } else if let Effect::Create { log, .. } = effect
                 && *log != METADATA_LOG
@@ -62,6 +65,8 @@ impl Files {
                 deletes_files(*log, at, court);
             }
         }
+        let is_kept = is_wrong && self.saved.is_empty();
+        rule!(court, LogKeeping, !is_kept, "keeps a checkpoint that covers revived batches");
         let moves = || at.step.notes().any(|note| matches!(note, Event::HighWatermark { .. }));
         if is_due && !moves() && !at.step.applies_metadata() {
             let (saved, due) = (&self.saved, checkpoint(at.broker));

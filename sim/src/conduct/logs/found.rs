@@ -26,19 +26,31 @@ impl Found {
         }
     }
 
-    /// It does not reach into batches of other epochs than were saved: a power loss has brought
-    /// these back.
+    /// It does not reach into batches that a power loss has brought back.
     pub fn high_watermark(&self, own: &Replica) -> Offset {
-        let (id, log) = (own.id(), own.log());
+        let log = own.log();
+        let end = own.epoch_start().unwrap_or(log.end_offset());
+        self.saved(own).min(end).min(self.revived(own)).max(log.start_offset())
+    }
+
+    /// Whether the saved one does.
+    pub fn is_wrong_about(&self, own: &Replica) -> bool {
+        self.revived(own) < self.saved(own)
+    }
+
+    fn saved(&self, own: &Replica) -> Offset {
         let text = String::from_utf8_lossy(&self.high_watermarks);
-        let name = format!("{} {} ", id.topic, id.partition);
-        let saved = text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok());
+        let name = format!("{} {} ", own.id().topic, own.id().partition);
+        Offset(text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap_or(0))
+    }
+
+    /// Where batches begin that are of other epochs than were saved.
+    fn revived(&self, own: &Replica) -> Offset {
+        let log = own.log();
         let is_revived = |batch: &&BatchMeta| {
             let due = self.epochs.get(&log.id()).and_then(|epochs| epochs.at(batch.last));
             batch.last >= log.start_offset() && due.is_some_and(|due| due != batch.epoch)
         };
-        let revived = log.batches().find(is_revived).map_or(Offset::MAX, |batch| batch.base);
-        let end = own.epoch_start().unwrap_or(log.end_offset());
-        Offset(saved.unwrap_or(0)).min(end).min(revived).max(log.start_offset())
+        log.batches().find(is_revived).map_or(Offset::MAX, |batch| batch.base)
     }
 }

@@ -26,7 +26,7 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
 use self::copying::Exchange;
-use self::found::Found;
+pub use self::found::Found;
 use self::history::History;
 use self::twin::Twin;
 use super::answers::{replica, replica_of};
