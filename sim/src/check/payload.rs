@@ -35,6 +35,11 @@ impl RecordId {
         value.freeze()
     }
 
+    /// Who has sent it, in whichever life.
+    pub(super) fn producer(self) -> u32 {
+        self.source / words::LIVES
+    }
+
     /// The identity in a value; none in a value that a workload did not make.
     #[must_use]
     pub fn of(value: &[u8]) -> Option<Self> {

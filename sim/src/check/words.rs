@@ -4,6 +4,9 @@
 use bytes::Bytes;
 use seedlog::ids::{NodeId, Offset};
 
+/// So many sources of records belong to one producer.
+pub const LIVES: u32 = 1_000;
+
 /// Node ids above are controllers'. Checkers know no cluster, so this repeats how it numbers them.
 const CONTROLLER_BASE: i32 = 100;
 
@@ -26,7 +29,7 @@ pub fn consumer(index: u32) -> String {
 
 /// `p1`, or `p1.2` in its second life. A source counts both producers and lives from 0.
 pub fn producer(source: u32) -> String {
-    match (source / 1_000 + 1, source % 1_000 + 1) {
+    match (source / LIVES + 1, source % LIVES + 1) {
         (producer, 1) => format!("p{producer}"),
         (producer, life) => format!("p{producer}.{life}"),
     }

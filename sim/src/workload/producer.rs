@@ -11,6 +11,7 @@ use seedlog::time::{Duration, Instant};
 use super::event::{ClientEvent, Sent};
 use super::transactor::{Due, TransactionTotals, Transactor};
 use super::whims::{SendWhim, Whims};
+use crate::check::words::LIVES;
 use crate::check::{RecordId, TransactionRef};
 use crate::cluster::Process;
 use crate::scenario::Scenario;
@@ -62,7 +63,7 @@ struct Pending {
 /// The session of a producer's life, as its records name it.
 #[must_use]
 pub fn source(producer: u32, life: u32) -> u32 {
-    producer * 1_000 + life.min(999)
+    producer * LIVES + life.min(LIVES - 1)
 }
 
 /// Calls of one life never mix with those of another.

@@ -484,17 +484,22 @@ fn t2_a_coordinator_whose_log_is_lost_excuses_its_own_producers_only() {
 }
 
 #[test]
-fn p4_a_record_may_pass_for_an_older_one_only_if_the_log_of_its_epoch_is_lost() {
-    for (producer, is_lost) in [(PRODUCER, true), (PRODUCER, false), (ProducerId(71), true)] {
+fn p4_a_record_may_pass_for_its_producers_older_one_if_the_log_of_its_epoch_is_lost() {
+    // Source 2 is a later life of the first record's sender.
+    for (producer, source, is_lost, is_excused) in [
+        (PRODUCER, 2, true, true),
+        (PRODUCER, 2, false, false),
+        (PRODUCER, 1_002, true, false),
+        (ProducerId(71), 2, true, false),
+    ] {
         let mut t = Cluster::new();
         t.begin(0);
         t.data_of(producer, P1, 0, 0, &ids(&[1]));
         if is_lost {
             lose(&mut t, DECISIONS, LogId(3), "__transaction_state");
         }
-        t.checkers.acknowledged(&"orders".into(), 1, ids(&[2])[0], Offset(0));
-        let is_excused = producer == PRODUCER && is_lost;
-        assert_eq!(t.codes().contains(&"P4"), !is_excused, "{producer}, lost: {is_lost}");
+        t.checkers.acknowledged(&"orders".into(), 1, RecordId { source, number: 1 }, Offset(0));
+        assert_eq!(t.codes().contains(&"P4"), !is_excused, "{producer} {source} {is_lost}");
     }
 }
 

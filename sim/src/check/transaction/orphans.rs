@@ -29,14 +29,17 @@ impl Checkers {
     /// A record was acknowledged. If two sessions have one epoch, a partition takes the first
     /// batch of the second for a repetition, and answers with the offset of the other's.
     pub(in crate::check) fn note_twin(&mut self, record: RecordId, id: PartitionId, at: Offset) {
-        if self.history.is_placed(record) {
+        let Some(partition) = self.partitions.get(&id).filter(|_| !self.history.is_placed(record))
+        else {
             return;
-        }
-        let batch = self.partitions.get(&id).and_then(|partition| partition.committed.at(at));
-        let header = batch.and_then(|batch| BatchHeader::parse(&batch.bytes).ok());
-        if header.is_some_and(|it| it.is_transactional() && self.is_orphan(it.producer_id)) {
-            self.partitions[&id].excused = true;
-        }
+        };
+        let is_twin = partition.committed.at(at).is_some_and(|batch| {
+            let mut held = RecordId::in_batch(&batch.bytes);
+            let header = BatchHeader::parse(&batch.bytes);
+            held.any(|(other, offset)| offset == at && other.producer() == record.producer())
+                && header.is_ok_and(|it| it.is_transactional() && self.is_orphan(it.producer_id))
+        });
+        self.partitions[&id].excused |= is_twin;
     }
 
     /// Whether a transaction may stay open in a partition for ever: its marker may be lost, or its
