@@ -96,6 +96,8 @@ pub fn may_begin_at(
         return told.any(|told| start <= told.log_start_offset);
     }
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
-    let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit);
+    // A request that has waited may delete more in the same step: the size between is not known.
+    let is_overtaken = log.start_offset() > start;
+    let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
     *step.input == Input::Wake && deletes(log) && (is_old || is_spare)
 }
