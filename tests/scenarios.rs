@@ -277,7 +277,10 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_expiry", 1_300_043),
         // A request comes twice, and its producer hears only of the copy that is refused.
         ("swarm", 1_601_162),
+        // A replaced coordinator gives a member its old assignment.
+        ("swarm_mixed_groups", 1_603_292),
         // The rules of conduct have taken one thing of a step for another.
+        ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),
         ("swarm_strays", 1_021_488),
         ("swarm_applications", 1_011_538),

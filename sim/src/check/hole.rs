@@ -56,7 +56,7 @@ impl Hole {
                 "a heartbeat or a JoinGroup came after a later one of its member, and gave up a partition that the member held by then"
             }
             Hole::ReplacedCoordinator => {
-                "a coordinator had not heard that it was replaced, and took a request of a producer from before KIP-890 for one of an earlier transaction"
+                "a coordinator had not heard that it was replaced, and took a request of a producer from before KIP-890 for one of an earlier transaction, or gave a group's member an old assignment"
             }
             Hole::LateEnd => {
                 "a request for the end of a transaction came late and ended the producer's next one (KAFKA-17754)"

@@ -51,6 +51,11 @@ impl<T> ByEpoch<T> {
         self.by.values().next_back()
     }
 
+    /// The reports of those that it has replaced.
+    pub fn replaced(&self) -> impl Iterator<Item = &T> {
+        self.by.values().rev().skip(1)
+    }
+
     /// The report of this epoch's coordinator, or of the last one before it that made one.
     pub fn upto(&self, epoch: LeaderEpoch) -> Option<&T> {
         self.by.range(..=epoch).map(|(_, said)| said).next_back()

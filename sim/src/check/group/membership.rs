@@ -7,7 +7,7 @@ use seedlog::event::{GroupMemberNote, GroupNote, OffsetNote};
 use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::message::commit::Committer;
 use seedlog::metadata::Image;
-use seedlog::op::Rebalance;
+use seedlog::op::{GroupMetadata, Rebalance};
 
 use super::super::Hole;
 use super::super::tally::{Check, Tally};
@@ -26,7 +26,7 @@ pub struct Membership {
     claims: Claims,
     /// The last event in which a group's generation has fallen, as after its deletion.
     begun_anew: BTreeMap<Arc<str>, u64>,
-    /// The partitions of groups that have had two owners by [`Hole::LateMember`].
+    /// The partitions of groups that have had two owners by a hole.
     shared: BTreeSet<(Arc<str>, Named)>,
 }
 
@@ -83,6 +83,8 @@ struct Believer {
     generation: i32,
     /// Whether it has a `group.instance.id` (KIP-345).
     is_static: bool,
+    /// Its last assignment is one that only a replaced coordinator still has.
+    is_misled: bool,
     holds: BTreeSet<Named>,
 }
 
@@ -224,15 +226,17 @@ impl Membership {
                 }
             }
             Rebalance::Assigned(partitions, metadata) => {
+                let is_misled = self.is_of_replaced(group, metadata, partitions);
                 let believer = self.believers.entry(client).or_insert_with(|| Believer {
                     group: Arc::from(group),
                     member: Arc::clone(&metadata.member),
                     generation: metadata.generation,
                     is_static: metadata.instance.is_some(),
+                    is_misled,
                     holds: BTreeSet::new(),
                 });
                 believer.member = Arc::clone(&metadata.member);
-                believer.generation = metadata.generation;
+                (believer.generation, believer.is_misled) = (metadata.generation, is_misled);
                 believer.holds.extend(partitions.iter().cloned());
                 let Some(tally) = tally else { return };
                 for partition in partitions {
@@ -240,6 +244,21 @@ impl Membership {
                 }
             }
         }
+    }
+
+    /// Whether a former coordinator has given a member these partitions, in a generation that the
+    /// member has left under the newest. A coordinator answers from memory where nothing changes,
+    /// so it does not find out that it was replaced.
+    fn is_of_replaced(&self, group: &str, to: &GroupMetadata, partitions: &[Named]) -> bool {
+        let Some(said) = self.groups.get(group) else { return false };
+        let has = |known: &KnownGroup, is_so: &dyn Fn(&GroupMemberNote) -> bool| {
+            known.note.members.iter().any(|it| it.member == to.member && is_so(it))
+        };
+        let gave = |it: &GroupMemberNote| {
+            it.epoch == to.generation && partitions.iter().all(|each| it.assigned.contains(each))
+        };
+        said.newest().is_some_and(|known| has(known, &|it| it.epoch > to.generation))
+            && said.replaced().any(|known| has(known, &gave))
     }
 
     /// G2. No other current member may believe that it owns this partition. Static members that
@@ -261,9 +280,12 @@ impl Membership {
             |believer: &Believer| believer.is_static && believer.generation < note.generation;
         // The one that is late may also be the last to hear of its assignment.
         let other = others.find(|(_, other)| current(&other.member) && !late(other) && !late(new));
-        let is_disowned = |it: &Believer| self.claims.is_disowned(&it.member, partition);
-        if other.is_some_and(|(_, other)| is_disowned(other) || is_disowned(new))
-            && tally.holes.excuse(Hole::LateMember)
+        let hole = |it: &Believer| {
+            let late = self.claims.is_disowned(&it.member, partition).then_some(Hole::LateMember);
+            late.or(it.is_misled.then_some(Hole::ReplacedCoordinator))
+        };
+        if let Some(hole) = other.and_then(|(_, other)| hole(other).or_else(|| hole(new)))
+            && tally.holes.excuse(hole)
         {
             self.shared.insert((group.into(), partition.clone()));
             return;

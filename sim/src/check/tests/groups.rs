@@ -102,6 +102,21 @@ fn g2_a_heartbeat_that_was_overtaken_and_gives_a_partition_up_is_a_hole() {
 }
 
 #[test]
+fn g2_an_old_assignment_is_a_hole_if_a_replaced_coordinator_still_has_it() {
+    // The epoch of the coordinator that moves partition 0, and what `a` is given after that.
+    for (reign, given, is_hole) in [(1, 0, true), (0, 0, false), (1, 1, false)] {
+        let mut t = Cluster::new();
+        t.group(1, &[("a", 1, &[0])]);
+        t.reign = LeaderEpoch(reign);
+        t.group(2, &[("a", 2, &[]), ("b", 2, &[0, 1])]);
+        t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0, 1]));
+        t.checkers.rebalanced(1, "g", &assigned("a", 1, &[given]));
+        assert_eq!(t.codes(), if is_hole { &[][..] } else { &["G2"] });
+        assert_eq!(t.checkers.holes().next(), is_hole.then_some((Hole::ReplacedCoordinator, 1)));
+    }
+}
+
+#[test]
 fn g2_who_gave_it_up_or_is_out_of_the_group_is_no_believer() {
     for out in [false, true] {
         let mut t = Cluster::new();
