@@ -70,7 +70,7 @@ impl Checkers {
                 ShadowName::Partition(id) => self.with_partition(id, |partition, around, tally| {
                     let mut survivor = Survivor::read(&log.chunks);
                     if clean && let Some(old) = partition.held(node) {
-                        survivor.keep_rotten(old, &log.chunks);
+                        survivor.keep_uncut(old, &log.chunks);
                     }
                     let begins = survived.file(FileKey::LogStart(log.log));
                     let begins = begins.and_then(|file| decode_offset(file));

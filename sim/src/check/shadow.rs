@@ -268,8 +268,9 @@ impl Survivor {
     }
 
     /// After a clean shutdown no log is cut: a batch that rotted since keeps its place, though
-    /// nobody can read it any more. It is taken for what it was.
-    pub fn keep_rotten(&mut self, old: &ShadowLog, chunks: &[Bytes]) {
+    /// nobody can read it any more. It is taken for what it was. A log that ended in the gap of a
+    /// compaction still ends there.
+    pub fn keep_uncut(&mut self, old: &ShadowLog, chunks: &[Bytes]) {
         let mut log = ShadowLog::default();
         for base in bases(chunks) {
             let Some(batch) = old.exactly(base).or_else(|| self.log.exactly(base)) else { return };
@@ -277,6 +278,9 @@ impl Survivor {
                 log = ShadowLog::starting_at(base);
             }
             log.append(batch.clone());
+        }
+        if log.latest().zip(old.latest()).next().is_some_and(|(last, was)| last.same(was)) {
+            log.end = log.end.max(old.end);
         }
         if !log.is_empty() {
             self.log = log;

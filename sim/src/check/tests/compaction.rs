@@ -75,6 +75,26 @@ fn a_compacted_log_is_no_lost_one() {
 }
 
 #[test]
+fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
+    for is_clean in [true, false] {
+        let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
+        let mut t = Script::new();
+        t.holds(&batches);
+        t.change(isr(&[B1]));
+        t.compacts(B2, (0, 3), &[batches[0].clone(), batches[2].clone()]);
+        t.effect(B2, Effect::Truncate { log: DATA, to: Offset(2) });
+        let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
+        let chunks = batches[..1].to_vec();
+        let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
+        let mark = is_clean.then(|| (FileKey::CleanShutdown, Bytes::new()));
+        t.checkers.stopped(B2);
+        t.checkers.started(B2, &Survived { files: mark.into_iter().collect(), logs });
+        t.mark(B2, 0, 2, false);
+        assert_eq!(t.codes().contains(&"R8"), !is_clean);
+    }
+}
+
+#[test]
 fn a_record_that_was_never_committed_is_not_compacted_away() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
