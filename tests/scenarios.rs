@@ -281,6 +281,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_mixed_groups", 1_603_292),
         // A log that ends in the gap of a compaction is shut down, and started again.
         ("swarm_replicas", 1_605_903),
+        // A commit is late, and its static member has been removed, has left and has come back.
+        ("swarm_store", 1_508_536),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

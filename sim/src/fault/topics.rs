@@ -161,8 +161,7 @@ impl Survivors<'_> {
 /// min.insync.replicas clears the ELR (KIP-966), and a partition without a leader has no ISR.
 pub(super) fn leaves_no_candidate(view: View<'_>, action: &Action) -> bool {
     let Action::SetConfig(topic, name, _) = action else { return false };
-    let parts = view.partitions_with_grown().into_iter().filter(|part| part.topic == *topic);
-    let mut states = parts.filter_map(|part| view.partition(&part));
+    let mut states = view.partitions_of(topic).into_iter().filter_map(|part| view.partition(&part));
     &**name == MIN_ISR && states.any(|state| state.leader == NodeId::NONE)
 }
 

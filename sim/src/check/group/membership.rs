@@ -53,7 +53,9 @@ impl KnownGroup {
             let old = before.and_then(|known| known.since.get(&member.member));
             let since = |partition: &Named| {
                 let new = if goes_on { member.epoch } else { 0 };
-                old.and_then(|old| old.get(partition)).map_or(new, |old| member.epoch.min(*old))
+                // The epoch of a static member that is away says nothing of its partitions.
+                let kept = |old: &i32| if member.epoch < 0 { *old } else { member.epoch.min(*old) };
+                old.and_then(|old| old.get(partition)).map_or(new, kept)
             };
             let held = held.map(|partition| (partition.clone(), since(partition)));
             (Arc::clone(&member.member), held.collect())

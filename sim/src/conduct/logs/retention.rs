@@ -80,11 +80,14 @@ pub fn may_begin_at(
 ) -> bool {
     let is_own =
         |topic, partition| replica(broker, topic, partition).is_some_and(|it| it.id() == own.id());
-    let is_asked = step.begun.iter().any(|request| {
-        let Request::DeleteRecords(request) = &**request else { return false };
-        let mut asks = request.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
-        own.leads() && asks.any(|ask| [start, Offset::NONE].contains(&ask.before))
-    });
+    let is_asked_for = |start: Offset| {
+        step.begun.iter().any(|request| {
+            let Request::DeleteRecords(request) = &**request else { return false };
+            let mut asks = request.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
+            own.leads() && asks.any(|ask| [start, Offset::NONE].contains(&ask.before))
+        })
+    };
+    let is_asked = is_asked_for(start);
     let newest = court.checkers.newest_below(broker.setup().server.node, own.id(), start);
     // A log that is opened may go back to the start that it had saved.
     let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else {
@@ -97,7 +100,7 @@ pub fn may_begin_at(
     }
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
     // A request that has waited may delete more in the same step: the size between is not known.
-    let is_overtaken = log.start_offset() > start;
+    let is_overtaken = log.start_offset() > start && is_asked_for(log.start_offset());
     let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
     *step.input == Input::Wake && deletes(log) && (is_old || is_spare)
 }

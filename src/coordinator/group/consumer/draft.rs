@@ -97,8 +97,8 @@ impl<'a> GroupDraft<'a> {
         }
     }
 
-    /// A static member comes back under a new member id, and takes over the partitions of the old
-    /// one.
+    /// A static member comes back, as a rule under a new member id, and takes over the partitions
+    /// of the old one.
     fn replace(&mut self, old: &Arc<str>, caller: Caller<'_>) -> Result<(), ErrorCode> {
         let Some(member) = self.member(old).cloned() else {
             return Err(ErrorCode::UnknownMemberId);
@@ -109,8 +109,11 @@ impl<'a> GroupDraft<'a> {
         }
         self.remove(old);
         let id = caller.id;
-        let assigned = since_zero(&member.current.assigned);
-        let revoking = since_zero(&member.current.revoking);
+        // A member id that comes back keeps the epochs in which it got its partitions: a commit
+        // from before then may still be on its way. Kafka sets them to 0, and takes that commit.
+        let pass_on = |held: &Held| if old == id { held.clone() } else { since_zero(held) };
+        let assigned = pass_on(&member.current.assigned);
+        let revoking = pass_on(&member.current.revoking);
         let state = member.current.state;
         let current = CurrentValue { epoch: 0, previous_epoch: 0, state, assigned, revoking };
         self.push(ConsumerRecord::Member(id.clone(), Some(member.about.clone())));
@@ -133,7 +136,7 @@ impl<'a> GroupDraft<'a> {
             epoch: AWAY,
             previous_epoch: member.current.epoch,
             state: super::MemberState::Stable,
-            assigned: since_zero(&member.current.assigned),
+            assigned: member.current.assigned.clone(),
             revoking: Held::new(),
         };
         self.push(ConsumerRecord::Current(id.clone(), Some(current)));

@@ -77,10 +77,11 @@ impl Trial {
             batch.append(self.now.wall, Some(b"key"), None);
             Records::Inline(vec![batch.build()])
         };
+        let records = first_of(producer);
         let partitions = self.led(false).into_iter().map(|(topic, partition)| ProducePartition {
             topic,
             partition,
-            records: first_of(producer),
+            records: records.clone(),
         });
         let mut partitions: Vec<_> = partitions.collect();
         if (producer, epoch) == (PRODUCERS[1], ProducerEpoch(2)) {

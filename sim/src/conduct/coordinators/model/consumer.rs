@@ -75,7 +75,9 @@ pub(super) fn succeed(group: &mut ConsumerGroup, old: &Id, id: &Id) {
     group.members.insert(id.clone(), member);
     let current = &mut member_mut(group, id).current;
     (current.epoch, current.previous_epoch) = (0, 0);
-    current.assigned.values_mut().chain(current.revoking.values_mut()).for_each(|it| *it = 0);
+    if old != id {
+        current.assigned.values_mut().chain(current.revoking.values_mut()).for_each(|it| *it = 0);
+    }
 }
 
 /// Whether the member takes the place of another.
@@ -187,8 +189,7 @@ impl Model<'_> {
         if asked.member_epoch == AWAY {
             self.write()?;
             let now = &mut member_mut(&mut group, id).current;
-            let assigned = now.assigned.keys().map(|partition| (*partition, 0)).collect();
-            let previous_epoch = now.epoch;
+            let (assigned, previous_epoch) = (now.assigned.clone(), now.epoch);
             *now =
                 CurrentValue { epoch: AWAY, previous_epoch, assigned, ..CurrentValue::default() };
             index(&mut group);

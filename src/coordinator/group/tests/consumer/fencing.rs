@@ -137,6 +137,21 @@ fn a_static_member_that_said_it_would_be_back_gets_its_partitions_again() {
 }
 
 #[test]
+fn a_static_member_that_comes_back_under_its_id_cannot_commit_what_it_had_lost_before() {
+    let mut rig = Rig::new();
+    beat(&mut rig, named("one", joins("a")));
+    beat(&mut rig, named("one", quiet("a", -1)));
+    assert_eq!(beat(&mut rig, named("one", joins("a"))).member_epoch, 3);
+    beat(&mut rig, named("one", quiet("a", -2)));
+    rig.fail_over();
+    assert_eq!(beat(&mut rig, named("one", joins("a"))).member_epoch, 3);
+    let by = |epoch| member(&"a".into(), epoch);
+    assert_eq!(error(&rig.settle(commit(by(1), 5))), ErrorCode::StaleMemberEpoch);
+    assert_eq!(error(&rig.settle(stage(by(1), 5))), ErrorCode::IllegalGeneration);
+    assert_eq!(error(&rig.settle(commit(by(3), 5))), ErrorCode::None);
+}
+
+#[test]
 fn a_static_member_that_does_not_come_back_loses_its_partitions_with_its_session() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
