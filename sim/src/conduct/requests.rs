@@ -1,12 +1,13 @@
 //! D1, D2: each request is answered once and in time, and nobody floods another with requests.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use seedlog::ids::{ConnId, CorrelationId};
+use seedlog::ids::{CallId, ConnId, CorrelationId};
 use seedlog::machine::{Effect, Input};
 use seedlog::message::produce::Acks;
 use seedlog::message::{Api, Request};
+use seedlog::op::Op;
 use seedlog::time::{Duration, Instant};
 
 use super::calm::error_of;
@@ -23,7 +24,9 @@ pub struct Requests {
     /// How many it has asked for in all.
     pub dials: u64,
     /// Since the last audit: requests that should be rare, refusals, and attempts to connect.
-    rare: BTreeMap<Option<Api>, u32>,
+    rare: BTreeMap<Option<Api>, usize>,
+    /// The open calls of an admin client. Each tries by itself, with a back-off of its own.
+    errands: BTreeSet<CallId>,
     /// Of the step's `begun`, and of its `answers`.
     begun: Vec<Turn>,
     answered: Vec<Turn>,
@@ -49,7 +52,9 @@ struct Line {
 }
 
 /// Between two audits: so many are a loop without a back-off.
-const FLOOD: u32 = 64;
+const FLOOD: usize = 64;
+/// Between two audits: how often one call of an admin client may try with its back-off.
+const TRIES: usize = 3;
 /// How long a broker waits for a coordinator to add a partition to a transaction.
 const ENROLMENT: Duration = Duration::from_secs(5);
 /// What a process may have in flight.
@@ -115,6 +120,8 @@ impl Requests {
                     .for_each(|line| line.has_new_log = !line.requests.is_empty());
             } else if let Effect::Close { conn } = effect {
                 self.closed(*conn);
+            } else if let Effect::Return { call, .. } = effect {
+                self.errands.remove(call);
             }
         }
         // A replica of the metadata log has one fetch at a time: the leader drops an earlier one.
@@ -148,6 +155,10 @@ impl Requests {
             if !is_rare(response.api()) && error_of(response).is_some() {
                 *self.rare.entry(Some(response.api())).or_default() += 1;
             }
+        } else if let Input::Call { call, op } = step.input
+            && matches!(**op, Op::Admin(_))
+        {
+            self.errands.insert(*call);
         } else if let Input::Opened { conn } = step.input {
             self.dialled.retain(|other| other != conn);
         } else if let Input::Closed { conn } = step.input {
@@ -215,8 +226,9 @@ impl Requests {
                 request.api().name()
             );
         }
+        let flood = FLOOD + TRIES * self.errands.len();
         for (api, count) in std::mem::take(&mut self.rare) {
-            let may = count < FLOOD || court.may_owe(("flood", api), Duration::ZERO);
+            let may = count < flood || court.may_owe(("flood", api), Duration::ZERO);
             let what = api.map_or("to connect", Api::name);
             rule!(court, NoFlood, may, "tries {what} again and again, without a pause");
         }
