@@ -285,6 +285,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_store", 1_508_536),
         // Forty calls of an admin client wait for a coordinator, each with its own back-off.
         ("swarm_quorum", 1_801_204),
+        // A log starts in the gap of a compaction, and its high watermark falls to there.
+        ("swarm_replicas", 1_701_715),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

@@ -423,7 +423,9 @@ impl Partition {
     ) -> Vec<ShadowBatch> {
         let id = self.id;
         let replica = self.replicas.entry(node).or_default();
-        let (start, end, begins) = (replica.log.start(), replica.log.end(), replica.begins);
+        let (end, begins) = (replica.log.end(), replica.begins);
+        // A log may start in the gap of a compaction, before its first batch.
+        let start = replica.log.start().min(begins);
         // A log may only begin where nothing is left of what was committed before.
         let within = start <= mark && mark <= end && self.has_nothing_below(begins);
         tally.expect(Check::Bounds, within, || {
