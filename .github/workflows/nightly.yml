@@ -10,9 +10,9 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: cargo build --release --locked --package seedlog-sim --bin sim
+      - run: rustup component add llvm-tools && .ci/tune
       - uses: actions/upload-artifact@v4
-        with: { name: sim, path: target/release/sim }
+        with: { name: sim, path: target/tuned/sim }
   sweep:
     needs: build
     runs-on: ubuntu-latest
