@@ -287,6 +287,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_quorum", 1_801_204),
         // A log starts in the gap of a compaction, and its high watermark falls to there.
         ("swarm_replicas", 1_701_715),
+        // A reassignment removes one of the two copies, and the other one's disk fails.
+        ("swarm_replicas", 1_802_290),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

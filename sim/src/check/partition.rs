@@ -644,9 +644,10 @@ impl Partition {
                     image.partition_epoch
                 )
             });
-            // A reassignment has removed replicas from the ISR, and their copies with them: the
-            // rest may be fewer than the setting asks for.
-            if old.isr.iter().any(|node| !image.replicas.contains(node)) {
+            // A reassignment has removed replicas, and their copies with them: the rest may be
+            // fewer than the setting asks for.
+            let mut removed = old.replicas.iter().filter(|node| !image.replicas.contains(node));
+            if removed.any(|node| old.isr.contains(node) || self.counts_as_copy(*node)) {
                 let copies = self.copies.unwrap_or(around.min_insync_replicas);
                 self.copies = Some(copies.min(image.isr.len()).max(1));
             }
@@ -661,6 +662,13 @@ impl Partition {
         self.check_candidates(around, tally);
         self.check_superset(around, tally);
         self.admitted(image, around);
+    }
+
+    /// Whether a replica holds everything committed, or is one of the losses that are counted.
+    fn counts_as_copy(&mut self, node: NodeId) -> bool {
+        let (range, committed) = ((self.deleted, self.true_high_watermark()), &self.committed);
+        let holds = |it: &mut Replica| it.verify(committed, range).is_ok_and(|to| to >= range.1);
+        self.losses.contains_key(&node) || self.replicas.get_mut(&node).is_some_and(holds)
     }
 
     /// If the ISR is large enough, everything committed is on enough disks again.
