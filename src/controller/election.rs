@@ -95,13 +95,16 @@ impl Proposal {
     }
 
     /// KIP-455: a reassignment ends once all added replicas are in sync. Then the others are
-    /// removed.
+    /// removed. One that leaves fewer replicas waits for all that stay, as Kafka 4.3's
+    /// `PartitionReassignmentReplicas` does: else it might remove all copies but one.
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
         let stays = |node: &NodeId| !self.removing.contains(node);
-        let in_sync = self.adding.iter().all(|node| self.isr.contains(node));
+        let shrinks = self.adding.len() < self.removing.len();
+        let awaited = if shrinks { &self.replicas } else { &self.adding };
+        let in_sync = awaited.iter().filter(|node| stays(node)).all(|node| self.isr.contains(node));
         if in_sync && self.isr.iter().any(stays) {
             let isr = self.isr.iter().copied().filter(stays).collect();
             let replicas = self.replicas.iter().copied().filter(stays).collect();

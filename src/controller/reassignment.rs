@@ -207,6 +207,26 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_reassignment_to_fewer_replicas_waits_for_all_that_stay() {
+        let mut image = fixture::image(&[1, 2, 3]);
+        let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
+        let config = fixture::config();
+        let set_isr = |image: &mut Image, isr: &[i32]| {
+            let mut draft = Draft::over(image, Offset(200));
+            let mut proposal = Proposal::keep(draft.state().partition(id).expect("exists"));
+            proposal.isr = nodes(isr);
+            let change = proposal.change(draft.state(), id, fixture::rules(&config));
+            draft
+                .push(MetadataRecord::PartitionChange { id, change: change.expect("another ISR") });
+        };
+        set_isr(&mut image, &[1, 2]);
+        assert_eq!(reassign(&mut image, Some(&[1, 3])), ErrorCode::None);
+        assert_eq!(show(&image, id), [nodes(&[1, 3, 2]), nodes(&[1, 2]), nodes(&[]), nodes(&[2])]);
+        set_isr(&mut image, &[1, 2, 3]);
+        assert_eq!(show(&image, id), [nodes(&[1, 3]), nodes(&[1, 3]), nodes(&[]), nodes(&[])]);
+    }
+
     fn hosted(image: &Image, node: i32) -> usize {
         let node = NodeId(node);
         image.partitions().filter(|(_, partition)| partition.replicas.contains(&node)).count()

@@ -206,8 +206,13 @@ impl Change<'_> {
         };
         let is_forgotten = complete().any(|node| is_eligible(node) && !is.elr.contains(node));
         let is_moved = matches!(self.request, Some(Request::AlterPartitionReassignments(_)));
-        let is_ready =
-            |state: &PartitionImage| state.adding.iter().all(|node| is.isr.contains(node));
+        let is_ready = |state: &PartitionImage| {
+            let shrinks = state.adding.len() < state.removing.len();
+            let is_awaited = |node: &&NodeId| {
+                state.adding.contains(node) || (shrinks && !state.removing.contains(node))
+            };
+            state.replicas.iter().filter(is_awaited).all(|node| is.isr.contains(node))
+        };
         let stays = |node: &NodeId| !is.removing.contains(node);
         let kept = was.replicas.iter().filter(|node| !was.removing.contains(node));
         let is_moved_on = !is.is_reassigning() && kept.eq(&*is.replicas);

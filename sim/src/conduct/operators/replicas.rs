@@ -66,7 +66,9 @@ impl<'a> Order<'a> {
         require(are_replicas(to, self.old), ErrorCode::InvalidReplicaAssignment)?;
         let adding = to.iter().filter(|node| !is_old(was, node));
         let removing = was.replicas.iter().filter(|node| !to.contains(node));
+        let shrinks = adding.clone().count() < removing.clone().count();
         let is_ready = adding.clone().all(|node| was.isr.contains(node))
+            && (!shrinks || to.iter().all(|node| was.isr.contains(node)))
             && to.iter().any(|node| was.isr.contains(node));
         Ok(if is_ready {
             !is.is_reassigning() && *is.replicas == *to
