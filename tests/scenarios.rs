@@ -289,6 +289,9 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_701_715),
         // A reassignment removes one of the two copies, and the other one's disk fails.
         ("swarm_replicas", 1_802_290),
+        // A leader that does not know a producer is removed before what it took is committed.
+        ("swarm", 1_802_936),
+        ("swarm_replicas", 1_803_555),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

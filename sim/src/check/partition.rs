@@ -31,7 +31,7 @@ pub struct Partition {
     /// back.
     pub created: BTreeMap<(Offset, LeaderEpoch), u64>,
     /// Who led in which epoch (R9).
-    leaders: BTreeMap<LeaderEpoch, NodeId>,
+    leaders: BTreeMap<LeaderEpoch, Term>,
     /// The leaders' own views of the ISR.
     views: BTreeMap<NodeId, Arc<IsrView>>,
     /// The last high watermark of each broker as a leader.
@@ -57,6 +57,14 @@ pub struct Partition {
     /// More was lost than the protocol promises to survive, or an unclean election chose a log that
     /// lacks something: what was committed is no longer expected to be there.
     pub excused: bool,
+}
+
+/// The leader of one epoch.
+#[derive(Clone, Copy, Debug)]
+struct Term {
+    leader: NodeId,
+    /// [`Replica::anew`] of its log, which may be removed before what it wrote is committed.
+    anew: Offset,
 }
 
 /// What a crash or a wipe took from one broker.
@@ -350,14 +358,14 @@ impl Partition {
         expired: Timestamp,
     ) -> bool {
         let Some(last) = self.sessions.refuses(header) else { return false };
-        let leader = self.leaders.get(&batch.epoch).and_then(|node| self.replicas.get(node));
-        leader.is_some_and(|replica| last.offset < replica.anew) || last.may_expire(expired)
+        let term = self.leaders.get(&batch.epoch);
+        term.is_some_and(|term| last.offset < term.anew) || last.may_expire(expired)
     }
 
     /// The last epoch in which a broker has led, unless that was long ago.
     #[must_use]
     pub fn last_led_by(&self, node: NodeId) -> Option<LeaderEpoch> {
-        self.leaders.iter().rfind(|(_, leader)| **leader == node).map(|(epoch, _)| *epoch)
+        self.leaders.iter().rfind(|(_, term)| term.leader == node).map(|(epoch, _)| *epoch)
     }
 
     pub fn leader_started(
@@ -367,7 +375,10 @@ impl Partition {
         around: &Surroundings<'_>,
         tally: &mut Tally,
     ) {
-        let leader = *self.leaders.entry(epoch).or_insert(node);
+        let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
+        let term = self.leaders.entry(epoch).or_insert(Term { leader: node, anew });
+        term.anew = term.anew.max(anew);
+        let leader = term.leader;
         tally.expect(Check::OneLeaderPerEpoch, leader == node, || {
             format!(
                 "{}: {} and {} are both leader in leader epoch {epoch}",
