@@ -292,6 +292,9 @@ fn what_the_present_swarms_have_found_stays_mended() {
         // A leader that does not know a producer is removed before what it took is committed.
         ("swarm", 1_802_936),
         ("swarm_replicas", 1_803_555),
+        // A refused batch expires, and the network delivers a copy of it that is appended.
+        ("swarm_replicas", 1_714_374),
+        ("swarm_replicas", 1_815_228),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

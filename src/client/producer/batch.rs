@@ -19,7 +19,7 @@ pub(crate) struct Batch {
     /// The ticket of the oldest call in the batch.
     pub ticket: u64,
     data: Data,
-    transactional: bool,
+    pub transactional: bool,
     pub calls: Vec<(CallId, Timestamp)>,
     pub created: Instant,
     pub state: State,

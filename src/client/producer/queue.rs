@@ -197,16 +197,16 @@ impl Queue {
     }
 
     /// Removes a batch that is given up. If that may leave a gap before later batches,
-    /// [`Self::settle`] finds out.
+    /// [`Self::settle`] finds out. No other batch gets its numbers in this session (KIP-360), even
+    /// if it was refused: should a copy of it be appended, the other would pass for a repetition.
     pub fn given_up(&mut self, index: usize) -> Batch {
         let batch = self.batches.remove(index).expect("the caller found it");
         if let Some(number) = batch.number
             && self.session == Some(number.session)
         {
             let last = self.batches.get(index).is_none_or(|next| next.number.is_none());
-            if last && !batch.doubt {
-                // No broker has appended the batch, and none was sent after it: its numbers can be
-                // used again.
+            if last && !batch.doubt && batch.transactional {
+                // No gap is left, and the abort of its transaction ends the session.
                 self.next = number.base;
             } else {
                 self.unresolved = true;

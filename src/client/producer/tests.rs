@@ -366,12 +366,24 @@ fn a_topic_that_is_refused_for_good_fails_at_once() {
 }
 
 #[test]
-fn a_refusal_that_no_retry_can_turn_fails_and_frees_its_numbers() {
+fn a_refusal_that_no_retry_can_turn_fails_and_costs_an_epoch() {
     let mut script = producer(config(), &[(1, 3)]);
     let first = send_alone(&mut script, 1);
     script.answer(&first, no(ErrorCode::MessageTooLarge));
     assert_eq!(script.returned, [(1, Outcome::Failed(ErrorCode::MessageTooLarge))]);
-    assert_eq!(batches(&send_alone(&mut script, 2)), [(0, 0, 0, 1)]);
+    assert_eq!(batches(&send_alone(&mut script, 2)), [(0, 1, 0, 1)]);
+}
+
+#[test]
+fn the_numbers_of_a_refused_batch_that_times_out_go_to_no_other() {
+    let mut script =
+        known(ProducerConfig { retry_backoff: secs(20), retry_backoff_max: secs(20), ..config() });
+    let refused = send_alone(&mut script, 2);
+    script.answer(&refused, no(ErrorCode::NotEnoughReplicas));
+    script.pass(secs(11));
+    assert_eq!(script.returned, [(2, Outcome::Failed(ErrorCode::RequestTimedOut))]);
+    script.unanswered.clear();
+    assert_eq!(batches(&send_alone(&mut script, 3)), [(0, 1, 0, 1)]);
 }
 
 #[test]
