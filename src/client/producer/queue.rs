@@ -197,8 +197,9 @@ impl Queue {
     }
 
     /// Removes a batch that is given up. If that may leave a gap before later batches,
-    /// [`Self::settle`] finds out. No other batch gets its numbers in this session (KIP-360), even
-    /// if it was refused: should a copy of it be appended, the other would pass for a repetition.
+    /// [`Self::settle`] finds out. No other batch is sent with its numbers in this session
+    /// (KIP-360), even if it was refused: should a copy of it be appended, the other would pass for
+    /// a repetition.
     pub fn given_up(&mut self, index: usize) -> Batch {
         let batch = self.batches.remove(index).expect("the caller found it");
         if let Some(number) = batch.number

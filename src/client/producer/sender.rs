@@ -246,11 +246,15 @@ impl Producer {
         None
     }
 
-    fn identified(&mut self, now: Instant, response: &InitProducerIdResponse) {
+    fn identified(&mut self, now: Instant, response: &InitProducerIdResponse, out: &mut Effects) {
         let Identity::Asked { failures } = self.identity else { return };
         let InitProducerIdResponse { error, producer_id: id, producer_epoch: epoch } = *response;
         if error.is_ok() {
             self.identity = Identity::Held(Session { id, epoch });
+            // A gap that was found without a producer id still keeps its partition waiting.
+            for queue in 0..self.accumulator.queues.len() {
+                self.settle(queue, out);
+            }
         } else {
             self.identity_failed(now, failures);
         }
@@ -273,7 +277,7 @@ impl Producer {
         out: &mut Effects,
     ) {
         if let (Sent::InitProducerId, Response::InitProducerId(response)) = (&sent, response) {
-            self.identified(now, response);
+            self.identified(now, response, out);
         } else if let (Sent::Produce(batches), Response::Produce(response)) = (&sent, response) {
             self.produced(now, batches, response, out);
         } else if let Sent::Transaction(step) = sent {

@@ -387,6 +387,23 @@ fn the_numbers_of_a_refused_batch_that_times_out_go_to_no_other() {
 }
 
 #[test]
+fn a_gap_that_is_found_without_a_producer_id_is_closed_with_the_next() {
+    let mut script = producer(config(), &[(1, 3), (1, 3)]);
+    let Identity::Held(session) = &mut script.machine.identity else { panic!("it has an id") };
+    session.epoch.0 = i16::MAX;
+    script.call(1, to_partition(0, "a"));
+    script.call(2, to_partition(1, "b"));
+    script.pass(secs(1));
+    let both = script.asked();
+    let Response::Produce(mut answer) = no(ErrorCode::MessageTooLarge) else { panic!("a Produce") };
+    answer.partitions.push(ProducedPartition { partition: 1, ..answer.partitions[0].clone() });
+    script.answer(&both, Response::Produce(answer));
+    script.call(3, to_partition(1, "c"));
+    script.pass(secs(1));
+    assert_eq!(batches(&script.asked()), [(1, 1, 0, 1)]);
+}
+
+#[test]
 fn an_error_after_the_append_leaves_it_open() {
     let mut once = config();
     once.retries = 1;
