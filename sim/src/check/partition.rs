@@ -436,7 +436,8 @@ impl Partition {
         let replica = self.replicas.entry(node).or_default();
         let (end, begins) = (replica.log.end(), replica.begins);
         // A log may start in the gap of a compaction, before its first batch.
-        let start = replica.log.start().min(begins);
+        let first = replica.log.start();
+        let start = if self.compactions.is_empty() { first } else { first.min(begins) };
         // A log may only begin where nothing is left of what was committed before.
         let within = start <= mark && mark <= end && self.has_nothing_below(begins);
         tally.expect(Check::Bounds, within, || {
@@ -657,10 +658,10 @@ impl Partition {
             });
             // A reassignment has removed replicas, and their copies with them: the rest may be
             // fewer than the setting asks for.
-            let mut removed = old.replicas.iter().filter(|node| !image.replicas.contains(node));
-            if removed.any(|node| old.isr.contains(node) || self.counts_as_copy(*node)) {
+            if old.replicas.iter().any(|node| !image.replicas.contains(node)) {
+                let left = image.replicas.iter().filter(|node| self.counts_as_copy(**node)).count();
                 let copies = self.copies.unwrap_or(around.min_insync_replicas);
-                self.copies = Some(copies.min(image.isr.len()).max(1));
+                self.copies = Some(copies.min(left).max(1));
             }
         }
         let joined = |node: &NodeId| {
@@ -679,7 +680,8 @@ impl Partition {
     fn counts_as_copy(&mut self, node: NodeId) -> bool {
         let (range, committed) = ((self.deleted, self.true_high_watermark()), &self.committed);
         let holds = |it: &mut Replica| it.verify(committed, range).is_ok_and(|to| to >= range.1);
-        self.losses.contains_key(&node) || self.replicas.get_mut(&node).is_some_and(holds)
+        self.losses.get(&node).is_some_and(|loss| loss.committed)
+            || self.replicas.get_mut(&node).is_some_and(holds)
     }
 
     /// If the ISR is large enough, everything committed is on enough disks again.
