@@ -295,6 +295,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         // A refused batch expires, and the network delivers a copy of it that is appended.
         ("swarm_replicas", 1_714_374),
         ("swarm_replicas", 1_815_228),
+        // An unclean election truncates a log into the gap of a compaction, and that log leads.
+        ("swarm_replicas", 1_818_163),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

@@ -15,7 +15,7 @@ use crate::message::admin::{
 };
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 
-/// Starts, changes and cancels reassignments. One ends when all added replicas are in sync.
+/// Starts, changes and cancels reassignments. [`Proposal::change`] ends them.
 pub(super) fn alter_reassignments(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,

@@ -262,6 +262,18 @@ fn a_flush_counts_if_the_log_ends_in_a_gap() {
 }
 
 #[test]
+fn what_lies_before_an_offset_ends_with_a_batch_or_at_the_start() {
+    let mut log = new(config(&[]));
+    let mut out = Effects::new();
+    let compacted = [0, 5].map(|base| stamp(&data(2, 5), Offset(base), LeaderEpoch(1)));
+    log.append_as_follower(now(0), &compacted, &mut out).unwrap();
+    let ends = |log: &Log| [3, 5, 6, 7].map(|offset| log.end_before(Offset(offset)).0);
+    assert_eq!((log.end_before(Offset(1)), ends(&log)), (Offset(0), [2, 2, 2, 7]));
+    log.trim(Offset(3), &mut out);
+    assert_eq!(ends(&log), [3, 3, 3, 7]);
+}
+
+#[test]
 fn reads_give_whole_batches_below_the_bound() {
     let mut log = new(config(&[]));
     let batch = data(2, 5);

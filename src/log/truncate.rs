@@ -63,6 +63,14 @@ impl Log {
         cut
     }
 
+    /// Where the last batch that lies wholly below `offset` ends; the log start at least.
+    #[must_use]
+    pub fn end_before(&self, offset: Offset) -> Offset {
+        let number = self.index.holding(offset);
+        let before = (number > self.index.first()).then(|| self.index.get(number - 1));
+        before.map_or(self.start, |batch| batch.last.next().max(self.start))
+    }
+
     /// Raises the log start to `to` (not beyond the LEO) and removes the batches below. The last
     /// batch always stays on the disk, because it shows the LEO.
     pub fn trim(&mut self, to: Offset, out: &mut Effects) {

@@ -177,7 +177,9 @@ impl History {
 
     /// KIP-101, KIP-279: a follower removes only what its leader's answer shows to be of no use.
     pub fn may_truncate(&self, to: Offset, told: &FetchedPartition) -> bool {
-        let mut gone = self.batches.iter().filter(|it| it.base >= to && it.last >= self.start);
+        // It goes back over the gap of a compaction, whose batches are remembered here.
+        let from = told.diverging.map_or(to, |leader| to.max(leader.offset.min(self.compacted)));
+        let mut gone = self.batches.iter().filter(|it| it.base >= from && it.last >= self.start);
         match told.diverging {
             Some(leader) if told.error == ErrorCode::OffsetOutOfRange => {
                 gone.all(|it| it.last < told.log_start_offset || it.last >= leader.offset)
