@@ -95,6 +95,20 @@ fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
 }
 
 #[test]
+fn r8_a_high_watermark_falls_into_the_gap_that_a_log_starts_in_and_no_lower() {
+    for (mark, expected) in [(1, &[][..]), (0, &["R8"])] {
+        let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
+        let mut t = Script::new();
+        t.holds(&batches);
+        t.compacts(B2, (0, 3), &[batches[0].clone(), batches[2].clone()]);
+        t.begins(B2, 1);
+        t.effect(B2, Effect::Trim { log: DATA, to: Offset(2) });
+        t.mark(B2, 0, mark, false);
+        assert_eq!(t.codes(), expected, "{mark}");
+    }
+}
+
+#[test]
 fn a_record_that_was_never_committed_is_not_compacted_away() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();

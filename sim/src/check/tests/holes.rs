@@ -137,6 +137,26 @@ fn a_producer_that_a_follower_has_forgotten() {
     }
 }
 
+#[test]
+fn a_leader_that_has_forgotten_a_producer_is_removed_before_its_batch_is_committed() {
+    let mut t = Script::new();
+    let ids = records(1, 1);
+    t.append(&[B1, B2], 0, &batch_of(0, 0, 0, 0, &ids));
+    t.change(isr(&[B1, B2]));
+    t.mark(B1, 0, 1, true);
+    t.begins(B1, 1);
+    t.begins_again(B3, 1);
+    t.change(PartitionChange { leader: Some(B3), ..isr(&[B3, B2]) });
+    t.leads(B3, 1);
+    t.append(&[B3, B2], 1, &batch_of(1, 1, 0, 0, &ids));
+    t.change(PartitionChange { leader: Some(B2), ..isr(&[B2]) });
+    t.effect(B3, Effect::Remove { log: DATA });
+    t.leads(B2, 2);
+    t.mark(B2, 2, 2, true);
+    t.expect_nothing();
+    assert_eq!(t.holes(), [(Hole::ForgottenProducer, 1)]);
+}
+
 /// A producer asks for an end, and has begun its next transaction when that request comes.
 fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(Hole, u64)> {
     let mut t = Cluster::new();

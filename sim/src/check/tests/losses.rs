@@ -50,6 +50,21 @@ fn rot_is_a_loss_that_excuses_as_any_other() {
 }
 
 #[test]
+fn one_loss_is_too_many_only_if_a_reassignment_has_left_one_copy() {
+    // B3 never has the record. B2 removes its log, rightly or not, and B1 loses its disk.
+    for (replicas, expected) in [([B1, B3], &[][..]), ([B1, B2], &["R11"])] {
+        let mut t = Script::new();
+        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
+        t.change(isr(&[B1, B2]));
+        t.mark(B1, 0, 1, true);
+        t.change(PartitionChange { replicas: Some(replicas.into()), ..isr(&[B1]) });
+        t.effect(B2, Effect::Remove { log: DATA });
+        t.restarts(B1, &kept(&[]));
+        assert_eq!(t.codes(), expected, "{replicas:?}");
+    }
+}
+
+#[test]
 fn the_loss_of_what_is_committed_only_afterwards_counts() {
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batch(0, 0, &records(1, 1)));
