@@ -297,6 +297,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_815_228),
         // An unclean election truncates a log into the gap of a compaction, and that log leads.
         ("swarm_replicas", 1_818_163),
+        // A paused leader hears late that a join was refused, and an older copy has got through.
+        ("swarm_replicas", 1_722_971),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

@@ -17,7 +17,7 @@ impl Replica {
     /// [`Self::isr_answer`] must follow.
     pub fn isr_proposal(&mut self, ctx: &Context<'_>) -> Option<AlterPartition> {
         let Role::Leader(leader) = &mut self.role else { return None };
-        leader.isr_mut().take_ready(ctx.now.mono)
+        leader.isr_mut().take_ready(ctx.now.mono, ctx.config.request_timeout)
     }
 
     /// Takes the outcome of a proposal: the controller's answer for this partition, or the error of
@@ -50,7 +50,7 @@ impl Replica {
             Verdict::Applied => self.altered(ctx, altered, out),
             Verdict::RollBack => {
                 let joins = leader.isr().pending().is_some_and(|pending| pending.joins.is_some());
-                if leader.isr_mut().roll_back(now, ctx.config.request_timeout) {
+                if leader.isr_mut().roll_back() {
                     if joins {
                         out.note(Event::Sometimes(Mark::IsrExpandRolledBack));
                     }

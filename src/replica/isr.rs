@@ -26,8 +26,8 @@ pub(super) struct Pending {
     /// The member that would join, or none if members would leave.
     pub joins: Option<NodeId>,
     stage: Stage,
-    /// When the last request with this proposal failed without an answer. A copy may still reach
-    /// the controller.
+    /// When the last request with this proposal failed without an answer, if that copy may reach
+    /// the controller after the one that was sent last.
     unanswered: Option<Instant>,
 }
 
@@ -138,13 +138,18 @@ impl Isr {
         self.pending.as_ref()?.joins
     }
 
-    /// Takes the proposal to send, if it is due.
-    pub fn take_ready(&mut self, now: Instant) -> Option<AlterPartition> {
+    /// Takes the proposal to send, if it is due. No earlier copy is left after `request_timeout`.
+    pub fn take_ready(
+        &mut self,
+        now: Instant,
+        request_timeout: Duration,
+    ) -> Option<AlterPartition> {
         self.wake(now);
         let pending = self.pending.as_mut()?;
         match pending.stage {
             Stage::Ready => {
                 pending.stage = Stage::InFlight;
+                pending.unanswered.take_if(|at| now.since(*at) > request_timeout);
                 Some(pending.proposal.clone())
             }
             Stage::RestsUntil(_) | Stage::InFlight | Stage::AwaitsMetadata => None,
@@ -200,12 +205,11 @@ impl Isr {
     ///
     /// An earlier copy of the same proposal may still reach the controller, and may be accepted
     /// then, for example if a fenced broker was unfenced. A replica would join the ISR without the
-    /// leader's knowledge. So the proposal stays until no copy can be left, after
-    /// `request_timeout`.
-    pub fn roll_back(&mut self, now: Instant, request_timeout: Duration) -> bool {
+    /// leader's knowledge. So only the refusal of a request counts that was sent when no copy was
+    /// left. When the answer comes says nothing: it may be old itself.
+    pub fn roll_back(&mut self) -> bool {
         let Some(pending) = &self.pending else { return false };
-        let alive = |at: Instant| now.since(at) <= request_timeout;
-        if pending.joins.is_some() && pending.unanswered.is_some_and(alive) {
+        if pending.joins.is_some() && pending.unanswered.is_some() {
             return false;
         }
         self.pending = None;
@@ -309,15 +313,15 @@ mod tests {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1]), None);
         assert_eq!(isr.rests_until(), None);
-        assert_eq!(isr.take_ready(at(1)), Some(proposal(&[1])));
-        assert_eq!(isr.take_ready(at(9)), None);
+        assert_eq!(isr.take_ready(at(1), TIMEOUT), Some(proposal(&[1])));
+        assert_eq!(isr.take_ready(at(9), TIMEOUT), None);
         assert!(isr.stands(&proposal(&[1])));
         assert!(!isr.stands(&proposal(&[2])));
         isr.retry(at(10));
-        assert_eq!(isr.take_ready(at(10)), None);
-        assert_eq!(isr.take_ready(at(10) + RETRY_BACKOFF), Some(proposal(&[1])));
+        assert_eq!(isr.take_ready(at(10), TIMEOUT), None);
+        assert_eq!(isr.take_ready(at(10) + RETRY_BACKOFF, TIMEOUT), Some(proposal(&[1])));
         isr.await_metadata();
-        assert_eq!((isr.rests_until(), isr.take_ready(at(99))), (None, None));
+        assert_eq!((isr.rests_until(), isr.take_ready(at(99), TIMEOUT)), (None, None));
         isr.settle([NodeId(1)].into());
         assert_eq!(*isr.committed(), [NodeId(1)].into());
         assert_eq!(isr.pending(), None);
@@ -327,11 +331,14 @@ mod tests {
     fn a_refused_join_stays_possible_while_a_copy_of_it_may_be_on_its_way() {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1, 2, 3]), Some(NodeId(3)));
-        isr.take_ready(at(0));
+        isr.take_ready(at(0), TIMEOUT);
         isr.went_unanswered(at(5));
-        assert!(!isr.roll_back(at(35), TIMEOUT));
+        isr.take_ready(at(35), TIMEOUT);
+        assert!(!isr.roll_back(), "however late this answer comes");
         assert_eq!(members(&isr, Defects::NONE), [1, 2, 3]);
-        assert!(isr.roll_back(at(36), TIMEOUT));
+        isr.retry(at(35));
+        isr.take_ready(at(36), TIMEOUT);
+        assert!(isr.roll_back());
         assert_eq!(members(&isr, Defects::NONE), [1, 2]);
     }
 
@@ -339,8 +346,8 @@ mod tests {
     fn a_refusal_of_the_only_copy_takes_it_back() {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1, 2, 3]), Some(NodeId(3)));
-        isr.take_ready(at(0));
-        assert!(isr.roll_back(at(1), TIMEOUT));
+        isr.take_ready(at(0), TIMEOUT);
+        assert!(isr.roll_back());
         assert_eq!(isr.pending(), None);
     }
 }

@@ -39,14 +39,12 @@ fn leaves(isr: &mut Isr) {
 const TRIGGERS: &[Trigger] = &[
     ("broker 3 caught up", joins),
     ("broker 2 fell behind", leaves),
-    ("time to send", |isr| drop(isr.take_ready(NOW))),
-    ("time to send, after a rest", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF))),
+    ("time to send", |isr| drop(isr.take_ready(NOW, TIMEOUT))),
+    ("time to send, after a rest", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF, TIMEOUT))),
+    ("time to send, much later", |isr| drop(isr.take_ready(NOW + TIMEOUT * 2, TIMEOUT))),
     ("answer: ISR 1 2 3", |isr| isr.settle([1, 2, 3].map(NodeId).into())),
     ("answer: refused", |isr| {
-        isr.roll_back(NOW, TIMEOUT);
-    }),
-    ("answer: refused, much later", |isr| {
-        isr.roll_back(NOW + TIMEOUT * 2, TIMEOUT);
+        isr.roll_back();
     }),
     ("answer: something newer", Isr::await_metadata),
     ("answer: again", |isr| isr.retry(NOW)),
@@ -61,7 +59,7 @@ fn starts() -> [(&'static str, Isr); 7] {
         steps.iter().for_each(|step| step(&mut isr));
         isr
     };
-    let sent: fn(&mut Isr) = |isr| drop(isr.take_ready(NOW));
+    let sent: fn(&mut Isr) = |isr| drop(isr.take_ready(NOW, TIMEOUT));
     [
         ("Settled", made(&[])),
         ("Join to be sent", made(&[joins])),

@@ -39,6 +39,8 @@ pub struct Proposal {
     /// When the copy was sent that waits for its answer, and the last one that got none.
     in_flight: Option<Instant>,
     unanswered: Option<Instant>,
+    /// When the last copy was sent, answered or not.
+    sent: Instant,
     is_decided: bool,
 }
 
@@ -65,16 +67,15 @@ impl Leadership {
             self.proposal = Some(self.proposed(view, own, (step, broker), court));
             return;
         }
-        let (proposal, now) = (self.proposal.take(), step.now.mono);
-        self.settled = now;
+        let proposal = self.proposal.take();
+        self.settled = step.now.mono;
         let is_view =
             |epoch, isr: &[NodeId]| (epoch, isr) == (view.partition_epoch, &*view.committed);
         let is_told = match told(step, own) {
             Some(told) if REFUSED.contains(&told.error) => {
-                // A copy that is still under way may yet be accepted.
-                let lost = proposal.and_then(|it| it.joins.and(it.unanswered));
-                is_same
-                    && lost.is_none_or(|at| now.since(at) > step.scenario.broker.request_timeout)
+                // A copy that was still under way when this one was sent may be accepted after it.
+                let age = proposal.and_then(|it| Some(it.sent.since(it.joins.and(it.unanswered)?)));
+                is_same && age.is_none_or(|age| age > step.scenario.broker.request_timeout)
             }
             Some(told) => told.error.is_ok() && is_view(told.partition_epoch, &told.isr),
             None => {
@@ -162,7 +163,7 @@ impl Leadership {
         court: &mut Court<'_>,
     ) {
         let Some((proposal, isr)) = self.meant(asked) else { return };
-        proposal.sends += 1;
+        (proposal.sends, proposal.sent) = (proposal.sends + 1, step.now.mono);
         proposal.unanswered = proposal.in_flight.replace(step.now.mono).or(proposal.unanswered);
         let is_named = |node: &NodeId| asked.new_isr.iter().any(|(it, _)| it == node);
         if let Some(node) =

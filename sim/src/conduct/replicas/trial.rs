@@ -37,15 +37,18 @@ pub fn answer(
     };
     let (rng, timeout) = (&mut Rng::from_number(now.mono.as_nanos()), ctx.config.request_timeout);
     let mut lost: Option<Instant> = None;
-    // No copy that the real leader has sent is left by then.
+    // It sends the proposal again when no copy that the real leader has sent is left.
+    own.isr_answer(&ctx, sent, Err(ErrorCode::NotController), &mut Effects::new());
     ctx.now.mono += timeout + MOMENT;
     for _ in 0..4 {
         let (told, is_of_request) = draw(sent, &own, rng);
         let (error, now) = (told.error, ctx.now.mono);
+        if own.isr_proposal(&ctx).is_some() {
+            lost = lost.filter(|at| now.since(*at) <= timeout);
+        }
         let is_current =
             told.leader_epoch == sent.leader_epoch && told.partition_epoch >= sent.partition_epoch;
-        let may_still_join =
-            isr.maximal != isr.committed && lost.is_some_and(|at| now.since(at) <= timeout);
+        let may_still_join = isr.maximal != isr.committed && lost.is_some();
         let due = if (error.is_ok() && is_current) || (REFUSED.contains(&error) && !may_still_join)
         {
             Fate::Over

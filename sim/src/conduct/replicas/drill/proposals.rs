@@ -15,7 +15,7 @@ pub struct Proposal {
     request: AlterPartition,
     joins: Option<NodeId>,
     phase: Phase,
-    /// When the last copy got no answer.
+    /// When the last copy got no answer, until one is sent that it cannot come after.
     unanswered: Option<Instant>,
 }
 
@@ -75,8 +75,10 @@ impl Drill {
             self.stage.pass();
         }
         self.wake();
+        let (now, timeout) = (self.stage.now(), self.stage.world.config.request_timeout);
         let due = self.proposal.as_mut().filter(|it| it.phase == Phase::Due).map(|proposal| {
             proposal.phase = Phase::Sent;
+            proposal.unanswered = proposal.unanswered.filter(|at| now.since(*at) <= timeout);
             proposal.request.clone()
         });
         expect(self.stage.own.isr_proposal(&self.stage.world.ctx()) == due, "what it proposes")?;
@@ -120,9 +122,7 @@ impl Drill {
         let is_current =
             told.leader_epoch == sent.leader_epoch && told.partition_epoch >= sent.partition_epoch;
         // A copy that got no answer may yet let somebody in.
-        let timeout = stage.world.config.request_timeout;
-        let is_alive =
-            proposal.joins.and(proposal.unanswered).is_some_and(|at| now.since(at) <= timeout);
+        let is_alive = proposal.joins.and(proposal.unanswered).is_some();
         if sent != proposal.request {
             return Some(proposal);
         } else if error.is_ok() && is_current {
