@@ -208,6 +208,7 @@ impl Log {
                 self.reset_with(self.end, self.producers.below(base, base), out);
             }
             self.end = header.base_offset;
+            self.rewind_flushes(self.end);
             (self.flushed, self.flush_asked) = (self.end, self.end);
             self.start = self.start.max(header.base_offset);
             self.active = Segment::empty(self.end, 0);

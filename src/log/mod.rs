@@ -11,6 +11,7 @@ mod append;
 mod compact;
 mod epochs;
 mod file;
+mod flush;
 mod index;
 mod paged;
 mod producer;
@@ -23,6 +24,7 @@ mod tests;
 mod truncate;
 mod validate;
 
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -39,6 +41,7 @@ use crate::defect::{Defect, Defects};
 use crate::ids::{LeaderEpoch, LogId, LogPoint, Offset};
 use crate::log::aborted::AbortedIndex;
 use crate::log::compact::Compaction;
+use crate::log::flush::Flush;
 use crate::log::paged::Paged;
 use crate::machine::{Effect, Effects, FileKey, LogName};
 use crate::record::{BatchHeader, Codecs};
@@ -99,6 +102,8 @@ pub struct Log {
     flushed: Offset,
     /// The LEO of the last flush that was asked for.
     flush_asked: Offset,
+    /// Those that are under way.
+    flushes: VecDeque<Flush>,
     index: Paged<BatchMeta>,
     active: Segment,
     producers: Producers,
@@ -144,6 +149,7 @@ impl Log {
             end: Offset::ZERO,
             flushed: Offset::ZERO,
             flush_asked: Offset::ZERO,
+            flushes: VecDeque::new(),
             index: Paged::default(),
             active: Segment::empty(Offset::ZERO, 0),
             producers: Producers::default(),
@@ -307,42 +313,6 @@ impl Log {
         self.save_epochs(out);
         self.save_start(out);
         self.save_snapshot(out);
-    }
-
-    /// Asks for everything so far to become durable.
-    pub fn flush(&mut self, out: &mut Effects) {
-        let Some(last) = self.index.last() else {
-            // Nothing is there that could be lost.
-            self.flushed = self.end;
-            return;
-        };
-        if self.flushed < self.end {
-            let upto = LogPoint { epoch: last.epoch, offset: self.end };
-            self.flush_asked = self.end;
-            out.push(Effect::Flush { log: self.id, upto });
-        }
-    }
-
-    /// A flush is done. If the log was truncated meanwhile, the flush counts only if its end is
-    /// still in the log.
-    pub fn flushed(&mut self, upto: LogPoint) {
-        let Some(below) = upto.offset.0.checked_sub(1).filter(|below| *below >= 0) else { return };
-        let number = self.index.holding(Offset(below));
-        let last = if number < self.index.end() {
-            Some(self.index.get(number))
-        } else {
-            // A truncation may leave the log end in a gap of a compaction, behind the last batch.
-            self.index.last().filter(|_| upto.offset == self.end)
-        };
-        if last.is_some_and(|batch| batch.epoch == upto.epoch && batch.last < upto.offset) {
-            self.flushed = self.flushed.max(upto.offset);
-        }
-    }
-
-    /// Everything below survives a power loss.
-    #[must_use]
-    pub fn flushed_offset(&self) -> Offset {
-        self.flushed
     }
 
     /// The driver reported that the disk failed under this log.

@@ -97,8 +97,10 @@ impl Log {
         log.start = start;
         let snapshot = files.file(FileKey::Producers(id)).and_then(|file| Producers::decode(file));
         let is_undone = snapshot.as_ref().is_some_and(|(at, _)| log.has_outlived_reset(*at));
-        if start > log.end || (start == log.end && is_undone) {
-            // No batch after the log start is left, and those before it are of no use.
+        let held = log.index.iter_from(log.index.holding(start)).next();
+        if start > log.end || (is_undone && held.is_none_or(|batch| batch.base < start)) {
+            // No batch after the log start is left, and those before it are of no use. Nor is an
+            // old one that reaches over the start: the producers there are those of other batches.
             let mut producers = inherited(snapshot, start);
             producers.expire(now.wall, log.config().producer_id_expiration);
             log.reset_with(start, producers, out);

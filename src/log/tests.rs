@@ -233,19 +233,22 @@ fn a_truncation_at_the_end_forgets_an_epoch_without_records() {
 }
 
 #[test]
-fn a_flush_that_a_truncation_overtook_counts_for_nothing() {
-    let mut log = new(config(&[("flush.messages", "2")]));
-    let mut out = Effects::new();
-    for _ in 0..2 {
-        log.append_as_leader(now(0), LeaderEpoch(1), &data(1, 5), &mut out).unwrap();
+fn a_flush_covers_nothing_that_was_truncated_since_though_the_same_batch_comes_again() {
+    let batches = [0, 1].map(|base| stamp(&data(1, 5), Offset(base), LeaderEpoch(1)));
+    let cuts: [fn(&mut Log, &mut Effects); 2] =
+        [|log, out| _ = log.truncate(Offset(1), out), |log, out| log.reset(Offset(1), out)];
+    for cut in cuts {
+        let (mut log, mut out) = (new(config(&[])), Effects::new());
+        log.append_as_follower(now(0), &batches, &mut out).unwrap();
+        log.flush(&mut out);
+        cut(&mut log, &mut out);
+        log.append_as_follower(now(0), &batches[1..], &mut out).unwrap();
+        log.flush(&mut out);
+        log.flushed(point(1, 2));
+        assert_eq!(log.flushed_offset(), Offset(1));
+        log.flushed(point(1, 2));
+        assert_eq!(log.flushed_offset(), Offset(2));
     }
-    assert_eq!(out.as_slice().last(), Some(&Effect::Flush { log: ID, upto: point(1, 2) }));
-    log.truncate(Offset(1), &mut out);
-    lead(&mut log, 2, &data(1, 6)).unwrap();
-    log.flushed(point(1, 2));
-    assert_eq!(log.flushed_offset(), Offset(0), "that was another record 1");
-    log.flushed(point(1, 1));
-    assert_eq!(log.flushed_offset(), Offset(1));
 }
 
 #[test]

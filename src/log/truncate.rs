@@ -44,8 +44,7 @@ impl Log {
             self.save_start(out);
         }
         self.end = cut;
-        self.flushed = self.flushed.min(cut);
-        self.flush_asked = self.flush_asked.min(cut);
+        self.rewind_flushes(cut);
         self.history_mut().aborted.truncate(cut);
         if self.history_mut().epochs.truncate(cut) {
             self.save_epochs(out);
@@ -124,9 +123,9 @@ impl Log {
     /// [`Self::reset`], with the producer state of another replica at `to`.
     pub fn reset_with(&mut self, to: Offset, producers: Producers, out: &mut Effects) {
         let name = Arc::clone(&self.setup.name);
-        let lost = self.lost;
-        *self = Log::empty(self.id, name, self.config().clone());
-        self.lost = lost;
+        self.rewind_flushes(Offset::ZERO);
+        let empty = Log::empty(self.id, name, self.config().clone());
+        *self = Log { lost: self.lost, flushes: core::mem::take(&mut self.flushes), ..empty };
         (self.start, self.end) = (to, to);
         (self.flushed, self.flush_asked) = (to, to);
         self.active = Segment::empty(to, 0);

@@ -395,6 +395,24 @@ fn a_reset_keeps_its_producers_though_a_power_loss_brings_the_old_batches_back()
 }
 
 #[test]
+fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start() {
+    let (mut leader, mut log) = (new(config(&[])), new(config(&[])));
+    lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
+    let (mut disk, mut out) = (Disk::default(), Effects::new());
+    for records in [1, 2] {
+        log.append_as_leader(now(0), LeaderEpoch(0), &data(records, 5), &mut out).unwrap();
+    }
+    disk.apply(&mut out);
+    let before = disk.batches.clone();
+    log.reset_with(Offset(2), leader.producers().clone(), &mut out);
+    disk.apply(&mut out);
+    disk.batches = before;
+    let recovered = disk.recover(config(&[]), &mut out);
+    assert_eq!((recovered.batch_count(), recovered.end_offset()), (0, Offset(2)));
+    assert_eq!(recovered.producers(), leader.producers());
+}
+
+#[test]
 fn a_log_that_has_lost_all_after_its_start_knows_the_producers_before_it() {
     let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     for batch in [data(1, 5), sent(0, 0, 1), sent(0, 1, 1)] {

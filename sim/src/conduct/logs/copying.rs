@@ -78,8 +78,8 @@ impl Twin {
         }
         // What loses committed records leaves no end in a gap.
         let ends = self.model.batches.iter().map(|it| it.header.last_offset().next());
-        let whole = ends.filter(|end| *end <= to).fold(self.model.start, Offset::max);
-        let to = if to < self.own.high_watermark() { whole } else { to };
+        let whole = || ends.filter(|end| *end <= to).fold(self.model.start, Offset::max);
+        let to = if to < self.own.high_watermark() { whole() } else { to };
         self.model.truncate(to, !exchange.own.log().producers().is_empty());
         Outcome::Truncated
     }

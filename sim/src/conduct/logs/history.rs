@@ -11,6 +11,8 @@ use seedlog::record::BatchHeader;
 use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
+use super::flushes::Flushes;
+use super::log_of;
 use super::sessions::{Batch, Sessions};
 use super::twin::knows_its_start;
 use crate::conduct::court::{Court, Step};
@@ -42,6 +44,7 @@ pub struct History {
     end: Offset,
     /// Its end at the last flush that it has asked for, unless it was truncated since.
     pub flush_asked: Option<Offset>,
+    pub flushes: Flushes,
 }
 
 impl History {
@@ -63,7 +66,10 @@ impl History {
             has_gaps: has_unseen_batches || has_gaps(log),
             end: log.end_offset(),
             flush_asked: None,
+            flushes: Flushes::default(),
         };
+        let own = step.effects.iter().filter(|it| log_of(it) == Some(log.id()));
+        own.for_each(|effect| history.flushes.effect(effect));
         history.configured(log, scenario.phases.safety);
         history.sessions = history.sessions_of(log);
         history
@@ -91,6 +97,7 @@ impl History {
         latest: Timestamp,
         court: &mut Court<'_>,
     ) {
+        self.flushes.effect(effect);
         match effect {
             Effect::Append { batch, .. } if let Ok(header) = BatchHeader::parse(batch) => {
                 let (id, base, batch) = (own.id(), header.base_offset, Batch::read(&header, batch));
@@ -149,14 +156,8 @@ impl History {
         rule!(court, LogKnowledge, knows, "is wrong about the producers at the start of {id}");
     }
 
-    pub fn flushed(&mut self, upto: LogPoint, log: &Log) {
-        // Another leader's batches may have those offsets by now.
-        let is_there = upto.offset <= log.start_offset()
-            || (upto.offset <= log.end_offset()
-                && log.epoch_at(upto.offset + -1) == Some(upto.epoch));
-        if is_there {
-            self.durable = self.durable.max(upto.offset);
-        }
+    pub fn flushed(&mut self, upto: LogPoint) {
+        self.durable = self.durable.max(self.flushes.done(upto));
     }
 
     /// Below this offset a power loss takes nothing.

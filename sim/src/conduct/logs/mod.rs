@@ -4,6 +4,7 @@ mod cleaner;
 mod copying;
 #[cfg(test)]
 mod drill;
+mod flushes;
 mod found;
 mod history;
 mod model;
@@ -60,9 +61,9 @@ impl Logs {
         if let Input::Saved { .. } = step.input {
             self.saving = self.saving.saturating_sub(1);
         } else if let Input::Flushed { log, upto } = step.input
-            && let Some((history, own)) = self.of(*log, broker)
+            && let Some(history) = self.histories.get_mut(log)
         {
-            history.flushed(*upto, own.log());
+            history.flushed(*upto);
         }
         self.follow(step, broker, court);
         self.copies(step, broker, court);

@@ -120,16 +120,6 @@ impl Model {
         }
     }
 
-    /// A flush that is done counts if its last batch is still there. The log may end in a gap
-    /// behind that.
-    pub fn flushed(&mut self, upto: LogPoint) {
-        let last = self.since(upto.offset + -1).first().map(|it| it.header);
-        let last = last.or_else(|| self.last().filter(|_| upto.offset == self.end));
-        if last.is_some_and(|it| it.leader_epoch == upto.epoch && it.last_offset() < upto.offset) {
-            self.flushed = self.flushed.max(upto.offset);
-        }
-    }
-
     pub fn roll(&mut self, has_producers: bool) {
         self.flush();
         self.writes.extend(has_producers.then_some(Write::Producers));

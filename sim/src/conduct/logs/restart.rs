@@ -226,7 +226,9 @@ pub fn open(
     // It had begun anew, and the batches are of before that.
     let reset = LogPoint { epoch: LeaderEpoch::NONE, offset: start };
     let is_undone = snapshot.as_ref().is_some_and(|(at, _)| *at == reset);
-    if is_undone && model.last().is_some_and(|last| last.last_offset() < start) {
+    let is_old = |first: &Stored| first.header.last_offset() < start;
+    let is_clean_cut = model.since(start).first().is_some_and(|it| it.header.base_offset >= start);
+    if is_undone && model.batches.first().is_some_and(is_old) && !is_clean_cut {
         model.reset(start, !log.producers().is_empty());
     } else {
         let saved_at = snapshot.as_ref().map(|(at, _)| at.offset);

@@ -8,7 +8,7 @@ use seedlog::config::{CleanupPolicy::Delete, TopicConfig};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset};
 use seedlog::log::{Log, Producers};
-use seedlog::machine::{Effect, Effects, FileKey};
+use seedlog::machine::{Effects, FileKey};
 use seedlog::message::Records;
 use seedlog::message::fetch::FetchedPartition;
 use seedlog::metadata::PartitionImage;
@@ -18,6 +18,7 @@ use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
 use super::copying::Exchange;
+use super::flushes::Flushes;
 use super::model::{Write, size};
 use super::restart::{self, End, Image};
 use super::trial::Trial;
@@ -37,8 +38,7 @@ struct Walk<'a> {
     image: Image,
     /// What a crash may leave of its leader epochs, as later saves are still under way.
     older: Option<Bytes>,
-    /// Those that are under way.
-    flushes: Vec<LogPoint>,
+    flushes: Flushes,
     /// No batch has it yet.
     epoch: LeaderEpoch,
     /// What it has met so far.
@@ -63,7 +63,7 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
         twin: Twin::of(own, trial.stored, trial.history),
         image: Image::of(trial, &[]),
         older: None,
-        flushes: Vec::new(),
+        flushes: trial.history.flushes.clone(),
         epoch: own.leader_epoch(),
         story: Vec::new(),
         rng,
@@ -119,9 +119,7 @@ impl Walk<'_> {
             self.older = self.image.files.get(&self.epochs_file()).cloned();
         }
         self.image.write(out.as_slice());
-        let flush =
-            |it: &Effect| if let Effect::Flush { upto, .. } = it { Some(*upto) } else { None };
-        self.flushes.extend(out.as_slice().iter().filter_map(flush));
+        out.as_slice().iter().for_each(|effect| self.flushes.effect(effect));
         self.twin.own = own;
     }
 
@@ -135,17 +133,18 @@ impl Walk<'_> {
         if let Some(log) = log {
             let mut own = Replica::new(self.twin.own.id(), log);
             own.apply(&self.ctx, &self.state, out);
-            self.flushes.clear();
+            self.flushes = Flushes::default();
             self.write(own, out);
         }
         Ok(())
     }
 
     fn complete_flush(&mut self) -> Verdict {
-        let Some(upto) = self.flushes.pop_if(|_| self.rng.chance(1, 2)) else { return Ok(()) };
+        let last = self.flushes.under_way().pop();
+        let Some(upto) = last.filter(|_| self.rng.chance(1, 2)) else { return Ok(()) };
         let Twin { own, model, .. } = &mut self.twin;
         own.log_mut().flushed(upto);
-        model.flushed(upto);
+        model.flushed = model.flushed.max(self.flushes.done(upto));
         expect(own.log().flushed_offset() == model.flushed, "a flush that is done")
     }
 

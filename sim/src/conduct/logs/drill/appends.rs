@@ -181,10 +181,10 @@ impl Drill {
             self.model.flush();
             self.write()?;
         }
-        for _ in 0..self.flushes.len().min(3) {
-            let upto = self.flushes.swap_remove(self.rng.index(self.flushes.len()));
+        for _ in 0..self.flushes.under_way().len().min(3) {
+            let upto = self.rng.pick(&self.flushes.under_way());
             self.log.flushed(upto);
-            self.model.flushed(upto);
+            self.model.flushed = self.model.flushed.max(self.flushes.done(upto));
         }
         Ok(())
     }

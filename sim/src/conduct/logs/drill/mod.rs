@@ -19,6 +19,7 @@ use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant, Now, Timestamp};
 
 use super::Stored;
+use super::flushes::Flushes;
 use super::history::misplaced;
 use super::model::{self, Model, Write};
 use crate::codecs::CODECS;
@@ -55,8 +56,7 @@ struct Drill {
     files: BTreeMap<FileKey, Bytes>,
     /// What a crash may leave of files whose later saves are still under way.
     older: Vec<(FileKey, Bytes)>,
-    /// Those that are under way.
-    flushes: Vec<LogPoint>,
+    flushes: Flushes,
     /// Of the next batch, and the highest so far.
     epoch: LeaderEpoch,
     highest_epoch: LeaderEpoch,
@@ -117,7 +117,7 @@ impl Drill {
             out: Effects::new(),
             files: BTreeMap::new(),
             older: Vec::new(),
-            flushes: Vec::new(),
+            flushes: Flushes::default(),
             epoch: LeaderEpoch(0),
             highest_epoch: LeaderEpoch(0),
             committed: Offset::ZERO,
@@ -181,6 +181,7 @@ impl Drill {
             return Err(format!("what it writes: {writes:?} for {due:?}"));
         }
         for effect in self.out.drain() {
+            self.flushes.effect(&effect);
             if let Effect::Save { file, value } = effect {
                 // Batches are removed at once, and do not wait for the snapshot.
                 let is_overtaken = !self.memory.is_snapshot_stale
@@ -194,8 +195,6 @@ impl Drill {
             } else if let Effect::Delete { file } = effect {
                 self.files.remove(&file);
                 self.older.retain(|(key, _)| *key != file);
-            } else if let Effect::Flush { upto, .. } = effect {
-                self.flushes.push(upto);
             }
         }
         self.memory.wrote(&due);

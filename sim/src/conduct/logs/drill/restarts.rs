@@ -7,6 +7,7 @@ use seedlog::record::crc32c;
 
 use super::model::Write;
 use super::{Drill, ID, Verdict, expect};
+use crate::conduct::logs::flushes::Flushes;
 use crate::conduct::logs::restart::{End, Image, draw, is_same};
 
 /// What a log can know of the producers that it had.
@@ -182,7 +183,7 @@ impl Drill {
         if !has_epochs {
             self.model.epochs = self.log.epochs().entries().to_vec();
         }
-        self.flushes.clear();
+        self.flushes = Flushes::default();
         self.compacted = Offset::ZERO;
         self.went_back();
         Ok(())
