@@ -86,7 +86,8 @@ pub enum Effect {
     Flush { log: LogId, upto: LogPoint },
     /// Removes all batches whose base offset is at or above `to` (and any torn bytes behind them).
     Truncate { log: LogId, to: Offset },
-    /// Removes all batches that end below `to`; durable lazily.
+    /// Removes all batches that end below `to`; durable lazily, and only if the files that were
+    /// saved before it are: those have what the batches showed.
     Trim { log: LogId, to: Offset },
     /// Replaces the bytes of a range of whole, sealed batches: `from <= base offset < to`
     /// (compaction).

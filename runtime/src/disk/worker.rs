@@ -74,6 +74,7 @@ pub fn start() -> Sender<Job> {
 }
 
 fn work(queue: &Receiver<Job>) {
+    let mut has_lost_save = false;
     for job in queue {
         match job {
             Job::Flush { log, upto, dirty, mail } => {
@@ -91,6 +92,8 @@ fn work(queue: &Receiver<Job>) {
                 let input = loaded.map(|batches| Input::Loaded { log, from, batches });
                 let _ = mail.send(Mail::Input(input.unwrap_or_else(|lost| lost)));
             }
+            // The file that is lost may have been all that knew the producers of these batches.
+            Job::Change { change: Change::Trim(_), .. } if has_lost_save => {}
             Job::Change { log, dir, place, change, mail } => {
                 if let Err(error) = place.make(&change) {
                     let lost = lost(log, &dir, "changed", &error);
@@ -109,6 +112,7 @@ fn work(queue: &Receiver<Job>) {
                     Ok(()) => Input::Saved { file },
                     Err(error) => {
                         complain(format_args!("{}: {error}", path.display()));
+                        has_lost_save = true;
                         Input::LostFile { file }
                     }
                 };

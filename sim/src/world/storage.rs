@@ -157,6 +157,7 @@ impl<N: Node> World<N> {
                 let (disk, _, mut dice) = self.disk_and_dice(process);
                 disk.save_failed(file, value, &mut dice);
             }
+            self.disk_and_faults(process).0.has_lost_save = true;
             self.push_input(process, Input::LostFile { file });
             return;
         }

@@ -88,6 +88,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn no_image_has_a_trim_without_the_saves_before_it() {
+        let (now, faults, log) = (Instant::ZERO, DiskFaults::default(), LogId(1));
+        let file = FileKey::Producers(log);
+        for (ends, fails, batches) in [(true, false, 1), (false, false, 2), (true, true, 2)] {
+            let mut disk = Disk::default();
+            disk.create(log, Arc::new(LogName::Metadata));
+            (0..2).for_each(|at| disk.append(now, log, Offset(at), vec![0; 100].into(), &faults));
+            disk.save(now, Duration::ZERO, file, vec![1].into());
+            disk.has_lost_save = fails;
+            disk.trim(now, log, Offset(1));
+            assert_eq!(disk.batches(log).count(), 1);
+            if ends {
+                disk.saved(now, file, &faults);
+            }
+            let (mut image, _) = disk.image(0, now, &faults);
+            disk.end(now, image.end, &faults, &mut image);
+            assert_eq!(disk.batches(log).count(), batches);
+        }
+    }
+
+    #[test]
     fn the_images_are_all_that_a_crash_may_leave() {
         let (mut disk, now, faults) = (Disk::default(), Instant::ZERO, DiskFaults::default());
         let logs = [LogId(1), LogId(2)];

@@ -17,6 +17,8 @@ use crate::world::fault::Fault;
 pub(super) struct DiskLog {
     pub(super) name: Arc<LogName>,
     pub(super) batches: Batches,
+    /// Batches before those, which are trimmed, but whose removal waits for saves.
+    trimmed: Vec<Stored>,
     /// Takes back the writes that are not durable, oldest first.
     undo: VecDeque<Undo>,
     /// Writes ever made, and how many of them are durable.
@@ -63,6 +65,7 @@ impl DiskLog {
         DiskLog {
             name,
             batches: Batches::default(),
+            trimmed: Vec::new(),
             undo: VecDeque::new(),
             writes,
             durable: writes,
@@ -87,17 +90,38 @@ impl DiskLog {
         while self.batches.last().is_some_and(|last| last.base >= to) {
             gone.extend(self.batches.pop());
         }
+        if self.batches.last().is_none() {
+            gone.extend(self.trimmed.drain(..).rev());
+        }
         gone.reverse();
         self.writes += 1;
         self.undo.push_back(Undo { at: now, change: Change::Truncate(gone) });
     }
 
-    pub(super) fn trim(&mut self, now: Instant, to: Offset) {
-        let gone = self.batches.pop_front_while(|stored| end_of(stored) <= to);
-        if !gone.is_empty() {
+    pub(super) fn trim(&mut self, to: Offset) {
+        self.trimmed.extend(self.batches.pop_front_while(|stored| end_of(stored) <= to));
+    }
+
+    /// No save is under way, so what was trimmed is removed.
+    pub(super) fn remove_trimmed(&mut self, now: Instant) {
+        if !self.trimmed.is_empty() {
             self.writes += 1;
-            self.undo.push_back(Undo { at: now, change: Change::Trim(gone) });
+            let change = Change::Trim(std::mem::take(&mut self.trimmed));
+            self.undo.push_back(Undo { at: now, change });
         }
+    }
+
+    /// The process has ended before it could remove what was trimmed.
+    pub(super) fn keep_trimmed(&mut self) {
+        let trimmed = std::mem::take(&mut self.trimmed);
+        if !trimmed.is_empty() {
+            self.prepend(trimmed);
+        }
+    }
+
+    fn prepend(&mut self, first: Vec<Stored>) {
+        let rest: Vec<Stored> = self.batches.iter().cloned().collect();
+        self.batches.replace(first.into_iter().chain(rest));
     }
 
     /// Replaces sealed batches, as Kafka's cleaner does: new files, flushed, then renamed.
@@ -223,8 +247,7 @@ impl DiskLog {
             }
             Change::Trim(gone) => {
                 let gone = std::mem::take(gone);
-                let rest: Vec<Stored> = self.batches.iter().cloned().collect();
-                self.batches.replace(gone.into_iter().chain(rest));
+                self.prepend(gone);
                 self.undo.pop_back();
                 None
             }
@@ -273,7 +296,8 @@ mod tests {
         log.flushed(3);
         log.truncate(Instant::ZERO, Offset(2));
         log.append(Instant::ZERO, Offset(2), batch(2));
-        log.trim(Instant::ZERO, Offset(1));
+        log.trim(Offset(1));
+        log.remove_trimmed(Instant::ZERO);
     }
 
     #[test]

@@ -73,6 +73,8 @@ pub struct Disk {
     logs: BTreeMap<LogId, DiskLog>,
     /// Saves under way, oldest first; no value: the file was deleted meanwhile.
     saves: VecDeque<(FileKey, Option<Bytes>)>,
+    /// A save has failed in this life of the process.
+    pub(super) has_lost_save: bool,
     /// When the last save or load under way ends.
     busy_until: Instant,
     /// Checkpoint files that were saved and not flushed, and when: only with `torn_saves`.
@@ -159,6 +161,7 @@ impl Disk {
     pub(super) fn saved(&mut self, now: Instant, file: FileKey, faults: &DiskFaults) {
         let (key, value) = self.saves.pop_front().expect("a save that ends was under way");
         assert_eq!(key, file, "saves end in their order");
+        self.remove_trimmed(now);
         let Some(value) = value else { return };
         self.files.insert(file, value);
         if faults.torn_saves && is_checkpoint(file) {
@@ -216,7 +219,15 @@ impl Disk {
     }
 
     pub(super) fn trim(&mut self, now: Instant, log: LogId, to: Offset) {
-        self.log(log).trim(now, to);
+        self.log(log).trim(to);
+        self.remove_trimmed(now);
+    }
+
+    /// No trim overtakes a save.
+    fn remove_trimmed(&mut self, now: Instant) {
+        if self.saves.is_empty() && !self.has_lost_save {
+            self.logs.values_mut().for_each(|log| log.remove_trimmed(now));
+        }
     }
 
     pub(super) fn rewrite(&mut self, log: LogId, from: Offset, to: Offset, batches: &[Bytes]) {
@@ -278,6 +289,8 @@ impl Disk {
     ) -> Vec<Fault> {
         let mut delivered = self.end_saves(faults, rng);
         self.fails.clear();
+        self.has_lost_save = false;
+        self.logs.values_mut().for_each(DiskLog::keep_trimmed);
         let ProcessEnd::Power(keeps) = end else { return delivered };
         self.life = self.life.wrapping_add(1);
         self.waiting.clear();
