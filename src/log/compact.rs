@@ -2,7 +2,7 @@
 //!
 //! The log has no keys in memory, so it reads the sealed batches twice, part by part: first to find
 //! the newest offset of each key, then to rewrite the batches. Offsets never change. The last batch
-//! of a producer, and the first and the last of the log, stay even if they have no records left.
+//! of a producer, and the first and the last that are compacted, stay even without records.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -235,9 +235,11 @@ impl Log {
         }
         let producer = self.producers.get(meta.producer_id);
         let newest = producer.and_then(|producer| producer.batches().last());
-        // By the first batch a restart knows where the log begins, and by the last where it ends.
-        let is_outmost =
-            meta.base == self.index.get(self.index.first()).base || meta.last.next() == self.end;
+        // By the first batch a restart knows where the log begins. KAFKA-17076: the last one ends
+        // every gap with a committed batch, so no truncation of later ones leaves the end in a gap.
+        let next = self.index.iter_from(self.index.holding(meta.last.next())).next();
+        let is_outmost = meta.base == self.index.get(self.index.first()).base
+            || next.is_none_or(|next| next.base >= compaction.upto);
         // By the first batch of a leader epoch a replica that copies the log knows where the epoch
         // before ends. If it took a later one for that, it would let a follower keep records that
         // were never committed (KIP-101).

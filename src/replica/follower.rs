@@ -275,7 +275,7 @@ impl Replica {
         }
         // After an unclean election `to` may lie in the gap of a compaction. The log goes back to
         // its last batch then: if it led with its end in the gap, no follower could reach that end.
-        let to = if to < self.high_watermark { self.log.end_before(to) } else { to };
+        let to = self.log.end_before(to);
         // Needed even if no record is removed: an epoch without records may begin at the end.
         self.log.truncate(to, out);
         self.end_moved(out);

@@ -116,6 +116,18 @@ fn a_compaction_steps_over_the_gaps_of_an_earlier_one() {
 }
 
 #[test]
+fn the_last_batch_that_is_compacted_stays_without_records() {
+    let batches = [Some("1"), Some("2"), Some("3"), None, Some("4")].map(|it| keyed(&[("a", it)]));
+    let (mut log, mut disk) = filled(&batches);
+    for wall in [50, 150] {
+        log = disk.recover(log.config().clone(), &mut Effects::new());
+        run(&mut log, &mut disk, wall, 9);
+    }
+    assert_eq!(content(&disk), [row(4, "a", Some("4"))]);
+    assert_eq!(log.batches().map(|batch| batch.base.0).collect::<Vec<_>>(), [0, 3, 4]);
+}
+
+#[test]
 fn a_tombstone_stays_for_a_while() {
     let (mut log, mut disk) = filled(&[
         keyed(&[("a", Some("1")), ("b", Some("1"))]),

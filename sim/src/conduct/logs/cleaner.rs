@@ -166,7 +166,9 @@ fn misjudged(
                 && (it.value.is_some() || !is_expired)
         };
         let kept: Vec<Record> = all[*number].iter().filter(stays).cloned().collect();
-        let Some(left) = left else { return !kept.is_empty() || is_needed(log, old, *number) };
+        let Some(left) = left else {
+            return !kept.is_empty() || is_needed(log, old, *number, upto);
+        };
         let horizon = now.wall.saturating_add(log.config().topic.delete_retention);
         let horizon = kept.iter().any(|it| it.value.is_none()).then_some(horizon);
         let has_horizon = left.header.delete_horizon() == header.delete_horizon().or(horizon);
@@ -174,19 +176,19 @@ fn misjudged(
         let is_packed = left.header.compression() == compression;
         let is_spare = kept.is_empty()
             && header.base_offset > log.start_offset()
-            && !is_needed(log, old, *number);
+            && !is_needed(log, old, *number, upto);
         is_spare || !has_horizon || !is_packed || records_of(left) != kept
     })?;
     Some(format!("the batch at offset {}", wrong.header.base_offset))
 }
 
 /// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
-/// the log ends, or what its producer has to send next.
-fn is_needed(log: &Log, all: &[Stored], number: usize) -> bool {
+/// a gap ends, or what its producer has to send next.
+fn is_needed(log: &Log, all: &[Stored], number: usize, upto: Offset) -> bool {
     let header = &all[number].header;
     let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());
     number == 0
-        || number + 1 == all.len()
+        || all.get(number + 1).is_none_or(|next| next.header.base_offset >= upto)
         || all[number - 1].header.leader_epoch != header.leader_epoch
         || newest.is_some_and(|newest| newest.base == header.base_offset)
 }

@@ -76,10 +76,9 @@ impl Twin {
             self.model.reset(to, false);
             return Outcome::Reset(Producers::default());
         }
-        // What loses committed records leaves no end in a gap.
-        let ends = self.model.batches.iter().map(|it| it.header.last_offset().next());
-        let whole = || ends.filter(|end| *end <= to).fold(self.model.start, Offset::max);
-        let to = if to < self.own.high_watermark() { whole() } else { to };
+        // It leaves no end in a gap.
+        let mut ends = self.model.batches.iter().map(|it| it.header.last_offset().next());
+        let to = ends.rfind(|end| *end <= to).unwrap_or_default().max(self.model.start);
         self.model.truncate(to, !exchange.own.log().producers().is_empty());
         Outcome::Truncated
     }

@@ -183,7 +183,7 @@ impl Drill {
         for effect in self.out.drain() {
             self.flushes.effect(&effect);
             if let Effect::Save { file, value } = effect {
-                // Batches are removed at once, and do not wait for the snapshot.
+                // A log has to make do even if a driver removes batches before it saves that.
                 let is_overtaken = !self.memory.is_snapshot_stale
                     && due.iter().any(|it| matches!(it, Write::Trim(_)));
                 let may_lag = file == FileKey::LeaderEpochs(ID)

@@ -141,11 +141,9 @@ impl Drill {
     fn cut(&mut self, to: Offset) -> Fetched {
         if to < self.log.start_offset() {
             self.log.reset(to, &mut self.out);
-        } else if to < self.high_watermark {
+        } else {
             let ends = self.log.batches().map(|batch| batch.last.next()).filter(|end| *end <= to);
             self.log.truncate(ends.fold(self.log.start_offset(), Offset::max), &mut self.out);
-        } else {
-            self.log.truncate(to, &mut self.out);
         }
         self.stage.changes.end_offset = true;
         self.commit(self.high_watermark);
