@@ -297,6 +297,18 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_815_228),
         // An unclean election truncates a log into the gap of a compaction, and that log leads.
         ("swarm_replicas", 1_818_163),
+        // A flush ends after its batches were truncated and copied again.
+        ("swarm_replicas", 1_840_785),
+        // A power loss undoes a reset, and brings back a batch that reaches over the new start.
+        ("swarm_replicas", 1_830_619),
+        // A leader hears of a refusal after a copy of its request was accepted and it was replaced.
+        ("swarm_replicas", 1_748_418),
+        // Records are deleted, and the snapshot of their producers is lost with the process.
+        ("swarm_replicas", 2_007_879),
+        // A replaced leader commits before it hears of a raised minimum.
+        ("swarm_replicas", 2_008_361),
+        // A truncation above the high watermark ends in a gap, and that log leads.
+        ("swarm_replicas", 2_010_076),
         // A paused leader hears late that a join was refused, and an older copy has got through.
         ("swarm_replicas", 1_722_971),
         // The rules of conduct have taken one thing of a step for another.

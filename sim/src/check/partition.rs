@@ -323,10 +323,8 @@ impl Partition {
 
     /// Whether some replica, running or not, holds everything that was committed.
     fn is_held_somewhere(&mut self) -> bool {
-        let (committed, wanted) = (&self.committed, self.true_high_watermark());
-        let range = (self.deleted, wanted);
-        let mut replicas = self.replicas.values_mut();
-        replicas.any(|replica| replica.verify(committed, range).is_ok_and(|upto| upto >= wanted))
+        let range = (self.deleted, self.true_high_watermark());
+        self.replicas.values_mut().any(|replica| replica.holds(&self.committed, range))
     }
 
     /// R11: no committed record is lost by all replicas, up to the losses that the protocol
@@ -456,6 +454,10 @@ impl Partition {
         // An unclean election does not wait for the old leader: that may still commit, with an ISR
         // that the new one was never in.
         self.excused |= leads && Some(epoch) < self.unclean;
+        self.excused = self.excused
+            || (leads
+                && self.has_lost_its_place(node, around)
+                && tally.holes.excuse(Hole::RaisedMinimum));
         if !self.excused {
             let matches = self.verify(node, mark.min(self.committed.end()));
             let check = if leads { Check::ConsistentRead } else { Check::LogMatching };
@@ -532,6 +534,16 @@ impl Partition {
         image.elr.contains(&node) && holds(from) && !holds(wanted)
     }
 
+    /// [`Hole::RaisedMinimum`]: a leader that has not heard of the raised `min.insync.replicas`
+    /// commits with fewer, and one for which it does not wait was elected already.
+    fn has_lost_its_place(&self, leader: NodeId, around: &Surroundings<'_>) -> bool {
+        let Some((image, view)) = around.image.zip(self.views.get(&leader)) else { return false };
+        view.leader_epoch < image.leader_epoch
+            && view.committed.len() < around.min_insync_replicas
+            && image.isr.iter().any(|node| !view.maximal.contains(node))
+            && !(around.has_heard)(leader)
+    }
+
     /// Follows the replicas that [`Hole::RaisedMinimum`] leaves behind, until they leave the ELR.
     fn follow_left_behind(&mut self, image: &PartitionImage, tally: &mut Tally) {
         for node in image.elr.iter() {
@@ -552,7 +564,8 @@ impl Partition {
     pub fn check_candidates(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
         let Some(image) = around.image else { return };
         self.weigh_losses(around);
-        self.excused |= self.views.values().any(|view| self.proposals.has_slipped_in(view, image));
+        self.proposals.follow(image);
+        self.excused |= self.views.values().any(|view| self.proposals.has_slipped_in(view));
         if !self.excused {
             self.follow_left_behind(image, tally);
         }
@@ -576,6 +589,7 @@ impl Partition {
         around: &Surroundings<'_>,
         tally: &mut Tally,
     ) {
+        self.excused |= self.proposals.has_slipped_in(&view);
         self.views.insert(node, view);
         self.check_superset(around, tally);
     }
@@ -612,7 +626,7 @@ impl Partition {
         }
         let Some(view) = self.views.get(&image.leader) else { return };
         let may_commit = view.committed.len() >= around.min_insync_replicas;
-        let is_deceived = self.proposals.has_slipped_in(view, image);
+        let is_deceived = self.proposals.has_slipped_in(view);
         if view.leader_epoch != image.leader_epoch || !may_commit || is_deceived {
             return;
         }
@@ -678,10 +692,9 @@ impl Partition {
 
     /// Whether a replica holds everything committed, or is one of the losses that are counted.
     fn counts_as_copy(&mut self, node: NodeId) -> bool {
-        let (range, committed) = ((self.deleted, self.true_high_watermark()), &self.committed);
-        let holds = |it: &mut Replica| it.verify(committed, range).is_ok_and(|to| to >= range.1);
+        let range = (self.deleted, self.true_high_watermark());
         self.losses.get(&node).is_some_and(|loss| loss.committed)
-            || self.replicas.get_mut(&node).is_some_and(holds)
+            || self.replicas.get_mut(&node).is_some_and(|it| it.holds(&self.committed, range))
     }
 
     /// If the ISR is large enough, everything committed is on enough disks again.

@@ -23,6 +23,8 @@ pub struct Proposals {
     arrived: BTreeSet<(PartitionEpoch, RequestName)>,
     /// The members of those that have arrived twice.
     copied: BTreeSet<(PartitionEpoch, NodeId)>,
+    /// Those of them that could be elected afterwards.
+    admitted: BTreeSet<(PartitionEpoch, NodeId)>,
 }
 
 impl Proposals {
@@ -31,17 +33,24 @@ impl Proposals {
         let oldest = PartitionEpoch(epoch.0.saturating_sub(REMEMBERED));
         self.arrived.retain(|(it, _)| *it >= oldest);
         self.copied.retain(|(it, _)| *it >= oldest);
+        self.admitted.retain(|(it, _)| *it >= oldest);
         if !self.arrived.insert((epoch, request)) {
             self.copied.extend(proposal.new_isr.iter().map(|(member, _)| (epoch, *member)));
         }
     }
 
-    /// Whether a second copy has brought in a member for which the leader no longer waits.
-    pub fn has_slipped_in(&self, view: &IsrView, image: &PartitionImage) -> bool {
-        let has_slipped_in = |member: &NodeId| {
-            self.copied.contains(&(view.partition_epoch, *member)) && !view.maximal.contains(member)
+    /// Remembers whom the controller has let in: a leader may hear of the refusal much later.
+    pub fn follow(&mut self, image: &PartitionImage) {
+        let is_admitted = |(epoch, member): &&(PartitionEpoch, NodeId)| {
+            *epoch < image.partition_epoch
+                && (image.isr.contains(member) || image.elr.contains(member))
         };
-        view.partition_epoch < image.partition_epoch
-            && image.isr.iter().chain(image.elr.iter()).any(has_slipped_in)
+        self.admitted.extend(self.copied.iter().filter(is_admitted));
+    }
+
+    /// Whether a second copy has brought in a member for which the leader no longer waits.
+    pub fn has_slipped_in(&self, view: &IsrView) -> bool {
+        let mut admitted = self.admitted.iter().filter(|(epoch, _)| *epoch == view.partition_epoch);
+        admitted.any(|(_, member)| !view.maximal.contains(member))
     }
 }

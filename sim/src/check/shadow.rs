@@ -342,6 +342,11 @@ impl fmt::Display for Mismatch {
 }
 
 impl Replica {
+    /// Whether it has all that was committed in that range.
+    pub fn holds(&mut self, committed: &ShadowLog, range: (Offset, Offset)) -> bool {
+        self.verify(committed, range).is_ok_and(|upto| upto >= range.1)
+    }
+
     /// Compares on, batch by batch, from `from` up to `upto`; each batch is compared once. What
     /// compaction has removed somewhere need not be here.
     ///

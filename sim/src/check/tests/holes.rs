@@ -91,6 +91,19 @@ fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
     assert!(t.checkers.has_lost_records(P0));
 }
 
+#[test]
+fn a_leader_that_commits_with_too_few_after_another_was_elected() {
+    for (heard, codes, holes) in [(false, &[][..], 1), (true, &["R4"], 0)] {
+        let mut t = Script::new();
+        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
+        t.raise(heard);
+        t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
+        t.view(&[B1, B2]);
+        t.mark(B1, 0, 1, true);
+        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), holes));
+    }
+}
+
 /// A batch is committed and deleted; B3 leads then, and takes another one of that number.
 fn forgotten(anew: bool, knows: bool, number: i32) -> Script {
     let mut t = Script::new();

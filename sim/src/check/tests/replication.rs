@@ -1,5 +1,7 @@
 //! R1-R11.
 
+use seedlog::message::partition::{AlterPartition, AlterPartitionRequest};
+
 use super::*;
 
 #[test]
@@ -87,6 +89,39 @@ fn r5_a_leader_that_does_not_wait_for_a_candidate() {
     t.expect_nothing();
     t.note(B1, Event::Isr { partition: P0, view: view(&[B1, B2]) });
     assert_eq!(t.codes(), ["R5"]);
+}
+
+#[test]
+fn r6_a_replaced_leader_that_a_second_copy_of_its_request_has_deceived() {
+    for (copies, expected) in [(2, &[][..]), (1, &["R6"])] {
+        let mut t = Script::new();
+        t.change(isr(&[B1]));
+        let (leader_epoch, partition_epoch) = (LeaderEpoch(0), PartitionEpoch(1));
+        let new_isr = [B1, B2].map(|node| (node, epoch_of(node))).to_vec();
+        let recovery = LeaderRecovery::Recovered;
+        let partitions = vec![AlterPartition {
+            partition: P0,
+            leader_epoch,
+            partition_epoch,
+            new_isr,
+            recovery,
+        }];
+        let request = AlterPartitionRequest { node: B1, broker_epoch: epoch_of(B1), partitions };
+        let request = Arc::new(Request::AlterPartition(request));
+        (0..copies).for_each(|_| t.checkers.requested(C1, ConnId(1), CorrelationId(7), &request));
+        t.append(&[B1], 0, &batch(0, 0, &records(1, 1)));
+        t.change(isr(&[B1, B2]));
+        t.change(PartitionChange { leader: Some(B2), ..isr(&[B2, B3]) });
+        t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
+        t.append(&[B3], 0, &batch(0, 2, &records(2, 1)));
+        t.mark(B3, 2, 1, true);
+        let (committed, maximal) = ([B1].into(), [B1].into());
+        let view = Arc::new(IsrView { leader_epoch, partition_epoch, committed, maximal });
+        t.note(B1, Event::MetadataApplied { offset: t.metadata_end + -1, state: 0 });
+        t.note(B1, Event::Isr { partition: P0, view });
+        t.mark(B1, 0, 1, true);
+        assert_eq!(t.codes(), expected);
+    }
 }
 
 #[test]
