@@ -88,6 +88,7 @@ impl Files {
 
     /// Reads what the last incarnation has left.
     pub fn survived(&mut self, mail: &Mailbox) -> Result<Survived, String> {
+        self.job(Job::Restart);
         // It may have left the worker something to do.
         self.settle();
         self.mail = Some(mail.clone());

@@ -17,7 +17,7 @@ use seedlog::ids::{
     LeaderEpoch, LogId, Offset, PartitionId, ProducerEpoch, ProducerId, TopicName, Uuid,
 };
 use seedlog::log::{Log, LogConfig};
-use seedlog::machine::{Effect, Effects, Input, LogName, Survived};
+use seedlog::machine::{Effect, Effects, FileKey, Input, LogName, Survived};
 use seedlog::message::LogRange;
 use seedlog::record::{Builder, Records, batches};
 use seedlog::time::{Instant, Now, Timestamp};
@@ -462,5 +462,37 @@ proptest! {
         }
         bench.restart();
         bench.check();
+    }
+}
+
+#[test]
+fn a_failed_save_holds_trims_back_until_the_next_start() {
+    let directory = Directory::new();
+    let (mail, _inbox) = mpsc::unbounded_channel();
+    let mut files = Files::open(&directory.0).unwrap();
+    files.survived(&mail).unwrap();
+    let mut out = Effects::new();
+    let mut log = Log::create(LOG, name(), config(), &mut out);
+    for _ in 0..8 {
+        let mut batch = Builder::new();
+        batch.append(Timestamp(900), Some(b"key"), Some(b"value"));
+        log.append_as_leader(now(), LeaderEpoch(1), &batch.build(), &mut out).unwrap();
+    }
+    out.drain().for_each(|effect| drop(files.carry_out(effect)));
+    // No file can take the place of a directory.
+    let obstacle = directory.0.join("meta.properties");
+    for (fails, first) in [(true, Offset(0)), (false, Offset(7))] {
+        if fails {
+            std::fs::create_dir(&obstacle).unwrap();
+        }
+        let save = Effect::Save { file: FileKey::MetaProperties, value: "1".into() };
+        files.carry_out(save).unwrap();
+        files.carry_out(Effect::Trim { log: LOG, to: Offset(7) }).unwrap();
+        if fails {
+            files.survived(&mail).expect_err("the directory is still there");
+            std::fs::remove_dir(&obstacle).unwrap();
+        }
+        let (log, _) = recover(&files.survived(&mail).unwrap());
+        assert_eq!(log.start_offset(), first);
     }
 }

@@ -59,6 +59,8 @@ pub enum Job {
     Sync(PathBuf),
     /// Removes a directory.
     Remove(PathBuf),
+    /// Another incarnation begins, which knows nothing of the failures so far.
+    Restart,
     /// Says that everything before is done.
     Reach(Sender<()>),
 }
@@ -129,6 +131,7 @@ fn work(queue: &Receiver<Job>) {
                     complain(format_args!("{}: {error}", path.display()));
                 }
             }
+            Job::Restart => has_lost_save = false,
             Job::Reach(done) => drop(done.send(())),
         }
     }
