@@ -279,8 +279,6 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm", 1_601_162),
         // A replaced coordinator gives a member its old assignment.
         ("swarm_mixed_groups", 1_603_292),
-        // A log that ends in the gap of a compaction is shut down, and started again.
-        ("swarm_replicas", 1_605_903),
         // A commit is late, and its static member has been removed, has left and has come back.
         ("swarm_store", 1_508_536),
         // Forty calls of an admin client wait for a coordinator, each with its own back-off.

@@ -273,8 +273,8 @@ impl Replica {
             self.reset(to, out);
             return;
         }
-        // After an unclean election `to` may lie in the gap of a compaction. The log goes back to
-        // its last batch then: if it led with its end in the gap, no follower could reach that end.
+        // It goes back to its last batch: if it led with its end in the gap of a compaction, no
+        // follower could reach that end. Only a leader that lacks committed records names one.
         let to = self.log.end_before(to);
         // Needed even if no record is removed: an epoch without records may begin at the end.
         self.log.truncate(to, out);

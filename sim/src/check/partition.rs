@@ -454,14 +454,14 @@ impl Partition {
         // An unclean election does not wait for the old leader: that may still commit, with an ISR
         // that the new one was never in.
         self.excused |= leads && Some(epoch) < self.unclean;
-        self.excused = self.excused
-            || (leads
-                && self.has_lost_its_place(node, around)
-                && tally.holes.excuse(Hole::RaisedMinimum));
         if !self.excused {
             let matches = self.verify(node, mark.min(self.committed.end()));
             let check = if leads { Check::ConsistentRead } else { Check::LogMatching };
-            tally.expect(check, matches.is_ok(), || {
+            self.excused = leads
+                && matches.is_err()
+                && self.is_replaced_unheard(node, around)
+                && tally.holes.excuse(Hole::RaisedMinimum);
+            tally.expect(check, matches.is_ok() || self.excused, || {
                 let Err(mismatch) = matches else { return String::new() };
                 format!(
                     "{id}: below its high watermark {mark}, {} holds {mismatch}",
@@ -509,6 +509,13 @@ impl Partition {
             replica.verified = self.committed.end();
         }
         self.weigh_losses(around);
+        if !self.excused && self.is_replaced_unheard(node, around) {
+            let range = (self.deleted, self.true_high_watermark());
+            let mut isr = around.image.iter().flat_map(|image| image.isr.iter());
+            self.excused = isr
+                .any(|it| !self.replicas.entry(*it).or_default().holds(&self.committed, range))
+                && tally.holes.excuse(Hole::RaisedMinimum);
+        }
         self.check_candidates(around, tally);
         fresh
     }
@@ -534,13 +541,12 @@ impl Partition {
         image.elr.contains(&node) && holds(from) && !holds(wanted)
     }
 
-    /// [`Hole::RaisedMinimum`]: a leader that has not heard of the raised `min.insync.replicas`
-    /// commits with fewer, and one for which it does not wait was elected already.
-    fn has_lost_its_place(&self, leader: NodeId, around: &Surroundings<'_>) -> bool {
+    /// [`Hole::RaisedMinimum`], if the election comes first: a replaced leader has not heard
+    /// of the raised `min.insync.replicas`, and commits with fewer.
+    fn is_replaced_unheard(&self, leader: NodeId, around: &Surroundings<'_>) -> bool {
         let Some((image, view)) = around.image.zip(self.views.get(&leader)) else { return false };
         view.leader_epoch < image.leader_epoch
             && view.committed.len() < around.min_insync_replicas
-            && image.isr.iter().any(|node| !view.maximal.contains(node))
             && !(around.has_heard)(leader)
     }
 
@@ -564,7 +570,6 @@ impl Partition {
     pub fn check_candidates(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
         let Some(image) = around.image else { return };
         self.weigh_losses(around);
-        self.proposals.follow(image);
         self.excused |= self.views.values().any(|view| self.proposals.has_slipped_in(view));
         if !self.excused {
             self.follow_left_behind(image, tally);
@@ -657,6 +662,7 @@ impl Partition {
         let Some(image) = around.image else { return };
         check_sane(self.id, image, around.min_insync_replicas, fenced, elr_enabled, tally);
         if let Some(old) = old {
+            self.proposals.changed(old, image);
             let monotone = old.leader_epoch <= image.leader_epoch
                 && old.partition_epoch <= image.partition_epoch;
             tally.expect(Check::EpochsMonotone, monotone, || {

@@ -23,7 +23,7 @@ pub struct Proposals {
     arrived: BTreeSet<(PartitionEpoch, RequestName)>,
     /// The members of those that have arrived twice.
     copied: BTreeSet<(PartitionEpoch, NodeId)>,
-    /// Those of them that could be elected afterwards.
+    /// Those of them that the controller has let in with the next partition epoch.
     admitted: BTreeSet<(PartitionEpoch, NodeId)>,
 }
 
@@ -40,12 +40,10 @@ impl Proposals {
     }
 
     /// Remembers whom the controller has let in: a leader may hear of the refusal much later.
-    pub fn follow(&mut self, image: &PartitionImage) {
-        let is_admitted = |(epoch, member): &&(PartitionEpoch, NodeId)| {
-            *epoch < image.partition_epoch
-                && (image.isr.contains(member) || image.elr.contains(member))
-        };
-        self.admitted.extend(self.copied.iter().filter(is_admitted));
+    pub fn changed(&mut self, old: &PartitionImage, new: &PartitionImage) {
+        let joined = new.isr.iter().filter(|member| !old.isr.contains(member));
+        let joins = joined.map(|member| (old.partition_epoch, *member));
+        self.admitted.extend(joins.filter(|join| self.copied.contains(join)));
     }
 
     /// Whether a second copy has brought in a member for which the leader no longer waits.

@@ -93,14 +93,26 @@ fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
 
 #[test]
 fn a_leader_that_commits_with_too_few_after_another_was_elected() {
-    for (heard, codes, holes) in [(false, &[][..], 1), (true, &["R4"], 0)] {
+    let (own, other) = (batch(0, 0, &records(1, 1)), batch(0, 1, &records(2, 1)));
+    for (heard, view, elected_has, codes, holes) in [
+        (false, &[B1, B2][..], None, &[][..], 1),
+        (false, &[B1, B2], Some(&other), &[], 1),
+        (false, &[B1, B2], Some(&own), &[], 0),
+        (true, &[B1, B2], None, &["R4"], 0),
+        (true, &[B1, B2], Some(&other), &["R6"], 0),
+        (false, &[B1, B2, B3], None, &["R4"], 0),
+    ] {
         let mut t = Script::new();
-        t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
+        t.append(&[B1, B2], 0, &own);
         t.raise(heard);
         t.change(PartitionChange { leader: Some(B3), ..isr(&[B3]) });
-        t.view(&[B1, B2]);
+        elected_has.into_iter().for_each(|batch| t.append(&[B3], 0, batch));
+        if elected_has == Some(&other) {
+            t.mark(B3, 1, 1, true);
+        }
+        t.view(view);
         t.mark(B1, 0, 1, true);
-        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), holes));
+        assert_eq!((t.codes(), t.holes().len()), (codes.to_vec(), holes), "{heard} {view:?}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! D5, D6: one log in one life of its broker, by what was written to the disk.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LogPoint, Offset};
@@ -24,6 +24,8 @@ const KEPT: usize = 256;
 pub struct History {
     /// The last ones, whether or not they were deleted or compacted away since.
     batches: VecDeque<Batch>,
+    /// Where those of them began that were compacted away.
+    removed: BTreeSet<Offset>,
     sessions: Sessions,
     /// A truncation below goes back into what compaction may have thinned out.
     compacted: Offset,
@@ -54,6 +56,7 @@ impl History {
         let (scenario, has_unseen_batches) = (step.scenario, step.effects.iter().any(trims));
         let mut history = History {
             batches: last_batches(log),
+            removed: BTreeSet::new(),
             sessions: Sessions::default(),
             compacted: Offset::ZERO,
             cut: None,
@@ -111,12 +114,16 @@ impl History {
             }
             Effect::Truncate { to, .. } => {
                 self.batches.retain(|batch| batch.base < *to);
+                self.removed.retain(|base| base < to);
                 self.cut = Some(self.cut.map_or(*to, |cut| cut.min(*to)));
                 self.durable = self.durable.min(*to);
                 (self.end, self.flush_asked) = (own.log().end_offset(), None);
             }
             Effect::Flush { upto, .. } => self.flush_asked = Some(upto.offset),
             Effect::Rewrite { .. } => {
+                let kept: BTreeSet<Offset> = own.log().batches().map(|it| it.base).collect();
+                let bases = self.batches.iter().map(|it| it.base);
+                self.removed = bases.filter(|base| !kept.contains(base)).collect();
                 (self.compacted, self.has_gaps) =
                     (self.compacted.max(own.log().end_offset()), true);
             }
@@ -178,9 +185,8 @@ impl History {
 
     /// KIP-101, KIP-279: a follower removes only what its leader's answer shows to be of no use.
     pub fn may_truncate(&self, to: Offset, told: &FetchedPartition) -> bool {
-        // It goes back over the gap of a compaction, whose batches are remembered here.
-        let from = told.diverging.map_or(to, |leader| to.max(leader.offset.min(self.compacted)));
-        let mut gone = self.batches.iter().filter(|it| it.base >= from && it.last >= self.start);
+        let is_there = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
+        let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_there);
         match told.diverging {
             Some(leader) if told.error == ErrorCode::OffsetOutOfRange => {
                 gone.all(|it| it.last < told.log_start_offset || it.last >= leader.offset)

@@ -88,10 +88,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_image_has_a_trim_without_the_saves_before_it() {
+    fn a_crash_takes_a_trim_back_unless_the_saves_before_it_have_ended_well() {
         let (now, faults, log) = (Instant::ZERO, DiskFaults::default(), LogId(1));
         let file = FileKey::Producers(log);
-        for (ends, fails, batches) in [(true, false, 1), (false, false, 2), (true, true, 2)] {
+        for (ends, fails, batches) in [(true, false, 0), (false, false, 1), (true, true, 1)] {
             let mut disk = Disk::default();
             disk.create(log, Arc::new(LogName::Metadata));
             (0..2).for_each(|at| disk.append(now, log, Offset(at), vec![0; 100].into(), &faults));
@@ -99,6 +99,7 @@ mod tests {
             disk.has_lost_save = fails;
             disk.trim(now, log, Offset(1));
             assert_eq!(disk.batches(log).count(), 1);
+            disk.truncate(now, log, Offset(1));
             if ends {
                 disk.saved(now, file, &faults);
             }

@@ -74,6 +74,10 @@ impl DiskLog {
     }
 
     pub(super) fn append(&mut self, now: Instant, base: Offset, bytes: Bytes) {
+        // An empty log may go back before its start, and no two batches have one offset.
+        if self.trimmed.last().is_some_and(|last| end_of(last) > base) {
+            self.remove_trimmed(now);
+        }
         self.batches.push(Stored { base, bytes });
         self.writes += 1;
         if let Some(Undo { at, change: Change::Appends(count) }) = self.undo.back_mut()
@@ -90,9 +94,7 @@ impl DiskLog {
         while self.batches.last().is_some_and(|last| last.base >= to) {
             gone.extend(self.batches.pop());
         }
-        if self.batches.last().is_none() {
-            gone.extend(self.trimmed.drain(..).rev());
-        }
+        gone.extend(std::iter::from_fn(|| self.trimmed.pop_if(|last| last.base >= to)));
         gone.reverse();
         self.writes += 1;
         self.undo.push_back(Undo { at: now, change: Change::Truncate(gone) });
@@ -102,7 +104,7 @@ impl DiskLog {
         self.trimmed.extend(self.batches.pop_front_while(|stored| end_of(stored) <= to));
     }
 
-    /// No save is under way, so what was trimmed is removed.
+    /// From now on only a power loss brings back what was trimmed.
     pub(super) fn remove_trimmed(&mut self, now: Instant) {
         if !self.trimmed.is_empty() {
             self.writes += 1;
