@@ -51,6 +51,8 @@ struct Target {
     ownership: u64,
     /// The token to claim.
     token: i64,
+    /// What step 2 commits.
+    position: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,6 +156,7 @@ impl<P: Processor> Engine<P> {
             partition: partition.clone(),
             ownership: lane.ownership,
             token: 0,
+            position: None,
         };
         self.lanes.iter().filter(waits).map(target).collect()
     }
@@ -182,12 +185,12 @@ impl<P: Processor> Engine<P> {
             reached.or(lane.start)
         };
         let mut positions = Vec::new();
-        self.claims.targets.retain(|target| {
+        self.claims.targets.retain_mut(|target| {
             let lane = lanes.get(&target.partition);
             let lane = lane.filter(|lane| lane.ownership == target.ownership);
-            let at = lane.and_then(stands);
-            positions.extend(at.map(|offset| position(&target.partition, offset)));
-            at.is_some()
+            target.position = lane.and_then(stands);
+            positions.extend(target.position.map(|offset| position(&target.partition, offset)));
+            target.position.is_some()
         });
         if positions.is_empty() {
             self.claim_again(now);
@@ -211,6 +214,12 @@ impl<P: Processor> Engine<P> {
     pub(super) fn claimed_committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
         self.commit.in_flight = None;
         if *outcome == Outcome::Done {
+            for target in &self.claims.targets {
+                let lane = self.lanes.get_mut(&target.partition);
+                if let Some(lane) = lane.filter(|lane| lane.ownership == target.ownership) {
+                    lane.committed = lane.committed.max(target.position);
+                }
+            }
             self.claim(todo);
         } else {
             self.leave_unclaimed();

@@ -111,6 +111,22 @@ fn what_is_fenced_is_not_done_and_goes_again_with_the_next_token() {
 }
 
 #[test]
+fn what_a_claim_has_committed_is_not_committed_again() {
+    let mut rig = calling();
+    rig.claims(3);
+    let applied = answered(StoreResponse::Applied([].into()));
+    rig.answer(|purpose| matches!(purpose, Purpose::Store(task, _) if task.offset.0 == 5), applied);
+    fences(&mut rig);
+    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
+    let refused = Outcome::Failed(ErrorCode::NotCoordinator);
+    rig.answer(|purpose| matches!(purpose, Purpose::Commit(_)), refused);
+    assert_eq!(asked(&rig), ["commit 0@6"]);
+    rig.done(&Purpose::CommitClaimed);
+    rig.pass(Duration::from_secs(10));
+    assert_eq!(asked(&rig), ["claim 5"]);
+}
+
+#[test]
 fn a_late_word_of_an_old_token_costs_nothing() {
     let mut rig = calling();
     rig.claims(3);
