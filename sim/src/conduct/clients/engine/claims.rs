@@ -19,6 +19,8 @@ pub struct Claims {
     stage: Stage,
     not_before: Instant,
     wanted: Vec<Wanted>,
+    /// What it commits for them.
+    reached: Vec<Reached>,
 }
 
 #[derive(Clone)]
@@ -76,6 +78,7 @@ impl Engine {
             self.commits.is_in_flight = !reached.is_empty();
             if self.commits.is_in_flight {
                 duty.calls(Ask::Consumer(Purpose::CommitClaimed, Op::Commit(Some(positions))));
+                self.claims.reached = reached;
             }
         } else if duty.app.store && self.claims.stage == Stage::Idle {
             let wanted = self.lanes.iter().filter_map(|(it, lane)| self.wants(it, lane, duty));
@@ -116,6 +119,12 @@ impl Engine {
 
     pub(super) fn confirmed(&mut self, is_done: bool, duty: &mut Duty<'_>) {
         self.commits.is_in_flight = false;
+        for (partition, ownership, offset) in self.claims.reached.iter().filter(|_| is_done) {
+            let lane = self.lanes.get_mut(partition).filter(|lane| lane.ownership == *ownership);
+            if let Some(lane) = lane {
+                lane.committed = lane.committed.max(Some(*offset));
+            }
+        }
         // What it has to give up anyway is not worth another try.
         for Wanted { partition, .. } in self.claims.wanted.iter().filter(|_| !is_done) {
             let lacks = self.lanes.get(partition).is_some_and(|lane| lane.token.is_none());
