@@ -49,8 +49,9 @@ pub(super) struct QuorumLog {
     epochs: Vec<LogPoint>,
     /// Everything below survives a power loss.
     flushed: Offset,
-    /// A flush is in flight. The next one must wait for it.
-    flushing: bool,
+    /// The flush in flight, for which the next one must wait: below this offset, the log is still
+    /// what it was when that was asked for.
+    flushing: Option<Offset>,
 }
 
 impl QuorumLog {
@@ -63,7 +64,7 @@ impl QuorumLog {
             open: Vec::new(),
             epochs: Vec::new(),
             flushed: start.offset,
-            flushing: false,
+            flushing: None,
         }
     }
 
@@ -171,28 +172,24 @@ impl QuorumLog {
 
     /// Asks for everything so far to be made durable, unless that is on its way or done.
     pub(super) fn flush(&mut self, out: &mut Effects) {
-        if !self.flushing && self.flushed < self.end() {
-            self.flushing = true;
-            out.push(Effect::Flush { log: self.id, upto: self.last() });
+        if self.flushed < self.end() {
+            self.sync(out);
         }
     }
 
-    /// A flush is done. A truncation may have reused its offsets since: the epoch shows that.
+    /// A flush is done. It does not count for what was truncated since, even if the very same
+    /// batches have come again from another leader.
     pub(super) fn flushed(&mut self, upto: LogPoint, out: &mut Effects) {
-        self.flushing = false;
-        let still = upto.offset <= self.end()
-            && upto.offset > self.start.offset
-            && self.epoch_before(upto.offset) == upto.epoch;
-        if still {
-            self.flushed = self.flushed.max(upto.offset);
+        if let Some(untouched) = self.flushing.take() {
+            self.flushed = self.flushed.max(upto.offset.min(untouched));
         }
         self.flush(out);
     }
 
-    /// Asks for a flush so that the trim becomes durable. No answer depends on it.
+    /// Asks for a flush even if no batch needs one, so that a trim becomes durable.
     pub(super) fn sync(&mut self, out: &mut Effects) {
-        if !self.flushing {
-            self.flushing = true;
+        if self.flushing.is_none() {
+            self.flushing = Some(self.end());
             out.push(Effect::Flush { log: self.id, upto: self.last() });
         }
     }
@@ -217,6 +214,7 @@ impl QuorumLog {
         let to = self.end();
         self.epochs.truncate(self.epochs.partition_point(|start| start.offset < to));
         self.flushed = self.flushed.min(to);
+        self.flushing = self.flushing.map(|untouched| untouched.min(to));
         out.push(Effect::Truncate { log: self.id, to });
     }
 
@@ -255,7 +253,7 @@ impl QuorumLog {
 
     /// Drops everything and starts again at `start`: a snapshot takes the place of the log.
     pub(super) fn reset(&mut self, start: LogPoint, out: &mut Effects) {
-        let flushing = self.flushing;
+        let flushing = self.flushing.and(Some(Offset::ZERO));
         *self = QuorumLog { flushing, ..QuorumLog::new(self.id, start) };
         out.push(Effect::Truncate { log: self.id, to: Offset::ZERO });
     }

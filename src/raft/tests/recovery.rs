@@ -234,16 +234,22 @@ fn the_log_agrees_with_a_plain_list_under_any_operations() {
 }
 
 #[test]
-fn a_flush_that_truncation_overtook_does_not_count() {
-    let (mut log, mut out) = (QuorumLog::new(LOG, LogPoint::default()), Effects::new());
-    log.append(entry(0, 1, 1), &mut out);
-    log.append(entry(1, 1, 1), &mut out);
-    log.flush(&mut out);
-    log.truncate(Offset(1), &mut out);
-    log.append(entry(1, 2, 1), &mut out);
-    log.flushed(point(1, 2), &mut out);
-    assert_eq!(log.flushed_end(), Offset(0));
-    assert_eq!(out.as_slice().last(), Some(&Effect::Flush { log: LOG, upto: point(2, 2) }));
-    log.flushed(point(2, 2), &mut out);
-    assert_eq!(log.flushed_end(), Offset(2));
+fn a_flush_that_truncation_overtook_counts_only_for_what_has_stayed() {
+    type Cut = fn(&mut QuorumLog, &mut Effects);
+    let cuts: [Cut; 2] =
+        [|log, out| log.truncate(Offset(1), out), |log, out| log.reset(point(1, 1), out)];
+    // In epoch 1 it is the very batch that was removed.
+    for (cut, epoch) in cuts.into_iter().flat_map(|cut| [(cut, 1), (cut, 2)]) {
+        let (mut log, mut out) = (QuorumLog::new(LOG, LogPoint::default()), Effects::new());
+        log.append(entry(0, 1, 1), &mut out);
+        log.append(entry(1, 1, 1), &mut out);
+        log.flush(&mut out);
+        cut(&mut log, &mut out);
+        log.append(entry(1, epoch, 1), &mut out);
+        log.flushed(point(1, 2), &mut out);
+        assert_eq!(log.flushed_end(), Offset(1));
+        assert_eq!(out.as_slice().last(), Some(&Effect::Flush { log: LOG, upto: point(epoch, 2) }));
+        log.flushed(point(epoch, 2), &mut out);
+        assert_eq!(log.flushed_end(), Offset(2));
+    }
 }

@@ -142,7 +142,7 @@ fn a_node_takes_a_snapshot_whenever_its_log_has_grown_enough_and_drops_the_log_b
     for (size, due) in [(1, false), (enough, true), (1, false), (enough, true)] {
         let mut out = Effects::new();
         let last = raft.append(now(), &[std::vec![0; size].into()], &mut out).unwrap();
-        raft.flushed(now(), raft.last(), &mut out);
+        settle(&mut raft);
         events(&mut raft);
         let mut out = Effects::new();
         raft.snapshot_if_due(now(), last.next(), state, &mut out);
