@@ -26,7 +26,7 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::client::app::AppSetup;
-use crate::client::app::commit::position;
+use crate::client::app::commit::{Reached, carried};
 use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
 use crate::client::app::lane::{Lane, Right, Work};
 use crate::client::app::processor::Processor;
@@ -35,7 +35,7 @@ use crate::defect::Defect;
 use crate::ids::Offset;
 use crate::message::Response;
 use crate::message::store::{Apply, Fence, StoreRequest, StoreResponse};
-use crate::op::{Op, Outcome, Position};
+use crate::op::{Op, Outcome};
 use crate::time::Instant;
 
 /// The partitions that are being claimed. They go through the steps together.
@@ -51,8 +51,6 @@ struct Target {
     ownership: u64,
     /// The token to claim.
     token: i64,
-    /// What step 2 commits.
-    position: Option<Offset>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,7 +154,6 @@ impl<P: Processor> Engine<P> {
             partition: partition.clone(),
             ownership: lane.ownership,
             token: 0,
-            position: None,
         };
         self.lanes.iter().filter(waits).map(target).collect()
     }
@@ -178,19 +175,19 @@ impl<P: Processor> Engine<P> {
     }
 
     /// The positions to commit in step 2; empty if this process has lost all these partitions.
-    pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Position> {
+    pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Reached> {
         let (first, lanes) = (self.commits_first(), &self.lanes);
         let stands = |lane: &Lane| {
             let reached: Option<Offset> = if first { lane.committed } else { lane.done };
             reached.or(lane.start)
         };
         let mut positions = Vec::new();
-        self.claims.targets.retain_mut(|target| {
+        self.claims.targets.retain(|target| {
             let lane = lanes.get(&target.partition);
             let lane = lane.filter(|lane| lane.ownership == target.ownership);
-            target.position = lane.and_then(stands);
-            positions.extend(target.position.map(|offset| position(&target.partition, offset)));
-            target.position.is_some()
+            let at = lane.and_then(stands);
+            positions.extend(at.map(|offset| (target.partition.clone(), target.ownership, offset)));
+            at.is_some()
         });
         if positions.is_empty() {
             self.claim_again(now);
@@ -205,21 +202,17 @@ impl<P: Processor> Engine<P> {
         if positions.is_empty() {
             return;
         }
+        let op = Op::Commit(Some(carried(&positions)));
         // No other commit may be in flight at the same time, or one could overtake the other.
-        self.commit.in_flight = Some(Vec::new());
-        todo.asks.push(Ask::Consumer(Purpose::CommitClaimed, Op::Commit(Some(positions))));
+        self.commit.in_flight = Some(positions);
+        todo.asks.push(Ask::Consumer(Purpose::CommitClaimed, op));
     }
 
     /// Step 2 is answered: claims the tokens, or starts over.
     pub(super) fn claimed_committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
-        self.commit.in_flight = None;
+        let positions = self.commit.in_flight.take().unwrap_or_default();
         if *outcome == Outcome::Done {
-            for target in &self.claims.targets {
-                let lane = self.lanes.get_mut(&target.partition);
-                if let Some(lane) = lane.filter(|lane| lane.ownership == target.ownership) {
-                    lane.committed = lane.committed.max(target.position);
-                }
-            }
+            self.commit_accepted(&positions);
             self.claim(todo);
         } else {
             self.leave_unclaimed();

@@ -14,9 +14,12 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::op::{Op, Outcome, Position, SeekTo};
 use crate::time::Instant;
 
+/// An offset of a partition, in one of its ownerships.
+pub(super) type Reached = (Partition, u64, Offset);
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Commit {
-    pub in_flight: Option<Vec<(Partition, u64, Offset)>>,
+    pub in_flight: Option<Vec<Reached>>,
     not_before: Instant,
     rewind: Rewind,
 }
@@ -65,6 +68,11 @@ pub(super) fn position(partition: &Partition, offset: Offset) -> Position {
     }
 }
 
+/// All of them, as a commit carries them.
+pub(super) fn carried(reached: &[Reached]) -> Vec<Position> {
+    reached.iter().map(|(partition, _, offset)| position(partition, *offset)).collect()
+}
+
 impl<P: Processor> Engine<P> {
     /// Commits the positions that have moved. Only one commit is in flight at a time, so that none
     /// overtakes another.
@@ -85,7 +93,7 @@ impl<P: Processor> Engine<P> {
 
     /// Positions ahead of the committed ones: after the processed records or, if the commit comes
     /// first, after the polled ones.
-    pub(super) fn uncommitted(&self, closing: bool) -> Vec<(Partition, u64, Offset)> {
+    pub(super) fn uncommitted(&self, closing: bool) -> Vec<Reached> {
         let first = self.commits_first();
         let mut found = Vec::new();
         for (partition, lane) in &self.lanes {
@@ -103,14 +111,8 @@ impl<P: Processor> Engine<P> {
         found
     }
 
-    fn ask_commit(
-        &mut self,
-        now: Instant,
-        positions: Vec<(Partition, u64, Offset)>,
-        todo: &mut Todo,
-    ) {
-        let list = positions.iter().map(|(partition, _, offset)| position(partition, *offset));
-        let op = Op::Commit(Some(list.collect()));
+    fn ask_commit(&mut self, now: Instant, positions: Vec<Reached>, todo: &mut Todo) {
+        let op = Op::Commit(Some(carried(&positions)));
         self.commit.in_flight = Some(positions.clone());
         self.commit.not_before = now + self.setup.config.commit_interval;
         todo.asks.push(Ask::Consumer(Purpose::Commit(positions), op));
@@ -135,35 +137,36 @@ impl<P: Processor> Engine<P> {
         false
     }
 
-    pub(super) fn commit_ended(
-        &mut self,
-        now: Instant,
-        positions: &[(Partition, u64, Offset)],
-        outcome: &Outcome,
-    ) {
+    pub(super) fn commit_ended(&mut self, now: Instant, positions: &[Reached], outcome: &Outcome) {
         self.commit.in_flight = None;
-        let accepted = *outcome == Outcome::Done;
-        if !accepted && self.commits_first() {
+        if *outcome == Outcome::Done {
+            return self.commit_accepted(positions);
+        }
+        if self.commits_first() {
             // None of these records was processed, so the application goes on from the committed
             // positions.
             self.commit.request_rewind();
             return;
         }
-        for (partition, ownership, offset) in positions {
+        for (partition, ownership, _) in positions {
             let revoked = self.membership.is_revoked(partition);
             let Some(lane) = self.lanes.get_mut(partition) else { continue };
-            if lane.ownership != *ownership {
-                continue;
-            }
-            if accepted {
-                lane.committed = lane.committed.max(Some(*offset));
-            } else if revoked || self.closing == Closing::Draining {
+            if lane.ownership == *ownership && (revoked || self.closing == Closing::Draining) {
                 // There is no time for another try: the next owner processes these records again.
                 lane.done = lane.committed;
             }
         }
-        if !accepted {
-            self.commit.not_before = now + self.setup.config.retry_backoff;
+        self.commit.not_before = now + self.setup.config.retry_backoff;
+    }
+
+    /// These positions are committed. That says nothing of a partition that was lost meanwhile.
+    pub(super) fn commit_accepted(&mut self, positions: &[Reached]) {
+        for (partition, ownership, offset) in positions {
+            if let Some(lane) = self.lanes.get_mut(partition)
+                && lane.ownership == *ownership
+            {
+                lane.committed = lane.committed.max(Some(*offset));
+            }
         }
     }
 

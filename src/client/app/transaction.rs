@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 use core::mem::take;
 
-use crate::client::app::commit::position;
+use crate::client::app::commit::{carried, position};
 use crate::client::app::engine::{Ask, Closing, Engine, Partition, Purpose, Todo};
 use crate::client::app::lane::{Lane, Work};
 use crate::client::app::processor::Processor;
@@ -184,7 +184,7 @@ impl<P: Processor> Engine<P> {
         let until = now + self.setup.config.commit_interval;
         self.transaction = Transaction { stage: Stage::Open { until }, ..Transaction::default() };
         if self.claims.is_seen() {
-            let positions = self.claimed_positions(now);
+            let positions = carried(&self.claimed_positions(now));
             self.add_offsets(positions, todo);
         }
     }

@@ -119,11 +119,9 @@ impl Engine {
 
     pub(super) fn confirmed(&mut self, is_done: bool, duty: &mut Duty<'_>) {
         self.commits.is_in_flight = false;
-        for (partition, ownership, offset) in self.claims.reached.iter().filter(|_| is_done) {
-            let lane = self.lanes.get_mut(partition).filter(|lane| lane.ownership == *ownership);
-            if let Some(lane) = lane {
-                lane.committed = lane.committed.max(Some(*offset));
-            }
+        let reached = std::mem::take(&mut self.claims.reached);
+        if is_done {
+            self.committed(&reached, true, duty);
         }
         // What it has to give up anyway is not worth another try.
         for Wanted { partition, .. } in self.claims.wanted.iter().filter(|_| !is_done) {
