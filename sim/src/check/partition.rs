@@ -213,6 +213,11 @@ impl Partition {
         replica.verify(&self.committed, (self.deleted, upto))
     }
 
+    /// Whether a replica has all that is committed below `upto` and not deleted.
+    fn holds(&mut self, node: NodeId, upto: Offset) -> bool {
+        self.replicas.entry(node).or_default().holds(&self.committed, (self.deleted, upto))
+    }
+
     /// Batches that the oracle keeps, of replicas and of what is committed.
     pub fn batches(&self) -> usize {
         let replicas = self.replicas.values().map(|replica| replica.log.len());
@@ -537,8 +542,7 @@ impl Partition {
     fn is_left_behind(&mut self, node: NodeId, image: &PartitionImage) -> bool {
         let Some(from) = self.unheard else { return false };
         let wanted = self.true_high_watermark();
-        let mut holds = |upto| self.verify(node, upto).is_ok_and(|held| held >= upto);
-        image.elr.contains(&node) && holds(from) && !holds(wanted)
+        image.elr.contains(&node) && self.holds(node, from) && !self.holds(node, wanted)
     }
 
     /// [`Hole::RaisedMinimum`], if the election comes first: a replaced leader has not heard
@@ -561,7 +565,7 @@ impl Partition {
         }
         if self.left_behind.contains(&image.leader) {
             let wanted = self.true_high_watermark();
-            self.excused |= !self.verify(image.leader, wanted).is_ok_and(|upto| upto >= wanted);
+            self.excused |= !self.holds(image.leader, wanted);
         }
         self.left_behind.retain(|node| image.elr.contains(node));
     }
@@ -716,8 +720,7 @@ impl Partition {
     pub fn elected_unclean(&mut self, leader: NodeId, epoch: LeaderEpoch) {
         self.unclean = Some(epoch);
         let wanted = self.true_high_watermark();
-        let complete = self.verify(leader, wanted).is_ok_and(|upto| upto >= wanted);
-        self.excused |= !complete || self.holds_others(leader);
+        self.excused |= !self.holds(leader, wanted) || self.holds_others(leader);
     }
 
     /// Whether readers of a replica get other batches than were committed, be it at offsets that
