@@ -131,7 +131,10 @@ impl Trial<'_> {
         let raft = self.controller.raft();
         let (own, epoch, upto) = (raft.key(), raft.epoch(), raft.last());
         let voters = raft.describe(self.now).voters;
-        self.give(&Input::Flushed { log: LogId(0), upto }, court);
+        // One flush may be under way; the next takes what was appended meanwhile.
+        for _ in 0..2 {
+            self.give(&Input::Flushed { log: LogId(0), upto }, court);
+        }
         for voter in voters.into_iter().filter(|voter| voter.key != own) {
             let fetch = QuorumFetchRequest {
                 replica: voter.key,
