@@ -23,6 +23,8 @@ pub struct Quorum {
     replicas: BTreeMap<NodeId, Replica>,
     /// What each node has made durable, up to here.
     flushed: BTreeMap<NodeId, Offset>,
+    /// How far the flush under way of each node reaches, less what was truncated since.
+    flushing: BTreeMap<NodeId, Offset>,
     /// The end of the snapshot with which each node has started.
     restored: BTreeMap<NodeId, Offset>,
     /// Nodes whose logs end in a part of a batch.
@@ -71,6 +73,7 @@ impl Quorum {
     pub fn truncated(&mut self, node: NodeId, to: Offset) {
         let replica = self.replicas.entry(node).or_default();
         self.torn.remove(&node);
+        self.flushing.entry(node).and_modify(|untouched| *untouched = to.min(*untouched));
         // Recovery truncates what is left of a log that a snapshot has replaced. That may reach
         // beyond the snapshot, and the log goes on at the snapshot's end all the same.
         if replica.log.is_empty() {
@@ -112,7 +115,12 @@ impl Quorum {
         replicas.sum::<usize>() + self.committed.len()
     }
 
+    pub fn flush_asked(&mut self, node: NodeId, upto: Offset) {
+        self.flushing.insert(node, upto);
+    }
+
     pub fn flushed(&mut self, node: NodeId, upto: Offset) {
+        let upto = self.flushing.remove(&node).map_or(upto, |untouched| untouched.min(upto));
         let end = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.log.end());
         let flushed = self.flushed.entry(node).or_default();
         *flushed = (*flushed).max(upto.min(end));

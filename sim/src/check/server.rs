@@ -165,6 +165,9 @@ impl Checkers {
             Effect::Rewrite { log, from, to, batches } => {
                 self.compacted(node, *log, (*from, *to), batches);
             }
+            Effect::Flush { log, upto } if self.name(node, *log) == Some(ShadowName::Metadata) => {
+                self.quorum.flush_asked(node, upto.offset);
+            }
             Effect::Remove { log } => self.removed(node, *log),
             Effect::Send { request, .. } => self.transactions.markers.sent(request),
             Effect::Note(event) => self.noted(node, event),

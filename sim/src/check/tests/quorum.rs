@@ -84,6 +84,25 @@ fn k5_a_high_watermark_that_no_majority_has_flushed() {
 }
 
 #[test]
+fn k5_a_flush_that_was_asked_for_before_the_batch_was_truncated_and_came_again() {
+    let mut t = Script::new();
+    let base = t.metadata_end;
+    let append = Effect::Append { log: META, base, batch: batch(base.0, 1, &records(1, 1)) };
+    let upto = LogPoint { epoch: LeaderEpoch(1), offset: base.next() };
+    for node in [C1, C2] {
+        t.effect(node, append.clone());
+        t.effect(node, Effect::Flush { log: META, upto });
+    }
+    t.effect(C2, Effect::Truncate { log: META, to: base });
+    t.effect(C2, append);
+    for node in [C1, C2] {
+        t.checkers.flushed(node, META, upto.offset);
+    }
+    t.quorum_mark(C1, upto.offset);
+    assert_eq!(t.codes(), ["K5"]);
+}
+
+#[test]
 fn k6_two_votes_in_one_epoch() {
     let mut t = Script::new();
     let epoch = QuorumEpoch(4);
