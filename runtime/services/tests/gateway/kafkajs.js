@@ -16,13 +16,14 @@ async function post(path, body) {
 /// Subscribes, answers so many messages, and returns all once there are `count`.
 async function subscribe(query, count, answers = 0) {
   const socket = new WebSocket(`ws://${gateway}/api/v1/subscribe?${query}`);
-  await new Promise(opened => socket.on("open", opened));
   const messages = [];
   const all = new Promise(resolve => socket.on("message", text => {
     messages.push(JSON.parse(text));
     if (messages.length <= answers) socket.send("done");
     if (messages.length === count) resolve(messages);
   }));
+  // Only now: a message that arrives with the handshake is handed out before an `await` returns.
+  await new Promise(opened => socket.on("open", opened));
   return { socket, all };
 }
 
