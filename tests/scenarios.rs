@@ -85,6 +85,7 @@ claims! {
     a_pipeline_delivers_exactly_once = "eos_pipeline" over 0..3,
     a_pipeline_heeds_no_leader_that_was_replaced = "old_leader_pipeline" over 0..3,
     state_is_whole_although_a_replaced_leader_answers = "old_leader_changelog" over 0..3,
+    state_is_whole_although_an_unseen_leader_answers = "unseen_leader_changelog" over 0..3,
     a_zombie_pipeline_delivers_nothing_twice = "zombie_consumer" over 0..2,
     no_money_is_spent_twice = "ledger_double_spend" over 0..3,
     who_comes_back_to_a_new_group_is_no_zombie = "ledger_comes_back" over 0..3,

@@ -374,6 +374,11 @@ impl Admin {
         self.network.note_epoch(topic, partition, heard);
     }
 
+    /// Asks for metadata at the next step, as a leader may have been replaced.
+    pub(crate) fn doubt_leaders(&mut self) {
+        self.network.request_refresh();
+    }
+
     /// The newest leader epoch of a partition that this client has heard of.
     pub(crate) fn leader_epoch(&self, topic: &TopicName, partition: i32) -> Heard {
         self.network.metadata.epoch(topic, partition)

@@ -4,18 +4,21 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::mem::take;
 
 use crate::channel::Backoff;
 use crate::client::admin::{Admin, AdminSetup};
 use crate::client::app::AppSetup;
 use crate::client::app::engine::{Ask, Purpose};
-use crate::client::app::restore::note;
+use crate::client::app::restore::{ask_for_ends, note};
 use crate::client::app::store_client::StoreClient;
+use crate::client::app::written::Written;
 use crate::client::consumer::{Consumer, ConsumerSetup, GroupSetup};
 use crate::client::metadata::Heard;
 use crate::client::producer::{Producer, ProducerSetup};
 use crate::config::{AdminConfig, Delivery, IsolationLevel, OffsetReset};
 use crate::defect::Defect;
+use crate::error::ErrorCode;
 use crate::ids::{CallId, ConnId, Offset, TopicName};
 use crate::machine::{Effect, Effects, Input, Machine};
 use crate::op::{Op, Outcome, Position, SeekTo};
@@ -50,6 +53,8 @@ pub(super) struct Clients {
 struct Asked {
     purpose: Purpose,
     of_producer: bool,
+    /// The call that adds positions to the transaction, if it waits for this one (`written`).
+    then: Option<Op>,
 }
 
 /// A consumer that reads the changelog, and an admin client that finds its ends.
@@ -57,6 +62,7 @@ struct Asked {
 struct Changelog {
     restorer: Consumer,
     admin: Admin,
+    written: Written,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,9 +104,12 @@ impl Clients {
     pub fn ask(&mut self, now: Now, ask: Ask, rng: &mut Rng, inbox: &mut Inbox, out: &mut Effects) {
         let (client, purpose, op) = match ask {
             Ask::Consumer(purpose, op) => (Client::Consumer, purpose, op),
-            Ask::Producer(purpose, mut op) => {
-                if let Op::SendOffsets { positions, .. } = &mut op {
-                    self.add_epochs(positions);
+            Ask::Producer(purpose, op @ Op::SendOffsets { .. }) => {
+                return self.send_offsets(now, purpose, op, inbox, out);
+            }
+            Ask::Producer(purpose, op) => {
+                if let (Op::BeginTransaction, Some(changelog)) = (&op, &mut self.changelog) {
+                    changelog.written = Written::default();
                 }
                 (Client::Producer, purpose, op)
             }
@@ -116,11 +125,61 @@ impl Clients {
                 return self.note_epoch(&topic, partition, heard);
             }
         };
+        let of_producer = client == Client::Producer;
+        let call = self.call(Asked { purpose, of_producer, then: None }, op);
+        self.step_client(client, now, call, inbox, out);
+    }
+
+    /// The input for a client, whose outcome is waited for from now on.
+    fn call(&mut self, asked: Asked, mut op: Op) -> Input {
+        if let Op::SendOffsets { positions, .. } = &mut op {
+            self.add_epochs(positions);
+        }
         self.next_call += 1;
         let call = CallId(self.next_call);
-        let of_producer = client == Client::Producer;
-        self.asked.insert(call, Asked { purpose, of_producer });
-        self.step_client(client, now, Input::Call { call, op: Arc::new(op) }, inbox, out);
+        self.asked.insert(call, asked);
+        Input::Call { call, op: Arc::new(op) }
+    }
+
+    /// Adds positions to the transaction; if that has written to the changelog, only once its
+    /// leaders have told their epochs.
+    fn send_offsets(
+        &mut self,
+        now: Now,
+        purpose: Purpose,
+        op: Op,
+        inbox: &mut Inbox,
+        out: &mut Effects,
+    ) {
+        let (client, op, then) = match self.ask_for_epochs() {
+            Some(question) => (Client::Admin, question, Some(op)),
+            None => (Client::Producer, op, None),
+        };
+        let call = self.call(Asked { purpose, of_producer: true, then }, op);
+        self.step_client(client, now, call, inbox, out);
+    }
+
+    /// None if the transaction has not written to the changelog.
+    fn ask_for_epochs(&mut self) -> Option<Op> {
+        let (changelog, topic) = self.changelog.as_mut().zip(self.setup.changelog.as_ref())?;
+        let partitions = changelog.written.partitions();
+        for partition in &partitions {
+            let heard = self.producer.leader_epoch(topic, *partition);
+            changelog.admin.note_epoch(topic, *partition, heard);
+        }
+        (!partitions.is_empty()).then(|| ask_for_ends(topic, partitions.into_iter()))
+    }
+
+    /// Takes the answer to [`Self::ask_for_epochs`].
+    fn epochs_told(&mut self, ends: &Outcome) -> Result<(), ErrorCode> {
+        let both = self.changelog.as_mut().zip(self.setup.changelog.as_ref());
+        let (changelog, topic) = both.expect("it was written to");
+        let epochs = take(&mut changelog.written).epochs(ends);
+        // The next transaction should not ask the same replaced leader.
+        for (partition, epoch) in epochs.inspect_err(|_| changelog.admin.doubt_leaders())? {
+            changelog.admin.note_epoch(topic, partition, epoch.into());
+        }
+        Ok(())
     }
 
     fn read_again(&mut self, now: Now, rng: &mut Rng, inbox: &mut Inbox, out: &mut Effects) {
@@ -148,7 +207,7 @@ impl Clients {
         };
         for position in positions {
             let partition = position.partition;
-            // A new producer may not have written to the changelog yet.
+            // The admin client has heard the last owner, and the leaders that have the records.
             let before = changelog.admin.leader_epoch(&topic, partition);
             let heard = self.producer.leader_epoch(&topic, partition).or_newer(before);
             position.metadata = note(heard);
@@ -168,7 +227,7 @@ impl Clients {
     }
 
     fn renew_producer(&mut self, now: Now, rng: &mut Rng, out: &mut Effects) {
-        for conn in core::mem::take(&mut self.producer_conns) {
+        for conn in take(&mut self.producer_conns) {
             out.push(Effect::Close { conn });
         }
         self.asked.retain(|_, asked| !asked.of_producer);
@@ -254,7 +313,7 @@ impl Clients {
             if client == Client::Producer {
                 self.watch_producer(&effect);
             }
-            self.pass_on(effect, inbox, out);
+            self.pass_on(now, effect, inbox, out);
         }
     }
 
@@ -266,11 +325,21 @@ impl Clients {
         }
     }
 
-    fn pass_on(&mut self, effect: Effect, inbox: &mut Inbox, out: &mut Effects) {
+    fn pass_on(&mut self, now: Now, effect: Effect, inbox: &mut Inbox, out: &mut Effects) {
         let Effect::Return { call, outcome } = effect else { return out.push(effect) };
-        if let Some(asked) = self.asked.remove(&call) {
-            inbox.push_back((asked.purpose, outcome));
+        let Some(Asked { purpose, then, .. }) = self.asked.remove(&call) else { return };
+        if let Some(op) = then {
+            return match self.epochs_told(&outcome) {
+                Ok(()) => self.send_offsets(now, purpose, op, inbox, out),
+                Err(error) => inbox.push_back((purpose, Outcome::Failed(error))),
+            };
         }
+        if let (Purpose::Send(_, record), Some(changelog)) = (&purpose, &mut self.changelog)
+            && self.setup.changelog.as_ref() == Some(&record.topic)
+        {
+            changelog.written.add(&outcome);
+        }
+        inbox.push_back((purpose, outcome));
     }
 
     /// Where the log of each input partition ended when it was last fetched.
@@ -326,6 +395,7 @@ fn changelog(setup: &AppSetup, rng: &mut Rng, now: Now, out: &mut Effects) -> Op
         Changelog {
             restorer: Consumer::start(&Arc::new(restorer_setup(setup)), seed(rng), now, out),
             admin: Admin::start(&admin, seed(rng), now, out),
+            written: Written::default(),
         }
     })
 }
@@ -410,17 +480,10 @@ fn transactional_id(setup: &AppSetup, rng: &mut Rng) -> Arc<str> {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec;
-
     use super::*;
     use crate::client::app::testing::setup;
     use crate::client::testing::{Script, endpoint, secs};
     use crate::defect::Defects;
-    use crate::ids::{LeaderEpoch, TopicRef};
-    use crate::message::Request;
-    use crate::message::fetch::Isolation;
-    use crate::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
-    use crate::op::Op;
     use crate::time::Duration;
 
     #[test]
@@ -455,15 +518,7 @@ mod tests {
         setup.bootstrap = [endpoint(1)].into();
         let admin = Arc::new(admin_setup(&setup));
         let mut script = Script::new(|now, out| Admin::start(&admin, [1; 32], now, out), &[(1, 1)]);
-        let partition = ListOffsetsPartition {
-            topic: TopicRef::Name("orders".into()),
-            partition: 0,
-            current_leader_epoch: LeaderEpoch::NONE,
-            spec: OffsetSpec::Latest,
-        };
-        let (isolation, partitions) = (Isolation::ReadUncommitted, vec![partition]);
-        let ends = Request::ListOffsets(ListOffsetsRequest { isolation, partitions });
-        script.call(1, Op::Admin(ends));
+        script.call(1, ask_for_ends(&"orders".into(), 0..1));
         let _unanswered = script.asked();
         script.pass(secs(4));
         assert_eq!(script.asked().node, 1);

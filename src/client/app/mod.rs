@@ -8,7 +8,8 @@
 //!   partition with its records; `task`: processing of single records; `commit` and `transaction`:
 //!   committing what is done, and going back to what is committed.
 //! - `claim`: the token that lets a process write to the external store.
-//! - `restore`: reads the state back from its changelog.
+//! - `restore`: reads the state back from its changelog; `written`: finds out which leaders of the
+//!   changelog have what a transaction has written.
 //! - `clients`: the clients inside; `store_client`: the connection to the external store.
 //! - [`store`]: an external store.
 //! - [`format`](mod@format): how values are written and read. A processor has a
@@ -41,6 +42,7 @@ mod tests;
 pub mod tickets;
 mod transaction;
 pub mod trial;
+mod written;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -2,8 +2,8 @@
 //! the whole changelog is read, up to where it ended when this process got the partition.
 //!
 //! Only the changelog's leader knows where that is, and a leader that was replaced may still
-//! answer. So each committed position carries the changelog's leader epoch that its owner knew, and
-//! the next owner ignores leaders of older epochs.
+//! answer. So each committed position carries a leader epoch of the changelog that has all that was
+//! written (`written`), and the next owner ignores leaders of older epochs.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -17,7 +17,7 @@ use crate::client::metadata::Heard;
 use crate::event::{ApplicationNote, RestoredNote};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicRef};
 use crate::message::fetch::Isolation;
-use crate::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
+use crate::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, ListedOffset, OffsetSpec};
 use crate::message::{Request, Response};
 use crate::op::{Op, Outcome, Position, SeekTo, SendRecord};
 use crate::time::{Duration, Instant};
@@ -77,6 +77,31 @@ pub(super) fn note(heard: Heard) -> Option<Arc<str>> {
 fn noted(position: &Position) -> Option<Heard> {
     let (topic, epoch) = position.metadata.as_deref()?.strip_prefix(NOTE)?.split_once('/')?;
     Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
+}
+
+/// Asks where partitions of the changelog end, including open transactions: these must be decided
+/// before the state is complete.
+pub(super) fn ask_for_ends(changelog: &TopicName, partitions: impl Iterator<Item = i32>) -> Op {
+    let asked = |partition| ListOffsetsPartition {
+        topic: TopicRef::Name(changelog.clone()),
+        partition,
+        current_leader_epoch: LeaderEpoch::NONE,
+        spec: OffsetSpec::Latest,
+    };
+    let (isolation, partitions) = (Isolation::ReadUncommitted, partitions.map(asked).collect());
+    Op::Admin(Request::ListOffsets(ListOffsetsRequest { isolation, partitions }))
+}
+
+/// The ends that leaders have told.
+pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> {
+    let answers = if let Outcome::Answered(response) = outcome
+        && let Response::ListOffsets(answer) = &**response
+    {
+        &answer.partitions[..]
+    } else {
+        &[]
+    };
+    answers.iter().filter(|found| found.error.is_ok())
 }
 
 impl<P: Processor> Engine<P> {
@@ -141,37 +166,19 @@ impl<P: Processor> Engine<P> {
                 todo.asks.push(Ask::NoteEpoch(changelog.clone(), position.partition, heard));
             }
         }
-        self.ask_ends(&changelog, todo);
-    }
-
-    /// Asks where the changelogs end, including open transactions: these must be decided before the
-    /// state is complete.
-    fn ask_ends(&mut self, changelog: &TopicName, todo: &mut Todo) {
-        let asked = |target: &Target| ListOffsetsPartition {
-            topic: TopicRef::Name(changelog.clone()),
-            partition: target.lane.1,
-            current_leader_epoch: LeaderEpoch::NONE,
-            spec: OffsetSpec::Latest,
-        };
-        let partitions = self.restore.targets.iter().map(asked).collect();
         self.restore.stage = Stage::AskingEnds;
-        let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
-        let request = Op::Admin(Request::ListOffsets(request));
-        todo.asks.push(Ask::Admin(Purpose::Ends, request));
+        let partitions = self.restore.targets.iter().map(|target| target.lane.1);
+        todo.asks.push(Ask::Admin(Purpose::Ends, ask_for_ends(&changelog, partitions)));
     }
 
     pub(super) fn ends_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
         let Some(changelog) = self.setup.changelog.clone() else { return };
-        if let Outcome::Answered(response) = outcome
-            && let Response::ListOffsets(answer) = &**response
-        {
-            for found in answer.partitions.iter().filter(|found| found.error.is_ok()) {
-                let targets = &mut self.restore.targets;
-                if let Some(target) = targets.iter_mut().find(|of| of.lane.1 == found.partition) {
-                    target.end = found.offset;
-                    let heard = found.leader_epoch.into();
-                    todo.asks.push(Ask::NoteEpoch(changelog.clone(), found.partition, heard));
-                }
+        for found in ends_in(outcome) {
+            let targets = &mut self.restore.targets;
+            if let Some(target) = targets.iter_mut().find(|of| of.lane.1 == found.partition) {
+                target.end = found.offset;
+                let heard = found.leader_epoch.into();
+                todo.asks.push(Ask::NoteEpoch(changelog.clone(), found.partition, heard));
             }
         }
         if self.restore.targets.iter().any(|target| target.end == Offset::MAX) {

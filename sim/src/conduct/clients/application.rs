@@ -26,6 +26,8 @@ pub struct Application {
     commit: Option<(Vec<CommittedPartition>, bool)>,
     /// The leader epochs in which its transaction has written to the changelog, by partition.
     written: BTreeMap<i32, LeaderEpoch>,
+    /// Those of which no leader has told its epoch since: it may be newer than the known one.
+    unconfirmed: BTreeSet<i32>,
     /// The tokens after those that the store has named as its newest.
     wanted: Vec<Fence>,
     /// A commit was accepted since then, so that nobody else owned these partitions.
@@ -86,9 +88,13 @@ impl Application {
                 let all = all.filter_map(|it| leaders.partition(&it.topic, it.partition));
                 for it in all.filter(|(topic, _)| app.changelog.as_ref() == Some(topic)) {
                     self.written.entry(it.1).or_insert(leaders.epoch(&it));
+                    self.unconfirmed.insert(it.1);
                 }
             }
-            Request::EndTxn(_) | Request::InitProducerId(_) => self.written.clear(),
+            Request::EndTxn(_) | Request::InitProducerId(_) => {
+                self.written.clear();
+                self.unconfirmed.clear();
+            }
             Request::Store(StoreRequest::Claim { fences }) => {
                 let are_next = fences.iter().all(|fence| self.wanted.contains(fence));
                 must!(turn, are_next, "claims another token than the next");
@@ -114,6 +120,8 @@ impl Application {
         let has_epochs = position.leader_epoch != LeaderEpoch::NONE
             && noted >= self.written.get(partition).copied();
         must!(turn, has_epochs, "commits {topic}-{partition} without the epochs that it knows");
+        let has_asked = !self.unconfirmed.contains(partition);
+        must!(turn, has_asked, "commits {topic}-{partition} before it has asked who has its state");
     }
 
     fn answered(&mut self, request: &Request, response: &Response) {
@@ -125,6 +133,10 @@ impl Application {
             }
             (Request::EndTxn(end), _) if is_ok => self.is_confirmed |= end.commit,
             (Request::OffsetFetch(_), _) => self.commit = None,
+            (_, Response::ListOffsets(answer)) => {
+                let told = answer.partitions.iter().filter(|it| it.error.is_ok());
+                told.for_each(|it| _ = self.unconfirmed.remove(&it.partition));
+            }
             (
                 Request::Store(StoreRequest::Tokens { scopes }),
                 Response::Store(StoreResponse::Tokens(newest)),

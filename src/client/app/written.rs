@@ -1,0 +1,91 @@
+//! Finds out in which leader epochs a transaction has written to the changelog, so that the next
+//! owner can ignore older leaders (`restore`).
+//!
+//! The producer cannot tell. An acknowledgement names no epoch, and a broker that has lost a
+//! partition and got it back takes records as before. The broker that led in between may still
+//! answer, with a newer epoch than the producer knows and without the records. So before the
+//! positions are committed, the leader is asked where the changelog ends. If that is behind the
+//! records, every leader from its epoch on has them.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::client::app::restore::ends_in;
+use crate::error::ErrorCode;
+use crate::ids::{LeaderEpoch, Offset};
+use crate::op::Outcome;
+
+/// The last record that the open transaction has written to each partition of the changelog.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Written(BTreeMap<i32, Offset>);
+
+impl Written {
+    /// Takes the outcome of a send to the changelog.
+    pub fn add(&mut self, outcome: &Outcome) {
+        if let Outcome::Sent { partition, offset, .. } = *outcome {
+            self.0.insert(partition, offset);
+        }
+    }
+
+    pub fn partitions(&self) -> Vec<i32> {
+        self.0.keys().copied().collect()
+    }
+
+    /// For each partition, the epoch of the leader that has answered.
+    ///
+    /// # Errors
+    /// If one has not answered, or lacks a record.
+    pub fn epochs(&self, ends: &Outcome) -> Result<Vec<(i32, LeaderEpoch)>, ErrorCode> {
+        let epoch = |(partition, last): (&i32, &Offset)| {
+            let end = ends_in(ends).find(|end| end.partition == *partition && end.offset > *last);
+            end.map(|end| (*partition, end.leader_epoch)).ok_or(ErrorCode::OffsetNotAvailable)
+        };
+        self.0.iter().map(epoch).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+    use alloc::vec;
+
+    use super::*;
+    use crate::ids::TopicRef;
+    use crate::message::Response;
+    use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
+    use crate::time::Timestamp;
+
+    /// Each partition with its end and its leader's epoch.
+    fn ends(error: ErrorCode, ends: &[(i32, i64, i32)]) -> Outcome {
+        let listed = |&(partition, offset, epoch): &(i32, i64, i32)| ListedOffset {
+            topic: TopicRef::Name("state".into()),
+            partition,
+            error,
+            timestamp: Timestamp::NONE,
+            offset: Offset(offset),
+            leader_epoch: LeaderEpoch(epoch),
+        };
+        let partitions = ends.iter().map(listed).collect();
+        Outcome::Answered(Arc::new(Response::ListOffsets(ListOffsetsResponse { partitions })))
+    }
+
+    #[test]
+    fn only_a_leader_that_has_the_records_tells_their_epoch() {
+        let mut written = Written::default();
+        for (partition, offset) in [(0, 7), (1, 31), (1, 32)] {
+            let (offset, timestamp) = (Offset(offset), Timestamp(0));
+            written.add(&Outcome::Sent { partition, offset, timestamp });
+        }
+        let whole = [(1, 33, 3), (0, 8, 0)];
+        let epochs = vec![(0, LeaderEpoch(0)), (1, LeaderEpoch(3))];
+        assert_eq!(written.epochs(&ends(ErrorCode::None, &whole)), Ok(epochs));
+        for lacking in [
+            ends(ErrorCode::None, &[(0, 8, 0), (1, 32, 2)]),
+            ends(ErrorCode::None, &[(1, 33, 3)]),
+            ends(ErrorCode::TopicAuthorizationFailed, &whole),
+            Outcome::Failed(ErrorCode::RequestTimedOut),
+        ] {
+            assert_eq!(written.epochs(&lacking), Err(ErrorCode::OffsetNotAvailable));
+        }
+    }
+}
