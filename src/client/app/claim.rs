@@ -143,10 +143,11 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Partitions whose records wait for a token.
+    /// Partitions whose records wait for a token. Their state comes first: the commit of step 2
+    /// replaces what the last owner has noted of the changelog, so that must have been read.
     fn claimable(&self) -> Vec<Target> {
         let waits = |(partition, lane): &(&Partition, &Lane)| {
-            let wants = lane.right == Right::Wanted && !lane.entries.is_empty();
+            let wants = lane.right == Right::Wanted && lane.restored && !lane.entries.is_empty();
             wants
                 && (!self.leaves(partition) || lane.begun().is_some() || self.has_unfinished(lane))
         };

@@ -111,6 +111,21 @@ fn what_is_fenced_is_not_done_and_goes_again_with_the_next_token() {
 }
 
 #[test]
+fn no_claim_replaces_the_note_of_the_last_owner_before_the_state_is_restored() {
+    let mut setup = setup(Delivery::ExactlyOnce);
+    (setup.store, setup.changelog) = (Some(endpoint(9)), Some("log".into()));
+    let mut rig = Rig::new(setup, Caller);
+    rig.done(&Purpose::Init);
+    rig.assigned(&[0]);
+    rig.polled([record(0, 5, "a", "1")].into());
+    let claims = |rig: &Rig<Caller>| asked(rig).iter().any(|it| it.starts_with("newest"));
+    assert!(!claims(&rig));
+    rig.engine.lanes.values_mut().for_each(|lane| lane.restored = true);
+    rig.pass(Duration::ZERO);
+    assert!(claims(&rig));
+}
+
+#[test]
 fn what_a_claim_has_committed_is_not_committed_again() {
     let mut rig = calling();
     rig.claims(3);

@@ -94,7 +94,7 @@ impl Engine {
 
     fn wants(&self, partition: &Partition, lane: &Lane, duty: &Duty<'_>) -> Option<Wanted> {
         let has_work = !lane.held.is_empty() && (!self.leaves(partition) || lane.has_duties(duty));
-        (has_work && lane.token.is_none()).then(|| {
+        (has_work && lane.is_restored && lane.token.is_none()).then(|| {
             let scope = format!("{}/{}-{}", duty.app.group, partition.0, partition.1).into();
             let fence = Fence { scope, token: 0 };
             Wanted { partition: partition.clone(), ownership: lane.ownership, fence }
