@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use crate::channel::Backoff;
 use crate::client::coordinator::{Coordinator, Reach, is_elsewhere};
 use crate::client::errors::is_stale_metadata;
-use crate::client::metadata::Heard;
+use crate::client::metadata::{Heard, Metadata};
 use crate::client::network::{Network, NetworkConfig, News};
 use crate::config::AdminConfig;
 use crate::defect::Defects;
@@ -374,6 +374,18 @@ impl Admin {
         self.network.note_epoch(topic, partition, heard);
     }
 
+    /// Takes over the leader that another client knows, if it is newer. That spares a request for
+    /// metadata, which might go to the old leader and get no answer.
+    pub(crate) fn follow(&mut self, other: &Metadata, topic: &TopicName, partition: i32) {
+        let (own, heard) = (&mut self.network.metadata, other.epoch(topic, partition));
+        if let Some(leader) = other.leader(topic, partition)
+            && own.epoch(topic, partition).topic == heard.topic
+        {
+            own.hint(topic, partition, leader.node, leader.epoch);
+        }
+        self.note_epoch(topic, partition, heard);
+    }
+
     /// Asks for metadata at the next step, as a leader may have been replaced.
     pub(crate) fn doubt_leaders(&mut self) {
         self.network.request_refresh();
@@ -407,7 +419,11 @@ struct Done {
 
 /// Whether a retry may get an answer without this error.
 fn is_temporary(error: ErrorCode) -> bool {
-    is_stale_metadata(error) || is_elsewhere(error) || try_elsewhere(error)
+    is_stale_metadata(error)
+        || is_elsewhere(error)
+        || try_elsewhere(error)
+        // A new leader, until its high watermark is that of the last one (KIP-207).
+        || error == ErrorCode::OffsetNotAvailable
 }
 
 /// Whether another broker, or the same one later, may answer without this error.

@@ -95,6 +95,9 @@ fn a_question_to_leaders_is_split_and_its_answers_are_joined() {
     script.answer(&first, listed(&first, &[ErrorCode::None, ErrorCode::NotLeaderOrFollower]));
     script.pass(secs(1));
     let again = script.asked();
+    script.answer(&again, listed(&again, &[ErrorCode::OffsetNotAvailable]));
+    script.pass(secs(1));
+    let again = script.asked();
     script.answer(&again, listed(&again, &[ErrorCode::None]));
     let [(1, Outcome::Answered(response))] = &script.returned[..] else {
         panic!("{:?}", script.returned)

@@ -164,8 +164,7 @@ impl Clients {
         let (changelog, topic) = self.changelog.as_mut().zip(self.setup.changelog.as_ref())?;
         let partitions = changelog.written.partitions();
         for partition in &partitions {
-            let heard = self.producer.leader_epoch(topic, *partition);
-            changelog.admin.note_epoch(topic, *partition, heard);
+            changelog.admin.follow(self.producer.metadata(), topic, *partition);
         }
         (!partitions.is_empty()).then(|| ask_for_ends(topic, partitions.into_iter()))
     }
@@ -208,8 +207,8 @@ impl Clients {
         for position in positions {
             let partition = position.partition;
             // The admin client has heard the last owner, and the leaders that have the records.
-            let before = changelog.admin.leader_epoch(&topic, partition);
-            let heard = self.producer.leader_epoch(&topic, partition).or_newer(before);
+            let told = changelog.admin.leader_epoch(&topic, partition);
+            let heard = self.producer.metadata().epoch(&topic, partition).or_newer(told);
             position.metadata = note(heard);
             // The next owner may be this process itself.
             changelog.admin.note_epoch(&topic, partition, heard);
@@ -408,6 +407,8 @@ fn admin_setup(setup: &AppSetup) -> AdminSetup {
             // As in Kafka Streams, all clients of an application have the same
             // `request.timeout.ms`.
             request_timeout: setup.consumer.request_timeout,
+            // A transaction waits for it, as for a call to the producer.
+            api_timeout: setup.producer.max_block,
             ..AdminConfig::default()
         },
         defects: setup.defects,

@@ -4,7 +4,7 @@
 //! The producer cannot tell. An acknowledgement names no epoch, and a broker that has lost a
 //! partition and got it back takes records as before. The broker that led in between may still
 //! answer, with a newer epoch than the producer knows and without the records. So before the
-//! positions are committed, the leader is asked where the changelog ends. If that is behind the
+//! positions are committed, the leader is asked where the changelog ends. If that is past the
 //! records, every leader from its epoch on has them.
 
 use alloc::collections::BTreeMap;
@@ -23,7 +23,9 @@ impl Written {
     /// Takes the outcome of a send to the changelog.
     pub fn add(&mut self, outcome: &Outcome) {
         if let Outcome::Sent { partition, offset, .. } = *outcome {
-            self.0.insert(partition, offset);
+            // The answer to a repetition may have no offset.
+            let last = self.0.entry(partition).or_insert(offset);
+            *last = offset.max(*last);
         }
     }
 
@@ -72,7 +74,7 @@ mod tests {
     #[test]
     fn only_a_leader_that_has_the_records_tells_their_epoch() {
         let mut written = Written::default();
-        for (partition, offset) in [(0, 7), (1, 31), (1, 32)] {
+        for (partition, offset) in [(0, 7), (1, 31), (1, 32), (1, -1)] {
             let (offset, timestamp) = (Offset(offset), Timestamp(0));
             written.add(&Outcome::Sent { partition, offset, timestamp });
         }

@@ -23,7 +23,7 @@ mod transaction;
 use alloc::sync::Arc;
 
 use crate::channel::Backoff;
-use crate::client::metadata::Heard;
+use crate::client::metadata::{Heard, Metadata};
 use crate::client::network::{Network, NetworkConfig, News};
 use crate::client::producer::accumulator::{Accumulator, Appended, Flush, Placed, Waiting};
 use crate::client::producer::batch::{Limit, Session, size_of};
@@ -401,9 +401,9 @@ impl Producer {
         self.network.note_epoch(topic, partition, heard);
     }
 
-    /// The newest leader epoch of a partition that this producer has heard of.
-    pub(crate) fn leader_epoch(&self, topic: &TopicName, partition: i32) -> Heard {
-        self.network.metadata.epoch(topic, partition)
+    /// The leaders that this producer has heard of.
+    pub(crate) fn metadata(&self) -> &Metadata {
+        &self.network.metadata
     }
 
     /// The group coordinator that has taken the last offsets of a transaction.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use seedlog::event::ApplicationNote;
 use seedlog::ids::{LeaderEpoch, TopicRef};
 use seedlog::message::commit::CommittedPartition;
+use seedlog::message::offsets::{ListOffsetsRequest, ListedOffset, OffsetSpec};
 use seedlog::message::store::{Fence, StoreRequest, StoreResponse};
 use seedlog::message::{Request, Response};
 use seedlog::op::Rebalance;
@@ -24,7 +25,7 @@ pub struct Application {
     assigned: BTreeSet<Partition>,
     /// Its last commit, and whether that was accepted; none if it has reason to repeat it.
     commit: Option<(Vec<CommittedPartition>, bool)>,
-    /// The leader epochs in which its transaction has written to the changelog, by partition.
+    /// The least leader epochs that have what its transaction has written to the changelog.
     written: BTreeMap<i32, LeaderEpoch>,
     /// Those of which no leader has told its epoch since: it may be newer than the known one.
     unconfirmed: BTreeSet<i32>,
@@ -60,7 +61,7 @@ impl Application {
         if let Deed::Sent(flight) = deed {
             self.sent(&flight.request, app, leaders, turn);
         } else if let Deed::Answered(flight, response) = deed {
-            self.answered(&flight.request, response);
+            self.answered(&flight.request, response, app);
         }
     }
 
@@ -124,7 +125,20 @@ impl Application {
         must!(turn, has_asked, "commits {topic}-{partition} before it has asked who has its state");
     }
 
-    fn answered(&mut self, request: &Request, response: &Response) {
+    fn hears_ends(&mut self, request: &ListOffsetsRequest, ends: &[ListedOffset], app: &AppTable) {
+        let changelog = app.changelog.clone().map(TopicRef::Name);
+        for (asked, told) in request.partitions.iter().zip(ends) {
+            if (Some(&asked.topic), asked.spec) == (changelog.as_ref(), OffsetSpec::Latest)
+                && told.error.is_ok()
+                && self.unconfirmed.remove(&told.partition)
+            {
+                let epoch = self.written.entry(told.partition).or_insert(told.leader_epoch);
+                *epoch = told.leader_epoch.max(*epoch);
+            }
+        }
+    }
+
+    fn answered(&mut self, request: &Request, response: &Response, app: &AppTable) {
         let is_ok = error_of(response).is_none();
         match (request, response) {
             (Request::OffsetCommit(_), _) if is_ok => {
@@ -133,9 +147,8 @@ impl Application {
             }
             (Request::EndTxn(end), _) if is_ok => self.is_confirmed |= end.commit,
             (Request::OffsetFetch(_), _) => self.commit = None,
-            (_, Response::ListOffsets(answer)) => {
-                let told = answer.partitions.iter().filter(|it| it.error.is_ok());
-                told.for_each(|it| _ = self.unconfirmed.remove(&it.partition));
+            (Request::ListOffsets(request), Response::ListOffsets(answer)) => {
+                self.hears_ends(request, &answer.partitions, app);
             }
             (
                 Request::Store(StoreRequest::Tokens { scopes }),

@@ -158,6 +158,20 @@ impl Leaders {
         }
     }
 
+    /// The client may take over the leaders of a topic from another one in its process.
+    pub fn overhears(&mut self, other: &Leaders, name: &TopicName) {
+        let Some((own, other)) = self.topics.get_mut(name).zip(other.topics.get(name)) else {
+            return;
+        };
+        for (own, other) in own.partitions.iter_mut().zip(&other.partitions) {
+            for told in &other.told {
+                if told.0 > own.epoch && !own.told.contains(told) {
+                    own.told.push(*told);
+                }
+            }
+        }
+    }
+
     /// The client surely takes note of this refusal.
     pub fn redirected(
         &mut self,

@@ -244,6 +244,16 @@ impl Clients {
         if let Some(app) = scene.app {
             self.application.take(deed, app, &client.known.leaders, turn);
         }
+        // The admin client has the first space. It asks the producer's leaders for their epochs.
+        let changelog = scene.app.and_then(|app| app.changelog.as_ref());
+        let mut all = self.spaces.iter_mut();
+        if let (Some(changelog), Deed::Answered(..), Some((&SPACE, admin))) =
+            (changelog, deed, all.next())
+        {
+            for (_, producer) in all.filter(|(space, _)| scene.kind(**space) == Kind::Producer) {
+                admin.known.leaders.overhears(&producer.known.leaders, changelog);
+            }
+        }
     }
 }
 
