@@ -36,13 +36,15 @@ struct KnownGroup {
     note: Arc<GroupNote>,
     /// The epoch in which each member got what it has (KIP-1251).
     since: BTreeMap<Arc<str>, BTreeMap<Named, i32>>,
+    /// The epoch with which each member was first reported, and in which event.
+    joined: BTreeMap<Arc<str>, (i32, u64)>,
 }
 
 impl KnownGroup {
     /// The group after this report. A partition that a member had before keeps the epoch in which
     /// it got it. A new one gets the member's epoch, or 0 from a new coordinator: nobody knows how
     /// old it is.
-    fn after(before: Option<&KnownGroup>, note: &Arc<GroupNote>) -> Self {
+    fn after(before: Option<&KnownGroup>, note: &Arc<GroupNote>, event: u64) -> Self {
         let goes_on =
             before.is_some_and(|known| known.note.coordinator_epoch == note.coordinator_epoch);
         // The group may have been deleted, which a replaced coordinator could not report any more.
@@ -60,7 +62,11 @@ impl KnownGroup {
             let held = held.map(|partition| (partition.clone(), since(partition)));
             (Arc::clone(&member.member), held.collect())
         });
-        KnownGroup { note: Arc::clone(note), since: since.collect() }
+        let joined = note.members.iter().map(|member| {
+            let old = before.and_then(|known| known.joined.get(&member.member));
+            (Arc::clone(&member.member), old.copied().unwrap_or((member.epoch, event)))
+        });
+        KnownGroup { note: Arc::clone(note), since: since.collect(), joined: joined.collect() }
     }
 
     /// A coordinator begins with a report of each group. If it has made none, the group is gone.
@@ -114,7 +120,7 @@ impl Membership {
         if said.newest().is_some_and(|known| note.generation < known.note.generation) {
             self.begun_anew.insert(Arc::clone(&note.group), tally.event());
         }
-        let known = KnownGroup::after(said.upto(note.coordinator_epoch), note);
+        let known = KnownGroup::after(said.upto(note.coordinator_epoch), note, tally.event());
         said.say(note.coordinator_epoch, known, |known, new| *known = new);
     }
 
@@ -134,8 +140,16 @@ impl Membership {
         self.begun_anew.get(group).is_some_and(|event| *event >= since)
     }
 
+    /// Whether the member was reported to have joined since that event, with the epoch that the
+    /// commit names. Until the next assignment, a new member gets the last one's epoch (KIP-1263).
+    pub fn has_joined(&self, by: &Committer, since: u64) -> bool {
+        let known = self.groups.get(&by.group).and_then(ByEpoch::newest);
+        let joined = known.and_then(|known| known.joined.get(&by.member));
+        joined.is_some_and(|(epoch, event)| *epoch == by.generation && *event >= since)
+    }
+
     /// Whether a commit of these partitions names a removed member or an old generation. Once
-    /// stale, it stays stale, unless the group begins anew.
+    /// stale, it stays stale, unless the group begins anew or the member joins in that epoch.
     /// `is_lenient`: the group speaks KIP-848, whose members may be an epoch late.
     pub fn is_stale(&self, by: &Committer, partitions: &[Named], is_lenient: bool) -> bool {
         let Committer { group, member, generation, .. } = by;

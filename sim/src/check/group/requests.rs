@@ -199,6 +199,7 @@ impl Checkers {
     ) {
         if self.is_shard_excused(&by.group)
             || self.groups.membership.has_begun_anew(&by.group, arrived)
+            || self.groups.membership.has_joined(by, arrived)
         {
             return;
         }

@@ -427,14 +427,23 @@ fn g4_an_admin_moves_the_offsets_of_a_group_without_members() {
 }
 
 fn commit_request(t: &mut Cluster, member: &str, generation: i32, error: ErrorCode) {
+    commit_arrives(t, member, generation);
+    commit_is_answered(t, error);
+}
+
+fn commit_arrives(t: &mut Cluster, member: &str, generation: i32) {
     let committer =
         Committer { group: "g".into(), member: member.into(), instance: None, generation };
     let request = OffsetCommitRequest { committer, partitions: Vec::new() };
     let (from, correlation) = (ConnId(1), CorrelationId(1));
     t.checkers.requested(B1, from, correlation, &Arc::new(Request::OffsetCommit(request)));
+}
+
+fn commit_is_answered(t: &mut Cluster, error: ErrorCode) {
+    let (to, correlation) = (ConnId(1), CorrelationId(1));
     let partitions = vec![(TopicRef::Name("orders".into()), 0, error)];
     let response = Response::OffsetCommit(OffsetCommitResponse { partitions });
-    t.effect(B1, Effect::Respond { to: from, correlation, response: Arc::new(response) });
+    t.effect(B1, Effect::Respond { to, correlation, response: Arc::new(response) });
 }
 
 #[test]
@@ -446,6 +455,27 @@ fn g4_a_commit_of_who_had_lost_its_place_is_taken() {
     t.expect_nothing();
     commit_request(&mut t, "a", 1, ErrorCode::None);
     assert_eq!(t.codes(), ["G4"]);
+}
+
+#[test]
+fn g4_a_join_that_is_reported_after_the_commit_has_arrived_may_give_its_epoch() {
+    let (alone, old) = (&[("b", 1, &[0][..])][..], &[("a", 1, &[][..]), ("b", 1, &[0])][..]);
+    let new = &[("a", 2, &[][..]), ("b", 1, &[0])][..];
+    for (first, then, codes) in [(alone, old, &[][..]), (alone, new, &["G4"]), (old, new, &["G4"])]
+    {
+        let mut t = Cluster::new();
+        t.checkers.at(Instant::ZERO, 1);
+        t.group(1, first);
+        if first == old {
+            t.group(2, new);
+        }
+        t.checkers.at(Instant::ZERO, 2);
+        commit_arrives(&mut t, "a", 1);
+        t.checkers.at(Instant::ZERO, 3);
+        t.group(2, then);
+        commit_is_answered(&mut t, ErrorCode::None);
+        assert_eq!(t.codes(), codes, "{first:?} {then:?}");
+    }
 }
 
 /// Consumer 1 asks where to begin, and is told, after ten records were acknowledged of which some
