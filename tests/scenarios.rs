@@ -310,6 +310,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 2_010_076),
         // The commit for a claim is also the first of the records that are done.
         ("swarm_store", 4_003_917),
+        // A broker that lags tells a producer of a topic without the partition that has its batch.
+        ("swarm_expiry", 7_008_430),
         // A paused leader hears late that a join was refused, and an older copy has got through.
         ("swarm_replicas", 1_722_971),
         // The rules of conduct have taken one thing of a step for another.

@@ -217,7 +217,11 @@ impl Leaders {
         let has_leader = |led: &Led| {
             led.told.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
         };
-        let is_led = |topic: &Topic| !topic.is_missing && topic.partitions.iter().all(has_leader);
+        // A broker that lags may have left out a new partition, for which records wait.
+        let is_whole = |topic: &Topic| topic.partitions.len() == *topic.counts.end();
+        let is_led = |topic: &Topic| {
+            !topic.is_missing && is_whole(topic) && topic.partitions.iter().all(has_leader)
+        };
         u32::try_from(self.brokers.len()) == Ok(turn.step.scenario.cluster.brokers)
             && self.topics.values().all(is_led)
     }
