@@ -39,7 +39,7 @@ impl<N: Node> World<N> {
         }
         slot.node = Some(node);
         let token = slot.alarm.token.wrapping_add(1);
-        slot.alarm = Alarm { at: Some(self.time), token, is_first: true };
+        slot.alarm = Alarm { at: Some(self.time), token, is_first: true, deadline: None };
         self.push(self.time, Event::Wake { process, token });
         self.tell(process, Lifecycle::Started, observer);
         self.carry_out(process, DigestStep::default(), out, observer);

@@ -56,6 +56,8 @@ pub(super) struct Alarm {
     pub(super) token: u32,
     /// A process that has just started is woken whatever its deadline.
     pub(super) is_first: bool,
+    /// What the process has named after its last step, by its own clock. Only a step changes it.
+    pub(super) deadline: Option<Instant>,
 }
 
 impl<N: Node> Process<N> {

@@ -10,7 +10,7 @@
 //! Order is by time and then by the order of pushes, which is the order within a list: when a day
 //! enters the ring, its events move there from the heap before another one can be pushed.
 
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 
 /// A day is 2^14 ns: about sixteen microseconds.
@@ -49,11 +49,33 @@ pub(super) struct Queue<T> {
 /// The events beyond the ring. They stay in their places while their keys move in the heap.
 #[derive(Clone, Debug)]
 struct Far<T> {
-    /// Of each event: its time, the number of its push, and its place.
-    keys: BinaryHeap<Reverse<(u64, u64, usize)>>,
+    keys: BinaryHeap<FarKey>,
     places: Vec<Option<T>>,
     free: Vec<usize>,
     pushes: u64,
+}
+
+/// Of an event: its time, the number of its push, and its place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct FarKey {
+    at: u64,
+    push: u64,
+    place: usize,
+}
+
+/// The earliest is the greatest. One number is compared, since a branch for each part would often
+/// be guessed wrong.
+impl Ord for FarKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let number = |key: &FarKey| (u128::from(key.at) << 64) | u128::from(key.push);
+        number(other).cmp(&number(self))
+    }
+}
+
+impl PartialOrd for FarKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl<T> Far<T> {
@@ -64,17 +86,17 @@ impl<T> Far<T> {
         });
         self.places[place] = Some(item);
         self.pushes += 1;
-        self.keys.push(Reverse((at, self.pushes, place)));
+        self.keys.push(FarKey { at, push: self.pushes, place });
     }
 
     fn next_at(&self) -> Option<u64> {
-        self.keys.peek().map(|Reverse((at, ..))| *at)
+        self.keys.peek().map(|key| key.at)
     }
 
     /// The earliest event, if its day is before that one.
     fn pop_before(&mut self, day: u64) -> Option<Entry<T>> {
         self.next_at().filter(|at| at >> SHIFT < day)?;
-        let Reverse((at, _, place)) = self.keys.pop()?;
+        let FarKey { at, place, .. } = self.keys.pop()?;
         self.free.push(place);
         Some(Entry { at, item: self.places[place].take().expect("a key has its event") })
     }

@@ -240,6 +240,8 @@ impl<N: Node> World<N> {
         } else if halts {
             self.end(process, Lifecycle::Halted, observer);
         } else {
+            let slot = &mut self.processes[process.index()];
+            slot.alarm.deadline = slot.node.as_ref().and_then(N::deadline);
             self.arm(process);
         }
     }
@@ -263,8 +265,7 @@ impl<N: Node> World<N> {
     /// nothing has to be done: it then looks at its deadline again.
     pub(super) fn arm(&mut self, process: ProcessId) {
         let slot = &mut self.processes[process.index()];
-        let Some(node) = &slot.node else { return };
-        let Some(deadline) = node.deadline().filter(|_| !slot.is_paused) else { return };
+        let Some(deadline) = slot.alarm.deadline.filter(|_| !slot.is_paused) else { return };
         let Some(at) = slot.clock.when(deadline, self.time).filter(|at| *at < NEVER) else {
             return;
         };
@@ -292,11 +293,13 @@ impl<N: Node> World<N> {
             return None;
         }
         slot.alarm.at = None;
-        let node = slot.node.as_ref().filter(|_| !slot.is_paused)?;
+        if slot.node.is_none() || slot.is_paused {
+            return None;
+        }
         if std::mem::take(&mut slot.alarm.is_first) {
             return Some((process, Input::Wake));
         }
-        let deadline = node.deadline()?;
+        let deadline = slot.alarm.deadline?;
         if slot.clock.read(self.time).mono >= deadline {
             return Some((process, Input::Wake));
         }
