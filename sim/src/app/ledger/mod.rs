@@ -86,8 +86,8 @@ impl AppKind for LedgerKind {
 
     fn invariants(&self, table: &AppTable) -> Vec<Box<dyn Invariant>> {
         let formats = formats(table.format);
-        let requests = Values::new(table.input[0].clone(), formats.requests);
-        let postings = Values::new(table.output[0].clone(), formats.postings);
+        let requests = Values::new(table.input[0].clone(), formats.requests).shared();
+        let postings = Values::new(table.output[0].clone(), formats.postings).shared();
         let reader = || LedgerReader::new(requests.clone(), postings.clone());
         // If an event breaks several, only the first is reported: the plainest come first.
         let mut all: Vec<Box<dyn Invariant>> = vec![

@@ -61,33 +61,39 @@ pub trait Invariant: Send + Sync {
     fn clone_box(&self) -> Box<dyn Invariant>;
 }
 
+/// An invariant, with its answers to what would be asked of it at every note.
+struct Watched {
+    invariant: Box<dyn Invariant>,
+    name: Arc<str>,
+    promise: Check,
+    judged: Option<u64>,
+}
+
+impl Clone for Watched {
+    fn clone(&self) -> Self {
+        Watched { invariant: self.invariant.clone_box(), name: Arc::clone(&self.name), ..*self }
+    }
+}
+
 /// All invariants of a run.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Invariants {
-    /// With their names.
-    all: Vec<(Arc<str>, Box<dyn Invariant>)>,
+    all: Vec<Watched>,
     /// More was lost than the protocol promises to survive: none is checked any more. An
     /// application whose offsets or state are gone cannot keep its promises.
     is_lost: bool,
 }
 
-impl Clone for Invariants {
-    fn clone(&self) -> Self {
-        let all =
-            self.all.iter().map(|(name, each)| (Arc::clone(name), each.clone_box())).collect();
-        Invariants { all, is_lost: self.is_lost }
-    }
-}
-
 impl fmt::Debug for Invariants {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.all.iter().map(|(name, _)| name)).finish()
+        f.debug_list().entries(self.all.iter().map(|it| &it.name)).finish()
     }
 }
 
 impl Invariants {
     pub fn add(&mut self, invariant: Box<dyn Invariant>) {
-        self.all.push((invariant.name().into(), invariant));
+        let (name, promise) = (invariant.name().into(), invariant.promise());
+        self.all.push(Watched { name, promise, judged: invariant.judged(), invariant });
     }
 
     #[must_use]
@@ -110,17 +116,13 @@ impl Invariants {
         if self.is_lost {
             return;
         }
-        for (name, invariant) in &mut self.all {
-            let before = invariant.judged();
+        for Watched { invariant, name, promise, judged } in &mut self.all {
             let result = blaming(|| format!("the invariant {name}"), || look(&mut **invariant));
-            match (result, before.zip(invariant.judged())) {
-                (Ok(()), Some((before, judged))) => {
-                    tally.held(invariant.promise(), judged - before);
-                }
-                (Ok(()), None) => tally.held(invariant.promise(), unless_told),
-                (Err(wrong), _) => {
-                    tally.expect(invariant.promise(), false, || format!("{name}: {wrong}"))
-                }
+            let before = std::mem::replace(judged, invariant.judged());
+            match (result, before.zip(*judged)) {
+                (Ok(()), Some((before, now))) => tally.held(*promise, now - before),
+                (Ok(()), None) => tally.held(*promise, unless_told),
+                (Err(wrong), _) => tally.expect(*promise, false, || format!("{name}: {wrong}")),
             }
         }
     }
