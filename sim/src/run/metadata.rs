@@ -10,7 +10,7 @@ use seedlog::ids::{NodeId, Offset, PartitionId, TopicId, TopicName, TopicRef};
 use seedlog::machine::FileKey;
 use seedlog::message::Response;
 use seedlog::message::admin::ConfigResource;
-use seedlog::metadata::Image;
+use seedlog::metadata::{Image, PartitionImage};
 use seedlog::op::Outcome;
 
 use super::Watch;
@@ -102,8 +102,7 @@ impl Metadata {
             replicas.sort_unstable();
             replicas
         };
-        for (id, new) in image.partitions() {
-            let Some(old) = self.counted.partition(id) else { continue };
+        for (id, old, new) in side_by_side(&self.counted, image) {
             if old.replicas == new.replicas && old.is_reassigning() == new.is_reassigning() {
                 continue;
             }
@@ -139,6 +138,20 @@ impl Metadata {
             }
         }
     }
+}
+
+/// The partitions that both images have, as each has them.
+fn side_by_side<'a>(
+    old: &'a Image,
+    new: &'a Image,
+) -> impl Iterator<Item = (PartitionId, &'a PartitionImage, &'a PartitionImage)> {
+    new.topics.iter().flat_map(|(topic, new)| {
+        let old = old.topics.get(topic).map_or(&[][..], |old| &old.partitions);
+        let both = (0..).zip(old.iter().zip(&new.partitions));
+        both.map(|(partition, (old, new))| {
+            (PartitionId { topic: *topic, partition }, &**old, &**new)
+        })
+    })
 }
 
 /// Counts a controlled shutdown if it was complete: the controller no longer has the broker as
