@@ -127,6 +127,12 @@ impl Metadata {
         self.topics.get(name)
     }
 
+    /// Whether all of these topics are known. Their names are sorted, and each is there once.
+    pub(crate) fn has_all(&self, names: &[TopicName]) -> bool {
+        let mut known = self.topics.keys();
+        names.iter().all(|name| known.any(|known| known == name))
+    }
+
     /// Why a broker has refused the topic for good, so that it is of no use to wait for it.
     #[must_use]
     pub fn refusal(&self, name: &str) -> Option<ErrorCode> {

@@ -174,55 +174,47 @@ impl<T> Network<T> {
         rng: &mut Rng,
         out: &mut Effects,
     ) -> Option<NodeId> {
-        let candidates = self.candidates();
         let is_last = |node| Some(node) == but || Some(node) == self.refresh.stale;
-        let open = candidates.iter().filter(|(node, _)| self.channels.is_open(node));
+        let open = self.candidates().filter(|(node, _)| self.channels.is_open(node));
         let best = open.min_by_key(|(node, _)| (is_last(*node), self.channels.in_flight(node)));
-        let best = best.map(|(node, _)| *node);
+        let best = best.map(|(node, _)| node);
         if best.is_none_or(is_last) {
-            self.dial_any(now, &candidates, rng, out);
+            self.dial_any(now, rng, out);
         }
         best
     }
 
     /// Opens a connection to another broker, unless one is being opened for this already.
-    fn dial_any(
-        &mut self,
-        now: Instant,
-        candidates: &[(NodeId, Endpoint)],
-        rng: &mut Rng,
-        out: &mut Effects,
-    ) {
+    fn dial_any(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) {
         if self.refresh.dialled.is_some_and(|node| self.channels.is_dialling(&node)) {
             return;
         }
         let known = self.metadata.brokers.len();
-        let (first, second) = candidates.split_at(known);
-        for group in [first, second] {
-            let free: Vec<&(NodeId, Endpoint)> = group
-                .iter()
+        for (first, count) in [(0, known), (known, self.bootstrap.len())] {
+            let free: Vec<(NodeId, &Endpoint)> = (self.candidates().skip(first).take(count))
                 .filter(|(node, _)| !self.channels.is_dialling(node))
                 .filter(|(node, _)| !self.channels.is_open(node))
                 .filter(|(node, _)| self.channels.blocked_until(node).is_none_or(|at| at <= now))
                 .collect();
             if !free.is_empty() {
                 let (node, endpoint) = free[rng.index(free.len())];
-                self.channels.ready(now, node, endpoint, out);
-                self.refresh.dialled = Some(*node);
+                let endpoint = endpoint.clone();
+                self.channels.ready(now, &node, &endpoint, out);
+                self.refresh.dialled = Some(node);
                 return;
             }
         }
     }
 
     /// Known brokers first, then the bootstrap list.
-    fn candidates(&self) -> Vec<(NodeId, Endpoint)> {
-        let known = self.metadata.brokers.iter().map(|(node, endpoint)| (*node, endpoint.clone()));
+    fn candidates(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
+        let known = self.metadata.brokers.iter().map(|(node, endpoint)| (*node, endpoint));
         let bootstrap = self.bootstrap.iter().enumerate().map(|(index, endpoint)| {
             let index = i32::try_from(index).expect("a bootstrap list is short");
             // -1 is `NodeId::NONE`.
-            (NodeId(-2 - index), endpoint.clone())
+            (NodeId(-2 - index), endpoint)
         });
-        known.chain(bootstrap).collect()
+        known.chain(bootstrap)
     }
 
     /// Whether a request can be sent to that broker now. If not, connects to it, unless it must
@@ -400,17 +392,16 @@ impl<T> Network<T> {
 
     /// When a wanted refresh can go on; none while a connection for it is being opened.
     fn refresh_at(&self) -> Option<Instant> {
-        let candidates = self.candidates();
-        if candidates.iter().any(|(node, _)| self.channels.is_open(node)) {
+        if self.candidates().any(|(node, _)| self.channels.is_open(&node)) {
             return Some(self.refresh.not_before);
         }
         if self.refresh.dialled.is_some_and(|node| self.channels.is_dialling(&node)) {
             return None;
         }
-        let free = candidates
-            .iter()
+        let free = self
+            .candidates()
             .filter(|(node, _)| !self.channels.is_dialling(node))
-            .map(|(node, _)| self.channels.blocked_until(node).unwrap_or(Instant::ZERO))
+            .map(|(node, _)| self.channels.blocked_until(&node).unwrap_or(Instant::ZERO))
             .min()?;
         Some(free.max(self.refresh.not_before))
     }

@@ -144,6 +144,11 @@ impl Lane {
         self.entries.iter().filter(|entry| is_busy(entry.work)).count()
     }
 
+    /// Whether a record waits to be started.
+    pub fn has_waiting(&self) -> bool {
+        self.entries.iter().any(|entry| matches!(entry.work, Work::Waiting { .. }))
+    }
+
     /// The offset after the last record that was begun; none if all records still wait.
     pub fn begun(&self) -> Option<Offset> {
         let is_begun = |entry: &&Entry| !matches!(entry.work, Work::Waiting { .. });
@@ -161,10 +166,8 @@ impl Lane {
         let mut found = Vec::new();
         let mut later = None;
         let mut blocked: BTreeSet<&Bytes> = BTreeSet::new();
-        // Most steps come with answers only, and then there is no need to compare keys.
-        let waits = |entry: &Entry| matches!(entry.work, Work::Waiting { .. });
         let may_write = self.restored && self.right != Right::Wanted;
-        if !may_write || !self.entries.iter().any(waits) {
+        if !may_write || !self.has_waiting() {
             return (found, later);
         }
         for entry in &self.entries {

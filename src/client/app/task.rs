@@ -42,14 +42,17 @@ impl<P: Processor> Engine<P> {
         let mut started = false;
         let partitions: Vec<Partition> = self.lanes.keys().cloned().collect();
         for partition in partitions {
-            let busy = self.busy();
+            let lane = self.lanes.get(&partition).expect("a partition of the table");
+            // Most steps come with answers only.
+            if !lane.has_waiting() {
+                continue;
+            }
             // A transaction has a limit of its own for its records.
             let room = match order {
                 Order::Transaction => self.room_in_transaction(),
-                Order::Key | Order::Free => self.setup.config.workers.saturating_sub(busy),
+                Order::Key | Order::Free => self.setup.config.workers.saturating_sub(self.busy()),
             };
             let below = self.startable_below(&partition);
-            let lane = self.lanes.get(&partition).expect("a partition of the table");
             let ownership = lane.ownership;
             let (offsets, later) = lane.startable(now.mono, order, below, room);
             later.into_iter().for_each(|at| self.wake_at(at));

@@ -60,7 +60,7 @@ pub(super) enum State {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Reported {
     epoch: i32,
-    owned: Partitions,
+    owned: Arc<Partitions>,
     /// [`Consumer848::untaken`]
     untaken: Vec<(TopicId, i32)>,
     topics: Vec<TopicName>,
@@ -121,7 +121,7 @@ impl Consumer848 {
         let complete = ids.len() == target.len();
         if complete {
             self.target = None;
-        } else if partitions == *holding.owned() {
+        } else if partitions == **holding.owned() {
             return;
         }
         self.ids = ids;
@@ -276,7 +276,7 @@ impl Consumer848 {
 
     fn by_id(&self, report: &Reported) -> TopicPartitions {
         let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
-        for (topic, partition) in &report.owned {
+        for (topic, partition) in report.owned.iter() {
             let id = self.ids.get(topic).expect("what is held was given by its topic's id");
             topics.entry(*id).or_default().insert(*partition);
         }

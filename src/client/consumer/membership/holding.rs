@@ -6,6 +6,7 @@
 //! announced it.
 
 use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::consumer::assignor::Partition;
@@ -16,10 +17,11 @@ pub(crate) type Partitions = BTreeSet<Partition>;
 /// The partitions of one member, and what the application has yet to learn of them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holding {
-    /// The partitions that the group gives this member. No other member has them.
-    owned: Partitions,
+    /// The partitions that the group gives this member. No other member has them. Copies share
+    /// the set until it changes, so that they are compared at once after every step.
+    owned: Arc<Partitions>,
     /// The partitions that the application believes to hold.
-    known: Partitions,
+    known: Arc<Partitions>,
     /// The partitions of `owned` that the member must give up, and that the application knows.
     revoking: Partitions,
     revocation: Revocation,
@@ -46,7 +48,7 @@ enum Revocation {
 }
 
 impl Holding {
-    pub fn owned(&self) -> &Partitions {
+    pub fn owned(&self) -> &Arc<Partitions> {
         &self.owned
     }
 
@@ -67,7 +69,7 @@ impl Holding {
         assert!(self.is_settled(), "what is given up is given up first");
         let lacking = self.known.difference(&partitions).next();
         assert!(lacking.is_none(), "what the application holds is taken from it by its leave");
-        self.owned = partitions;
+        self.owned = Arc::new(partitions);
         self.membership = Some(membership);
     }
 
@@ -84,7 +86,7 @@ impl Holding {
             if self.known.contains(&partition) {
                 self.revoking.insert(partition);
             } else {
-                self.owned.remove(&partition);
+                Arc::make_mut(&mut self.owned).remove(&partition);
             }
         }
         if !self.revoking.is_empty() {
@@ -94,7 +96,7 @@ impl Holding {
 
     /// The member has lost everything: the group has gone on without it.
     pub fn lose(&mut self) {
-        self.lost.extend(core::mem::take(&mut self.known));
+        self.lost.extend(core::mem::take(&mut self.known).iter().cloned());
         if self.revocation >= Revocation::Announced {
             // Until its next poll the application takes the partitions for its own. If the group
             // assigned them anew before that, it would commit its old positions for them.
@@ -106,7 +108,7 @@ impl Holding {
         }
         self.revoking.clear();
         self.revocation = Revocation::None;
-        self.owned.clear();
+        self.owned = Arc::default();
         self.membership = None;
         self.losses += 1;
     }
@@ -134,8 +136,8 @@ impl Holding {
     pub fn release(&mut self) {
         assert!(self.is_acknowledged(), "the application goes first");
         for partition in core::mem::take(&mut self.revoking) {
-            self.owned.remove(&partition);
-            self.known.remove(&partition);
+            Arc::make_mut(&mut self.owned).remove(&partition);
+            Arc::make_mut(&mut self.known).remove(&partition);
         }
         self.revocation = Revocation::None;
     }
@@ -168,7 +170,8 @@ impl Holding {
     /// # Panics
     /// If one is broken.
     pub fn check(&self) {
-        assert!(self.known.is_subset(&self.owned), "it believes no more than what it has");
+        let is_right = self.known == self.owned || self.known.is_subset(&self.owned);
+        assert!(is_right, "it believes no more than what it has");
         assert!(self.revoking.is_subset(&self.known), "it gives up what it knows of");
         let revokes = self.revocation != Revocation::None;
         assert_eq!(revokes, !self.revoking.is_empty(), "a revocation is of something");
@@ -210,7 +213,7 @@ mod tests {
         assert!(holding.owned().contains(&("t".into(), 1)) && holding.notice().is_none());
         holding.polled();
         holding.release();
-        assert_eq!(holding.owned(), &set(&[0]));
+        assert_eq!(**holding.owned(), set(&[0]));
         holding.check();
     }
 

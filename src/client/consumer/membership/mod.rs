@@ -321,7 +321,7 @@ impl Membership {
 
     /// Whether the member misses a topic in the metadata.
     pub fn wants_metadata(&self, metadata: &Metadata) -> bool {
-        let unknown = self.topics.iter().any(|topic| metadata.topic(topic).is_none());
+        let unknown = !metadata.has_all(&self.topics);
         let lost = match &self.protocol {
             Protocol::Consumer(consumer) => consumer.is_lost(metadata),
             Protocol::Classic(_) | Protocol::Away => false,
