@@ -180,8 +180,7 @@ pub struct Uuid(pub [u32; 4]);
 impl Ord for Uuid {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        let number = |id: &Uuid| id.0.iter().fold(0, |all, word| (all << 32) | u128::from(*word));
-        number(self).cmp(&number(other))
+        self.number().cmp(&other.number())
     }
 }
 
@@ -194,6 +193,11 @@ impl PartialOrd for Uuid {
 
 impl Uuid {
     pub const ZERO: Uuid = Uuid([0; 4]);
+
+    #[inline]
+    fn number(self) -> u128 {
+        self.0.iter().fold(0, |all, word| (all << 32) | u128::from(*word))
+    }
 
     #[must_use]
     pub fn random(rng: &mut Rng) -> Self {
@@ -235,8 +239,7 @@ impl Uuid {
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [a, b, c, d] = self.0;
-        write!(f, "{a:08x}{b:08x}{c:08x}{d:08x}")
+        write!(f, "{:032x}", self.number())
     }
 }
 

@@ -264,6 +264,10 @@ impl Replica {
     /// Raises the high watermark to the offset that all counted replicas have reached.
     pub(super) fn advance_high_watermark(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
+        // Most fetches find everything committed.
+        if self.high_watermark == self.log.end_offset() {
+            return;
+        }
         // KIP-966: below min.insync.replicas nothing may be committed, or an eligible leader
         // replica could lack it (KAFKA-15583).
         let enough = leader.isr.committed().len() >= self.min_isr();

@@ -239,6 +239,10 @@ impl Transactions {
             self.enrolments.lost(now, number);
             return false;
         };
+        let peer = (leader, Connection::Enrolments);
+        if !self.channels.ready(now, &peer, &broker.endpoint, out) {
+            return false;
+        }
         let name = |id: &PartitionId| -> Option<(TopicName, i32)> {
             Some((image.topics.get(&id.topic)?.name.clone(), id.partition))
         };
@@ -250,10 +254,6 @@ impl Transactions {
             by_client: false,
             partitions: pending.partitions.iter().filter_map(name).collect(),
         };
-        let peer = (leader, Connection::Enrolments);
-        if !self.channels.ready(now, &peer, &broker.endpoint, out) {
-            return false;
-        }
         let until = self.enrolments.0.deadline_of(number).unwrap_or(now + PATIENCE);
         let request = AddPartitionsToTxnRequest { transactions: alloc::vec![asked] };
         let request = Arc::new(Request::AddPartitionsToTxn(request));
