@@ -286,6 +286,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_quorum", 1_801_204),
         // A log starts in the gap of a compaction, and its high watermark falls to there.
         ("swarm_replicas", 1_701_715),
+        // A power loss brings back a batch that reaches over the log start, and it is compacted.
+        ("swarm_replicas", 9_001_004),
         // A reassignment removes one of the two copies, and the other one's disk fails.
         ("swarm_replicas", 1_802_290),
         // A leader that does not know a producer is removed before what it took is committed.

@@ -46,7 +46,11 @@ impl Log {
     /// Starts to compact the sealed segments below the last stable offset, if the topic is
     /// compacted, there are new ones, and no compaction is under way.
     pub fn compact(&mut self, high_watermark: Offset, out: &mut Effects) {
-        let upto = self.active.base.min(self.last_stable_offset(high_watermark));
+        let stable = self.active.base.min(self.last_stable_offset(high_watermark));
+        // The high watermark lies within a batch if the log start does. That batch need not be
+        // committed: a power loss may have brought it back.
+        let next = self.index.iter_from(self.index.holding(stable)).next();
+        let upto = next.map_or(stable, |next| stable.min(next.base));
         let wanted = self.config().compacts() && !self.lost && self.compaction.is_none();
         if !wanted || upto <= self.compacted {
             return;

@@ -250,3 +250,14 @@ fn a_copy_of_a_compacted_log_knows_where_each_leader_epoch_ends() {
     copy.append_as_follower(now(0), &disk.batches, &mut out).unwrap();
     assert_eq!(copy.epochs().entries(), log.epochs().entries());
 }
+
+#[test]
+fn a_batch_that_reaches_over_the_high_watermark_is_not_compacted() {
+    let twice = keyed(&[("a", Some("1")), ("a", Some("2"))]);
+    let (log, _) = with_segments("2", &[twice.clone(), twice]);
+    for (high_watermark, is_due) in [(1, false), (2, true)] {
+        let mut log = log.clone();
+        log.compact(Offset(high_watermark), &mut Effects::new());
+        assert_eq!(log.is_compacting(), is_due, "at {high_watermark}");
+    }
+}

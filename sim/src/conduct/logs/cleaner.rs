@@ -28,7 +28,7 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
             Image::of(trial, &stored).open(trial.own.log(), trial.now, &mut Effects::new());
         log.set_topic_config(Arc::clone(&topic));
         let committed = trial.own.high_watermark().clamp(log.start_offset(), log.end_offset());
-        let upto = active(&log).min(log.last_stable_offset(committed));
+        let upto = whole_below(&stored, active(&log).min(log.last_stable_offset(committed)));
         if upto <= log.start_offset() || !Stored::are_indexed(&stored, &log) {
             return Ok(());
         }
@@ -46,6 +46,12 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
             return Ok(());
         }
     }
+}
+
+/// Where a compaction ends that must not pass this offset: a batch that reaches over it stays.
+pub fn whole_below(stored: &[Stored], offset: Offset) -> Offset {
+    let reaching = stored.iter().filter(|it| it.header.last_offset() >= offset);
+    reaching.map(|it| it.header.base_offset).fold(offset, Offset::min)
 }
 
 /// Compacts a log, which has to go `upto` there, and tells what it is wrong about then.

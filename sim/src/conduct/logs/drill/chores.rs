@@ -10,7 +10,7 @@ use seedlog::time::{Duration, Timestamp};
 
 use super::model::size;
 use super::{Drill, Verdict, expect};
-use crate::conduct::logs::cleaner::miscompacted;
+use crate::conduct::logs::cleaner::{miscompacted, whole_below};
 
 impl Drill {
     fn set_policy(&mut self, cleanup_policy: CleanupPolicy) {
@@ -81,7 +81,8 @@ impl Drill {
         self.log.high_watermark_moved(self.committed);
         let left = self.log.producers().first_unstable(Offset::ZERO);
         expect(left == unstable, "transactions that are over")?;
-        let upto = self.model.active().min(self.log.last_stable_offset(self.committed));
+        let stable = self.model.active().min(self.log.last_stable_offset(self.committed));
+        let upto = whole_below(&self.model.batches, stable);
         let first = self.model.since(self.model.start).first().map(|it| it.header);
         let is_due = matches!(policy, Compact | CompactDelete)
             && upto > self.compacted
