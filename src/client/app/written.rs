@@ -23,7 +23,9 @@ impl Written {
     /// Takes the outcome of a send to the changelog.
     pub fn add(&mut self, outcome: &Outcome) {
         if let Outcome::Sent { partition, offset, .. } = *outcome {
-            // The answer to a repetition may have no offset.
+            // The answer to a repetition may have no offset. No end shows that a leader has such a
+            // record, so the transaction is aborted.
+            let offset = if offset == Offset::NONE { Offset::MAX } else { offset };
             let last = self.0.entry(partition).or_insert(offset);
             *last = offset.max(*last);
         }
@@ -74,7 +76,7 @@ mod tests {
     #[test]
     fn only_a_leader_that_has_the_records_tells_their_epoch() {
         let mut written = Written::default();
-        for (partition, offset) in [(0, 7), (1, 31), (1, 32), (1, -1)] {
+        for (partition, offset) in [(0, 7), (1, 32), (1, 31)] {
             let (offset, timestamp) = (Offset(offset), Timestamp(0));
             written.add(&Outcome::Sent { partition, offset, timestamp });
         }
@@ -89,5 +91,15 @@ mod tests {
         ] {
             assert_eq!(written.epochs(&lacking), Err(ErrorCode::OffsetNotAvailable));
         }
+    }
+
+    #[test]
+    fn no_leader_is_known_to_have_a_record_without_an_offset() {
+        let mut written = Written::default();
+        for offset in [Offset(7), Offset::NONE] {
+            written.add(&Outcome::Sent { partition: 0, offset, timestamp: Timestamp(0) });
+        }
+        let epochs = written.epochs(&ends(ErrorCode::None, &[(0, 8, 0)]));
+        assert_eq!(epochs, Err(ErrorCode::OffsetNotAvailable));
     }
 }
