@@ -104,7 +104,8 @@ pub enum Effect {
     Return { call: CallId, outcome: Outcome },
     /// Something that a checker may want to know; the runtime traces it.
     Note(Event),
-    /// The process cannot go on (its disk failed): the driver stops it as if it had crashed.
+    /// The process cannot go on (its disk failed, or another has taken its id): the driver stops it
+    /// as if it had crashed.
     Halt,
     /// What is appended to the log from now on is in a new segment: for a disk that keeps each in a
     /// file of its own, and removes it whole.

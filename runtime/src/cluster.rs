@@ -23,7 +23,7 @@ use crate::identity::OF_ONE;
 use crate::node::{Clock, Handle, Network};
 use crate::security::listeners::of_up;
 use crate::security::{Door, Limits, Listener, Protocol, Ways};
-use crate::server::{self, Running, Surroundings, voter};
+use crate::server::{self, Running, Surroundings, voter, why};
 use crate::services::{SERVICES, Services};
 use crate::settings::{Settings, variable};
 use crate::socket::{self, bind};
@@ -303,7 +303,7 @@ impl Cluster {
         let disk = self.disk(&node)?;
         let Running { handle, node } = self.surroundings(&node).controller(own, disk, true)?;
         tokio::spawn(async move {
-            let why = why(node.await.is_ok());
+            let why = why(node.await.ok().as_ref());
             complain(format_args!(
                 "controller {} has stopped: {why}; end this cluster and start it again",
                 index + 1
@@ -379,10 +379,10 @@ impl Cluster {
 
     /// Waits until a broker of this process has stopped by itself, and says so.
     pub async fn watch(&mut self) {
-        let (number, disk) = poll_fn(|context| {
+        let (number, ended) = poll_fn(|context| {
             let ended = (1..).zip(&mut self.brokers).find_map(|(number, slot)| match slot {
                 Slot::Up { broker, .. } => match Pin::new(&mut broker.node).poll(context) {
-                    Poll::Ready(disk) => Some((number, disk.ok())),
+                    Poll::Ready(ended) => Some((number, ended.ok())),
                     Poll::Pending => None,
                 },
                 Slot::Down { .. } | Slot::Apart(_) => None,
@@ -390,7 +390,7 @@ impl Cluster {
             ended.map_or(Poll::Pending, Poll::Ready)
         })
         .await;
-        let why = why(disk.is_some());
+        let (why, disk) = (why(ended.as_ref()), ended.map(|ended| ended.disk));
         complain(format_args!("broker {number} has stopped: {why}; {}", cure(number)));
         self.nodes.lock().expect("no panic").remove(&self.endpoint(number));
         self.brokers[number - 1] = Slot::Down { disk, why: Some(why) };
@@ -475,11 +475,6 @@ impl Cluster {
         let endpoints = (1..=self.len()).map(|number| self.endpoint(number).to_string());
         endpoints.collect::<Vec<_>>().join(",")
     }
-}
-
-/// What has ended a node, if nobody did. Without a panic it gives its disk back.
-fn why(gives_disk_back: bool) -> &'static str {
-    if gives_disk_back { "its disk has failed" } else { "this is a bug" }
 }
 
 /// What helps a broker that has stopped by itself.

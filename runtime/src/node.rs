@@ -166,12 +166,12 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// Runs until the machine halts or the node is stopped; gives the disk back.
+    /// Runs until the machine halts or the node is stopped; gives both disk and machine back.
     pub async fn run(
         mut self,
         start: impl FnOnce(Now, &mut Effects) -> M,
         mut inbox: mpsc::UnboundedReceiver<Mail>,
-    ) -> Disk {
+    ) -> (Disk, M) {
         let mut out = Effects::new();
         let now = self.clock.now();
         self.recorder.given(now, None);
@@ -224,7 +224,7 @@ impl<M: Machine> Node<M> {
         for (_, peer) in std::mem::take(&mut self.peers) {
             hang_up(peer);
         }
-        self.disk
+        (self.disk, machine)
     }
 
     fn carry_out(&mut self, out: &mut Effects) {

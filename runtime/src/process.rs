@@ -17,7 +17,7 @@ use crate::node::{Clock, Network};
 use crate::quorum::{self, Known};
 use crate::security::listeners::{self, Arguments};
 use crate::security::{Door, Listener, open_files};
-use crate::server::{Running, Surroundings};
+use crate::server::{Ended, Running, Surroundings, why};
 use crate::socket::{self, Outside, bind};
 use crate::terminal::{excuse, say};
 use crate::told::{End, Told};
@@ -223,13 +223,14 @@ async fn attend(running: &mut Running, mut ready: Option<String>) -> Result<End,
                 Ok(()) => Some(running.status().await.1 + "\n"),
                 Err(end) => return Ok(end),
             },
-            disk = &mut running.node => {
-                let why = if disk.is_ok() {
-                    "its disk has failed; start it again once that works"
-                } else {
-                    "this is a bug"
+            ended = &mut running.node => {
+                let ended = ended.ok();
+                let cure = match ended {
+                    Some(Ended { is_replaced: true, .. }) => "; start it again if that one is gone",
+                    Some(_) => "; start it again once that works",
+                    None => "",
                 };
-                return Err(format!("it has stopped: {why}"));
+                return Err(format!("it has stopped: {}{cure}", why(ended.as_ref())));
             }
             () = &mut excuse, if ready.is_some() => None,
             _ = look.tick(), if ready.is_some() => {

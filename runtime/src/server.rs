@@ -67,7 +67,23 @@ pub struct Surroundings {
 /// A node that runs, until it has stopped and gives its disk back.
 pub struct Running {
     pub handle: Handle,
-    pub node: JoinHandle<Disk>,
+    pub node: JoinHandle<Ended>,
+}
+
+/// What is left of a node that has stopped without a panic.
+pub struct Ended {
+    pub disk: Disk,
+    /// See [`Broker::is_replaced`].
+    pub is_replaced: bool,
+}
+
+/// What has ended a node, if nobody did.
+pub fn why(ended: Option<&Ended>) -> &'static str {
+    match ended {
+        Some(Ended { is_replaced: true, .. }) => "another process has registered with its node.id",
+        Some(_) => "its disk has failed",
+        None => "this is a bug",
+    }
 }
 
 /// Refuses the directory of another node, which would remove what that keeps.
@@ -168,7 +184,8 @@ impl Surroundings {
         let mut node = Node::new(mail, disk, self.network, self.clock, view, returns);
         node.recorder = recorder;
         let start = move |now, out: &mut _| Controller::start(&setup, seed, now, survived, out);
-        Ok(Running { handle, node: tokio::spawn(node.run(start, inbox)) })
+        let ended = async { Ended { disk: node.run(start, inbox).await.0, is_replaced: false } };
+        Ok(Running { handle, node: tokio::spawn(ended) })
     }
 
     /// Starts a broker over what its last incarnation left on the disk, and takes that if it can.
@@ -201,7 +218,11 @@ impl Surroundings {
         let start = move |now, out: &mut _| {
             Broker::start(&setup, seed, now, survived, out).with_codecs(CODECS)
         };
-        Ok(Running { handle, node: tokio::spawn(node.run(start, inbox)) })
+        let ended = async {
+            let (disk, broker) = node.run(start, inbox).await;
+            Ended { disk, is_replaced: broker.is_replaced() }
+        };
+        Ok(Running { handle, node: tokio::spawn(ended) })
     }
 }
 
@@ -227,13 +248,14 @@ impl Running {
     /// Waits until the node has stopped, and stops it if that takes too long. Gives its disk back
     /// if it did not fail.
     pub async fn stopped(mut self) -> Option<Disk> {
-        match tokio::time::timeout(SHUTDOWN_PATIENCE, &mut self.node).await {
-            Ok(disk) => disk.ok(),
+        let ended = match tokio::time::timeout(SHUTDOWN_PATIENCE, &mut self.node).await {
+            Ok(ended) => ended,
             Err(_) => {
                 self.stop();
-                self.node.await.ok()
+                self.node.await
             }
-        }
+        };
+        ended.ok().map(|ended| ended.disk)
     }
 }
 

@@ -181,6 +181,14 @@ impl Broker {
         self.node.lifecycle.epoch()
     }
 
+    /// Whether another incarnation has registered with this broker's id since this one did, which
+    /// makes it stop. Once its session has expired, the late request of a dead one can do that.
+    #[must_use]
+    pub fn is_replaced(&self) -> bool {
+        let registered = self.node.metadata.image().brokers.get(&self.node.id());
+        self.node.lifecycle.is_registered() && registered.is_some_and(|it| it.epoch > self.epoch())
+    }
+
     /// This broker's observer of the metadata quorum.
     #[must_use]
     pub fn raft(&self) -> &Raft {

@@ -10,7 +10,7 @@ use crate::broker::{fetch, lookup, offsets, produce};
 use crate::coordinator::kind_of;
 use crate::coordinator::transaction::{MarkerOutcome, PendingMarker};
 use crate::ids::PartitionId;
-use crate::machine::Effects;
+use crate::machine::{Effect, Effects};
 use crate::message::coordinator::CoordinatorKind;
 use crate::metadata::Image;
 use crate::raft::RaftEvent;
@@ -81,6 +81,11 @@ impl Broker {
         if !metadata.has_changes() || self.shutdown.is_leaving() {
             return;
         }
+        // Every heartbeat would be refused from now on. After a restart it registers anew.
+        if self.is_replaced() {
+            return out.push(Effect::Halt);
+        }
+        let metadata = &mut self.node.metadata;
         let (node, epoch) = (self.node.setup.server.node, self.node.lifecycle.epoch());
         if !self.node.lifecycle.is_registered() || !metadata.knows(node, epoch) {
             return;

@@ -347,6 +347,17 @@ fn a_failed_disk_stops_the_broker() {
 }
 
 #[test]
+fn a_broker_stops_once_another_has_registered_in_its_place() {
+    for (epoch, stops) in [(0, false), (1, false), (2, true)] {
+        let (mut broker, mut next) = (broker(image()), image());
+        next.brokers.get_mut(&NodeId(1)).unwrap().epoch = BrokerEpoch(epoch);
+        let mut out = Effects::new();
+        publish(&mut broker, next, &mut out);
+        assert_eq!(out.as_slice().contains(&Effect::Halt), stops, "{epoch}");
+    }
+}
+
+#[test]
 fn a_shutdown_flushes_marks_and_stops() {
     let mut setup = (*setup(1)).clone();
     setup.broker.controlled_shutdown = false;

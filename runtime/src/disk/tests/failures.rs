@@ -232,7 +232,7 @@ impl Bench for InFiles<'_> {
         let start = move |now, out: &mut _| -> Keeper {
             world::Node::start(&story, [0; 32], now, survived, out)
         };
-        let ends = self.threads.spawn(node.run(start, inbox));
+        let ends = self.threads.spawn(async { node.run(start, inbox).await.0 });
         self.node = Some(Running { mail, answers, ends });
     }
 

@@ -71,6 +71,10 @@ impl Life {
             return;
         }
         if !is_registered(at.broker) {
+            let (own, node) = (at.broker.epoch(), at.broker.setup().server.node);
+            let newest = at.broker.image().brokers.get(&node).map_or(own, |it| it.epoch);
+            let may = own == BrokerEpoch::NONE || newest <= own;
+            rule!(court, JustController, may, "goes on, though another has registered as it");
             let may = self.is_published || at.broker.replicas().next().is_none();
             return rule!(court, JustReplica, may, "acts on metadata without its registration");
         }
