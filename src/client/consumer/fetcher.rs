@@ -439,7 +439,9 @@ impl Consumer {
         if answer.end_offset == Offset::NONE || answer.leader_epoch == LeaderEpoch::NONE {
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
-        let diverges = answer.leader_epoch < position.epoch || answer.end_offset < position.offset;
+        // The offset alone decides, as in Kafka: the position's epoch may be that of a leader that
+        // never wrote a record.
+        let diverges = answer.end_offset < position.offset;
         let validated = asked.validated;
         if diverges {
             out.note(Event::Sometimes(Mark::ConsumerTruncated));
@@ -449,8 +451,8 @@ impl Consumer {
         } else if self.setup.config.auto_offset_reset == OffsetReset::None {
             State::Failed(ErrorCode::OffsetOutOfRange)
         } else {
-            let offset = answer.end_offset.min(position.offset);
-            State::At(Position { offset, epoch: answer.leader_epoch, validated, ..position })
+            let (offset, epoch) = (answer.end_offset, answer.leader_epoch);
+            State::At(Position { offset, epoch, validated, ..position })
         };
     }
 

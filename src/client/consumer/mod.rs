@@ -41,7 +41,7 @@ use crate::client::network::{Network, NetworkConfig, News};
 use crate::config::ConsumerConfig;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
-use crate::ids::{CallId, Endpoint, LeaderEpoch, NodeId, Offset, TopicId, TopicName};
+use crate::ids::{CallId, Endpoint, LeaderEpoch, NodeId, Offset, TopicName};
 use crate::machine::{Effect, Effects, Input, Machine};
 use crate::message::offsets::OffsetSpec;
 use crate::op::{self, Op, Outcome, SeekTo};
@@ -88,9 +88,9 @@ pub struct Consumer {
     turn: usize,
     poll: Option<Poll>,
     group: Option<Group>,
-    /// For each partition: the newest leader epoch of the records that the application has got,
-    /// with the topic's id. Commits carry it, since the next reader must know it.
-    handed: BTreeMap<(TopicName, i32), (TopicId, LeaderEpoch)>,
+    /// For each partition: how far the application has got records, and from which leaders. It may
+    /// commit them after it has lost the partition.
+    handed: BTreeMap<(TopicName, i32), Position>,
     /// How many memberships this consumer has begun.
     rounds: u64,
     /// [`membership::Context::member`].
@@ -322,13 +322,19 @@ impl Consumer {
         }
     }
 
-    /// Adds the newest known leader epochs to positions that have none, before a producer commits
-    /// them ([`Op::SendOffsets`]). [`Op::Commit`] does so by itself.
+    /// Adds leader epochs to positions that have none, before a producer commits them
+    /// ([`Op::SendOffsets`]). [`Op::Commit`] does so by itself.
+    ///
+    /// A position beyond all that was read gets none: an epoch that ends before it would look to
+    /// the next reader like a truncation.
     pub fn add_epochs(&self, positions: &mut [op::Position]) {
         for position in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
             let partition = (position.topic.clone(), position.partition);
-            if let Some((_, epoch)) = self.handed.get(&partition) {
-                position.leader_epoch = *epoch;
+            let is_it = |slot: &&Slot| slot.topic == partition.0 && slot.partition == partition.1;
+            let present = self.slots.iter().find(is_it).and_then(Slot::position);
+            let mut known = self.handed.get(&partition).copied().into_iter().chain(present);
+            if let Some(at) = known.find(|at| position.offset <= at.offset) {
+                position.leader_epoch = at.witness();
             }
         }
     }

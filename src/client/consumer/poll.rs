@@ -104,10 +104,8 @@ impl Consumer {
             let before = taken.len();
             take(slot, poll.max_records, &mut taken);
             if let Some(at) = slot.position().filter(|_| taken.len() > before) {
-                let newest = (at.topic, at.epoch);
-                let partition = (slot.topic.clone(), slot.partition);
-                let known = self.handed.entry(partition).or_insert(newest);
-                *known = if known.0 == at.topic { newest.max(*known) } else { newest };
+                let known = self.handed.entry((slot.topic.clone(), slot.partition)).or_insert(at);
+                *known = if known.topic == at.topic { known.furthest(at) } else { at };
             }
         }
         if taken.is_empty() {

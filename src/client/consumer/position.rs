@@ -66,6 +66,19 @@ impl Position {
         let (epoch, validated) = (LeaderEpoch::NONE, LeaderEpoch::NONE);
         Position { offset, epoch, validated, topic: TopicId::ZERO }
     }
+
+    /// The epoch to commit: that of a leader whose log reaches this far. The record's own epoch
+    /// would not do. A leader that was elected after it and replaced unawares may lack the record,
+    /// and would send the next reader back as if the log had been truncated.
+    pub fn witness(self) -> LeaderEpoch {
+        if self.epoch == LeaderEpoch::NONE { self.epoch } else { self.epoch.max(self.validated) }
+    }
+
+    /// A position whose witness has all that lies before either of the two.
+    pub fn furthest(self, other: Self) -> Self {
+        let epoch = self.witness().max(other.witness());
+        Position { offset: self.offset.max(other.offset), epoch, ..other }
+    }
 }
 
 impl Slot {

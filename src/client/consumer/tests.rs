@@ -203,6 +203,26 @@ fn a_new_leader_is_asked_where_the_epoch_of_the_last_record_ends() {
 }
 
 #[test]
+fn a_leader_without_records_of_the_position_s_epoch_has_truncated_nothing() {
+    let config = ConsumerConfig { auto_offset_reset: OffsetReset::None, ..earliest_first() };
+    let mut script = consumer_with(config, Defects::NONE, &[(1, 3)]);
+    script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Latest });
+    let asked = script.asked();
+    script.answer(&asked, listed(10, 3));
+    let fetch = script.asked();
+    script.metadata = metadata(&[(2, 4)]);
+    script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
+    script.pass(secs(1));
+    let asked = script.asked();
+    let (topic, error) = (TopicRef::Name("orders".into()), ErrorCode::None);
+    let (leader_epoch, end_offset) = (LeaderEpoch(1), Offset(10));
+    let partitions = vec![EpochEnd { topic, partition: 0, error, leader_epoch, end_offset }];
+    let answer = Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions });
+    script.answer(&asked, answer);
+    assert_eq!(fetched_from(&script.asked()), [(0, 10, 4)]);
+}
+
+#[test]
 fn an_offset_out_of_range_resets_by_the_policy() {
     let (mut script, fetch) = standing(earliest_first(), 10, 3);
     script.answer(&fetch, fetched(ErrorCode::OffsetOutOfRange, vec![]));

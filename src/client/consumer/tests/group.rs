@@ -485,19 +485,49 @@ fn an_offset_is_committed_with_the_newest_epoch_that_was_read() {
     script.answer(&fetch, fetched(ErrorCode::None, vec![batch(5, 2, &["a"]), batch(6, 3, &["b"])]));
     poll(5, &mut script, 9);
     script.take_returned();
-    let mut positions = [6, 7].map(|offset| Position {
-        topic: "orders".into(),
-        partition: 0,
-        offset: Offset(offset),
-        leader_epoch: LeaderEpoch::NONE,
-        metadata: None,
-    });
-    script.machine.add_epochs(&mut positions);
-    assert!(positions.iter().all(|at| at.leader_epoch == LeaderEpoch(3)), "{positions:?}");
-    script.call(6, Op::Commit(Some(positions.into())));
+    assert_eq!(epochs_for(&script, [6, 7]), [3, 3]);
+    script.call(6, Op::Commit(Some(vec![bare(6)])));
     let asked = asked_of(&mut script, is_commit);
     let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
     assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(3));
+}
+
+/// An offset of partition 0, as an application names it.
+fn bare(offset: i64) -> Position {
+    let (offset, leader_epoch) = (Offset(offset), LeaderEpoch::NONE);
+    Position { topic: "orders".into(), partition: 0, offset, leader_epoch, metadata: None }
+}
+
+/// The epochs that these offsets are committed with.
+fn epochs_for<const N: usize>(script: &Script<Consumer>, offsets: [i64; N]) -> [i32; N] {
+    let mut positions = offsets.map(bare);
+    script.machine.add_epochs(&mut positions);
+    positions.map(|position| position.leader_epoch.0)
+}
+
+#[test]
+fn an_old_record_is_committed_with_the_epoch_of_the_leader_that_served_it() {
+    let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
+    let fetch = asked_of(&mut script, is_fetch);
+    assert_eq!(fetched_from(&fetch), [(0, 5, 3)]);
+    script.answer(&fetch, fetched(ErrorCode::None, vec![batch(5, 1, &["a"])]));
+    poll(5, &mut script, 9);
+    assert_eq!(epochs_for(&script, [6]), [3]);
+    script.call(6, Op::Commit(None));
+    let asked = asked_of(&mut script, is_commit);
+    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+    assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(3));
+}
+
+#[test]
+fn an_offset_beyond_all_that_was_read_is_committed_without_an_epoch() {
+    let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
+    let fetch = asked_of(&mut script, is_fetch);
+    script.answer(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a"])]));
+    poll(5, &mut script, 9);
+    let to = SeekTo::Offset(Offset(12));
+    script.call(6, Op::Seek { topic: "orders".into(), partition: 0, to });
+    assert_eq!(epochs_for(&script, [6, 7, 12]), [3, -1, -1]);
 }
 
 #[test]

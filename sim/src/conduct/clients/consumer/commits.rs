@@ -36,7 +36,7 @@ impl Consumer {
             topic,
             partition,
             offset: at.offset,
-            leader_epoch: at.epoch,
+            leader_epoch: at.newest_leader(),
             metadata: None,
         })
         .collect()
@@ -45,8 +45,13 @@ impl Consumer {
     pub(super) fn queues(&mut self, call: Option<CallId>, mut all: Vec<Position>, until: Instant) {
         // KIP-320: the next owner has to find out whether the log was truncated.
         for it in all.iter_mut().filter(|it| it.leader_epoch == LeaderEpoch::NONE) {
-            let handed = self.handed.get(&(it.topic.clone(), it.partition));
-            it.leader_epoch = handed.map_or(LeaderEpoch::NONE, |(_, epoch)| *epoch);
+            let partition = (it.topic.clone(), it.partition);
+            let present = self.readings.get(&partition).and_then(|reading| reading.at());
+            it.leader_epoch = match (self.handed.get(&partition), present) {
+                (Some((_, epoch, end)), _) if it.offset <= *end => *epoch,
+                (_, Some(at)) if it.offset <= at.offset => at.newest_leader(),
+                _ => LeaderEpoch::NONE,
+            };
         }
         let (losses, retry) = (self.member.holding.losses, Retry::default());
         let (positions, sent_by, is_in_doubt) = (all, None, false);

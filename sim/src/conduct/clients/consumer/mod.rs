@@ -21,7 +21,9 @@ use std::sync::Arc;
 use seedlog::client::consumer::ConsumerSetup;
 use seedlog::config::ConsumerConfig;
 use seedlog::error::ErrorCode;
-use seedlog::ids::{CallId, ConnId, CorrelationId, LeaderEpoch, NodeId, TopicId, TopicName};
+use seedlog::ids::{
+    CallId, ConnId, CorrelationId, LeaderEpoch, NodeId, Offset, TopicId, TopicName,
+};
 use seedlog::message::{Api, Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
@@ -44,8 +46,8 @@ pub struct Consumer {
     readings: BTreeMap<Partition, Reading>,
     /// Fetches and polls with records so far. With each, another partition comes first.
     rotation: usize,
-    /// The newest leader epoch of the records that the application has got.
-    handed: BTreeMap<Partition, (TopicId, LeaderEpoch)>,
+    /// The newest leader that has served the application, and how far that has got.
+    handed: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
     /// The connections on which it has asked leaders.
     lines: BTreeMap<NodeId, ConnId>,
     poll: Option<Poll>,

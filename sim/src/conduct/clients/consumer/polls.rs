@@ -76,9 +76,10 @@ impl Consumer {
             let records = std::iter::from_fn(|| reading.hands_over()).take(most - before);
             taken.extend(records.map(|record| consumed(partition, record)));
             if let Some(at) = reading.at().filter(|_| taken.len() > before) {
-                let old = self.handed.get(partition).filter(|(topic, _)| *topic == at.topic);
-                let epoch = old.map_or(at.epoch, |(_, epoch)| at.epoch.max(*epoch));
-                self.handed.insert(partition.clone(), (at.topic, epoch));
+                let old = self.handed.get(partition).filter(|(topic, ..)| *topic == at.topic);
+                let new = (at.topic, at.newest_leader(), at.offset);
+                let (_, epoch, offset) = old.copied().unwrap_or(new);
+                self.handed.insert(partition.clone(), (new.0, new.1.max(epoch), new.2.max(offset)));
             }
         }
         if taken.is_empty() {

@@ -200,7 +200,7 @@ impl Reading {
         by: &ConsumerConfig,
     ) -> ErrorCode {
         let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
-        let diverges = it.leader_epoch < at.epoch || it.end_offset < at.offset;
+        let diverges = it.end_offset < at.offset;
         let is_unknown = it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE;
         let epoch = if diverges { it.leader_epoch } else { at.epoch };
         self.place = Place::At(At { offset: at.offset.min(it.end_offset), epoch, checked, ..at });

@@ -58,6 +58,13 @@ pub struct At {
     pub topic: TopicId,
 }
 
+impl At {
+    /// The newest leader that is known to have the record before; none after a seek.
+    pub fn newest_leader(self) -> LeaderEpoch {
+        if self.epoch == LeaderEpoch::NONE { self.epoch } else { self.checked.max(self.epoch) }
+    }
+}
+
 #[derive(Clone)]
 pub enum Piece {
     /// A record or the end of a batch, with the offset after it and the batch's epoch.
