@@ -288,6 +288,14 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_701_715),
         // A power loss brings back a batch that reaches over the log start, and it is compacted.
         ("swarm_replicas", 9_001_004),
+        // A crash brings back an aborted batch that all had deleted, and it is compacted.
+        ("swarm_transactions", 9_013_794),
+        // A dead incarnation's late request takes the registration of the living one.
+        ("swarm_quorum", 9_514_320),
+        // A replaced leader lacks an older record that its successor has committed.
+        ("swarm_applications", 9_016_481),
+        // A member seeks beyond the epoch that it has last read in, and commits there.
+        ("swarm_clients", 9_516_246),
         // A reassignment removes one of the two copies, and the other one's disk fails.
         ("swarm_replicas", 1_802_290),
         // A leader that does not know a producer is removed before what it took is committed.

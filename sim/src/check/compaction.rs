@@ -61,6 +61,9 @@ impl Compactions {
 /// What a cleaner has to respect.
 struct Rules<'a> {
     log: &'a ShadowLog,
+    /// Every replica has deleted what lies below, and how its transactions ended is forgotten. A
+    /// crash may bring such batches back, but nobody is owed their records.
+    deleted: Offset,
     /// Everything below is committed.
     committed: Offset,
     fate: &'a dyn Fn(&ShadowBatch) -> Fate,
@@ -89,6 +92,7 @@ impl Rules<'_> {
         if last.is_some_and(|last| new.last().is_none_or(|new| new.last != last.last)) {
             return Some("removes the last batch, so its offsets will be used again".into());
         }
+        replaced.retain(|_, offset| *offset >= self.deleted);
         self.strike_off(&mut replaced);
         let (key, offset) = replaced.first_key_value()?;
         Some(format!(
@@ -210,6 +214,7 @@ impl Checkers {
             let expired = |base| horizons.get(&base).is_some_and(|at| !*steady || *at <= now);
             let rules = Rules {
                 log: &replica.log,
+                deleted: partition.committed.start(),
                 committed: partition.committed.end(),
                 fate: &|batch| transactions.fate(id, batch),
                 expired: &expired,

@@ -177,6 +177,29 @@ fn r12_what_is_newer_must_be_committed() {
 }
 
 #[test]
+fn r12_nobody_is_owed_what_all_had_deleted_when_a_crash_brings_it_back() {
+    for (deleted, is_owed) in [(2, true), (3, false)] {
+        let batches = keyed(&OLD_AND_NEW);
+        let mut t = Script::new();
+        t.holds(&batches);
+        for (base, batch) in (0..).zip(&batches) {
+            t.append(&[B3], base, batch);
+        }
+        for node in [B1, B2, B3] {
+            t.begins(node, deleted);
+            t.effect(node, Effect::Trim { log: DATA, to: Offset(deleted) });
+        }
+        let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
+        let chunks = batches.clone();
+        let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
+        t.checkers.stopped(B2);
+        t.checkers.started(B2, &Survived { logs, ..Survived::default() });
+        t.compacts(B2, (0, 3), &batches[..2]);
+        assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted}");
+    }
+}
+
+#[test]
 fn r12_a_tombstone_stays_for_its_time() {
     let batches = keyed(&[("a", Some("1")), ("a", None), ("b", Some("1"))]);
     let marked = left(&batches[1], true, Some(10));
