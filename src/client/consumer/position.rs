@@ -77,7 +77,7 @@ impl Position {
     /// A position whose witness has all that lies before either of the two.
     pub fn furthest(self, other: Self) -> Self {
         let epoch = self.witness().max(other.witness());
-        Position { offset: self.offset.max(other.offset), epoch, ..other }
+        Position { offset: self.offset.max(other.offset), epoch, validated: epoch, ..other }
     }
 }
 
