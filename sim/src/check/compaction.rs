@@ -62,7 +62,7 @@ impl Compactions {
 struct Rules<'a> {
     log: &'a ShadowLog,
     /// Every replica has deleted what lies below, and how its transactions ended is forgotten. A
-    /// crash may bring such batches back, but nobody is owed their records.
+    /// crash may bring such batches back.
     deleted: Offset,
     /// Everything below is committed.
     committed: Offset,
@@ -92,7 +92,6 @@ impl Rules<'_> {
         if last.is_some_and(|last| new.last().is_none_or(|new| new.last != last.last)) {
             return Some("removes the last batch, so its offsets will be used again".into());
         }
-        replaced.retain(|_, offset| *offset >= self.deleted);
         self.strike_off(&mut replaced);
         let (key, offset) = replaced.first_key_value()?;
         Some(format!(
@@ -120,6 +119,8 @@ impl Rules<'_> {
         if kept.is_some_and(|kept| !same(kept)) {
             return Some("changes the offsets or the leader epoch".into());
         }
+        let may_be_aborted = header.is_transactional() && old.last < self.deleted;
+        let is_owed = fate == Fate::Visible && !may_be_aborted;
         let left = kept.map(records_of).unwrap_or_default();
         let mut left = left.iter().peekable();
         for record in records_of(old) {
@@ -130,7 +131,7 @@ impl Rules<'_> {
                 continue;
             }
             // Records without a key, and aborted ones, may always be removed.
-            let Some(key) = record.key.filter(|_| fate == Fate::Visible) else { continue };
+            let Some(key) = record.key.filter(|_| is_owed) else { continue };
             if record.value.is_some() || !(self.expired)(old.base) {
                 replaced.insert(key, record.offset);
             }

@@ -177,8 +177,10 @@ fn r12_what_is_newer_must_be_committed() {
 }
 
 #[test]
-fn r12_nobody_is_owed_what_all_had_deleted_when_a_crash_brings_it_back() {
-    for (deleted, is_owed) in [(2, true), (3, false)] {
+fn r12_a_transaction_that_all_had_deleted_may_have_been_aborted() {
+    for (deleted, is_transactional, is_owed) in
+        [(2, true, true), (3, false, true), (3, true, false)]
+    {
         let batches = keyed(&OLD_AND_NEW);
         let mut t = Script::new();
         t.holds(&batches);
@@ -190,12 +192,18 @@ fn r12_nobody_is_owed_what_all_had_deleted_when_a_crash_brings_it_back() {
             t.effect(node, Effect::Trim { log: DATA, to: Offset(deleted) });
         }
         let name = Arc::new(LogName::Partition { topic: "orders".into(), id: P0 });
-        let chunks = batches.clone();
+        let mut chunks = batches.clone();
+        if is_transactional {
+            let builder = Builder::new().producer(ProducerId(9), ProducerEpoch(0), 2);
+            let mut builder = builder.transactional().at(Offset(2), LeaderEpoch(0));
+            builder.append(Timestamp(1), Some(b"a"), Some(b"2"));
+            chunks[2] = builder.build();
+        }
         let logs = vec![SurvivedLog { log: DATA, name, headers: Bytes::new(), chunks }];
         t.checkers.stopped(B2);
         t.checkers.started(B2, &Survived { logs, ..Survived::default() });
         t.compacts(B2, (0, 3), &batches[..2]);
-        assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted}");
+        assert_eq!(t.codes().contains(&"R12"), is_owed, "{deleted} {is_transactional}");
     }
 }
 
