@@ -104,7 +104,7 @@ pub struct Position {
     pub partition: i32,
     /// The next record to read.
     pub offset: Offset,
-    /// Of the last record read, or of a later leader that has it; [`LeaderEpoch::NONE`] if unknown.
+    /// Of the last record read, [`LeaderEpoch::NONE`] if unknown.
     pub leader_epoch: LeaderEpoch,
     pub metadata: Option<Arc<str>>,
 }

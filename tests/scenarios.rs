@@ -296,8 +296,6 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_applications", 9_016_481),
         // A member seeks beyond the epoch that it has last read in, and commits there.
         ("swarm_clients", 9_516_246),
-        // A member is handed a batch that has no leader epoch, by a newer leader than before.
-        ("swarm_groups", 10_000_353),
         // A reassignment removes one of the two copies, and the other one's disk fails.
         ("swarm_replicas", 1_802_290),
         // A leader that does not know a producer is removed before what it took is committed.

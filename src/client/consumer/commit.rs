@@ -48,7 +48,7 @@ impl Consumer {
                 topic: slot.topic.clone(),
                 partition: slot.partition,
                 offset: at.offset,
-                leader_epoch: at.witness(),
+                leader_epoch: at.epoch,
                 metadata: None,
             })
         };

@@ -173,7 +173,7 @@ impl Consumer {
                 topic,
                 partition,
                 current_leader_epoch: epoch,
-                fetch_offset: position.offset,
+                fetch_offset: position.fetch_offset(),
                 last_fetched_epoch: LeaderEpoch::NONE,
                 log_start_offset: Offset::NONE,
                 max_bytes,
@@ -359,8 +359,16 @@ impl Consumer {
         if !answer.error.is_ok() {
             return self.redirected(now, index, answer);
         }
-        slot.buffer.fill(asked.offset, answer.records.chunks(), &answer.aborted, reading);
         slot.failures = 0;
+        if let Some((offset, _)) = asked.parted {
+            if answer.high_watermark > offset {
+                slot.go_back(self.setup.config.auto_offset_reset, out);
+            }
+            if slot.position().is_none_or(|at| at.parted.is_some()) {
+                return;
+            }
+        }
+        slot.buffer.fill(asked.fetch_offset(), answer.records.chunks(), &answer.aborted, reading);
         slot.end = match reading.isolation {
             Isolation::ReadUncommitted => answer.high_watermark,
             Isolation::ReadCommitted => answer.last_stable_offset,
@@ -439,21 +447,16 @@ impl Consumer {
         if answer.end_offset == Offset::NONE || answer.leader_epoch == LeaderEpoch::NONE {
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
-        // The offset alone decides, as in Kafka: the position's epoch may be that of a leader that
-        // never wrote a record.
-        let diverges = answer.end_offset < position.offset;
-        let validated = asked.validated;
-        if diverges {
-            out.note(Event::Sometimes(Mark::ConsumerTruncated));
+        // A leader gives its own epoch with the end of its log, though it may never write a record.
+        // So an older epoch that ends just at the position is no sign of a truncation.
+        let is_older = answer.leader_epoch < position.epoch && answer.end_offset > position.offset;
+        let parted = (is_older || answer.end_offset < position.offset)
+            .then_some((answer.end_offset.min(position.offset), answer.leader_epoch));
+        slot.state = State::At(Position { validated: asked.validated, parted, ..position });
+        // Only a leader of a later epoch can lack what was read, and yet be wrong.
+        if asked.validated <= position.epoch {
+            slot.go_back(self.setup.config.auto_offset_reset, out);
         }
-        slot.state = if !diverges {
-            State::At(Position { validated, ..position })
-        } else if self.setup.config.auto_offset_reset == OffsetReset::None {
-            State::Failed(ErrorCode::OffsetOutOfRange)
-        } else {
-            let (offset, epoch) = (answer.end_offset, answer.leader_epoch);
-            State::At(Position { offset, epoch, validated, ..position })
-        };
     }
 
     /// The leader's log does not have the position: `auto.offset.reset` says where to go on.

@@ -88,8 +88,8 @@ pub struct Consumer {
     turn: usize,
     poll: Option<Poll>,
     group: Option<Group>,
-    /// For each partition: how far the application has got records, and from which leaders. It may
-    /// commit them after it has lost the partition.
+    /// For each partition: the highest offset and the newest leader epoch of the records that the
+    /// application has got. It may commit them after it has lost the partition.
     handed: BTreeMap<(TopicName, i32), Position>,
     /// How many memberships this consumer has begun.
     rounds: u64,
@@ -334,7 +334,7 @@ impl Consumer {
             let present = self.slots.iter().find(is_it).and_then(Slot::position);
             let mut known = self.handed.get(&partition).copied().into_iter().chain(present);
             if let Some(at) = known.find(|at| position.offset <= at.offset) {
-                position.leader_epoch = at.witness();
+                position.leader_epoch = at.epoch;
             }
         }
     }

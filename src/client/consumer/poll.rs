@@ -7,7 +7,7 @@ use crate::client::consumer::Consumer;
 use crate::client::consumer::autocommit::Moment;
 use crate::client::consumer::position::Slot;
 use crate::error::ErrorCode;
-use crate::ids::{CallId, Offset, TopicName};
+use crate::ids::{CallId, LeaderEpoch, Offset, TopicName};
 use crate::machine::{Effect, Effects};
 use crate::op::{ConsumedRecord, Outcome};
 use crate::record::Record;
@@ -103,9 +103,14 @@ impl Consumer {
             }
             let before = taken.len();
             take(slot, poll.max_records, &mut taken);
-            if let Some(at) = slot.position().filter(|_| taken.len() > before) {
+            let at = slot.position().filter(|at| at.epoch != LeaderEpoch::NONE);
+            if let Some(at) = at.filter(|_| taken.len() > before) {
                 let known = self.handed.entry((slot.topic.clone(), slot.partition)).or_insert(at);
-                *known = if known.topic == at.topic { known.furthest(at) } else { at };
+                if known.topic != at.topic {
+                    *known = at;
+                }
+                known.offset = known.offset.max(at.offset);
+                known.epoch = known.epoch.max(at.epoch);
             }
         }
         if taken.is_empty() {

@@ -2,8 +2,11 @@
 
 use crate::client::consumer::buffer::{Buffer, Reached};
 use crate::client::metadata::Leader;
+use crate::config::OffsetReset;
 use crate::error::ErrorCode;
+use crate::event::{Event, Mark};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName};
+use crate::machine::Effects;
 use crate::message::offsets::OffsetSpec;
 use crate::record::BatchError;
 use crate::time::{Instant, Timestamp};
@@ -48,6 +51,10 @@ pub(crate) struct Position {
     pub epoch: LeaderEpoch,
     /// The position was checked against the log of the leader of this epoch.
     pub validated: LeaderEpoch,
+    /// That leader's log differs from what was read: where to go back to, and the epoch there. It
+    /// is believed once the leader has committed a record at that offset. Until then it may be one
+    /// that was replaced unawares, and lacks older records which its successor has committed.
+    pub parted: Option<(Offset, LeaderEpoch)>,
     /// The topic's id; zero until the first fetch.
     pub topic: TopicId,
 }
@@ -64,20 +71,12 @@ pub(crate) enum Question {
 impl Position {
     pub fn at(offset: Offset) -> Self {
         let (epoch, validated) = (LeaderEpoch::NONE, LeaderEpoch::NONE);
-        Position { offset, epoch, validated, topic: TopicId::ZERO }
+        Position { offset, epoch, validated, parted: None, topic: TopicId::ZERO }
     }
 
-    /// The epoch to commit: that of a leader whose log reaches this far. The record's own epoch
-    /// would not do. A leader that was elected after it and replaced unawares may lack the record,
-    /// and would send the next reader back as if the log had been truncated.
-    pub fn witness(self) -> LeaderEpoch {
-        if self.epoch == LeaderEpoch::NONE { self.epoch } else { self.epoch.max(self.validated) }
-    }
-
-    /// A position whose witness has all that lies before either of the two.
-    pub fn furthest(self, other: Self) -> Self {
-        let epoch = self.witness().max(other.witness());
-        Position { offset: self.offset.max(other.offset), epoch, validated: epoch, ..other }
+    /// Where to fetch.
+    pub fn fetch_offset(self) -> Offset {
+        self.parted.map_or(self.offset, |(offset, _)| offset)
     }
 }
 
@@ -134,6 +133,17 @@ impl Slot {
                 }
                 Some(Question::Records(*position))
             }
+        }
+    }
+
+    /// The log was truncated, if the leader's has parted from what was read: goes back to there.
+    pub fn go_back(&mut self, policy: OffsetReset, out: &mut Effects) {
+        let State::At(position) = &mut self.state else { return };
+        let Some(parted) = position.parted.take() else { return };
+        out.note(Event::Sometimes(Mark::ConsumerTruncated));
+        (position.offset, position.epoch) = parted;
+        if policy == OffsetReset::None {
+            self.state = State::Failed(ErrorCode::OffsetOutOfRange);
         }
     }
 

@@ -188,18 +188,59 @@ fn a_new_leader_is_asked_where_the_epoch_of_the_last_record_ends() {
     let [partition] = &request.partitions[..] else { panic!("one partition") };
     let epochs = (partition.current_leader_epoch.0, partition.leader_epoch.0);
     assert_eq!((asked.node, epochs), (2, (4, 3)));
-    let end = |end_offset| {
-        let topic = TopicRef::Name("orders".into());
-        let (error, leader_epoch) = (ErrorCode::None, LeaderEpoch(3));
-        let end_offset = Offset(end_offset);
-        let end = EpochEnd { topic, partition: 0, error, leader_epoch, end_offset };
-        Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions: vec![end] })
-    };
     let mut truncated = script.clone();
-    script.answer(&asked, end(12));
+    script.answer(&asked, epoch_end(3, 12));
     assert_eq!(fetched_from(&script.asked()), [(0, 10, 4)]);
-    truncated.answer(&asked, end(8));
-    assert_eq!(fetched_from(&truncated.asked()), [(0, 8, 4)], "it goes back to where logs part");
+    truncated.answer(&asked, epoch_end(3, 8));
+    assert_eq!(fetched_from(&truncated.asked()), [(0, 8, 4)], "it fetches where logs part");
+}
+
+/// A consumer at offset 10 of epoch 3, whom the leader of epoch 4 has told that this ends at 8.
+fn told_of_shorter_log() -> Script<Consumer> {
+    let (mut script, fetch) = standing(earliest_first(), 10, 3);
+    script.metadata = metadata(&[(2, 4)]);
+    script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
+    script.pass(secs(1));
+    let asked = script.asked();
+    script.answer(&asked, epoch_end(3, 8));
+    script
+}
+
+fn epoch_end(epoch: i32, end: i64) -> Response {
+    let (leader_epoch, end_offset) = (LeaderEpoch(epoch), Offset(end));
+    let (topic, error) = (TopicRef::Name("orders".into()), ErrorCode::None);
+    let partitions = vec![EpochEnd { topic, partition: 0, error, leader_epoch, end_offset }];
+    Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions })
+}
+
+fn committed_upto(end: i64, batches: Vec<Bytes>) -> Response {
+    let Response::Fetch(mut answer) = fetched(ErrorCode::None, batches) else { panic!("built so") };
+    answer.partitions[0].high_watermark = Offset(end);
+    Response::Fetch(answer)
+}
+
+#[test]
+fn a_truncation_is_believed_once_the_leader_has_committed_a_record_in_its_place() {
+    let mut script = told_of_shorter_log();
+    let fetch = script.asked();
+    script.answer(&fetch, committed_upto(9, vec![batch(8, 4, &["new"])]));
+    poll(5, &mut script, 9);
+    assert_eq!(polled(&mut script), [(8, "new".into())]);
+}
+
+#[test]
+fn a_leader_that_was_replaced_unawares_sends_nobody_back() {
+    let mut script = told_of_shorter_log();
+    let fetch = script.asked();
+    script.answer(&fetch, committed_upto(8, vec![]));
+    assert_eq!(script.machine.polled_positions()[0].offset, Offset(10));
+    let fetch = script.asked();
+    script.metadata = metadata(&[(1, 5)]);
+    script.answer(&fetch, fetched(ErrorCode::FencedLeaderEpoch, vec![]));
+    script.pass(secs(1));
+    let asked = script.asked();
+    script.answer(&asked, epoch_end(3, 10));
+    assert_eq!(fetched_from(&script.asked()), [(0, 10, 5)]);
 }
 
 #[test]
@@ -214,12 +255,12 @@ fn a_leader_without_records_of_the_position_s_epoch_has_truncated_nothing() {
     script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
     script.pass(secs(1));
     let asked = script.asked();
-    let (topic, error) = (TopicRef::Name("orders".into()), ErrorCode::None);
-    let (leader_epoch, end_offset) = (LeaderEpoch(1), Offset(10));
-    let partitions = vec![EpochEnd { topic, partition: 0, error, leader_epoch, end_offset }];
-    let answer = Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { partitions });
-    script.answer(&asked, answer);
-    assert_eq!(fetched_from(&script.asked()), [(0, 10, 4)]);
+    script.answer(&asked, epoch_end(1, 10));
+    let fetch = script.asked();
+    script.answer(&fetch, committed_upto(11, vec![batch(10, 4, &["a"])]));
+    script.take_returned();
+    poll(5, &mut script, 9);
+    assert_eq!(polled(&mut script), [(10, "a".into())]);
 }
 
 #[test]

@@ -505,18 +505,15 @@ fn epochs_for<const N: usize>(script: &Script<Consumer>, offsets: [i64; N]) -> [
     positions.map(|position| position.leader_epoch.0)
 }
 
+/// librdkafka compares epochs first: after a newer one it would commit nothing of the records' own.
 #[test]
-fn an_old_record_is_committed_with_the_epoch_of_the_leader_that_served_it() {
+fn an_old_record_is_committed_with_its_own_epoch_and_not_its_leader_s() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     let fetch = asked_of(&mut script, is_fetch);
     assert_eq!(fetched_from(&fetch), [(0, 5, 3)]);
     script.answer(&fetch, fetched(ErrorCode::None, vec![batch(5, 1, &["a"])]));
     poll(5, &mut script, 9);
-    assert_eq!(epochs_for(&script, [6]), [3]);
-    script.call(6, Op::Commit(None));
-    let asked = asked_of(&mut script, is_commit);
-    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
-    assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(3));
+    assert_eq!(epochs_for(&script, [6]), [1]);
 }
 
 #[test]

@@ -36,7 +36,7 @@ impl Consumer {
             topic,
             partition,
             offset: at.offset,
-            leader_epoch: at.newest_leader(),
+            leader_epoch: at.epoch,
             metadata: None,
         })
         .collect()
@@ -49,7 +49,7 @@ impl Consumer {
             let present = self.readings.get(&partition).and_then(|reading| reading.at());
             it.leader_epoch = match (self.handed.get(&partition), present) {
                 (Some((_, epoch, end)), _) if it.offset <= *end => *epoch,
-                (_, Some(at)) if it.offset <= at.offset => at.newest_leader(),
+                (_, Some(at)) if it.offset <= at.offset => at.epoch,
                 _ => LeaderEpoch::NONE,
             };
         }

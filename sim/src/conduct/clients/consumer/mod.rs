@@ -46,7 +46,7 @@ pub struct Consumer {
     readings: BTreeMap<Partition, Reading>,
     /// Fetches and polls with records so far. With each, another partition comes first.
     rotation: usize,
-    /// The newest leader that has served the application, and how far that has got.
+    /// The newest leader epoch and the highest offset of the records that the application has got.
     handed: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
     /// The connections on which it has asked leaders.
     lines: BTreeMap<NodeId, ConnId>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::ids::CallId;
+use seedlog::ids::{CallId, LeaderEpoch};
 use seedlog::op::{ConsumedRecord, Outcome, Rebalance};
 use seedlog::record::Record;
 use seedlog::time::Instant;
@@ -75,9 +75,11 @@ impl Consumer {
             let before = taken.len();
             let records = std::iter::from_fn(|| reading.hands_over()).take(most - before);
             taken.extend(records.map(|record| consumed(partition, record)));
-            if let Some(at) = reading.at().filter(|_| taken.len() > before) {
+            if let Some(at) =
+                reading.at().filter(|at| taken.len() > before && at.epoch != LeaderEpoch::NONE)
+            {
                 let old = self.handed.get(partition).filter(|(topic, ..)| *topic == at.topic);
-                let new = (at.topic, at.newest_leader(), at.offset);
+                let new = (at.topic, at.epoch, at.offset);
                 let (_, epoch, offset) = old.copied().unwrap_or(new);
                 self.handed.insert(partition.clone(), (new.0, new.1.max(epoch), new.2.max(offset)));
             }

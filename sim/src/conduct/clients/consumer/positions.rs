@@ -1,6 +1,8 @@
 //! A consumer fetches from where its last answer, its group, a seek or `auto.offset.reset` has put
 //! it, and checks that position with each new leader (KIP-320).
 
+use std::cmp::Ordering;
+
 use std::collections::BTreeSet;
 
 use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
@@ -33,7 +35,7 @@ impl Question {
             _ if !reading.is_idle() => None,
             Place::Reset(spec) => Some(Question::Offset(spec)),
             Place::At(at) if at.checked < leader => Some(Question::End(at.epoch)),
-            Place::At(at) => Some(Question::Records(at.offset)),
+            Place::At(at) => Some(Question::Records(at.fork.map_or(at.offset, |it| it.0))),
             Place::Committed | Place::Failed(_) => None,
         }
     }
@@ -173,7 +175,14 @@ impl Reading {
         by: &ConsumerConfig,
     ) -> ErrorCode {
         match self.at().filter(|_| it.partition == key.1) {
-            Some(at) if it.error.is_ok() => self.fills(at.offset, it, by),
+            Some(at) if it.error.is_ok() => {
+                if at.fork.is_some_and(|(offset, _)| offset < it.high_watermark) {
+                    self.takes_fork(by);
+                }
+                if let Some(at) = self.at().filter(|at| at.fork.is_none()) {
+                    self.fills(at.offset, it, by);
+                }
+            }
             Some(_) if it.error == ErrorCode::OffsetOutOfRange => self.moves(Place::reset(by)),
             Some(_) => return it.error,
             None => return ErrorCode::None,
@@ -200,15 +209,27 @@ impl Reading {
         by: &ConsumerConfig,
     ) -> ErrorCode {
         let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
-        let diverges = it.end_offset < at.offset;
-        let is_unknown = it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE;
-        let epoch = if diverges { it.leader_epoch } else { at.epoch };
-        self.place = Place::At(At { offset: at.offset.min(it.end_offset), epoch, checked, ..at });
+        let fork = match it.end_offset.cmp(&at.offset) {
+            Ordering::Less => Some((it.end_offset, it.leader_epoch)),
+            Ordering::Greater if it.leader_epoch < at.epoch => Some((at.offset, it.leader_epoch)),
+            Ordering::Greater | Ordering::Equal => None,
+        };
+        self.place = Place::At(At { checked, fork, ..at });
         self.retry = Retry::default();
-        if is_unknown || (diverges && by.auto_offset_reset == OffsetReset::None) {
+        if it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE {
             self.moves(Place::reset(by));
+        } else if checked <= at.epoch {
+            self.takes_fork(by);
         }
         ErrorCode::None
+    }
+
+    fn takes_fork(&mut self, by: &ConsumerConfig) {
+        let Some(at @ At { fork: Some((offset, epoch)), .. }) = self.at() else { return };
+        self.place = Place::At(At { offset, epoch, fork: None, ..at });
+        if by.auto_offset_reset == OffsetReset::None {
+            self.moves(Place::reset(by));
+        }
     }
 }
 

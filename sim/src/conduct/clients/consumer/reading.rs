@@ -55,14 +55,10 @@ pub struct At {
     pub epoch: LeaderEpoch,
     /// The leader of this epoch has that record (KIP-320).
     pub checked: LeaderEpoch,
+    /// Where that leader says that its log goes another way, and its epoch before there. It has not
+    /// yet shown by a commit that it still leads.
+    pub fork: Option<(Offset, LeaderEpoch)>,
     pub topic: TopicId,
-}
-
-impl At {
-    /// The newest leader that is known to have the record before; none after a seek.
-    pub fn newest_leader(self) -> LeaderEpoch {
-        if self.epoch == LeaderEpoch::NONE { self.epoch } else { self.checked.max(self.epoch) }
-    }
 }
 
 #[derive(Clone)]
@@ -76,7 +72,7 @@ pub enum Piece {
 
 impl Place {
     pub fn at(offset: Offset, epoch: LeaderEpoch, checked: LeaderEpoch) -> Self {
-        Place::At(At { offset, epoch, checked, topic: TopicId::ZERO })
+        Place::At(At { offset, epoch, checked, fork: None, topic: TopicId::ZERO })
     }
 
     pub fn reset(config: &ConsumerConfig) -> Self {
