@@ -10,7 +10,7 @@
 //!   every epoch that it hears of with a committed, listed or fetched offset
 //!   ([`Metadata::note_epoch`]). After that a leader of an older epoch no longer counts
 //!   ([`Metadata::leader`]; KIP-320). And whoever commits a position adds the epoch that the next
-//!   reader must know.
+//!   reader must know, if it is known.
 //! - **records, ends of logs and of epochs, look-ups by time**, from a leader: by the leader epoch
 //!   that the client knows, which it sends with the request.
 //! - **what is committed**, from a coordinator: a member asks only a coordinator that has confirmed

@@ -360,6 +360,10 @@ impl Consumer {
             return self.redirected(now, index, answer);
         }
         slot.failures = 0;
+        slot.end = match reading.isolation {
+            Isolation::ReadUncommitted => answer.high_watermark,
+            Isolation::ReadCommitted => answer.last_stable_offset,
+        };
         if let Some((offset, _)) = asked.parted {
             if answer.high_watermark > offset {
                 slot.go_back(self.setup.config.auto_offset_reset, out);
@@ -369,10 +373,6 @@ impl Consumer {
             }
         }
         slot.buffer.fill(asked.fetch_offset(), answer.records.chunks(), &answer.aborted, reading);
-        slot.end = match reading.isolation {
-            Isolation::ReadUncommitted => answer.high_watermark,
-            Isolation::ReadCommitted => answer.last_stable_offset,
-        };
         if let Some(reached) = slot.buffer.skip_hidden() {
             slot.reached(reached);
         }
@@ -447,10 +447,8 @@ impl Consumer {
         if answer.end_offset == Offset::NONE || answer.leader_epoch == LeaderEpoch::NONE {
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
-        // A leader gives its own epoch with the end of its log, though it may never write a record.
-        // So an older epoch that ends just at the position is no sign of a truncation.
-        let is_older = answer.leader_epoch < position.epoch && answer.end_offset > position.offset;
-        let parted = (is_older || answer.end_offset < position.offset)
+        let lacks_epoch = position.is_seen && answer.leader_epoch < position.epoch;
+        let parted = (lacks_epoch || answer.end_offset < position.offset)
             .then_some((answer.end_offset.min(position.offset), answer.leader_epoch));
         slot.state = State::At(Position { validated: asked.validated, parted, ..position });
         // Only a leader of a later epoch can lack what was read, and yet be wrong.

@@ -325,8 +325,8 @@ impl Consumer {
     /// Adds leader epochs to positions that have none, before a producer commits them
     /// ([`Op::SendOffsets`]). [`Op::Commit`] does so by itself.
     ///
-    /// A position beyond all that was read gets none: an epoch that ends before it would look to
-    /// the next reader like a truncation.
+    /// An offset beyond all that the consumer knows an epoch of gets none: an epoch that ends
+    /// before it would look to the next reader like a truncation.
     pub fn add_epochs(&self, positions: &mut [op::Position]) {
         for position in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
             let partition = (position.topic.clone(), position.partition);

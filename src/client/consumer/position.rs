@@ -49,6 +49,9 @@ pub(crate) struct Position {
     pub offset: Offset,
     /// The leader epoch of the record before the position, if known.
     pub epoch: LeaderEpoch,
+    /// This consumer has seen that record. Otherwise the epoch may be that of a leader which named
+    /// the end of its log, and never wrote a record.
+    pub is_seen: bool,
     /// The position was checked against the log of the leader of this epoch.
     pub validated: LeaderEpoch,
     /// That leader's log differs from what was read: where to go back to, and the epoch there. It
@@ -71,7 +74,7 @@ pub(crate) enum Question {
 impl Position {
     pub fn at(offset: Offset) -> Self {
         let (epoch, validated) = (LeaderEpoch::NONE, LeaderEpoch::NONE);
-        Position { offset, epoch, validated, parted: None, topic: TopicId::ZERO }
+        Position { offset, epoch, is_seen: false, validated, parted: None, topic: TopicId::ZERO }
     }
 
     /// Where to fetch.
@@ -163,7 +166,7 @@ impl Slot {
         assert!(position.offset < reached.offset, "a consumer moves forward");
         position.offset = reached.offset;
         if reached.epoch != LeaderEpoch::NONE {
-            position.epoch = reached.epoch;
+            (position.epoch, position.is_seen) = (reached.epoch, true);
         }
     }
 

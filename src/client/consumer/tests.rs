@@ -244,23 +244,29 @@ fn a_leader_that_was_replaced_unawares_sends_nobody_back() {
 }
 
 #[test]
-fn a_leader_without_records_of_the_position_s_epoch_has_truncated_nothing() {
-    let config = ConsumerConfig { auto_offset_reset: OffsetReset::None, ..earliest_first() };
-    let mut script = consumer_with(config, Defects::NONE, &[(1, 3)]);
-    script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Latest });
-    let asked = script.asked();
-    script.answer(&asked, listed(10, 3));
-    let fetch = script.asked();
-    script.metadata = metadata(&[(2, 4)]);
-    script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
-    script.pass(secs(1));
-    let asked = script.asked();
-    script.answer(&asked, epoch_end(1, 10));
-    let fetch = script.asked();
-    script.answer(&fetch, committed_upto(11, vec![batch(10, 4, &["a"])]));
-    script.take_returned();
-    poll(5, &mut script, 9);
-    assert_eq!(polled(&mut script), [(10, "a".into())]);
+fn a_log_without_the_position_s_epoch_was_truncated_only_if_a_record_of_it_was_read() {
+    for (has_read, end) in [(false, 10), (false, 12), (true, 10), (true, 12)] {
+        let config = ConsumerConfig { auto_offset_reset: OffsetReset::None, ..earliest_first() };
+        let mut script = consumer_with(config, Defects::NONE, &[(1, 3)]);
+        script.call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Latest });
+        let asked = script.asked();
+        script.answer(&asked, listed(if has_read { 9 } else { 10 }, 3));
+        if has_read {
+            let fetch = script.asked();
+            script.answer(&fetch, committed_upto(10, vec![batch(9, 3, &["lost"])]));
+            poll(4, &mut script, 9);
+        }
+        let fetch = script.asked();
+        script.metadata = metadata(&[(2, 4)]);
+        script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
+        script.pass(secs(1));
+        let asked = script.asked();
+        script.answer(&asked, epoch_end(1, end));
+        let fetch = script.asked();
+        script.answer(&fetch, committed_upto(13, vec![]));
+        let failure = script.machine.slots[0].failure();
+        assert_eq!(failure, has_read.then_some(ErrorCode::OffsetOutOfRange), "{end}");
+    }
 }
 
 #[test]

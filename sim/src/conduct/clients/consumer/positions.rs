@@ -1,8 +1,6 @@
 //! A consumer fetches from where its last answer, its group, a seek or `auto.offset.reset` has put
 //! it, and checks that position with each new leader (KIP-320).
 
-use std::cmp::Ordering;
-
 use std::collections::BTreeSet;
 
 use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
@@ -209,11 +207,8 @@ impl Reading {
         by: &ConsumerConfig,
     ) -> ErrorCode {
         let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
-        let fork = match it.end_offset.cmp(&at.offset) {
-            Ordering::Less => Some((it.end_offset, it.leader_epoch)),
-            Ordering::Greater if it.leader_epoch < at.epoch => Some((at.offset, it.leader_epoch)),
-            Ordering::Greater | Ordering::Equal => None,
-        };
+        let differs = it.end_offset < at.offset || (at.has_read && it.leader_epoch < at.epoch);
+        let fork = differs.then_some((at.offset.min(it.end_offset), it.leader_epoch));
         self.place = Place::At(At { checked, fork, ..at });
         self.retry = Retry::default();
         if it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE {

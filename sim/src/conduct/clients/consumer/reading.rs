@@ -53,6 +53,8 @@ pub struct At {
     pub offset: Offset,
     /// Of the record before.
     pub epoch: LeaderEpoch,
+    /// It has that epoch from the record, and not by hearsay.
+    pub has_read: bool,
     /// The leader of this epoch has that record (KIP-320).
     pub checked: LeaderEpoch,
     /// Where that leader says that its log goes another way, and its epoch before there. It has not
@@ -72,7 +74,7 @@ pub enum Piece {
 
 impl Place {
     pub fn at(offset: Offset, epoch: LeaderEpoch, checked: LeaderEpoch) -> Self {
-        Place::At(At { offset, epoch, checked, fork: None, topic: TopicId::ZERO })
+        Place::At(At { offset, epoch, has_read: false, checked, fork: None, topic: TopicId::ZERO })
     }
 
     pub fn reset(config: &ConsumerConfig) -> Self {
@@ -185,6 +187,7 @@ impl Reading {
     fn reaches(&mut self, offset: Offset, epoch: LeaderEpoch) {
         if let Place::At(at) = &mut self.place {
             at.offset = offset;
+            at.has_read |= epoch != LeaderEpoch::NONE;
             at.epoch = if epoch == LeaderEpoch::NONE { at.epoch } else { epoch };
         }
     }
