@@ -10,6 +10,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::data::{Directory, seedlog};
+#[cfg(target_os = "linux")]
+use crate::services::signal;
 use crate::storm::{chosen, kill};
 use crate::support::{BRISK, Talker, free_ports};
 
@@ -193,6 +195,33 @@ fn a_broker_keeps_its_records_from_a_controller_that_does_not_know_them() {
     let _running = start();
     let found = consumed(&nodes.bootstrap(), 3).into_values().flatten().count();
     assert_eq!(found, 3);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_broker_whose_id_another_has_taken_meanwhile_stops_and_says_so() {
+    let nodes = Nodes::of(2, "twins");
+    let _controller = nodes.controller(BRISK);
+    let said = nodes.data.0.join("said");
+    let mut first = nodes.command("broker", 0, BRISK);
+    let mut first = Talker::start(first.stderr(File::create(&said).expect("the room is ours")));
+    nodes.serves(0, &mut first);
+    let id = first.process.id().to_string();
+    signal("-STOP", &id);
+    let mut twin = seedlog();
+    twin.args(["broker", "--id", "1", "--voters", &format!("3@{}", nodes.at(2))]);
+    twin.args(["--listen", &nodes.at(1), "--data"]).arg(nodes.data.0.join("twin"));
+    twin.args(BRISK.iter().flat_map(|setting| ["--set", setting]));
+    let mut twin = Talker::start(twin.stderr(Stdio::null()));
+    nodes.serves(1, &mut twin);
+    signal("-CONT", &id);
+    let patience = Instant::now() + Duration::from_secs(30);
+    while first.process.try_wait().expect("it is ours").is_none() {
+        assert!(Instant::now() < patience, "it stops");
+        thread::sleep(Duration::from_millis(50));
+    }
+    let said = fs::read_to_string(said).expect("text");
+    assert!(said.contains("another process has registered with its node.id"), "{said}");
 }
 
 #[test]

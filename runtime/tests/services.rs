@@ -56,7 +56,7 @@ fn replace(cluster: &Talker, service: &str, port: u16, with: &str) {
     }
 }
 
-fn signal(signal: &str, process: &str) {
+pub fn signal(signal: &str, process: &str) {
     assert!(Command::new("kill").args([signal, process]).status().expect("it runs").success());
 }
 
