@@ -296,6 +296,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_applications", 9_016_481),
         // A member seeks beyond the epoch that it has last read in, and commits there.
         ("swarm_clients", 9_516_246),
+        // Late heartbeats make a member leave and join, and it commits in the epoch that it had.
+        ("swarm_applications", 10_008_607),
         // A reassignment removes one of the two copies, and the other one's disk fails.
         ("swarm_replicas", 1_802_290),
         // A leader that does not know a producer is removed before what it took is committed.

@@ -244,7 +244,12 @@ impl ConsumerGroup {
             since.is_some_and(|since| *since <= by.generation)
         };
         let late = by.generation < current.epoch && partitions().iter().all(has);
-        if by.generation == current.epoch || late { Ok(()) } else { Err(member.stale()) }
+        // KIP-1263: until the next assignment, a member that was removed and has joined again has
+        // its old epoch and nothing else. It may still work on what it had in that epoch, so a
+        // transaction would do a second time what the new owner does.
+        let may_be_back = current.epoch < self.epoch && current.held().next().is_none();
+        let is_current = by.generation == current.epoch && !(transactional && may_be_back);
+        if is_current || late { Ok(()) } else { Err(member.stale()) }
     }
 
     /// Checks that this is a member, and in this epoch.

@@ -77,7 +77,7 @@ impl Model<'_> {
         }
         require(self.exists(), ErrorCode::GroupIdNotFound)?;
         if let Some(group) = &self.consumer {
-            return self.owns(group, by, partitions);
+            return self.owns(group, by, partitions, in_transaction);
         }
         self.identify(&by.member, by.instance.as_ref())?;
         require(by.generation == self.classic.generation, ErrorCode::IllegalGeneration)?;
@@ -91,6 +91,7 @@ impl Model<'_> {
         group: &ConsumerGroup,
         by: &Committer,
         partitions: &[CommittedPartition],
+        in_transaction: bool,
     ) -> Result<(), ErrorCode> {
         let member = group.members.get(&by.member).ok_or(ErrorCode::UnknownMemberId)?;
         let now = &member.current;
@@ -102,7 +103,10 @@ impl Model<'_> {
             held.any(|(it, since)| *it == (topic, asked.partition) && *since <= by.generation)
         };
         let is_late = by.generation < now.epoch && partitions.iter().all(has_had);
-        require(by.generation == now.epoch || is_late, stale(member))
+        // With empty hands and behind its group, it may have had this epoch in a life before.
+        let is_empty = now.assigned.is_empty() && now.revoking.is_empty();
+        let is_suspect = in_transaction && is_empty && now.epoch < group.epoch;
+        require((by.generation == now.epoch && !is_suspect) || is_late, stale(member))
     }
 
     pub(super) fn offset_commit(&mut self, asked: &OffsetCommitRequest) -> Verdict {

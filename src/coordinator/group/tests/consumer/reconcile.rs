@@ -157,6 +157,18 @@ fn a_target_stands_for_a_while_whatever_members_want() {
 }
 
 #[test]
+fn a_member_that_is_back_in_its_old_epoch_commits_no_transaction() {
+    let mut rig = Rig::new();
+    rig.config.group_consumer_assignment_interval = Duration::from_secs(1);
+    let stages = |rig: &mut Rig| error(&rig.settle(stage(member(&"a".into(), 1), 9)));
+    beat(&mut rig, joins("a"));
+    assert_eq!(stages(&mut rig), ErrorCode::None);
+    beat(&mut rig, quiet("a", -1));
+    assert_eq!(told(&beat(&mut rig, joins("a"))), (1, Some(alloc::vec![])));
+    assert_eq!(stages(&mut rig), ErrorCode::IllegalGeneration);
+}
+
+#[test]
 fn the_next_coordinator_comes_to_the_same_group() {
     let mut rig = two();
     beat(&mut rig, joins("c"));
