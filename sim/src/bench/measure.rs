@@ -36,7 +36,7 @@ impl Measure {
     #[expect(clippy::float_arithmetic, reason = "rates are for people")]
     pub(super) fn of(workload: &str, run: impl FnOnce() -> u64) -> Self {
         forget_peak();
-        let (wall, cpu) = (std::time::Instant::now(), cpu_seconds());
+        let (cpu, wall) = (cpu_seconds(), std::time::Instant::now());
         let events = run();
         let (wall_s, cpu_s) = (wall.elapsed().as_secs_f64(), cpu_seconds() - cpu);
         let cpu_s = if cpu_s > 0.0 { cpu_s } else { wall_s };
@@ -125,6 +125,9 @@ fn float(count: u64) -> f64 {
 /// Processor time of all threads so far; 0 where the system does not tell.
 #[expect(clippy::float_arithmetic, reason = "rates are for people")]
 fn cpu_seconds() -> f64 {
+    // Linux books the time of a running thread only at a tick, or when it schedules. A tick may be
+    // a tenth of a short workload.
+    std::thread::yield_now();
     let nanos = || {
         let tasks = std::fs::read_dir("/proc/self/task").ok()?;
         let of = |task: std::fs::DirEntry| {
