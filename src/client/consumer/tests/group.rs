@@ -486,10 +486,13 @@ fn an_offset_is_committed_with_the_newest_epoch_that_was_read() {
     poll(5, &mut script, 9);
     script.take_returned();
     assert_eq!(epochs_for(&script, [6, 7]), [3, 3]);
-    script.call(6, Op::Commit(Some(vec![bare(6)])));
-    let asked = asked_of(&mut script, is_commit);
-    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
-    assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(3));
+    for (given, sent) in [(LeaderEpoch::NONE, 3), (LeaderEpoch(2), 2)] {
+        let mut script = script.clone();
+        script.call(6, Op::Commit(Some(vec![Position { leader_epoch: given, ..bare(6) }])));
+        let asked = asked_of(&mut script, is_commit);
+        let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+        assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(sent));
+    }
 }
 
 /// An offset of partition 0, as an application names it.
