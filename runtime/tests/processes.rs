@@ -56,11 +56,18 @@ impl Nodes {
     }
 
     pub fn command(&self, kind: &str, index: u16, settings: &[&str]) -> Command {
-        let (id, listen) = ((index + 1).to_string(), self.at(index));
+        self.command_as(index + 1, kind, index, settings)
+    }
+
+    /// The same with any id: port and directory go by the index.
+    fn command_as(&self, id: u16, kind: &str, index: u16, settings: &[&str]) -> Command {
+        let (id, listen) = (id.to_string(), self.at(index));
         let mut command = seedlog();
         let voter = format!("{}@{}", self.brokers + 1, self.at(self.brokers));
         command.args([kind, "--id", &id, "--voters", &voter]);
-        command.args(["--listen", &listen, "--data"]).arg(self.data.0.join(&id));
+        command
+            .args(["--listen", &listen, "--data"])
+            .arg(self.data.0.join((index + 1).to_string()));
         command.args(settings.iter().flat_map(|setting| ["--set", setting]));
         command
     }
@@ -208,10 +215,7 @@ fn a_broker_whose_id_another_has_taken_meanwhile_stops_and_says_so() {
     nodes.serves(0, &mut first);
     let id = first.process.id().to_string();
     signal("-STOP", &id);
-    let mut twin = seedlog();
-    twin.args(["broker", "--id", "1", "--voters", &format!("3@{}", nodes.at(2))]);
-    twin.args(["--listen", &nodes.at(1), "--data"]).arg(nodes.data.0.join("twin"));
-    twin.args(BRISK.iter().flat_map(|setting| ["--set", setting]));
+    let mut twin = nodes.command_as(1, "broker", 1, BRISK);
     let mut twin = Talker::start(twin.stderr(Stdio::null()));
     nodes.serves(1, &mut twin);
     signal("-CONT", &id);
