@@ -12,7 +12,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup component add llvm-tools && .ci/tune
       - uses: actions/upload-artifact@v4
-        with: { name: sim, path: target/tuned/sim }
+        with: { name: sim, path: target/tuned/sim, retention-days: 7 }
   sweep:
     needs: build
     runs-on: ubuntu-latest
@@ -26,16 +26,18 @@ jobs:
       - uses: actions/download-artifact@v4
         with: { name: sim, path: bin }
       # With the number of the run, a night without a commit has new seeds too.
+      # The share of undecided runs is judged by the merge, over all seeds.
       - run: |
           chmod +x bin/sim
           bin/sim sweep scenarios/*.toml --zoo scenarios/zoo --set conduct=true \
-            --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 --undecided 5 \
+            --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 --undecided 100 \
             --shard ${{ matrix.part }}/${{ strategy.job-total }} --json > part-${{ matrix.part }}.jsonl
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
           name: part-${{ matrix.part }}
           path: part-*.jsonl
+          retention-days: 7
   merge:
     needs: sweep
     if: ${{ !cancelled() }}

@@ -22,8 +22,8 @@ spec:
             - sh
             - -c
             - >-
-              sim sweep scenarios/*.toml --zoo scenarios/zoo --fresh "$COMMIT" --seeds 0..200 --undecided 5
-              --shard auto/8 --jobs 2 --json > "/parts/part-$JOB_COMPLETION_INDEX.jsonl"
+              sim sweep scenarios/*.toml --zoo scenarios/zoo --fresh "$COMMIT" --seeds 0..200 --set conduct=true
+              --undecided 100 --shard auto/8 --jobs 2 --json > "/parts/part-$JOB_COMPLETION_INDEX.jsonl"
           resources:
             requests: { cpu: "2", memory: 512Mi }
           volumeMounts:

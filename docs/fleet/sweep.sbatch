@@ -5,4 +5,4 @@
 #SBATCH --output=part-%A-%a.jsonl
 #SBATCH --error=part-%A-%a.log
 exec sim sweep scenarios/*.toml --zoo scenarios/zoo --fresh "$1" --seeds "$2" \
-    --undecided 5 --shard auto --jobs "${SLURM_CPUS_PER_TASK:-1}" --json
+    --set conduct=true --undecided 100 --shard auto --jobs "${SLURM_CPUS_PER_TASK:-1}" --json
