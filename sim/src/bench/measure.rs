@@ -124,6 +124,7 @@ fn float(count: u64) -> f64 {
 
 /// Processor time of all threads so far; 0 where the system does not tell.
 #[expect(clippy::float_arithmetic, reason = "rates are for people")]
+#[expect(clippy::disallowed_methods, reason = "it measures real time")]
 fn cpu_seconds() -> f64 {
     // Linux books the time of a running thread only at a tick, or when it schedules. A tick may be
     // a tenth of a short workload.
