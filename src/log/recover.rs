@@ -246,12 +246,13 @@ impl Log {
             return;
         }
         let mut starts: BTreeMap<LeaderEpoch, Offset> = BTreeMap::new();
-        let mut last = LeaderEpoch::NONE;
+        let (mut last, mut fall) = (LeaderEpoch::NONE, None);
         for batch in self.index.iter() {
             // A log keeps its last batch when all records are deleted. After an unclean election
             // the batches behind that one may be of an earlier epoch.
             if batch.epoch < last {
                 starts.clear();
+                fall = Some((batch.epoch, batch.base));
             }
             if batch.epoch != last {
                 starts.entry(batch.epoch).or_insert(batch.base);
@@ -259,7 +260,9 @@ impl Log {
             }
         }
         for entry in saved.iter().flat_map(Epochs::entries) {
-            if self.agrees(entry.epoch, entry.offset) {
+            // An old checkpoint may still have the epoch of that deleted batch.
+            let is_gone = fall.is_some_and(|(to, at)| entry.epoch > to && entry.offset <= at);
+            if !is_gone && self.agrees(entry.epoch, entry.offset) {
                 let start = starts.entry(entry.epoch).or_insert(entry.offset);
                 *start = (*start).min(entry.offset);
             }
