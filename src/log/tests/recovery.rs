@@ -363,20 +363,6 @@ fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
     let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = new(config(&[]));
     log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
-    log.trim(Offset(1), &mut out);
-    log.truncate(Offset(1), &mut out);
-    let older = stamp(&data(1, 5), Offset(1), LeaderEpoch(0));
-    log.append_as_follower(now(0), &[older], &mut out).unwrap();
-    disk.apply(&mut out);
-    assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 2));
-}
-
-/// Found by `swarm` with seed 12509837 and the rules of conduct.
-#[test]
-fn an_old_checkpoint_does_not_give_a_batch_the_epoch_of_a_deleted_one() {
-    let (mut disk, mut out) = (Disk::default(), Effects::new());
-    let mut log = new(config(&[]));
-    log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
     let is_epochs = |(key, _): &(FileKey, _)| matches!(key, FileKey::LeaderEpochs(_));
     disk.apply(&mut out);
     let old = disk.files.iter().find(|file| is_epochs(file)).unwrap().clone();
@@ -385,6 +371,8 @@ fn an_old_checkpoint_does_not_give_a_batch_the_epoch_of_a_deleted_one() {
     let older = stamp(&data(1, 5), Offset(1), LeaderEpoch(0));
     log.append_as_follower(now(0), &[older], &mut out).unwrap();
     disk.apply(&mut out);
+    assert_eq!(disk.recover(config(&[]), &mut Effects::new()).end_point(), point(0, 2));
+    // Nor with a checkpoint that still has its epoch (`swarm`, seed 12509837, with conduct).
     *disk.files.iter_mut().find(|file| is_epochs(file)).unwrap() = old;
     assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 2));
 }
