@@ -338,3 +338,15 @@ fn what_the_present_swarms_have_found_stays_mended() {
         seedlog_sim::check(file.as_str(), seed..seed + 1);
     }
 }
+
+/// With these seeds the crash takes the saved log start.
+#[test]
+fn a_log_whose_deletion_was_undone_can_be_copied() {
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/directed/undone_deletion.toml");
+    let scenario = Scenario::load(Path::new(file), &["conduct=true".to_owned()]);
+    let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
+    for seed in [1, 4, 7] {
+        let report = execute(&scenario, seed);
+        assert_eq!(report.verdict, Verdict::Held, "{seed}: {}", report.why);
+    }
+}

@@ -1,8 +1,8 @@
 //! Recovery: restores a log from the bytes that a crash has left.
 //!
 //! The index, the leader epochs and the producer state are made from the batches, up to the first
-//! one that is cut or damaged. Checkpoint files only add what the batches no longer show. Each of
-//! them may be missing, old or damaged.
+//! one that is cut, damaged or out of order. Checkpoint files only add what the batches no longer
+//! show. Each of them may be missing, old or damaged.
 //!
 //! After a clean shutdown nothing is truncated, since the whole log was durable, and the broker
 //! still counts as having all its records. A batch that was damaged on the disk since then keeps
@@ -84,13 +84,13 @@ impl Log {
     ) -> Log {
         let mut log = Log::empty(id, Arc::clone(&survived.name), config);
         let start = files.file(FileKey::LogStart(id)).and_then(|file| file::decode_offset(file));
-        let start = start.unwrap_or_default();
+        log.start = start.unwrap_or_default();
         if !log.scan(survived, clean_end(survived, files)) {
             out.push(Effect::Truncate { log: id, to: log.end });
             out.note(Event::Sometimes(Mark::TornTailCut));
         }
         let first = log.index.iter().next().map(|batch| batch.base);
-        let start = start.max(first.unwrap_or_default());
+        let start = log.start.max(first.unwrap_or_default());
         if log.index.is_empty() {
             (log.end, log.active) = (start, Segment::empty(start, 0));
         }
@@ -164,6 +164,9 @@ impl Log {
     /// Indexes the batches up to the first bad one at or after `clean_end`. True if there was none.
     fn scan(&mut self, survived: &SurvivedLog, clean_end: Offset) -> bool {
         for (header, batch) in known(&survived.headers) {
+            if self.falls_to(&header, clean_end) {
+                return false;
+            }
             self.found(&header, batch, header.size());
         }
         let next = survived.chunks.iter().skip(1).map(|chunk| &chunk[..]).chain([&[][..]]);
@@ -171,7 +174,8 @@ impl Log {
             let mut rest = &chunk[..];
             while !rest.is_empty() {
                 let header = self.scan_batch(rest, next).ok();
-                let Some(header) = header.or_else(|| self.rotten(rest, clean_end)) else {
+                let header = header.or_else(|| self.rotten(rest, clean_end));
+                let Some(header) = header.filter(|it| !self.falls_to(it, clean_end)) else {
                     return false;
                 };
                 let size = header.size().min(rest.len());
@@ -184,6 +188,15 @@ impl Log {
             self.end = self.end.max(clean_end);
         }
         true
+    }
+
+    /// Whether a batch has an earlier epoch than the record before it: no follower would copy that.
+    /// Either a crash has undone that record's deletion, or an epoch is damaged, which no CRC
+    /// covers. So the log ends here; to delete the record again might lose a committed one.
+    fn falls_to(&self, header: &BatchHeader, clean_end: Offset) -> bool {
+        let before = self.index.last().filter(|before| before.last >= self.start);
+        before.is_some_and(|before| before.epoch > header.leader_epoch)
+            && header.base_offset >= clean_end
     }
 
     /// Indexes a batch that takes so many bytes on the disk.

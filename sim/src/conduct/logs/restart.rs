@@ -212,10 +212,16 @@ pub fn open(
         let cuts = out.as_slice().iter().any(|it| matches!(it, Effect::Truncate { .. }));
         return expect(!cuts && log.end_offset() == old.end_offset(), "its end").map(|()| None);
     }
+    let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
+    // Epochs may fall behind a deleted batch, and not behind one whose deletion was lost.
+    let falls = |pair: &[Stored]| {
+        let (before, batch) = (&pair[0].header, &pair[1].header);
+        before.leader_epoch > batch.leader_epoch && Some(before.last_offset()) >= saved
+    };
+    let whole = model.batches[..whole].windows(2).position(falls).map_or(whole, |at| at + 1);
     let is_cut = model.batches.drain(whole..).len() > 0;
     let last = model.last().map(|it| it.last_offset().next());
     model.writes.extend(is_cut.then_some(Write::Truncate(last.unwrap_or_default())));
-    let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
     let start = saved.max(model.first().map(|it| it.base_offset)).unwrap_or_default();
     let last = if end == End::Shutdown { model.end } else { last.unwrap_or(start) };
     // Its batches give the epochs, but for those that begin in a gap or in a deleted batch.
