@@ -84,13 +84,16 @@ impl Log {
     ) -> Log {
         let mut log = Log::empty(id, Arc::clone(&survived.name), config);
         let start = files.file(FileKey::LogStart(id)).and_then(|file| file::decode_offset(file));
-        log.start = start.unwrap_or_default();
-        if !log.scan(survived, clean_end(survived, files)) {
+        let start = start.unwrap_or_default();
+        let clean_end = clean_end(survived, files);
+        let is_whole = log.scan(survived, clean_end);
+        let has_fallen = log.cut_before_fall(start, clean_end);
+        if !is_whole || has_fallen {
             out.push(Effect::Truncate { log: id, to: log.end });
             out.note(Event::Sometimes(Mark::TornTailCut));
         }
         let first = log.index.iter().next().map(|batch| batch.base);
-        let start = log.start.max(first.unwrap_or_default());
+        let start = start.max(first.unwrap_or_default());
         if log.index.is_empty() {
             (log.end, log.active) = (start, Segment::empty(start, 0));
         }
@@ -164,9 +167,6 @@ impl Log {
     /// Indexes the batches up to the first bad one at or after `clean_end`. True if there was none.
     fn scan(&mut self, survived: &SurvivedLog, clean_end: Offset) -> bool {
         for (header, batch) in known(&survived.headers) {
-            if self.falls_to(&header, clean_end) {
-                return false;
-            }
             self.found(&header, batch, header.size());
         }
         let next = survived.chunks.iter().skip(1).map(|chunk| &chunk[..]).chain([&[][..]]);
@@ -174,8 +174,7 @@ impl Log {
             let mut rest = &chunk[..];
             while !rest.is_empty() {
                 let header = self.scan_batch(rest, next).ok();
-                let header = header.or_else(|| self.rotten(rest, clean_end));
-                let Some(header) = header.filter(|it| !self.falls_to(it, clean_end)) else {
+                let Some(header) = header.or_else(|| self.rotten(rest, clean_end)) else {
                     return false;
                 };
                 let size = header.size().min(rest.len());
@@ -190,13 +189,19 @@ impl Log {
         true
     }
 
-    /// Whether a batch has an earlier epoch than the record before it: no follower would copy that.
-    /// Either a crash has undone that record's deletion, or an epoch is damaged, which no CRC
-    /// covers. So the log ends here; to delete the record again might lose a committed one.
-    fn falls_to(&self, header: &BatchHeader, clean_end: Offset) -> bool {
-        let before = self.index.last().filter(|before| before.last >= self.start);
-        before.is_some_and(|before| before.epoch > header.leader_epoch)
-            && header.base_offset >= clean_end
+    /// Ends the index before two batches of which the second has the earlier epoch, unless the
+    /// first is deleted: no follower would copy them. True if there were such.
+    ///
+    /// A crash has undone the deletion of the first, or one of the epochs is damaged, which no CRC
+    /// covers. The batches do not show which, so neither stays, and no record before them goes.
+    fn cut_before_fall(&mut self, start: Offset, clean_end: Offset) -> bool {
+        let first = self.index.holding(start.max(clean_end));
+        let falls = |next: &usize| self.index.get(next - 1).epoch > self.index.get(*next).epoch;
+        let Some(next) = (first + 1..self.index.end()).find(falls) else { return false };
+        let number = next - 1;
+        let before = (number > self.index.first()).then(|| self.index.get(number - 1));
+        self.cut_index(number, before.map_or(Offset::ZERO, |batch| batch.last.next()));
+        true
     }
 
     /// Indexes a batch that takes so many bytes on the disk.

@@ -32,18 +32,11 @@ impl Log {
         let cut = if number < self.index.end() { self.index.get(number).base.min(to) } else { to };
         self.compaction = None;
         self.compacted = self.compacted.min(cut);
-        self.cut_segments(cut);
-        self.index.truncate(number);
-        if self.index.is_empty() {
-            // Positions count from the first batch.
-            self.history_mut().sealed = Paged::default();
-            self.active = Segment::empty(cut, 0);
-        }
+        self.cut_index(number, cut);
         if cut < self.start {
             self.start = cut;
             self.save_start(out);
         }
-        self.end = cut;
         self.rewind_flushes(cut);
         self.history_mut().aborted.truncate(cut);
         if self.history_mut().epochs.truncate(cut) {
@@ -60,6 +53,18 @@ impl Log {
         }
         out.push(Effect::Truncate { log: self.id, to: cut });
         cut
+    }
+
+    /// Drops the batches from number `number` on from memory, and ends at `cut`.
+    pub(super) fn cut_index(&mut self, number: usize, cut: Offset) {
+        self.cut_segments(cut);
+        self.index.truncate(number);
+        if self.index.is_empty() {
+            // Positions count from the first batch.
+            self.history_mut().sealed = Paged::default();
+            self.active = Segment::empty(cut, 0);
+        }
+        self.end = cut;
     }
 
     /// Where the last batch that lies wholly below `offset` ends; the log start at least.

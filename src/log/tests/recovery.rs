@@ -381,14 +381,16 @@ fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
 fn a_log_ends_before_an_earlier_epoch_if_a_deletion_was_undone() {
     let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = new(config(&[]));
+    log.append_as_leader(now(0), LeaderEpoch(0), &data(1, 5), &mut out).unwrap();
     log.append_as_leader(now(0), LeaderEpoch(2), &data(1, 5), &mut out).unwrap();
     disk.apply(&mut out);
-    let files = disk.files.clone();
-    log.trim(Offset(1), &mut out);
-    log.truncate(Offset(1), &mut out);
-    let older = stamp(&data(1, 5), Offset(1), LeaderEpoch(0));
+    let (files, first) = (disk.files.clone(), disk.batches[0].clone());
+    log.trim(Offset(2), &mut out);
+    log.truncate(Offset(2), &mut out);
+    let older = stamp(&data(1, 5), Offset(2), LeaderEpoch(0));
     log.append_as_follower(now(0), &[older], &mut out).unwrap();
     disk.apply(&mut out);
+    disk.batches.insert(0, first);
     let headers = disk.batches.iter().flat_map(|batch| essence(batch).unwrap()).copied().collect();
     let files = Survived { files, logs: vec![] };
     // A driver hands on the batches, or only their headers.
@@ -396,16 +398,19 @@ fn a_log_ends_before_an_earlier_epoch_if_a_deletion_was_undone() {
         let survived = SurvivedLog { log: ID, name: Arc::clone(log.name()), headers, chunks };
         let mut out = Effects::new();
         let log = Log::recover(ID, &survived, &files, config(&[]), now(0), &mut out);
-        assert_eq!((log.start_offset(), log.end_point()), (Offset(0), point(2, 1)));
+        assert_eq!((log.start_offset(), log.end_point()), (Offset(0), point(0, 1)));
         assert_eq!(out.as_slice()[0], Effect::Truncate { log: ID, to: Offset(1) });
     }
 }
 
 #[test]
-fn a_damaged_epoch_deletes_no_record_before_it() {
-    for (clean, end) in [(false, 4), (true, 8)] {
+fn a_crash_leaves_no_batch_with_a_damaged_epoch_among_others() {
+    for (clean, at, epoch, end) in
+        [(false, 2, 0, 2), (false, 2, 65_537, 4), (false, 0, 65_537, 0), (true, 2, 0, 8)]
+    {
         let (live, mut disk) = shut_down(clean);
-        disk.batches[2] = stamp(&disk.batches[2], Offset(4), LeaderEpoch(0));
+        let base = Offset(i64::try_from(at).unwrap() * 2);
+        disk.batches[at] = stamp(&disk.batches[at], base, LeaderEpoch(epoch));
         let log = disk.recover_partition(live.config().clone(), &mut Effects::new());
         assert_eq!((log.start_offset(), log.end_offset()), (Offset(0), Offset(end)));
     }

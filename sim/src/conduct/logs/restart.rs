@@ -218,7 +218,7 @@ pub fn open(
         let (before, batch) = (&pair[0].header, &pair[1].header);
         before.leader_epoch > batch.leader_epoch && Some(before.last_offset()) >= saved
     };
-    let whole = model.batches[..whole].windows(2).position(falls).map_or(whole, |at| at + 1);
+    let whole = model.batches[..whole].windows(2).position(falls).unwrap_or(whole);
     let is_cut = model.batches.drain(whole..).len() > 0;
     let last = model.last().map(|it| it.last_offset().next());
     model.writes.extend(is_cut.then_some(Write::Truncate(last.unwrap_or_default())));
