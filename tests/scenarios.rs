@@ -339,14 +339,20 @@ fn what_the_present_swarms_have_found_stays_mended() {
     }
 }
 
-/// With these seeds the crash takes the saved log start.
 #[test]
-fn a_log_whose_deletion_was_undone_can_be_copied() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/directed/undone_deletion.toml");
-    let scenario = Scenario::load(Path::new(file), &["conduct=true".to_owned()]);
-    let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
-    for seed in [1, 4, 7] {
-        let report = execute(&scenario, seed);
-        assert_eq!(report.verdict, Verdict::Held, "{seed}: {}", report.why);
+fn what_the_rules_of_conduct_have_objected_to_stays_mended() {
+    for (file, seeds) in [
+        // With these seeds the crash takes the saved log start.
+        ("tests/directed/undone_deletion.toml", &[1, 4, 7][..]),
+        // A transaction commits offsets with generation -2 for a group of KIP-848.
+        ("scenarios/swarm_strays.toml", &[14_501_562]),
+    ] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+        let scenario = Scenario::load(&path, &["conduct=true".to_owned()]);
+        let scenario = Arc::new(scenario.unwrap_or_else(|error| panic!("{error}")));
+        for &seed in seeds {
+            let report = execute(&scenario, seed);
+            assert_eq!(report.verdict, Verdict::Held, "{file} {seed}: {}", report.why);
+        }
     }
 }

@@ -71,7 +71,10 @@ impl Model<'_> {
         partitions: &[CommittedPartition],
         in_transaction: bool,
     ) -> Result<(), ErrorCode> {
-        let is_unnamed = by.generation < 0 && by.member.is_empty() && by.instance.is_none();
+        // As in Kafka, a classic group takes any negative generation for none, and others only -1.
+        let has_none =
+            if self.consumer.is_some() { by.generation == -1 } else { by.generation < 0 };
+        let is_unnamed = has_none && by.member.is_empty() && by.instance.is_none();
         if (by.generation < 0 && self.is_empty()) || (is_unnamed && in_transaction) {
             return Ok(());
         }
