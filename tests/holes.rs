@@ -8,9 +8,15 @@ use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 
-fn text(hole: Hole) -> String {
+/// The names of the scenarios, each with the hole that it shows.
+fn scenarios() -> impl Iterator<Item = (&'static str, Hole)> {
+    let named = Hole::ALL.iter().map(|hole| (hole.name(), *hole));
+    named.chain([("late-commit-of-transaction", Hole::LateCommit)])
+}
+
+fn text(name: &str) -> String {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/holes");
-    let path = format!("{folder}/{}.toml", hole.name());
+    let path = format!("{folder}/{name}.toml");
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
@@ -23,26 +29,26 @@ fn run(text: &str, overrides: &[String]) -> Report {
 #[test]
 fn each_hole_is_shown_by_its_scenario() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/holes");
-    assert_eq!(std::fs::read_dir(folder).map(Iterator::count).ok(), Some(Hole::ALL.len()));
-    for hole in Hole::ALL {
-        let text = text(*hole);
+    assert_eq!(std::fs::read_dir(folder).map(Iterator::count).ok(), Some(scenarios().count()));
+    for (name, hole) in scenarios() {
+        let text = text(name);
         let report = run(&text, &[]);
-        assert_eq!(report.verdict, Verdict::Violated, "{hole:?}: {}", report.why);
-        assert_eq!(report.holes.first().map(|(met, _)| *met), Some(*hole));
+        assert_eq!(report.verdict, Verdict::Violated, "{name}: {}", report.why);
+        assert_eq!(report.holes.first().map(|(met, _)| *met), Some(hole));
         let first = &report.findings[0].code;
-        assert!(text.contains(&format!("violates = [\"{first}\"]")), "{hole:?}: {first}");
+        assert!(text.contains(&format!("violates = [\"{first}\"]")), "{name}: {first}");
     }
 }
 
 #[test]
 fn where_nothing_is_to_break_a_hole_is_counted_and_no_violation() {
-    for hole in Hole::ALL {
-        let text = text(*hole);
+    for (name, hole) in scenarios() {
+        let text = text(name);
         let expects = |line: &&str| line.starts_with("violates");
         let text: Vec<&str> = text.lines().filter(|line| !expects(line)).collect();
         let report = run(&text.join("\n"), &[]);
-        assert_eq!(report.verdict, Verdict::Held, "{hole:?}: {:?}", report.findings.first());
-        assert_eq!(report.holes, [(*hole, 1)]);
+        assert_eq!(report.verdict, Verdict::Held, "{name}: {:?}", report.findings.first());
+        assert_eq!(report.holes, [(hole, 1)]);
         assert_eq!(report.json()["holes"][hole.name()], 1);
     }
 }
@@ -54,8 +60,16 @@ fn two_holes_are_closed_by_a_setting_each() {
         (Hole::RaisedMinimum, "broker.replica.commit.awaits.metadata.enable=true"),
         (Hole::ForgottenProducer, "broker.replica.fetch.producer.state.enable=true"),
     ] {
-        let report = run(&text(hole), &[setting.into(), "violates=[]".into()]);
+        let report = run(&text(hole.name()), &[setting.into(), "violates=[]".into()]);
         assert_eq!(report.verdict, Verdict::Held, "{hole:?}: {:?}", report.findings.first());
         assert_eq!(report.holes, []);
     }
+}
+
+#[test]
+fn an_epoch_for_each_transaction_keeps_late_offsets_out() {
+    let overrides = ["transaction.protocol=2".into(), "violates=[]".into()];
+    let report = run(&text("late-commit-of-transaction"), &overrides);
+    assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
+    assert_eq!(report.holes, []);
 }

@@ -326,6 +326,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_expiry", 7_008_430),
         // A paused leader hears late that a join was refused, and an older copy has got through.
         ("swarm_replicas", 1_722_971),
+        // Offsets of a producer from before KIP-890 come late, and join its next transaction.
+        ("swarm_applications", 16_005_127),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

@@ -50,7 +50,7 @@ impl Hole {
                 "a marker for a producer from before KIP-890 came late and ended its next transaction in one partition (KAFKA-19446)"
             }
             Hole::LateCommit => {
-                "a commit came after a later one of its member, and took a group back that is to process each record at most once"
+                "a commit came after a later one of its member, and took a group back that is to process each record at most once, or became a part of the next transaction of a producer from before KIP-890"
             }
             Hole::LateMember => {
                 "a heartbeat or a JoinGroup came after a later one of its member, and gave up a partition that the member held by then"

@@ -90,6 +90,7 @@ impl Checkers {
     pub fn client_effect(&mut self, reader: Option<u32>, effect: &Effect) {
         if let Effect::Send { request, .. } = effect {
             self.transactions.ends.sent(request);
+            self.offsets_sent(request);
         }
         let Effect::Note(event) = effect else { return };
         if let (Some(reader), Event::Reset(note)) = (reader, event) {

@@ -4,6 +4,7 @@
 mod epochs;
 mod generations;
 mod late;
+mod late_offsets;
 mod membership;
 mod offsets;
 mod requests;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use seedlog::event::{GroupNote, OffsetNote};
 use seedlog::ids::{LeaderEpoch, Offset, PartitionId, TopicName};
+use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::op::{Outcome, Position, Rebalance};
 use seedlog::record::BatchHeader;
@@ -23,8 +25,9 @@ use super::transaction::Closed;
 use super::{Checkers, Hole};
 use epochs::CoordinatorEpochs;
 use generations::Generations;
+use late_offsets::SentOffsets;
 use membership::Membership;
-use offsets::Offsets;
+use offsets::{Moved, Offsets};
 use requests::Requests;
 use resets::Resets;
 use set_back::SetBacks;
@@ -52,6 +55,7 @@ pub struct Groups {
     generations: Generations,
     resets: Resets,
     set_backs: SetBacks,
+    sent_offsets: SentOffsets,
 }
 
 impl Groups {
@@ -96,6 +100,11 @@ impl Checkers {
     /// A group promises to deliver at most once, which a late commit can break.
     pub fn watch_set_backs(&mut self, group: &Arc<str>) {
         self.groups.set_backs.watch(group);
+    }
+
+    /// A client sends a request, perhaps with the offsets of a transaction.
+    pub(super) fn offsets_sent(&mut self, request: &Request) {
+        self.groups.sent_offsets.sent(request, &self.image);
     }
 
     /// A member is gone: its process died, or its application has left the group.
@@ -173,15 +182,22 @@ impl Checkers {
             Some(closed) => {
                 let moved = offsets.closed(shard.partition, closed, event);
                 let Some(at) = closed.decided else { return };
-                for ((topic, partition), from, to) in moved {
+                for Moved { partition: (topic, partition), from, to, is_late } in moved {
                     let Some(id) = self.partition_id(&topic, partition) else { continue };
+                    if is_late && from != to && self.tally.holes.excuse(Hole::LateCommit) {
+                        // Its next reader does records again, or leaves some out.
+                        self.partitions.entry(id).and_modify(|input| input.excused = true);
+                        continue;
+                    }
                     let operation = (closed.producer, at);
                     self.cycles.read(operation, (id, from, to), &mut self.tally);
                 }
             }
             None if header.is_control() => {}
             None => {
-                for (key, from, to) in offsets.written(shard.partition, batch, header, event) {
+                let sent = &self.groups.sent_offsets;
+                for (key, from, to) in offsets.written(shard.partition, batch, header, sent, event)
+                {
                     if self.groups.set_backs.is_late(&key, from, to)
                         && self.tally.holes.excuse(Hole::LateCommit)
                     {

@@ -17,6 +17,7 @@ use super::super::transaction::Closed;
 use super::super::words;
 use super::Named;
 use super::epochs::ByEpoch;
+use super::late_offsets::SentOffsets;
 use crate::check::is_stray;
 
 /// Commits remembered of each partition of each group.
@@ -30,7 +31,25 @@ pub type Key = (Arc<str>, Named);
 pub struct Offsets {
     kept: IndexMap<Key, PartitionOffsets, FxBuildHasher>,
     /// By shard and producer: what open transactions are about to commit.
-    staged: BTreeMap<(i32, ProducerId), Vec<(Key, CommittedOffset)>>,
+    staged: BTreeMap<(i32, ProducerId), Vec<Staged>>,
+}
+
+#[derive(Clone, Debug)]
+struct Staged {
+    key: Key,
+    commit: CommittedOffset,
+    /// It was meant for an earlier transaction, and no other has followed it.
+    is_late: bool,
+}
+
+/// An offset that a transaction has committed.
+#[derive(Debug)]
+pub struct Moved {
+    pub partition: Named,
+    pub from: Offset,
+    pub to: Offset,
+    /// It was meant for an earlier transaction, and is the one that counts.
+    pub is_late: bool,
 }
 
 /// One partition's offsets.
@@ -178,6 +197,7 @@ impl Offsets {
         shard: i32,
         batch: &ShadowBatch,
         header: &BatchHeader,
+        sent: &SentOffsets,
         event: u64,
     ) -> Vec<(Key, Offset, Offset)> {
         let mut fallen = Vec::new();
@@ -187,11 +207,13 @@ impl Offsets {
             let commit = CommittedOffset { offset, at: record.offset };
             if header.is_transactional() {
                 let staged = self.staged.entry((shard, header.producer_id)).or_default();
-                staged.push((key, commit));
+                staged.iter_mut().filter(|it| it.key == key).for_each(|it| it.is_late = false);
+                let by = (header.producer_id, header.producer_epoch);
+                staged.push(Staged { is_late: sent.is_late(by, &key, offset), key, commit });
             } else {
                 if offset == Offset::NONE {
                     for staged in self.staged.values_mut() {
-                        staged.retain(|(other, _)| *other != key);
+                        staged.retain(|other| other.key != key);
                     }
                 }
                 let before = self.kept.get(&key).and_then(|kept| kept.now);
@@ -204,21 +226,15 @@ impl Offsets {
         fallen
     }
 
-    /// A marker ended a transaction on a shard. Returns the offsets that it moves, from where and
-    /// to where.
-    pub fn closed(
-        &mut self,
-        shard: i32,
-        closed: &Closed,
-        event: u64,
-    ) -> Vec<(Named, Offset, Offset)> {
+    /// A marker ended a transaction on a shard.
+    pub fn closed(&mut self, shard: i32, closed: &Closed, event: u64) -> Vec<Moved> {
         let staged = self.staged.remove(&(shard, closed.producer)).unwrap_or_default();
         let mut moved = Vec::new();
-        for (key, commit) in staged.into_iter().filter(|_| closed.commit) {
-            let named = key.1.clone();
+        for Staged { key, commit, is_late } in staged.into_iter().filter(|_| closed.commit) {
+            let partition = key.1.clone();
             let kept = self.kept.entry(key).or_default();
-            let before = kept.now.map_or(Offset::ZERO, |now| now.offset.max(Offset::ZERO));
-            moved.push((named, before, commit.offset));
+            let from = kept.now.map_or(Offset::ZERO, |now| now.offset.max(Offset::ZERO));
+            moved.push(Moved { partition, from, to: commit.offset, is_late });
             kept.apply(commit, event);
         }
         moved
@@ -302,8 +318,8 @@ impl Offsets {
             *key.0 == *group && key.1.0 == position.topic && key.1.1 == position.partition
         };
         let staged = self.staged.values().flatten();
-        let mut staged = staged.filter(|(key, _)| same(key));
-        if staged.any(|(_, commit)| commit.offset == position.offset) {
+        let mut staged = staged.filter(|it| same(&it.key));
+        if staged.any(|it| it.commit.offset == position.offset) {
             return true;
         }
         let key = (Arc::from(group), (position.topic.clone(), position.partition));

@@ -85,7 +85,7 @@ const fn is_fencing(error: ErrorCode) -> bool {
     )
 }
 
-fn topic_name(image: &Image, topic: &TopicRef) -> Option<TopicName> {
+pub(super) fn topic_name(image: &Image, topic: &TopicRef) -> Option<TopicName> {
     match topic {
         TopicRef::Name(name) => Some(name.clone()),
         TopicRef::Id(id) => Some(image.topics.get(id)?.name.clone()),

@@ -1,9 +1,10 @@
 //! Holes of Kafka's own are known by their exact steps: what is near and is none is a violation.
 
 use seedlog::event::TransactionState;
+use seedlog::message::commit::{CommittedPartition, Committer, TxnOffsetCommitRequest};
 use seedlog::message::transaction::{AddOffsetsToTxnRequest, EndTxnRequest};
 
-use super::cluster::{Cluster, PRODUCER};
+use super::cluster::{Cluster, OFFSETS, PRODUCER};
 use super::*;
 
 impl Script {
@@ -227,4 +228,70 @@ fn a_request_that_ends_the_next_transaction() {
     assert_eq!(ends(V1, false, false), [], "it is meant for this one");
     assert_eq!(ends(V1, true, true), [], "another request has ended it");
     assert_eq!(ends(V2, true, false), [], "each has an epoch of its own");
+}
+
+/// One transaction: the offset that its producer sends, those that the group's log gets, and
+/// whether it commits.
+type Offsets<'a> = (i64, &'a [i64], bool);
+
+fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Hole, u64)> {
+    let mut t = Cluster::new();
+    let send = |t: &mut Cluster, request: Request| {
+        let (conn, correlation, request) = (ConnId(1), CorrelationId(1), Arc::new(request));
+        t.checkers.client_effect(None, &Effect::Send { conn, correlation, request });
+    };
+    let (producer_id, producer_epoch) = (PRODUCER, ProducerEpoch(0));
+    for &(sent, written, commit) in transactions {
+        t.begin(0);
+        let partition = CommittedPartition {
+            topic: TopicRef::Name("orders".into()),
+            partition: 0,
+            offset: Offset(sent),
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: None,
+        };
+        let offsets = TxnOffsetCommitRequest {
+            transactional_id: "t".into(),
+            producer_id,
+            producer_epoch,
+            committer: Committer {
+                group: "g".into(),
+                member: "".into(),
+                instance: None,
+                generation: -1,
+            },
+            partitions: vec![partition],
+            version,
+        };
+        send(&mut t, Request::TxnOffsetCommit(offsets));
+        for offset in written {
+            t.offset(*offset, Some((PRODUCER, 0)));
+        }
+        let transactional_id = "t".into();
+        let end = EndTxnRequest { transactional_id, producer_id, producer_epoch, commit, version };
+        send(&mut t, Request::EndTxn(end));
+        t.decide(0, commit);
+        t.marker(OFFSETS, 0, commit);
+    }
+    t.holes()
+}
+
+#[test]
+fn offsets_that_join_a_later_transaction() {
+    use TransactionVersion::{V1, V2};
+    let (first, aborted): (Offsets, Offsets) = ((5, &[5], true), (9, &[9], false));
+    let hole = [(Hole::LateCommit, 1)];
+    assert_eq!(offsets(V1, &[first, (7, &[7, 5], true)]), hole, "they take the group back");
+    assert_eq!(offsets(V1, &[aborted, (7, &[7, 9], true)]), hole, "or past what was aborted");
+    assert_eq!(offsets(V2, &[first, (7, &[7, 5], true)]), [], "each has an epoch of its own");
+    for (before, next, why) in [
+        (first, (7, &[5, 7][..], true), "its own come last"),
+        (first, (7, &[7, 5], false), "it is aborted"),
+        (first, (7, &[7, 3], true), "nobody has sent that offset"),
+        (first, (5, &[5, 5], true), "they change nothing"),
+        (first, (3, &[3], true), "the application goes back itself"),
+        (aborted, (9, &[9], true), "it sends the same again"),
+    ] {
+        assert_eq!(offsets(V1, &[before, next]), [], "{why}");
+    }
 }
