@@ -100,6 +100,8 @@ struct WatchedApp {
     outputs: IndexMap<Output, OutputCount, FxBuildHasher>,
     /// A hole has taken its group back.
     is_set_back: bool,
+    /// A hole has taken its group past records that were not done.
+    is_set_forward: bool,
 }
 
 /// All applications that have a duty.
@@ -115,6 +117,7 @@ impl Duties {
             processed: BTreeSet::new(),
             outputs: IndexMap::default(),
             is_set_back: false,
+            is_set_forward: false,
         };
         Duties(duties.iter().map(watched).collect())
     }
@@ -156,6 +159,12 @@ impl Duties {
         }
     }
 
+    pub fn set_forward(&mut self, group: &str) {
+        for watched in self.0.iter_mut().filter(|each| *each.duty.group == *group) {
+            watched.is_set_forward = true;
+        }
+    }
+
     /// An application has noted something.
     pub fn noted(&mut self, event: &Event, tally: &mut Tally) {
         let Event::Application(note) = event else { return };
@@ -181,7 +190,8 @@ impl Duties {
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
         tally: &mut Tally,
     ) {
-        for watched in self.0.iter().filter(|each| judged.contains(&each.duty.promise)) {
+        let is_judged = |it: &&WatchedApp| judged.contains(&it.duty.promise) && !it.is_set_forward;
+        for watched in self.0.iter().filter(is_judged) {
             watched.ended(groups, &is_gone, tally);
         }
     }

@@ -73,6 +73,12 @@ impl Applications {
         self.invariants.lost(true);
     }
 
+    /// A hole has taken a group past records whose transaction was aborted.
+    pub fn set_forward(&mut self, group: &str) {
+        self.duties.set_forward(group);
+        self.invariants.lost(true);
+    }
+
     /// Whether the records of a topic are looked at.
     pub fn watches(&self, topic: &TopicName) -> bool {
         let owes = self.duties.watches(topic);

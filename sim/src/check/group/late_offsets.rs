@@ -28,16 +28,26 @@ struct SentOffset {
     by: (ProducerId, ProducerEpoch),
     key: Key,
     offset: Offset,
-    /// The producer has asked for the end of the transaction that it was meant for.
-    is_ended: bool,
+    transaction: Stage,
+}
+
+/// How far the producer is with the transaction that an offset was meant for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Open,
+    /// It has asked for the end.
+    Ended,
+    /// It has added a group to a later one.
+    Followed,
 }
 
 impl SentOffsets {
     /// A client sends a request.
     pub fn sent(&mut self, request: &Request, image: &Image) {
         if let Request::EndTxn(end) = request {
-            let own = self.0.iter_mut().filter(|it| it.by.0 == end.producer_id);
-            own.for_each(|it| it.is_ended = true);
+            self.advance(end.producer_id, Stage::Open, Stage::Ended);
+        } else if let Request::AddOffsetsToTxn(added) = request {
+            self.advance(added.producer_id, Stage::Ended, Stage::Followed);
         } else if let Request::TxnOffsetCommit(commit) = request
             && commit.version == TransactionVersion::V1
             && !is_stray(&commit.transactional_id)
@@ -46,16 +56,25 @@ impl SentOffsets {
             for asked in &commit.partitions {
                 let Some(topic) = topic_name(image, &asked.topic) else { continue };
                 let key = (Arc::clone(&commit.committer.group), (topic, asked.partition));
-                self.0.push_back(SentOffset { by, key, offset: asked.offset, is_ended: false });
+                self.0.push_back(SentOffset {
+                    by,
+                    key,
+                    offset: asked.offset,
+                    transaction: Stage::Open,
+                });
             }
             self.0.drain(..self.0.len().saturating_sub(REMEMBERED));
         }
     }
 
-    /// Whether an offset that the log commits now comes late. A producer commits a transaction only
-    /// once its offsets are in the committed log.
+    fn advance(&mut self, producer: ProducerId, from: Stage, to: Stage) {
+        let own = self.0.iter_mut().filter(|it| it.by.0 == producer && it.transaction == from);
+        own.for_each(|it| it.transaction = to);
+    }
+
+    /// Whether an offset that the log commits now was last sent for an earlier transaction.
     pub fn is_late(&self, by: (ProducerId, ProducerEpoch), key: &Key, offset: Offset) -> bool {
         let last = self.0.iter().rfind(|it| it.by == by && it.offset == offset && it.key == *key);
-        last.is_some_and(|it| it.is_ended)
+        last.is_some_and(|it| it.transaction == Stage::Followed)
     }
 }

@@ -27,7 +27,7 @@ use epochs::CoordinatorEpochs;
 use generations::Generations;
 use late_offsets::SentOffsets;
 use membership::Membership;
-use offsets::{Moved, Offsets};
+use offsets::Offsets;
 use requests::Requests;
 use resets::Resets;
 use set_back::SetBacks;
@@ -180,15 +180,17 @@ impl Checkers {
         let (offsets, event) = (&mut self.groups.offsets, self.tally.event());
         match closed {
             Some(closed) => {
-                let moved = offsets.closed(shard.partition, closed, event);
-                let Some(at) = closed.decided else { return };
-                for Moved { partition: (topic, partition), from, to, is_late } in moved {
-                    let Some(id) = self.partition_id(&topic, partition) else { continue };
-                    if is_late && from != to && self.tally.holes.excuse(Hole::LateCommit) {
-                        // Its next reader does records again, or leaves some out.
-                        self.partitions.entry(id).and_modify(|input| input.excused = true);
-                        continue;
+                let moves = offsets.closed(shard.partition, closed, event);
+                for ((group, _), (due, now)) in moves.late {
+                    if now < due && self.tally.holes.excuse(Hole::LateCommit) {
+                        self.applications.set_back(&group);
+                    } else if now > due && self.tally.holes.excuse(Hole::LateCommit) {
+                        self.applications.set_forward(&group);
                     }
+                }
+                let Some(at) = closed.decided else { return };
+                for ((topic, partition), from, to) in moves.own {
+                    let Some(id) = self.partition_id(&topic, partition) else { continue };
                     let operation = (closed.producer, at);
                     self.cycles.read(operation, (id, from, to), &mut self.tally);
                 }

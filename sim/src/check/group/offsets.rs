@@ -38,18 +38,17 @@ pub struct Offsets {
 struct Staged {
     key: Key,
     commit: CommittedOffset,
-    /// It was meant for an earlier transaction, and no other has followed it.
+    /// It was meant for an earlier transaction.
     is_late: bool,
 }
 
-/// An offset that a transaction has committed.
-#[derive(Debug)]
-pub struct Moved {
-    pub partition: Named,
-    pub from: Offset,
-    pub to: Offset,
-    /// It was meant for an earlier transaction, and is the one that counts.
-    pub is_late: bool,
+/// What the end of a transaction does to committed offsets.
+#[derive(Debug, Default)]
+pub struct Moves {
+    /// By the offsets that were sent for it: from where and to where.
+    pub own: Vec<(Named, Offset, Offset)>,
+    /// By late ones: where the group would be without them, and where it is.
+    pub late: BTreeMap<Key, (Offset, Offset)>,
 }
 
 /// One partition's offsets.
@@ -207,7 +206,6 @@ impl Offsets {
             let commit = CommittedOffset { offset, at: record.offset };
             if header.is_transactional() {
                 let staged = self.staged.entry((shard, header.producer_id)).or_default();
-                staged.iter_mut().filter(|it| it.key == key).for_each(|it| it.is_late = false);
                 let by = (header.producer_id, header.producer_epoch);
                 staged.push(Staged { is_late: sent.is_late(by, &key, offset), key, commit });
             } else {
@@ -227,17 +225,21 @@ impl Offsets {
     }
 
     /// A marker ended a transaction on a shard.
-    pub fn closed(&mut self, shard: i32, closed: &Closed, event: u64) -> Vec<Moved> {
+    pub fn closed(&mut self, shard: i32, closed: &Closed, event: u64) -> Moves {
         let staged = self.staged.remove(&(shard, closed.producer)).unwrap_or_default();
-        let mut moved = Vec::new();
+        let mut moves = Moves::default();
         for Staged { key, commit, is_late } in staged.into_iter().filter(|_| closed.commit) {
-            let partition = key.1.clone();
-            let kept = self.kept.entry(key).or_default();
-            let from = kept.now.map_or(Offset::ZERO, |now| now.offset.max(Offset::ZERO));
-            moved.push(Moved { partition, from, to: commit.offset, is_late });
+            let kept = self.kept.entry(key.clone()).or_default();
+            let before = kept.now.map_or(Offset::ZERO, |now| now.offset.max(Offset::ZERO));
             kept.apply(commit, event);
+            if is_late {
+                moves.late.entry(key).or_insert((before, before)).1 = commit.offset;
+            } else {
+                moves.late.remove(&key);
+                moves.own.push((key.1, before, commit.offset));
+            }
         }
-        moved
+        moves
     }
 
     /// G3, G6. A coordinator reports a committed offset: it has to be in the committed log, in

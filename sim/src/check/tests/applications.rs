@@ -24,7 +24,7 @@ fn pipeline_of(promise: Promise, function: Option<Function>) -> Cluster {
 }
 
 /// Records outside of transactions, of an application that repeats those of its input.
-fn plain(t: &mut Cluster, id: PartitionId, numbers: &[u64]) {
+pub fn plain(t: &mut Cluster, id: PartitionId, numbers: &[u64]) {
     let mut builder = Builder::new();
     for id in ids(numbers) {
         builder.append(Timestamp(1), Some(b"k"), Some(&id.to_value(16)));
@@ -190,7 +190,7 @@ fn a3_at_most_once_a_member_that_stood_still_sends_after_its_successor() {
     }
 }
 
-fn duty(promise: Promise, makes: Option<Makes>) -> Cluster {
+pub fn duty(promise: Promise, makes: Option<Makes>) -> Cluster {
     Cluster::with(|settings| {
         settings.duties = vec![Duty {
             inputs: vec!["orders".into()],
@@ -217,7 +217,7 @@ fn same() -> Option<Makes> {
     }))
 }
 
-fn processed(t: &mut Cluster, offset: i64) {
+pub fn processed(t: &mut Cluster, offset: i64) {
     let note = ApplicationNote::Processed {
         group: "g".into(),
         topic: "orders".into(),

@@ -4,6 +4,7 @@ use seedlog::event::TransactionState;
 use seedlog::message::commit::{CommittedPartition, Committer, TxnOffsetCommitRequest};
 use seedlog::message::transaction::{AddOffsetsToTxnRequest, EndTxnRequest};
 
+use super::applications::{duty, plain, processed};
 use super::cluster::{Cluster, OFFSETS, PRODUCER};
 use super::*;
 
@@ -234,8 +235,7 @@ fn a_request_that_ends_the_next_transaction() {
 /// whether it commits.
 type Offsets<'a> = (i64, &'a [i64], bool);
 
-fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Hole, u64)> {
-    let mut t = Cluster::new();
+fn commit_offsets(t: &mut Cluster, version: TransactionVersion, transactions: &[Offsets<'_>]) {
     let send = |t: &mut Cluster, request: Request| {
         let (conn, correlation, request) = (ConnId(1), CorrelationId(1), Arc::new(request));
         t.checkers.client_effect(None, &Effect::Send { conn, correlation, request });
@@ -243,6 +243,9 @@ fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Ho
     let (producer_id, producer_epoch) = (PRODUCER, ProducerEpoch(0));
     for &(sent, written, commit) in transactions {
         t.begin(0);
+        let (transactional_id, group) = ("t".into(), "g".into());
+        let added = AddOffsetsToTxnRequest { transactional_id, producer_id, producer_epoch, group };
+        send(t, Request::AddOffsetsToTxn(added));
         let partition = CommittedPartition {
             topic: TopicRef::Name("orders".into()),
             partition: 0,
@@ -263,16 +266,21 @@ fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Ho
             partitions: vec![partition],
             version,
         };
-        send(&mut t, Request::TxnOffsetCommit(offsets));
+        send(t, Request::TxnOffsetCommit(offsets));
         for offset in written {
             t.offset(*offset, Some((PRODUCER, 0)));
         }
         let transactional_id = "t".into();
         let end = EndTxnRequest { transactional_id, producer_id, producer_epoch, commit, version };
-        send(&mut t, Request::EndTxn(end));
+        send(t, Request::EndTxn(end));
         t.decide(0, commit);
         t.marker(OFFSETS, 0, commit);
     }
+}
+
+fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Hole, u64)> {
+    let mut t = Cluster::new();
+    commit_offsets(&mut t, version, transactions);
     t.holes()
 }
 
@@ -282,6 +290,7 @@ fn offsets_that_join_a_later_transaction() {
     let (first, aborted): (Offsets, Offsets) = ((5, &[5], true), (9, &[9], false));
     let hole = [(Hole::LateCommit, 1)];
     assert_eq!(offsets(V1, &[first, (7, &[7, 5], true)]), hole, "they take the group back");
+    assert_eq!(offsets(V1, &[first, (7, &[7, 5, 5], true)]), hole, "also in two copies");
     assert_eq!(offsets(V1, &[aborted, (7, &[7, 9], true)]), hole, "or past what was aborted");
     assert_eq!(offsets(V2, &[first, (7, &[7, 5], true)]), [], "each has an epoch of its own");
     for (before, next, why) in [
@@ -293,5 +302,22 @@ fn offsets_that_join_a_later_transaction() {
         (aborted, (9, &[9], true), "it sends the same again"),
     ] {
         assert_eq!(offsets(V1, &[before, next]), [], "{why}");
+    }
+}
+
+#[test]
+fn late_offsets_excuse_records_that_are_left_out_only_if_they_take_the_group_forward() {
+    for (transactions, broken) in [
+        ([(2, &[2][..], false), (1, &[1, 2], true)], &[][..]),
+        ([(2, &[2], true), (3, &[3, 2], true)], &["A1"]),
+    ] {
+        let mut t = duty(Promise::ExactlyOnce, None);
+        plain(&mut t, P0, &[1, 2, 3]);
+        processed(&mut t, 0);
+        commit_offsets(&mut t, TransactionVersion::V1, &transactions);
+        t.checkers.ended();
+        assert_eq!(t.holes(), [(Hole::LateCommit, 1)]);
+        assert_eq!(t.codes(), broken);
+        assert!(!t.checkers.has_lost_records(P0), "its log is judged as before");
     }
 }
