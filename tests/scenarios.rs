@@ -348,6 +348,8 @@ fn what_the_rules_of_conduct_have_objected_to_stays_mended() {
         ("tests/directed/undone_deletion.toml", &[1, 4, 7][..]),
         // A transaction commits offsets with generation -2 for a group of KIP-848.
         ("scenarios/swarm_strays.toml", &[14_501_562]),
+        // A paused application goes on from another's commit, and commits that again for a claim.
+        ("scenarios/swarm_store.toml", &[20_000_334]),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
         let scenario = Scenario::load(&path, &["conduct=true".to_owned()]);

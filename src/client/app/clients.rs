@@ -11,6 +11,7 @@ use crate::client::admin::{Admin, AdminSetup};
 use crate::client::app::AppSetup;
 use crate::client::app::engine::{Ask, Purpose};
 use crate::client::app::restore::{ask_for_ends, note};
+use crate::client::app::sought::Sought;
 use crate::client::app::store_client::StoreClient;
 use crate::client::app::written::Written;
 use crate::client::consumer::{Consumer, ConsumerSetup, GroupSetup};
@@ -47,6 +48,7 @@ pub(super) struct Clients {
     asked: BTreeMap<CallId, Asked>,
     /// The producer's connections, open or being opened.
     producer_conns: Vec<ConnId>,
+    sought: Sought,
 }
 
 #[derive(Clone, Debug)]
@@ -97,6 +99,7 @@ impl Clients {
             next_call: 0,
             asked: BTreeMap::new(),
             producer_conns: Vec::new(),
+            sought: Sought::default(),
         }
     }
 
@@ -133,7 +136,10 @@ impl Clients {
     /// The input for a client, whose outcome is waited for from now on.
     fn call(&mut self, asked: Asked, mut op: Op) -> Input {
         if let Op::SendOffsets { positions, .. } = &mut op {
-            self.add_epochs(positions);
+            self.add_input_epochs(positions);
+            self.add_changelog_epochs(positions);
+        } else if let Op::Commit(Some(positions)) = &mut op {
+            self.add_input_epochs(positions);
         }
         self.next_call += 1;
         let call = CallId(self.next_call);
@@ -197,9 +203,14 @@ impl Clients {
     }
 
     /// Adds leader epochs to positions that are about to be committed, so that the next owner
-    /// ignores older leaders.
-    fn add_epochs(&mut self, positions: &mut [Position]) {
+    /// ignores older leaders (KIP-320).
+    fn add_input_epochs(&self, positions: &mut [Position]) {
         self.consumer.add_epochs(positions);
+        self.sought.add_epochs(positions);
+    }
+
+    /// The same for the changelog, whose epochs go into the positions' metadata.
+    fn add_changelog_epochs(&mut self, positions: &mut [Position]) {
         let (Some(changelog), Some(topic)) = (&mut self.changelog, self.setup.changelog.clone())
         else {
             return;
@@ -337,6 +348,9 @@ impl Clients {
             && self.setup.changelog.as_ref() == Some(&record.topic)
         {
             changelog.written.add(&outcome);
+        }
+        if let (Purpose::Committed, Outcome::Committed(positions)) = (&purpose, &outcome) {
+            self.sought.add(positions, self.setup.config.delivery);
         }
         inbox.push_back((purpose, outcome));
     }

@@ -32,6 +32,7 @@ mod membership;
 pub mod processor;
 mod restore;
 pub mod retry;
+mod sought;
 pub mod store;
 mod store_client;
 mod task;

@@ -1,0 +1,74 @@
+//! The committed positions that an application goes on from after a failed commit.
+//!
+//! Another member may have read up to them, and a seek carries no leader epoch. So the consumer
+//! knows none until it has delivered the next record. If a claim commits such a position again
+//! before that, the group must not lose the epoch that it had (KIP-320).
+
+use alloc::collections::BTreeMap;
+
+use crate::client::app::engine::Partition;
+use crate::config::Delivery;
+use crate::ids::{LeaderEpoch, Offset};
+use crate::op::Position;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sought(BTreeMap<Partition, (Offset, LeaderEpoch)>);
+
+impl Sought {
+    /// Takes what the coordinator has told.
+    pub fn add(&mut self, committed: &[Position], delivery: Delivery) {
+        for at in committed {
+            let told = (at.offset, at.leader_epoch);
+            let known = self.0.entry((at.topic.clone(), at.partition)).or_insert(told);
+            // With transactions, a lower position is a replaced coordinator's, and is not sought.
+            if delivery != Delivery::ExactlyOnce || at.offset >= known.0 {
+                *known = told;
+            }
+        }
+    }
+
+    /// Gives those of the positions that have no epoch the one that they were committed with.
+    pub fn add_epochs(&self, positions: &mut [Position]) {
+        for at in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
+            if let Some(&(offset, epoch)) = self.0.get(&(at.topic.clone(), at.partition))
+                && offset == at.offset
+            {
+                at.leader_epoch = epoch;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(partition: i32, offset: i64, epoch: i32) -> Position {
+        let (offset, leader_epoch) = (Offset(offset), LeaderEpoch(epoch));
+        Position { topic: "in".into(), partition, offset, leader_epoch, metadata: None }
+    }
+
+    fn epochs<const N: usize>(sought: &Sought, mut positions: [Position; N]) -> [i32; N] {
+        sought.add_epochs(&mut positions);
+        positions.map(|at| at.leader_epoch.0)
+    }
+
+    #[test]
+    fn only_the_very_position_gets_its_epoch_back_and_only_if_it_has_none() {
+        let mut sought = Sought::default();
+        sought.add(&[at(0, 13, 2)], Delivery::AtLeastOnce);
+        let positions = [at(0, 13, -1), at(0, 13, 3), at(0, 12, -1), at(0, 14, -1), at(1, 13, -1)];
+        assert_eq!(epochs(&sought, positions), [2, 3, -1, -1, -1]);
+    }
+
+    #[test]
+    fn a_lower_position_replaces_a_higher_one_only_without_transactions() {
+        for (delivery, due) in [(Delivery::AtLeastOnce, [-1, 1]), (Delivery::ExactlyOnce, [2, -1])]
+        {
+            let mut sought = Sought::default();
+            sought.add(&[at(0, 13, 2)], delivery);
+            sought.add(&[at(0, 7, 1)], delivery);
+            assert_eq!(epochs(&sought, [at(0, 13, -1), at(0, 7, -1)]), due, "{delivery:?}");
+        }
+    }
+}
