@@ -62,3 +62,22 @@ fn every_scenario_goes_as_recorded_and_has_the_recorded_faults_under_another_see
         }
     }
 }
+
+/// So it is with the recording of a bug that has been mended since.
+#[test]
+fn a_replay_that_outlives_its_recording_is_not_blamed_for_what_the_clients_had_begun() {
+    // An open transaction; a record that its feed has to send again.
+    for name in ["swarm_transactions", "swarm_store"] {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.toml"));
+        let scenario = Scenario::load(&file, &[]).unwrap_or_else(|error| panic!("{error}"));
+        let text = std::fs::read_to_string(&file).expect("it was just read");
+        let (_, whole) = record(&Arc::new(scenario), text, 2);
+        for quarters in 1..4 {
+            let mut cut = whole.clone();
+            cut.decisions.truncate(whole.decisions.len() * quarters / 4);
+            let again = replay(run(&cut, None), &cut);
+            let findings = &again.report.findings;
+            assert_eq!(again.exit_code(), 3, "{name}, {quarters}/4: {findings:?}");
+        }
+    }
+}

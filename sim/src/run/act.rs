@@ -21,6 +21,14 @@ impl Run {
         self.perform(action);
     }
 
+    /// Whether a recording says what is done now. It ends where its promise was broken, and a
+    /// shrunk one earlier. A replay that gets further is judged by its progress like any run, so
+    /// once the cluster heals, processes are started again and clients finish what they have begun.
+    pub(super) fn is_recorded(&self) -> bool {
+        self.decisions.is_replaying()
+            && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
+    }
+
     /// Begins the next fault of a source, if one is due.
     pub(super) fn begin_fault(&mut self, source: usize) {
         if !self.faults.is_due(source) {
@@ -56,6 +64,7 @@ impl Run {
         let settings = &self.scenario.workload;
         let Some(due) = self.workload.due(producer, settings, &self.world) else { return };
         match due {
+            _ if self.is_recorded() => {}
             Due::Nothing => {}
             Due::Send => {
                 let topic = self.workload.send_anywhere(producer, &mut self.world);
@@ -78,7 +87,8 @@ impl Run {
     /// A feed's timer has fired: it sends, if it has something to send.
     pub(super) fn feed_due(&mut self, feed: usize) {
         let feeder = &self.workload.feeders[feed];
-        if feeder.wants(self.workload.sending) && self.world.is_up(feeder.process) {
+        let is_due = feeder.wants(self.workload.wants_new()) && self.world.is_up(feeder.process);
+        if is_due && !self.is_recorded() {
             self.decided(&Action::Feed(self.cluster.node_expr(feeder.process)));
         }
         self.workload.wait_to_feed(feed, &mut self.world);

@@ -27,9 +27,11 @@ impl Decisions {
         self.replay.is_some()
     }
 
-    /// Whether a replay has decisions left to carry out.
-    pub(super) fn has_more(&self) -> bool {
-        self.replay.as_ref().is_some_and(|recording| self.next < recording.decisions.len())
+    /// Whether the time of the last recorded decision is past. At that very time the timer that
+    /// made it fires once more.
+    pub(super) fn have_ended(&self, now: Instant) -> bool {
+        let last = self.replay.as_ref().and_then(|recording| recording.decisions.last());
+        last.is_none_or(|(at, _)| *at < now)
     }
 
     /// What was recorded.

@@ -392,10 +392,7 @@ impl Run {
             true => !self.faults.is_affected(process),
             false => self.faults.core.contains(&process),
         };
-        // A recording has these starts in it, but a shrunk one not those of its last phase.
-        let is_recorded =
-            self.decisions.has_more() || (self.decisions.is_replaying() && self.faults.are_active);
-        if is_wanted && !is_recorded && !self.world.is_up(process) {
+        if is_wanted && !self.is_recorded() && !self.world.is_up(process) {
             let start = Action::Process(ProcessAct::Start, self.cluster.only(process));
             self.decided(&start);
         }

@@ -298,7 +298,7 @@ impl Run {
         };
         let in_transaction = self.workload.probe(producer, &parts, &mut self.world);
         // If the transaction fails, the producer has to abort it before the next round.
-        if in_transaction && !self.decisions.is_replaying() {
+        if in_transaction {
             self.workload.wait_to_send(producer, &mut self.world);
         }
         self.tell_checkers();

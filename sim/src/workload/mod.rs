@@ -60,6 +60,8 @@ pub struct Workload {
     pub history: History,
     /// Whether producers send on their own.
     pub sending: bool,
+    /// Whether a recording sends in their place.
+    is_replay: bool,
     /// Whether transactional producers begin on their own.
     automatic: bool,
     /// Whether clients that end are started again. Where there is a script, it says when.
@@ -122,6 +124,7 @@ impl Workload {
             feeders: feeders.collect(),
             history: History::default(),
             sending: false,
+            is_replay: false,
             automatic: scenario.workload.automatic,
             supervised: scenario.steps.is_empty(),
             answered: scenario

@@ -7,14 +7,20 @@ use crate::world::World;
 
 impl Workload {
     /// Producers and feeds begin to send on their own, or send nothing new any more. In a replay
-    /// they send what was recorded.
+    /// their timers run too, but only for what they have begun: all that is new was recorded.
     pub fn set_sending(&mut self, on: bool, is_replay: bool, world: &mut World<Process>) {
         let begins = on && !self.sending;
         self.sending = on;
-        if begins && !is_replay {
+        self.is_replay = is_replay;
+        if begins {
             (0..self.producers.len()).for_each(|producer| self.wait_to_send(producer, world));
             (0..self.feeders.len()).for_each(|feed| self.wait_to_feed(feed, world));
         }
+    }
+
+    /// Whether producers and feeds may begin something that nobody has told them to.
+    pub(crate) fn wants_new(&self) -> bool {
+        self.sending && !self.is_replay
     }
 
     pub fn wait_to_send(&mut self, producer: usize, world: &mut World<Process>) {
@@ -34,6 +40,7 @@ impl Workload {
         settings: &WorkloadSettings,
         world: &World<Process>,
     ) -> Option<Due> {
+        let wants_new = self.wants_new();
         let client = &mut self.producers[producer];
         let has_more = settings.records == 0 || client.totals.sent < settings.records;
         let is_sending = self.sending && has_more;
@@ -41,6 +48,7 @@ impl Workload {
             return None;
         }
         let is_free = client.pending() < settings.pending && world.is_up(client.process);
-        Some(if is_free { client.due(is_sending) } else { Due::Nothing })
+        let may_act = is_free && (wants_new || client.is_busy());
+        Some(if may_act { client.due(wants_new && has_more) } else { Due::Nothing })
     }
 }
