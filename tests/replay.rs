@@ -32,6 +32,14 @@ fn recorded(file: &Path) -> (Report, Recording) {
     (report, recording)
 }
 
+/// The recording of a scenario as it is.
+fn whole(name: &str, seed: u64) -> Recording {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.toml"));
+    let scenario = Scenario::load(&file, &[]).unwrap_or_else(|error| panic!("{error}"));
+    let text = std::fs::read_to_string(&file).expect("it was just read");
+    record(&Arc::new(scenario), text, seed).1
+}
+
 fn run(recording: &Recording, delays: Option<u64>) -> Run {
     Run::replaying(recording.clone(), delays).unwrap_or_else(|error| panic!("{error}"))
 }
@@ -68,10 +76,7 @@ fn every_scenario_goes_as_recorded_and_has_the_recorded_faults_under_another_see
 fn a_replay_that_outlives_its_recording_is_not_blamed_for_what_the_clients_had_begun() {
     // An open transaction; a record that its feed has to send again.
     for name in ["swarm_transactions", "swarm_store"] {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.toml"));
-        let scenario = Scenario::load(&file, &[]).unwrap_or_else(|error| panic!("{error}"));
-        let text = std::fs::read_to_string(&file).expect("it was just read");
-        let (_, whole) = record(&Arc::new(scenario), text, 2);
+        let whole = whole(name, 2);
         for quarters in 1..4 {
             let mut cut = whole.clone();
             cut.decisions.truncate(whole.decisions.len() * quarters / 4);
@@ -79,5 +84,24 @@ fn a_replay_that_outlives_its_recording_is_not_blamed_for_what_the_clients_had_b
             let findings = &again.report.findings;
             assert_eq!(again.exit_code(), 3, "{name}, {quarters}/4: {findings:?}");
         }
+    }
+}
+
+#[test]
+fn decisions_keep_their_places_among_the_events_of_one_instant() {
+    // A send beside a consumer's timer; two producers that are started again at once.
+    for (name, seed) in [("consumer_crash", 3), ("swarm_zombies", 8)] {
+        let recording = whole(name, seed);
+        assert_eq!(replay(run(&recording, None), &recording).parted, None, "{name}");
+    }
+}
+
+#[test]
+fn other_delays_do_not_leave_clients_down_or_waiting_for_ever() {
+    // Producers stop themselves at other times; a feed is started later than it has sent.
+    for (name, seed) in [("swarm_transactions", 11), ("swarm_store", 13)] {
+        let recording = whole(name, seed);
+        let again = replay(run(&recording, Some(7)), &recording);
+        assert_eq!(again.exit_code(), 3, "{name}: {:?}", again.report.findings);
     }
 }

@@ -5,6 +5,7 @@ use seedlog::time::millis;
 use super::script::StepDue;
 use super::{Run, links, processes};
 use crate::check::Decision;
+use crate::cluster::Timer;
 use crate::fault::Task;
 use crate::scenario::script::{
     Action, ClockAct, LinkAct, MessageHold, NodeExpr, ProcessAct, ProcessSet, Role, Step,
@@ -19,14 +20,6 @@ impl Run {
     pub(crate) fn decided(&mut self, action: &Action) {
         self.decisions.note(self.world.now(), action);
         self.perform(action);
-    }
-
-    /// Whether a recording says what is done now. It ends where its promise was broken, and a
-    /// shrunk one earlier. A replay that gets further is judged by its progress like any run, so
-    /// once the cluster heals, processes are started again and clients finish what they have begun.
-    pub(super) fn is_recorded(&self) -> bool {
-        self.decisions.is_replaying()
-            && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
     }
 
     /// Begins the next fault of a source, if one is due.
@@ -152,6 +145,56 @@ impl Run {
     fn place(&self, step: &Step) -> String {
         let name = if step.name.is_empty() { String::new() } else { format!(" ({})", step.name) };
         format!("{}:{}{name}", self.scenario.file, step.line)
+    }
+}
+
+/// Decisions of a recorded run.
+impl Run {
+    /// Whether a recording says what clients do now. It ends where its promise was broken, and a
+    /// shrunk one earlier. A replay that gets further is judged by its progress like any run, so
+    /// once the cluster heals, clients finish what they have begun.
+    fn is_recorded(&self) -> bool {
+        self.decisions.is_replaying()
+            && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
+    }
+
+    /// Carries out the recorded decisions whose time has come.
+    pub(super) fn replay_due(&mut self) {
+        while let Some(action) = self.decisions.due(self.world.now()) {
+            let maker = self.maker(&action);
+            // Among the events of one instant, it keeps the place of the timer that has made it.
+            if maker.is_some_and(|(timer, _)| self.world.has_control_now(timer.encode())) {
+                return;
+            }
+            self.decisions.advance();
+            // If the run has left the recorded way, the client may be down, and would never answer.
+            if let Some((Timer::Send(_) | Timer::Feed(_), client)) = maker
+                && !self.world.is_up(client)
+            {
+                continue;
+            }
+            self.refresh_metadata();
+            self.perform(&action);
+        }
+    }
+
+    /// The timer that makes such a decision in a replay too, and the process that it is about.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the timers of faults are not replayed")]
+    fn maker(&self, action: &Action) -> Option<(Timer, ProcessId)> {
+        let now = self.evaluator();
+        match action {
+            Action::Send(producer, ..) | Action::Transact(_, producer) => {
+                Some((Timer::Send(now.producer(producer)?), now.node(producer)?))
+            }
+            Action::Feed(feed) => {
+                let (process, feeders) = (now.node(feed)?, &self.workload.feeders);
+                Some((Timer::Feed(feeders.iter().position(|it| it.process == process)?), process))
+            }
+            Action::Process(ProcessAct::Start, group) => {
+                now.group(group)?.first().map(|process| (Timer::Supervise(*process), *process))
+            }
+            _ => None,
+        }
     }
 }
 

@@ -65,11 +65,14 @@ impl Decisions {
     }
 
     /// The next recorded decision whose time has come.
-    pub(super) fn take_due(&mut self, now: Instant) -> Option<Action> {
+    pub(super) fn due(&self, now: Instant) -> Option<Action> {
         let (at, action) = self.replay.as_ref()?.decisions.get(self.next)?;
-        let due = (*at <= now).then(|| action.clone())?;
+        (*at <= now).then(|| action.clone())
+    }
+
+    /// Goes on to the decision after the one that was due.
+    pub(super) fn advance(&mut self) {
         self.next += 1;
-        Some(due)
     }
 
     /// How many recorded decisions have been carried out.

@@ -327,10 +327,11 @@ impl Run {
     }
 
     fn timer(&mut self, timer: Timer) {
+        self.replay_due();
         match timer {
             Timer::Boot => self.boot(),
             Timer::Tick => self.tick(),
-            Timer::Script => {}
+            Timer::Script | Timer::Replay => {}
             Timer::ScriptTick => self.script.tick(&mut self.world),
             Timer::Send(producer) => self.send_due(producer),
             Timer::Feed(feed) => self.feed_due(feed),
@@ -338,12 +339,6 @@ impl Run {
             Timer::FaultEnds(source) => self.end_fault(source),
             Timer::DiskResumes(process) => self.world.stall_disk(process, false),
             Timer::Supervise(process) => self.supervise(process),
-            Timer::Replay => {
-                while let Some(action) = self.decisions.take_due(self.world.now()) {
-                    self.refresh_metadata();
-                    self.perform(&action);
-                }
-            }
             Timer::Client(process) => {
                 self.workload.timer(&mut self.world, process);
                 // At once: the run may end before anybody is answered.
@@ -389,10 +384,11 @@ impl Run {
     /// A process that stopped itself is started again, as an init system would.
     fn supervise(&mut self, process: ProcessId) {
         let is_wanted = match self.faults.are_active {
-            true => !self.faults.is_affected(process),
+            // A recording has these starts in it.
+            true => !self.faults.is_affected(process) && !self.decisions.is_replaying(),
             false => self.faults.core.contains(&process),
         };
-        if is_wanted && !self.is_recorded() && !self.world.is_up(process) {
+        if is_wanted && !self.world.is_up(process) {
             let start = Action::Process(ProcessAct::Start, self.cluster.only(process));
             self.decided(&start);
         }

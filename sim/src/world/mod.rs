@@ -256,6 +256,11 @@ impl<N: Node> World<N> {
         self.queue.next_at().map(Instant::from_nanos)
     }
 
+    /// Whether a [`World::control`] with this token is still to come at this very time.
+    pub(crate) fn has_control_now(&self, token: u64) -> bool {
+        self.queue.left_now().any(|event| matches!(event, Event::Control(it) if *it == token))
+    }
+
     /// Inputs delivered so far.
     #[must_use]
     pub fn events(&self) -> u64 {

@@ -113,6 +113,10 @@ fn key(at: u64, place: usize) -> u64 {
     ((at % DAY) << 32) | u64::from(place)
 }
 
+fn place_in_day(key: u64) -> usize {
+    usize::try_from(key % (1 << 32)).expect("32 bits fit")
+}
+
 impl<T> Queue<T> {
     pub(super) fn new() -> Self {
         Queue {
@@ -197,11 +201,16 @@ impl<T> Queue<T> {
         Some((at, &mut self.today[place].item))
     }
 
+    /// The events that are left of the time popped last.
+    pub(super) fn left_now(&self) -> impl Iterator<Item = &T> {
+        let entries = self.order.iter().rev().map(|key| &self.today[place_in_day(*key)]);
+        entries.take_while(|entry| entry.at == self.last).map(|entry| &entry.item)
+    }
+
     /// The next event of today: its time, and its place in the list.
     fn first(&self) -> Option<(u64, usize)> {
         let key = self.order.last()?;
-        let place = usize::try_from(key % (1 << 32)).expect("32 bits fit");
-        Some(((self.day << SHIFT) + (key >> 32), place))
+        Some(((self.day << SHIFT) + (key >> 32), place_in_day(*key)))
     }
 
     /// Goes on to the next day that has events; false if there is none by `end`.

@@ -20,7 +20,8 @@ impl Sought {
         for at in committed {
             let told = (at.offset, at.leader_epoch);
             let known = self.0.entry((at.topic.clone(), at.partition)).or_insert(told);
-            // With transactions, a lower position is a replaced coordinator's, and is not sought.
+            // With transactions, a lower position is taken for that of a replaced coordinator. If
+            // the group has really gone back, it is committed again without an epoch.
             if delivery != Delivery::ExactlyOnce || at.offset >= known.0 {
                 *known = told;
             }
