@@ -97,9 +97,15 @@ fn decisions_keep_their_places_among_the_events_of_one_instant() {
 }
 
 #[test]
-fn other_delays_do_not_leave_clients_down_or_waiting_for_ever() {
-    // Producers stop themselves at other times; a feed is started later than it has sent.
-    for (name, seed) in [("swarm_transactions", 11), ("swarm_store", 13)] {
+fn other_delays_leave_nobody_down_or_waiting_for_ever() {
+    for (name, seed) in [
+        // Producers stop themselves at other times.
+        ("swarm_transactions", 11),
+        // The cluster boots later: a feed has sent before it is started.
+        ("swarm_store", 13),
+        // The cluster boots sooner: a broker is paused when the time for faults is over.
+        ("swarm_applications", 20),
+    ] {
         let recording = whole(name, seed);
         let again = replay(run(&recording, Some(7)), &recording);
         assert_eq!(again.exit_code(), 3, "{name}: {:?}", again.report.findings);

@@ -158,40 +158,39 @@ impl Run {
             && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
     }
 
+    /// Whether recorded faults are still to come. So it is at the end of their phase if the cluster
+    /// has booted sooner than it did then, and nobody would heal them later.
+    pub(super) fn has_faults_left(&self) -> bool {
+        self.decisions.left().any(|action| self.maker(action).is_none())
+    }
+
     /// Carries out the recorded decisions whose time has come.
     pub(super) fn replay_due(&mut self) {
         while let Some(action) = self.decisions.due(self.world.now()) {
-            let maker = self.maker(&action);
             // Among the events of one instant, it keeps the place of the timer that has made it.
-            if maker.is_some_and(|(timer, _)| self.world.has_control_now(timer.encode())) {
+            if self.maker(&action).is_some_and(|it| self.world.has_control_now(it.encode())) {
                 return;
             }
             self.decisions.advance();
-            // If the run has left the recorded way, the client may be down, and would never answer.
-            if let Some((Timer::Send(_) | Timer::Feed(_), client)) = maker
-                && !self.world.is_up(client)
-            {
-                continue;
-            }
             self.refresh_metadata();
             self.perform(&action);
         }
     }
 
-    /// The timer that makes such a decision in a replay too, and the process that it is about.
+    /// The timer that makes such a decision, if it runs in a replay too.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the timers of faults are not replayed")]
-    fn maker(&self, action: &Action) -> Option<(Timer, ProcessId)> {
+    fn maker(&self, action: &Action) -> Option<Timer> {
         let now = self.evaluator();
         match action {
             Action::Send(producer, ..) | Action::Transact(_, producer) => {
-                Some((Timer::Send(now.producer(producer)?), now.node(producer)?))
+                now.producer(producer).map(Timer::Send)
             }
             Action::Feed(feed) => {
-                let (process, feeders) = (now.node(feed)?, &self.workload.feeders);
-                Some((Timer::Feed(feeders.iter().position(|it| it.process == process)?), process))
+                let process = now.node(feed)?;
+                self.workload.feeders.iter().position(|it| it.process == process).map(Timer::Feed)
             }
             Action::Process(ProcessAct::Start, group) => {
-                now.group(group)?.first().map(|process| (Timer::Supervise(*process), *process))
+                now.group(group)?.first().copied().map(Timer::Supervise)
             }
             _ => None,
         }

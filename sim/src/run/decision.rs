@@ -34,6 +34,12 @@ impl Decisions {
         last.is_none_or(|(at, _)| *at < now)
     }
 
+    /// The recorded decisions that are still to be carried out.
+    pub(super) fn left(&self) -> impl Iterator<Item = &Action> {
+        let recorded = self.replay.iter().flat_map(|recording| &recording.decisions[self.next..]);
+        recorded.map(|(_, action)| action)
+    }
+
     /// What was recorded.
     #[must_use]
     pub fn log(&self) -> &[(Instant, Action)] {

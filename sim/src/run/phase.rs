@@ -96,7 +96,7 @@ impl Run {
                     true => now >= until,
                     false => !self.script.is_running(),
                 };
-                if is_over {
+                if is_over && !self.has_faults_left() {
                     self.end_safety();
                 }
             }

@@ -116,6 +116,10 @@ impl Feeder {
     }
 
     fn call(&mut self, world: &mut World<Process>, record: SendRecord) {
+        // Nobody answers for a process that is down.
+        if !world.is_up(self.process) {
+            return self.again.push_back(record);
+        }
         self.calls += 1;
         let call = CallId(self.life * LIFE + self.calls);
         self.pending.insert(call, (record.clone(), world.now()));
