@@ -9,14 +9,16 @@ mod leader;
 mod trial;
 
 use std::collections::BTreeMap;
+use std::ptr;
+use std::sync::Arc;
 
 use seedlog::broker::Broker;
 use seedlog::defect::Defects;
 use seedlog::event::Event;
 use seedlog::ids::{NodeId, Offset, PartitionId};
-use seedlog::machine::{Effect, Input};
+use seedlog::machine::{Effect, FileKey, Input};
 use seedlog::message::fetch::FetchRequest;
-use seedlog::message::{Request, Response};
+use seedlog::message::{Api, Request, Response};
 use seedlog::replica::{Context, Replica};
 use seedlog::time::{Duration, Now};
 
@@ -57,7 +59,7 @@ impl Leaderships {
         }
         for request in &step.begun {
             if let Request::Fetch(fetch) = &**request {
-                self.fetched(fetch, step.answer_to(request), step, broker, court);
+                self.fetched(fetch, answer_on_arrival(step, request), step, broker, court);
             }
         }
         step.effects.iter().for_each(|effect| self.effect(effect, step, broker, court));
@@ -192,6 +194,20 @@ impl Leaderships {
             rule!(court, JustReplica, false, "keeps b{node} in the ISR of {id}, which lags");
         }
     }
+}
+
+/// The answer to a fetch, unless it has waited. One that waits has been counted, and may yet be
+/// refused in the same step: if it completes a DeleteRecords, the next one has its turn, and may
+/// move the log start past the fetch.
+fn answer_on_arrival<'a>(step: &Step<'a>, fetch: &Arc<Request>) -> Option<&'a Response> {
+    let told = step.answer_to(fetch)?;
+    let mut later = step.begun.iter().skip_while(|it| !Arc::ptr_eq(it, fetch));
+    let is_answer =
+        |it: &Effect| matches!(it, Effect::Respond { response, .. } if ptr::eq(&**response, told));
+    let mut before = step.effects.iter().take_while(|it| !is_answer(it));
+    let has_waited = later.any(|it| it.api() == Api::DeleteRecords)
+        && before.any(|it| matches!(it, Effect::Save { file: FileKey::LogStart(_), .. }));
+    (!has_waited).then_some(told)
 }
 
 /// Whether its metadata has this life of it. Until then it does not act on that.
