@@ -111,3 +111,11 @@ fn other_delays_leave_nobody_down_or_waiting_for_ever() {
         assert_eq!(again.exit_code(), 3, "{name}: {:?}", again.report.findings);
     }
 }
+
+#[test]
+fn with_other_delays_a_recorded_deletion_spares_what_an_application_has_not_read() {
+    let recording = whole("ledger_transfers", 901);
+    assert!(recording.print().contains(" trim requests-"), "this seed deletes requests");
+    let again = replay(run(&recording, Some(2)), &recording);
+    assert_eq!(again.exit_code(), 3, "{:?}", again.report.findings);
+}

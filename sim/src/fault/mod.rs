@@ -18,6 +18,7 @@ use seedlog::time::Duration;
 pub use atlas::{DataLoss, atlas_on};
 pub use healthy::draw_order;
 pub use source::Source;
+pub(crate) use topics::done_with;
 
 use crate::cluster::{Process, Timer, Transition, View};
 use crate::scenario::script::{Action, ProcessAct, ProcessSet};

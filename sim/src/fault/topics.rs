@@ -129,32 +129,31 @@ impl Survivors<'_> {
         let view = self.view;
         let leader = view.process(view.partition(&part)?.leader)?;
         let replica = view.replica(leader, view.id(&part)?)?;
-        let (start, end) = (replica.start, self.done_with(&part, replica.high_watermark));
+        let (start, end) = (replica.start, done_with(view, &part, replica.high_watermark));
         let length = u64::try_from(end - start).ok().filter(|length| *length > 0)?;
         let less = if rng.chance(1, 2) { 0 } else { rng.below(length) };
         let to = end.0 - i64::try_from(less).expect("less than an offset");
         Some(PlannedFault::of(Action::Trim(part, Number::Literal(to))))
     }
+}
 
-    /// The offset below which no application needs the records any more.
-    fn done_with(&self, part: &Part, end: Offset) -> Offset {
-        if is_internal(&part.topic) {
-            return Offset::ZERO;
-        }
-        let done = self.view.scenario.apps.iter().filter_map(|app| {
-            if app.changelog.as_ref() == Some(&part.topic) {
-                return Some(Offset::ZERO);
-            }
-            let committed = || {
-                self.view
-                    .coordinators
-                    .offset(&app.group, &part.topic, part.partition)
-                    .unwrap_or(Offset::ZERO)
-            };
-            app.input.contains(&part.topic).then(committed)
-        });
-        done.min().map_or(end, |done| done.min(end))
+/// The offset, `end` at most, below which no application needs the records any more.
+pub(crate) fn done_with(view: View<'_>, part: &Part, end: Offset) -> Offset {
+    if is_internal(&part.topic) {
+        return Offset::ZERO;
     }
+    let done = view.scenario.apps.iter().filter_map(|app| {
+        if app.changelog.as_ref() == Some(&part.topic) {
+            return Some(Offset::ZERO);
+        }
+        let committed = || {
+            view.coordinators
+                .offset(&app.group, &part.topic, part.partition)
+                .unwrap_or(Offset::ZERO)
+        };
+        app.input.contains(&part.topic).then(committed)
+    });
+    done.min().map_or(end, |done| done.min(end))
 }
 
 /// Whether an action would leave a partition without any candidate for leadership. A change of

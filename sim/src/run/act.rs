@@ -1,14 +1,15 @@
 //! Carries out what was decided: by scripts, by fault sources, by clients and by recorded runs.
 
+use seedlog::ids::Offset;
 use seedlog::time::millis;
 
 use super::script::StepDue;
 use super::{Run, links, processes};
 use crate::check::Decision;
 use crate::cluster::Timer;
-use crate::fault::Task;
+use crate::fault::{Task, done_with};
 use crate::scenario::script::{
-    Action, ClockAct, LinkAct, MessageHold, NodeExpr, ProcessAct, ProcessSet, Role, Step,
+    Action, ClockAct, LinkAct, MessageHold, NodeExpr, Number, ProcessAct, ProcessSet, Role, Step,
     TransactAct, Unflushed, Who,
 };
 use crate::workload::Due;
@@ -166,13 +167,17 @@ impl Run {
 
     /// Carries out the recorded decisions whose time has come.
     pub(super) fn replay_due(&mut self) {
-        while let Some(action) = self.decisions.due(self.world.now()) {
+        while let Some(mut action) = self.decisions.due(self.world.now()) {
             // Among the events of one instant, it keeps the place of the timer that has made it.
             if self.maker(&action).is_some_and(|it| self.world.has_control_now(it.encode())) {
                 return;
             }
             self.decisions.advance();
             self.refresh_metadata();
+            // It spared what applications had still to read, and now they may have read less.
+            if let Action::Trim(part, Number::Literal(to)) = &mut action {
+                *to = done_with(self.view(), part, Offset(*to)).0;
+            }
             self.perform(&action);
         }
     }
