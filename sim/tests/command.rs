@@ -52,6 +52,12 @@ fn the_parts_of_a_sweep_merge_into_the_whole_and_nothing_less_holds() {
 }
 
 #[test]
+fn a_part_without_runs_says_so() {
+    let (code, told) = sim("sweep tests/released/few/few.toml --seeds 0..4 --shard 8/8", &[], &[]);
+    assert!(code == 0 && told.contains("nothing to run in this part"), "{code} {told}");
+}
+
+#[test]
 fn parts_of_scenarios_that_differ_are_not_merged_and_a_gap_is_in_the_report() {
     let part = |folder: &str, text: &str, shard: &str| {
         let scenario = file(&format!("{folder}/same.toml"), text);

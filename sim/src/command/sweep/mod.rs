@@ -27,6 +27,9 @@ use crate::scenario::claims::Harm;
 pub fn command(args: &SweepArgs) -> Result<u8, String> {
     let shard = args.shard.map_or(Ok(Shard { index: 0, count: 1 }), fleet::shard)?;
     let jobs = plan::jobs(args, shard)?;
+    if jobs.is_empty() {
+        eprintln!("sim: nothing to run in this part: the sweep has fewer runs than parts");
+    }
     args.junit.as_deref().map(execute::may_write).transpose()?;
     let (mut reports, mut outcomes) = run_all(&jobs, args);
     outcome::grant(args.leeway, &mut outcomes);
