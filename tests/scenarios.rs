@@ -350,8 +350,8 @@ fn what_the_rules_of_conduct_have_objected_to_stays_mended() {
         ("scenarios/swarm_strays.toml", &[14_501_562]),
         // A paused application goes on from another's commit, and commits that again for a claim.
         ("scenarios/swarm_store.toml", &[20_000_334]),
-        // A fetch is counted and waits; in the same step a queued DeleteRecords has it refused.
-        ("scenarios/swarm_expiry.toml", &[25_004_181]),
+        // As seed 25004181 of `swarm_expiry`.
+        ("tests/directed/refused_after_waiting.toml", &[1, 2]),
     ] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
         let scenario = Scenario::load(&path, &["conduct=true".to_owned()]);
