@@ -42,8 +42,8 @@ pub fn page(table: &Table, readings: &Readings) -> String {
     let mut kinds: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
     rows.iter().for_each(|row| kinds.entry(row.mistake.kind.words()).or_default().push(row));
     text += &fates("kind", kinds, readings);
-    text += "\nRules have the codes that `sim script` lists. `panic` is an assertion of the \
-             core or of the simulated world, or a step that never ends.\n";
+    text += "\nRules have the codes of [Reading a run](../docs/reading-a-run.md#codes). `panic` \
+             is an assertion of the core or of the simulated world, or a step that never ends.\n";
     Fate::SURVIVED.iter().fold(text, |text, fate| text + &survivors(fate, &rows, readings))
 }
 
