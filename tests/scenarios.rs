@@ -328,6 +328,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_replicas", 1_722_971),
         // Offsets of a producer from before KIP-890 come late, and join its next transaction.
         ("swarm_applications", 16_005_127),
+        // A member gives partitions up twice in one epoch, and its late commit meets their owner.
+        ("swarm_clients", 27_501_330),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

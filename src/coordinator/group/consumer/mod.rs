@@ -21,6 +21,7 @@ mod reconcile;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use super::record::{
     ConsumerRecord, CurrentValue, Held, MemberState, MemberValue, Partitions, PatternValue, Record,
@@ -236,20 +237,31 @@ impl ConsumerGroup {
             return Ok(());
         }
         let member = self.members.get(&by.member).ok_or(ErrorCode::UnknownMemberId)?;
-        // KIP-1251: the member may not know its new epoch yet. It may still commit for partitions
-        // that it has had since the epoch that it names.
         let current = &member.current;
-        let has = |partition: &(TopicId, i32)| {
-            let since = current.assigned.get(partition).or(current.revoking.get(partition));
-            since.is_some_and(|since| *since <= by.generation)
+        let may = match by.generation.cmp(&current.epoch) {
+            // KIP-1251: the member may not know its new epoch yet. It may still commit for
+            // partitions that it has had since the epoch that it names.
+            Ordering::Less => partitions()
+                .iter()
+                .all(|partition| current.since(partition).is_some_and(|it| it <= by.generation)),
+            Ordering::Equal if current.epoch >= self.epoch => true,
+            // KIP-1263: until the next assignment, a member that was removed and has joined again
+            // has its old epoch and nothing else. It may still work on what it had in that epoch,
+            // so a transaction would do a second time what the new owner does.
+            Ordering::Equal if transactional && current.held().next().is_none() => false,
+            // A member that has given partitions up and must give up more is still in its epoch.
+            // Its late commit would take their new owner back. Kafka accepts that.
+            Ordering::Equal => !partitions().iter().any(|it| self.is_taken_after(it, by)),
+            Ordering::Greater => false,
         };
-        let late = by.generation < current.epoch && partitions().iter().all(has);
-        // KIP-1263: until the next assignment, a member that was removed and has joined again has
-        // its old epoch and nothing else. It may still work on what it had in that epoch, so a
-        // transaction would do a second time what the new owner does.
-        let may_be_back = current.epoch < self.epoch && current.held().next().is_none();
-        let is_current = by.generation == current.epoch && !(transactional && may_be_back);
-        if is_current || late { Ok(()) } else { Err(member.stale()) }
+        if may { Ok(()) } else { Err(member.stale()) }
+    }
+
+    /// Whether another member has got the partition in a later epoch than the committer's.
+    fn is_taken_after(&self, partition: &(TopicId, i32), by: &Committer) -> bool {
+        let owner = self.owners.get(partition).filter(|owner| **owner != by.member);
+        let since = owner.and_then(|owner| self.members.get(owner)?.current.since(partition));
+        since.is_some_and(|since| since > by.generation)
     }
 
     /// Checks that this is a member, and in this epoch.

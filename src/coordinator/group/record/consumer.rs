@@ -310,6 +310,11 @@ impl CurrentValue {
         self.assigned.keys().chain(self.revoking.keys())
     }
 
+    /// The epoch in which the member got one of these.
+    pub(in crate::coordinator::group) fn since(&self, partition: &(TopicId, i32)) -> Option<i32> {
+        self.assigned.get(partition).or(self.revoking.get(partition)).copied()
+    }
+
     fn write(&self, out: &mut Writer) {
         out.i32(self.epoch);
         out.i32(self.previous_epoch);

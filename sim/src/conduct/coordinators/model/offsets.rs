@@ -98,17 +98,26 @@ impl Model<'_> {
     ) -> Result<(), ErrorCode> {
         let member = group.members.get(&by.member).ok_or(ErrorCode::UnknownMemberId)?;
         let now = &member.current;
-        let has_had = |asked: &CommittedPartition| {
-            let Ok((topic, _)) = existing(self.image, &asked.topic, asked.partition) else {
-                return true;
-            };
+        let mut named = partitions.iter().filter_map(|asked| {
+            let (topic, _) = existing(self.image, &asked.topic, asked.partition).ok()?;
+            Some((topic, asked.partition))
+        });
+        let has_had = |named| {
             let mut held = now.assigned.iter().chain(&now.revoking);
-            held.any(|(it, since)| *it == (topic, asked.partition) && *since <= by.generation)
+            held.any(|(it, since)| *it == named && *since <= by.generation)
         };
-        let is_late = by.generation < now.epoch && partitions.iter().all(has_had);
-        // With empty hands and behind its group, it may have had this epoch in a life before.
+        let is_late = by.generation < now.epoch && named.clone().all(has_had);
+        let is_taken = |named| {
+            let others = group.members.iter().filter(|(id, _)| **id != by.member);
+            let mut held =
+                others.flat_map(|(_, it)| it.current.assigned.iter().chain(&it.current.revoking));
+            held.any(|(it, since)| *it == named && *since > by.generation)
+        };
+        // Behind its group, it may have had this epoch in a life before, if its hands are empty.
+        // Or it has given up in this epoch what another has got since.
         let is_empty = now.assigned.is_empty() && now.revoking.is_empty();
-        let is_suspect = in_transaction && is_empty && now.epoch < group.epoch;
+        let is_suspect =
+            now.epoch < group.epoch && ((in_transaction && is_empty) || named.any(is_taken));
         require((by.generation == now.epoch && !is_suspect) || is_late, stale(member))
     }
 

@@ -114,6 +114,33 @@ fn an_epoch_is_good_for_the_partitions_that_a_member_has_had_since() {
 }
 
 #[test]
+fn a_member_that_stays_in_its_epoch_cannot_commit_what_another_has_got_since() {
+    let commits = |partition| {
+        let partitions = alloc::vec![CommittedPartition { partition, ..orders(5) }];
+        let committer = member(&"a".into(), 1);
+        Request::OffsetCommit(OffsetCommitRequest { committer, partitions })
+    };
+    let mut rig = Rig::new();
+    beat(&mut rig, joins("a"));
+    beat(&mut rig, joins("b"));
+    assert_eq!(told(&beat(&mut rig, quiet("a", 1))), (1, Some(alloc::vec![0, 1])));
+    beat(&mut rig, joins("c"));
+    beat(&mut rig, joins("d"));
+    // It has given up 2 and 3, and is to give up 1.
+    assert_eq!(told(&beat(&mut rig, holds("a", 1, &[0, 1]))), (1, Some(alloc::vec![0])));
+    assert_eq!(told(&beat(&mut rig, quiet("b", 2))), (4, Some(alloc::vec![2])));
+    for fails_over in [false, true] {
+        if fails_over {
+            rig.fail_over();
+        }
+        // Nobody has taken 3 yet.
+        let errors = [0, 1, 2, 3].map(|partition| error(&rig.settle(commits(partition))));
+        let good = ErrorCode::None;
+        assert_eq!(errors, [good, good, ErrorCode::StaleMemberEpoch, good]);
+    }
+}
+
+#[test]
 fn a_static_member_that_said_it_would_be_back_gets_its_partitions_again() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
