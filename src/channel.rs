@@ -27,8 +27,10 @@ pub struct Channels<P, T> {
     backoff: Backoff,
     next_conn: u64,
     next_correlation: u32,
-    /// In the order of their peers. They are few, and every step asks for their deadline.
+    /// In the order of their peers. They are few.
     channels: Vec<(P, Channel<T>)>,
+    /// The next timeout. Every step asks for it, and few change it.
+    deadline: Option<Instant>,
 }
 
 /// An exponential backoff with jitter (KIP-580): `base * 2^failures` up to `max`, times 0.8 to 1.2.
@@ -90,7 +92,14 @@ struct InFlight<T> {
 impl<P: Ord + Clone, T> Channels<P, T> {
     #[must_use]
     pub fn new(space: u8, backoff: Backoff) -> Self {
-        Channels { space, backoff, next_conn: 0, next_correlation: 0, channels: Vec::new() }
+        Channels {
+            space,
+            backoff,
+            next_conn: 0,
+            next_correlation: 0,
+            channels: Vec::new(),
+            deadline: None,
+        }
     }
 
     /// Where a peer's channel is, or else where it belongs.
@@ -128,6 +137,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
                 let conn = ConnId::outbound(self.space, self.next_conn);
                 self.next_conn += 1;
                 channel.state = State::Dialling { conn, until: now + SETUP_TIMEOUT };
+                self.renew_deadline();
                 out.push(Effect::Connect { conn, to: to.clone() });
                 false
             }
@@ -154,6 +164,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
 
     /// Closes all connections, and drops the requests in flight.
     pub fn close_all(&mut self, out: &mut Effects) {
+        self.deadline = None;
         for (_, channel) in core::mem::take(&mut self.channels) {
             if let State::Open { conn } | State::Dialling { conn, .. } = channel.state {
                 out.push(Effect::Close { conn });
@@ -184,6 +195,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     ) {
         let (channel, correlation) = self.transmit(peer, request, out);
         channel.in_flight.push_back(InFlight { correlation, deadline, tag });
+        self.deadline = earliest([self.deadline, Some(deadline)]);
     }
 
     /// Sends a request that has no answer (Produce with acks=0).
@@ -214,7 +226,9 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         let (peer, channel) =
             self.channels.iter_mut().find(|(_, channel)| channel.state.dials(conn))?;
         channel.state = State::Open { conn };
-        Some(peer.clone())
+        let peer = peer.clone();
+        self.renew_deadline();
+        Some(peer)
     }
 
     /// Takes `Input::Closed`. Gives the peer and the requests that were in flight, oldest first;
@@ -226,7 +240,9 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         let wait = self.backoff.after(channel.failures, rng);
         channel.failures = channel.failures.saturating_add(1);
         channel.state = State::Down { until: now + wait };
-        Some((peer.clone(), channel.in_flight.drain(..).map(|request| request.tag).collect()))
+        let lost = (peer.clone(), channel.in_flight.drain(..).map(|request| request.tag).collect());
+        self.renew_deadline();
+        Some(lost)
     }
 
     /// Takes `Input::Response`. Gives the peer and the request's tag; none if the request is not in
@@ -238,12 +254,19 @@ impl<P: Ord + Clone, T> Channels<P, T> {
             channel.in_flight.iter().position(|request| request.correlation == correlation)?;
         channel.failures = 0;
         let request = channel.in_flight.remove(index).expect("the index was just found");
-        Some((peer.clone(), request.tag))
+        let peer = peer.clone();
+        if self.deadline == Some(request.deadline) {
+            self.renew_deadline();
+        }
+        Some((peer, request.tag))
     }
 
     /// Closes connections with an overdue request, or that did not open in time. Gives the requests
     /// that were in flight on them.
     pub fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<(P, Vec<T>)> {
+        if self.deadline.is_none_or(|at| at > now) {
+            return Vec::new();
+        }
         let late: Vec<ConnId> = self
             .channels
             .iter()
@@ -267,6 +290,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     pub fn close(&mut self, peer: &P, out: &mut Effects) -> Vec<T> {
         let Ok(place) = self.place(peer) else { return Vec::new() };
         let (_, channel) = self.channels.remove(place);
+        self.renew_deadline();
         if let State::Open { conn } | State::Dialling { conn, .. } = channel.state {
             out.push(Effect::Close { conn });
         }
@@ -278,6 +302,10 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    fn renew_deadline(&mut self) {
         let mut first = None;
         for (_, channel) in &self.channels {
             if let State::Dialling { until, .. } = channel.state {
@@ -287,7 +315,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
                 first = earliest([first, Some(request.deadline)]);
             }
         }
-        first
+        self.deadline = first;
     }
 }
 

@@ -8,6 +8,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
 use indexmap::IndexMap;
+use indexmap::map::Entry;
 use rustc_hash::FxBuildHasher;
 
 use crate::ids::{ConnId, CorrelationId};
@@ -32,15 +33,16 @@ impl Turns {
     /// [`Self::next`].
     pub fn admit(&mut self, input: Input) -> Option<Input> {
         match input {
-            Input::Request { from, correlation, request } => {
-                if let Some(line) = self.lines.get_mut(&from) {
-                    line.waiting.push_back((correlation, request));
-                    return None;
+            Input::Request { from, correlation, request } => match self.lines.entry(from) {
+                Entry::Occupied(line) => {
+                    line.into_mut().waiting.push_back((correlation, request));
+                    None
                 }
-                let line = Line { served: correlation, waiting: VecDeque::new() };
-                self.lines.insert(from, line);
-                Some(Input::Request { from, correlation, request })
-            }
+                Entry::Vacant(free) => {
+                    free.insert(Line { served: correlation, waiting: VecDeque::new() });
+                    Some(Input::Request { from, correlation, request })
+                }
+            },
             Input::Closed { conn } => {
                 self.lines.swap_remove(&conn);
                 Some(Input::Closed { conn })
@@ -87,15 +89,17 @@ impl Turns {
                 | Effect::Note(_)
                 | Effect::Halt => continue,
             };
-            let Some(line) = self.lines.get_mut(&from).filter(|line| line.served == done) else {
+            let Entry::Occupied(mut entry) = self.lines.entry(from) else { continue };
+            let line = entry.get_mut();
+            if line.served != done {
                 continue;
-            };
+            }
             match line.waiting.pop_front() {
                 Some((correlation, request)) => {
                     line.served = correlation;
                     return Some(Input::Request { from, correlation, request });
                 }
-                None => self.lines.swap_remove(&from),
+                None => entry.swap_remove(),
             };
         }
         None
