@@ -92,6 +92,7 @@ impl Errands {
         }
     }
 
+    #[inline(never)]
     fn report(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
         let caught_up = node.metadata.is_published();
         let applied = node.metadata.applied();
@@ -109,6 +110,7 @@ impl Errands {
         self.channel.send(Connection::Life, Arc::new(request), deadline, errand, out);
     }
 
+    #[cold]
     fn send_isr_changes(&mut self, now: Now, node: &Node, out: &mut Effects) {
         let deadline = now.mono + node.setup.broker.request_timeout;
         let (node, broker_epoch) = (node.id(), node.lifecycle.epoch());
@@ -124,6 +126,7 @@ impl Errands {
         );
     }
 
+    #[cold]
     fn send_work(&mut self, now: Now, node: &Node, out: &mut Effects) {
         let deadline = now.mono + node.setup.broker.request_timeout;
         let due = |at: Option<Instant>| at.is_some_and(|at| at <= now.mono);

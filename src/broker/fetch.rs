@@ -26,35 +26,36 @@ fn bytes_of(records: &Records) -> u32 {
     }
 }
 
-/// An answer that is being built.
+/// What a fetch gets if it is answered now.
 struct Answer {
     partitions: Vec<FetchedPartition>,
     bytes: u32,
-    /// The answer has an error or news that must not wait.
-    urgent: bool,
 }
 
 impl Answer {
-    fn new(request: &FetchRequest) -> Self {
-        let partitions = Vec::with_capacity(request.partitions.len());
-        Answer { partitions, bytes: 0, urgent: false }
-    }
-
-    fn budget(&self, request: &FetchRequest) -> Budget {
-        Budget {
-            bytes: request.max_bytes.saturating_sub(self.bytes),
-            at_least_one: self.bytes == 0,
+    /// `fill` answers each of `asked` within what the ones before it have left of the budget.
+    fn of<A>(
+        request: &FetchRequest,
+        asked: impl Iterator<Item = A>,
+        fill: impl Fn(A, Budget, &mut FetchedPartition),
+    ) -> Self {
+        let mut partitions: Vec<_> =
+            request.partitions.iter().map(FetchedPartition::blank).collect();
+        let mut bytes = 0_u32;
+        for (ask, partition) in asked.zip(&mut partitions) {
+            let left = request.max_bytes.saturating_sub(bytes);
+            fill(ask, Budget { bytes: left, at_least_one: bytes == 0 }, partition);
+            bytes = bytes.saturating_add(bytes_of(&partition.records));
         }
+        Answer { partitions, bytes }
     }
 
-    #[inline(always)]
-    fn add(&mut self, partition: FetchedPartition) {
-        self.bytes = self.bytes.saturating_add(bytes_of(&partition.records));
+    /// Whether it has an error or news that must not wait.
+    fn is_urgent(&self) -> bool {
         // The error for an unknown partition can wait: the others may still get records.
         let goes_on =
             [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
-        self.urgent |= !goes_on.contains(&partition.error) || partition.diverging.is_some();
-        self.partitions.push(partition);
+        self.partitions.iter().any(|it| !goes_on.contains(&it.error) || it.diverging.is_some())
     }
 
     fn send(self, client: Requester, out: &mut Effects) {
@@ -97,15 +98,12 @@ pub(super) fn fetch(
     let may_wait = !watched.is_empty() && request.min_bytes > 0 && !request.max_wait.is_zero();
     // Most fetches find nothing, and wait: their answer is made only then.
     if !(is_idle && may_wait) {
-        let mut answer = Answer::new(request);
-        for (ask, arrival) in request.partitions.iter().zip(arrivals) {
-            let budget = answer.budget(request);
-            answer.add(match arrival {
-                Ok((id, arrival)) => replicas.get(id).answer(&ctx, arrival, ask, reader, budget),
-                Err(error) => refused(replicas, ask, error),
-            });
-        }
-        if !may_wait || answer.urgent || answer.bytes >= request.min_bytes {
+        let arrived = request.partitions.iter().zip(&arrivals);
+        let answer = Answer::of(request, arrived, |(ask, arrival), budget, to| match *arrival {
+            Ok((id, arrival)) => replicas.get(id).answer(&ctx, arrival, ask, reader, budget, to),
+            Err(error) => *to = refused(replicas, ask, error),
+        });
+        if !may_wait || answer.is_urgent() || answer.bytes >= request.min_bytes {
             return answer.send(client, out);
         }
     }
@@ -166,14 +164,15 @@ fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &m
     let request = asked(request);
     let reader = Reader::of(request.replica, request.isolation);
     let ctx = replicas.ctx();
-    let mut answer = Answer::new(request);
-    for ask in &request.partitions {
-        let budget = answer.budget(request);
-        answer.add(match replicas.named(&ask.topic, ask.partition) {
-            Ok(replica) => replica.read(&ctx, ask, reader, budget),
-            Err(error) => refused(replicas, ask, error),
+    let mut answer =
+        Answer::of(request, request.partitions.iter(), |ask, budget, to| {
+            match replicas.named(&ask.topic, ask.partition) {
+                Ok(replica) => {
+                    replica.answer(&ctx, replica.look(&ctx, ask, reader), ask, reader, budget, to)
+                }
+                Err(error) => *to = refused(replicas, ask, error),
+            }
         });
-    }
     // KAFKA-5376: a fetch that has waited needs the list of aborted transactions, too.
     if ctx.defects.has(Defect::AbortedListDropped) {
         answer.partitions.iter_mut().for_each(|partition| partition.aborted.clear());
@@ -205,6 +204,7 @@ fn available(replicas: &Replicas<'_>, request: &FetchRequest) -> u64 {
     request.partitions.iter().filter_map(read).sum()
 }
 
+#[cold]
 fn refused(replicas: &Replicas<'_>, ask: &FetchPartition, error: ErrorCode) -> FetchedPartition {
     let elsewhere = error == ErrorCode::NotLeaderOrFollower;
     let known = elsewhere.then(|| replicas.node.leader_of(&ask.topic, ask.partition));

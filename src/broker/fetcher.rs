@@ -140,9 +140,10 @@ impl Room for Fetchers {
 impl Fetchers {
     /// Tells the replicas which fetches were lost.
     pub(super) fn report_lost(&mut self, replicas: &mut Replicas<'_>) {
-        for lost in core::mem::take(&mut self.failed) {
-            failed(replicas, &lost);
+        for lost in &self.failed {
+            failed(replicas, lost);
         }
+        self.failed.clear();
     }
 
     /// Sends the fetches that are ready.
@@ -152,6 +153,7 @@ impl Fetchers {
         }
     }
 
+    #[inline(never)]
     fn fetch_from(&mut self, replicas: &Replicas<'_>, leader: NodeId, out: &mut Effects) {
         let (now, ctx) = (replicas.now, replicas.ctx());
         let Fetchers { channels, leaders, dial_at, .. } = self;
@@ -215,6 +217,7 @@ impl Fetchers {
 }
 
 /// Tells replicas that their fetch was lost, so that they back off.
+#[cold]
 fn failed(replicas: &mut Replicas<'_>, sent: &Request) {
     let ctx = replicas.ctx();
     for ask in &fetch_of(sent).partitions {

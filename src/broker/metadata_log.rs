@@ -86,6 +86,7 @@ impl Metadata {
     }
 
     /// Applies a committed batch.
+    #[inline(never)]
     pub(super) fn commit(&mut self, batch: &bytes::Bytes, last: Offset, out: &mut Effects) {
         let records = MetadataRecord::read_batch(batch)
             .expect("a committed batch passed its checksum and holds what a controller wrote");
@@ -103,6 +104,7 @@ impl Metadata {
         out.note(Event::MetadataApplied { offset: last, state: self.digest });
     }
 
+    #[cold]
     pub(super) fn load(&mut self, upto: Offset, image: Image, out: &mut Effects) {
         self.image = Arc::new(image.at(&self.image.home));
         self.applied = upto + -1;

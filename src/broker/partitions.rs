@@ -43,11 +43,13 @@ impl<'a> Replicas<'a> {
     }
 
     /// The same, as its replica.
+    #[inline(always)]
     pub(super) fn named(&self, topic: &TopicRef, partition: i32) -> Result<&Replica, ErrorCode> {
         Ok(&self.partitions.hosted[self.place_of(topic, partition)?].replica)
     }
 
     /// The same, for a call that may change something that requests wait for.
+    #[inline(always)]
     pub(super) fn touch_named(
         &mut self,
         topic: &TopicRef,
@@ -69,6 +71,7 @@ impl<'a> Replicas<'a> {
         if let Some(place) = self.partitions.hosted.get_index_of(&id) {
             return Ok(place);
         }
+        core::hint::cold_path();
         if !image.topics.contains_key(&topic) {
             return Err(unknown);
         }
@@ -167,6 +170,7 @@ impl Partitions {
         Some(self.touch_at(place))
     }
 
+    #[inline(always)]
     fn touch_at(&mut self, place: usize) -> &mut Replica {
         let Hosted { replica, is_touched } = &mut self.hosted[place];
         if !core::mem::replace(is_touched, true) {

@@ -2,8 +2,9 @@
 //! one or more keys, such as partitions, to change, and no longer than until its deadline.
 //!
 //! Each key has its own watch list, so that a change only costs the requests that wait for it.
+//! A request that is done stays on the lists of its other keys until these are next used.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::hash::Hash;
 
@@ -37,19 +38,36 @@ pub(super) struct Parked<K, T, W> {
     pub request: T,
     pub waits: Vec<(K, W)>,
     deadline: Instant,
+    number: u64,
+}
+
+/// Names a request. Its place is used again, its number is not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Ticket {
+    number: u64,
+    place: usize,
+}
+
+impl Ticket {
+    fn is_in<K, T, W>(self, parked: &[Option<Parked<K, T, W>>]) -> bool {
+        parked[self.place].as_ref().is_some_and(|parked| parked.number == self.number)
+    }
 }
 
 /// All waiting requests of one kind.
 #[derive(Clone, Debug)]
 pub(super) struct Purgatory<K, T, W> {
     next: u64,
-    parked: BTreeMap<u64, Parked<K, T, W>>,
-    deadlines: BTreeSet<(Instant, u64)>,
+    parked: Vec<Option<Parked<K, T, W>>>,
+    /// The empty places in `parked`.
+    free: Vec<usize>,
+    /// Sorted. A connection has one request at a time, so they are few enough to be shifted.
+    deadlines: VecDeque<(Instant, Ticket)>,
     /// The requests that wait for each key, in the order in which they came. An empty list stays
     /// for a while: the next fetch waits for the same partitions.
-    watchers: IndexMap<K, VecDeque<u64>, FxBuildHasher>,
-    /// How many entries these lists have.
-    watches: usize,
+    watchers: IndexMap<K, VecDeque<Ticket>, FxBuildHasher>,
+    /// With more lists than that, those on which nobody waits are dropped.
+    most_lists: usize,
 }
 
 /// So many empty watch lists may stay in any case.
@@ -59,10 +77,11 @@ impl<K, T, W> Default for Purgatory<K, T, W> {
     fn default() -> Self {
         Purgatory {
             next: 0,
-            parked: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
+            parked: Vec::new(),
+            free: Vec::new(),
+            deadlines: VecDeque::new(),
             watchers: IndexMap::default(),
-            watches: 0,
+            most_lists: SPARE_LISTS,
         }
     }
 }
@@ -78,26 +97,41 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         assert!(!waits.is_empty(), "who waits does so for something");
         let number = self.next;
         self.next += 1;
+        let place = self.free.pop().unwrap_or_else(|| {
+            self.parked.push(None);
+            self.parked.len() - 1
+        });
+        let ticket = Ticket { number, place };
         for (key, _) in &waits {
-            self.watch(*key, number);
+            self.watch(*key, ticket);
         }
-        if self.watchers.len() > 2 * self.watches + SPARE_LISTS {
-            self.watchers.retain(|_, list| !list.is_empty());
+        let index = self.deadlines.partition_point(|(other, _)| *other <= deadline);
+        self.deadlines.insert(index, (deadline, ticket));
+        self.parked[place] = Some(Parked { client, request, waits, deadline, number });
+        if self.watchers.len() > self.most_lists {
+            self.watchers.retain(|_, list| list.iter().any(|it| it.is_in(&self.parked)));
+            self.most_lists = 2 * self.watchers.len() + SPARE_LISTS;
         }
-        self.deadlines.insert((deadline, number));
-        self.parked.insert(number, Parked { client, request, waits, deadline });
     }
 
     /// Puts a request on a key's watch list, once however often it waits for that key.
-    fn watch(&mut self, key: K, number: u64) {
-        let watchers = self.watchers.entry(key).or_default();
+    fn watch(&mut self, key: K, ticket: Ticket) {
+        let watchers = match self.watchers.get_mut(&key) {
+            Some(watchers) => watchers,
+            None => self.watchers.entry(key).or_default(),
+        };
         // A request that was just parked can only be the last.
-        let is_new = number + 1 == self.next;
-        let watches = watchers.back() == Some(&number) || !is_new && watchers.contains(&number);
-        if !watches {
-            watchers.push_back(number);
-            self.watches += 1;
+        let is_new = ticket.number + 1 == self.next;
+        if watchers.back() == Some(&ticket) || !is_new && watchers.contains(&ticket) {
+            return;
         }
+        while watchers.pop_front_if(|it| !it.is_in(&self.parked)).is_some() {}
+        // Behind a request that waits for long, many may have come and gone.
+        if watchers.len() == watchers.capacity() {
+            watchers.retain(|it| it.is_in(&self.parked));
+            watchers.reserve(watchers.len());
+        }
+        watchers.push_back(ticket);
     }
 
     /// A key has changed: asks `look` about each request that waits for it. Gives the completed
@@ -109,8 +143,12 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
     ) -> Vec<Parked<K, T, W>> {
         let (mut done, mut index) = (Vec::new(), 0);
         let Some(list) = self.watchers.get_index_of(&key) else { return done };
-        while let Some(number) = self.watchers[list].get(index).copied() {
-            let parked = self.parked.get_mut(&number).expect("a watcher is parked");
+        while let Some(ticket) = self.watchers[list].get(index).copied() {
+            let parked = self.parked[ticket.place].as_mut();
+            let Some(parked) = parked.filter(|parked| parked.number == ticket.number) else {
+                self.unwatch(list, index);
+                continue;
+            };
             let (mut all_wait, mut enough, mut elsewhere) = (false, false, Vec::new());
             parked.waits.retain_mut(|(at, wait)| {
                 if *at != key || all_wait || enough {
@@ -129,14 +167,14 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
                 true
             });
             if enough || parked.waits.is_empty() {
-                done.extend(self.take(number, Some(key)));
+                done.push(self.take(ticket));
             } else if parked.waits.iter().any(|(at, _)| *at == key) {
                 index += 1;
             } else {
-                self.unwatch(key, number);
+                self.unwatch(list, index);
             }
             for other in elsewhere {
-                self.watch(other, number);
+                self.watch(other, ticket);
             }
             if all_wait {
                 break;
@@ -145,51 +183,53 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         done
     }
 
-    /// Removes a request from all watch lists, including that of `key`.
-    fn take(&mut self, number: u64, key: Option<K>) -> Option<Parked<K, T, W>> {
-        let parked = self.parked.remove(&number)?;
-        self.deadlines.remove(&(parked.deadline, number));
-        for key in parked.waits.iter().map(|(key, _)| *key).chain(key) {
-            self.unwatch(key, number);
-        }
-        Some(parked)
+    /// Removes a request that waits.
+    fn take(&mut self, ticket: Ticket) -> Parked<K, T, W> {
+        let parked = self.parked[ticket.place].take().expect("the request waits");
+        let index = self.deadlines.binary_search(&(parked.deadline, ticket));
+        self.deadlines.remove(index.expect("each parked request has a deadline"));
+        self.free.push(ticket.place);
+        parked
     }
 
-    fn unwatch(&mut self, key: K, number: u64) {
-        let Some(watchers) = self.watchers.get_mut(&key) else { return };
-        let before = watchers.len();
-        if watchers.front() == Some(&number) {
-            watchers.pop_front();
-        } else {
-            watchers.retain(|watcher| *watcher != number);
-        }
-        self.watches -= before - watchers.len();
+    fn unwatch(&mut self, list: usize, index: usize) {
+        // `remove` takes several times as long, also for the first.
+        match index {
+            0 => self.watchers[list].pop_front(),
+            _ => self.watchers[list].remove(index),
+        };
     }
 
     /// The next request whose time is up.
     pub(super) fn expire(&mut self, now: Instant) -> Option<Parked<K, T, W>> {
-        let (_, number) = *self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?;
-        self.take(number, None)
+        let (_, ticket) = *self.deadlines.front().filter(|(deadline, _)| *deadline <= now)?;
+        let late = self.take(ticket);
+        assert!(self.watchers[&late.waits[0].0].contains(&ticket), "who waits is watching");
+        Some(late)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.deadlines.is_empty()
     }
 }
 
 impl<K: Copy + Eq + Hash, T, W> Room for Purgatory<K, T, W> {
     fn deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
+        self.deadlines.front().map(|(deadline, _)| *deadline)
     }
 
     fn hang_up(&mut self, conn: ConnId) {
-        let of_client = self.parked.iter().filter(|(_, parked)| parked.client.0 == conn);
-        let numbers: Vec<u64> = of_client.map(|(number, _)| *number).collect();
-        for number in numbers {
-            self.take(number, None);
+        for index in (0..self.deadlines.len()).rev() {
+            let (_, ticket) = self.deadlines[index];
+            if self.parked[ticket.place].as_ref().is_some_and(|parked| parked.client.0 == conn) {
+                self.take(ticket);
+            }
         }
     }
 
     fn check(&self) {
-        assert_eq!(self.deadlines.len(), self.parked.len(), "each parked request has a deadline");
-        assert!(self.parked.len() <= self.watches, "each parked request watches something");
-        assert!(self.watches == 0 || !self.parked.is_empty(), "a watcher is parked");
+        let waiting = self.parked.len() - self.free.len();
+        assert!(self.deadlines.len() == waiting, "each parked request has a deadline");
     }
 }
 
@@ -264,13 +304,13 @@ mod tests {
         waiting.check();
     }
 
-    /// A second place on the list would outlive the request.
     #[test]
     fn who_is_sent_to_a_key_that_it_waits_for_already_watches_it_once() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
         assert!(waiting.happened(b'a', |_, _| WaitResult::Instead(b'b')).is_empty());
+        assert_eq!(waiting.watchers[&b'b'].len(), 2);
         waiting.check();
         assert_eq!(waiting.happened(b'b', |_, _| WaitResult::Over).len(), 2);
         waiting.check();
@@ -289,5 +329,30 @@ mod tests {
         waiting.hang_up(ConnId::inbound(2));
         assert_eq!(waiting.deadline(), None);
         waiting.check();
+    }
+
+    #[test]
+    fn who_gets_the_place_of_another_does_not_wait_for_its_keys() {
+        let mut waiting = Waiting::default();
+        waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
+        waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
+        waiting.happened(b'a', |_, _| WaitResult::Enough);
+        waiting.park(client(3), at(30), vec![3], vec![(b'b', 0)]);
+        assert_eq!(waiting.clone().expire(at(30)).expect("it is late").request, [2]);
+        let done = waiting.happened(b'b', |_, _| WaitResult::Over);
+        assert_eq!(done.iter().map(|it| it.request[0]).collect::<Vec<_>>(), [2, 3]);
+    }
+
+    #[test]
+    fn requests_that_are_done_do_not_pile_up_behind_one_that_waits() {
+        let mut waiting = Waiting::default();
+        waiting.park(client(1), at(30), vec![1], vec![(0, 0)]);
+        for key in 1..=u8::MAX {
+            waiting.park(client(2), at(30), vec![2], vec![(0, 0), (key, 0)]);
+            assert_eq!(waiting.happened(key, |_, _| WaitResult::Enough).len(), 1);
+        }
+        assert!(waiting.watchers[&0_u8].len() <= 8 && waiting.watchers.len() < 2 * SPARE_LISTS);
+        assert_eq!(waiting.parked.len(), 2);
+        assert_eq!(waiting.happened(0, |_, _| WaitResult::Over)[0].request, [1]);
     }
 }

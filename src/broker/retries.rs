@@ -115,7 +115,12 @@ impl<T> Retries<T> {
     }
 
     /// When the next request is given up.
+    #[inline]
     pub(super) fn deadline(&self) -> Option<Instant> {
+        // It is asked after every step, and even an empty tree takes a while to walk.
+        if self.pending.is_empty() {
+            return None;
+        }
         self.pending.values().filter_map(|pending| pending.deadline).min()
     }
 }

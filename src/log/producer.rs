@@ -240,6 +240,10 @@ impl Producers {
     /// `high_watermark`.
     #[must_use]
     pub fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
+        // Every fetch asks, and most partitions have no transaction.
+        if self.state.open.is_empty() && self.state.decided.is_empty() {
+            return None;
+        }
         let open = self.state.open.first_key_value().map(|(first, _)| *first);
         let decided = self.state.decided.iter().filter(|(_, marker)| *marker >= high_watermark);
         open.into_iter().chain(decided.map(|(first, _)| *first)).min()

@@ -69,6 +69,11 @@ pub struct FetchedPartition {
 }
 
 impl FetchedPartition {
+    /// An answer that says nothing yet.
+    pub(crate) fn blank(asked: &FetchPartition) -> Self {
+        Self::refused(asked, ErrorCode::None)
+    }
+
     #[must_use]
     pub fn refused(asked: &FetchPartition, error: ErrorCode) -> Self {
         FetchedPartition {

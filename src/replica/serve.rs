@@ -66,7 +66,9 @@ impl Replica {
         out: &mut Effects,
     ) -> FetchedPartition {
         let arrival = self.arrive(ctx, ask, reader, out);
-        self.answer(ctx, arrival, ask, reader, budget)
+        let mut answer = FetchedPartition::blank(ask);
+        self.answer(ctx, arrival, ask, reader, budget, &mut answer);
+        answer
     }
 
     /// The first half of [`Self::fetch`]: takes note of a follower's position.
@@ -87,7 +89,8 @@ impl Replica {
         arrival
     }
 
-    fn look(&self, ctx: &Context<'_>, ask: &FetchPartition, reader: Reader) -> Arrival {
+    /// What a fetch meets now, without any note taken of it.
+    pub(crate) fn look(&self, ctx: &Context<'_>, ask: &FetchPartition, reader: Reader) -> Arrival {
         let position = self.check_fetch(ctx, ask, reader);
         Arrival { position, high_watermark: self.high_watermark }
     }
@@ -100,7 +103,6 @@ impl Replica {
 
     /// Answers a fetch that has waited. The follower's position was noted when the fetch arrived.
     #[must_use]
-    #[inline(always)]
     pub fn read(
         &self,
         ctx: &Context<'_>,
@@ -108,11 +110,13 @@ impl Replica {
         reader: Reader,
         budget: Budget,
     ) -> FetchedPartition {
-        self.answer(ctx, self.look(ctx, ask, reader), ask, reader, budget)
+        let mut answer = FetchedPartition::blank(ask);
+        self.answer(ctx, self.look(ctx, ask, reader), ask, reader, budget, &mut answer);
+        answer
     }
 
-    /// The second half of [`Self::fetch`].
-    #[inline(always)]
+    /// The second half of [`Self::fetch`]. It fills in a blank answer, which is too large to be
+    /// copied for each partition of each fetch.
     pub(crate) fn answer(
         &self,
         ctx: &Context<'_>,
@@ -120,24 +124,28 @@ impl Replica {
         ask: &FetchPartition,
         reader: Reader,
         budget: Budget,
-    ) -> FetchedPartition {
-        let (mut diverging, mut aborted, mut records) = (None, Vec::new(), Records::EMPTY);
+        answer: &mut FetchedPartition,
+    ) {
+        answer.high_watermark = high_watermark;
+        answer.last_stable_offset = self.last_stable_offset();
+        answer.log_start_offset = self.log.start_offset();
         match position {
-            Err(error) => return self.refused(ctx, ask, reader, error),
-            Ok(Position::PartsAt(point)) => diverging = Some(point),
+            Err(error) => self.refuse(ctx, reader, error, answer),
+            Ok(Position::PartsAt(point)) => answer.diverging = Some(point),
             Ok(Position::LookedUp) => {}
+            // Most partitions of a fetch have nothing new.
+            Ok(Position::Within) if ask.fetch_offset >= self.end_for(reader) => {}
             Ok(Position::Within) => {
                 let (from, bytes) = (ask.fetch_offset, ask.max_bytes.min(budget.bytes));
                 let range = self.log.read(from, self.end_for(reader), bytes, budget.at_least_one);
                 if let Some(range) = range {
                     if reader == Reader::Consumer(Isolation::ReadCommitted) {
-                        aborted = self.aborted(from, range.to);
+                        answer.aborted = self.aborted(from, range.to);
                     }
-                    records = Records::Stored(range);
+                    answer.records = Records::Stored(range);
                 }
             }
         }
-        FetchedPartition { high_watermark, diverging, aborted, records, ..self.blank(ask) }
     }
 
     /// The offset up to which a fetcher may read.
@@ -173,31 +181,14 @@ impl Replica {
         overlapping.map(name).collect()
     }
 
-    /// An answer with this replica's offsets and no records.
-    #[inline]
-    fn blank(&self, ask: &FetchPartition) -> FetchedPartition {
-        FetchedPartition {
-            topic: ask.topic.clone(),
-            partition: ask.partition,
-            error: ErrorCode::None,
-            high_watermark: self.high_watermark,
-            last_stable_offset: self.last_stable_offset(),
-            log_start_offset: self.log.start_offset(),
-            diverging: None,
-            current_leader: None,
-            aborted: Vec::new(),
-            records: Records::EMPTY,
-        }
-    }
-
-    fn refused(
+    #[cold]
+    fn refuse(
         &self,
         ctx: &Context<'_>,
-        ask: &FetchPartition,
         reader: Reader,
         error: ErrorCode,
-    ) -> FetchedPartition {
-        let mut answer = self.blank(ask);
+        answer: &mut FetchedPartition,
+    ) {
         answer.error = error;
         let elsewhere =
             matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
@@ -205,6 +196,7 @@ impl Replica {
             answer.current_leader = self.current_leader();
         }
         if error == ErrorCode::OffsetOutOfRange {
+            answer.high_watermark = self.high_watermark;
             // The end of this log. Kafka's followers have to ask for it by ListOffsets.
             if matches!(reader, Reader::Replica(..)) {
                 answer.diverging = Some(self.log.end_point());
@@ -217,7 +209,6 @@ impl Replica {
             answer.last_stable_offset = Offset::NONE;
             answer.log_start_offset = Offset::NONE;
         }
-        answer
     }
 
     /// Checks whether a fetch may be served, and how its position fits this log.

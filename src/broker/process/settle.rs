@@ -1,5 +1,7 @@
 //! The end of a step: completes the requests that waited for what the step has changed.
 
+use alloc::vec::Vec;
+
 use crate::broker::coordination::Resources;
 use crate::broker::hosting::remove_log;
 use crate::broker::metadata_log::Changes;
@@ -27,17 +29,30 @@ impl Broker {
             self.fetchers.run(&Replicas::new(now, &self.node, &mut self.partitions), out);
             self.errands.run(now, &mut self.node, out);
             let markers = self.coordinators.take_markers();
-            let gone = self.transactions.deliver(now.mono, &self.node, markers, out);
-            // A marker for a deleted partition is done at once. That may complete its transaction,
-            // and the followers' fetches have to hear of that record, too.
-            let is_settled = gone.is_empty();
-            self.delivered(now, gone.into_iter().map(|it| (it, MarkerOutcome::Written)), out);
-            self.transactions.enrol(now.mono, &self.node, out);
+            let is_idle = markers.is_empty() && !self.transactions.is_due(now.mono);
+            let is_settled = is_idle || self.settle_transactions(now, markers, out);
             self.coordinators.settle(out);
             if is_settled {
                 return;
             }
         }
+    }
+
+    /// Sends the markers and enrolments that are due. False if that leaves more to settle.
+    #[inline(never)]
+    fn settle_transactions(
+        &mut self,
+        now: Now,
+        markers: Vec<PendingMarker>,
+        out: &mut Effects,
+    ) -> bool {
+        let gone = self.transactions.deliver(now.mono, &self.node, markers, out);
+        // A marker for a deleted partition is done at once. That may complete its transaction,
+        // and the followers' fetches have to hear of that record, too.
+        let is_settled = gone.is_empty();
+        self.delivered(now, gone.into_iter().map(|it| (it, MarkerOutcome::Written)), out);
+        self.transactions.enrol(now.mono, &self.node, out);
+        is_settled
     }
 
     /// Passes the outcomes of markers to the coordinators that have sent them.
@@ -111,6 +126,7 @@ impl Broker {
     }
 
     /// Acts on changes of the metadata image.
+    #[cold]
     fn publish(&mut self, now: Now, changes: &Changes, out: &mut Effects) {
         self.partitions.update_configs(&self.node, changes);
         let partitions = if changes.all {
@@ -173,12 +189,17 @@ impl Broker {
         }
     }
 
+    #[inline(never)]
     fn moved(&mut self, now: Now, id: PartitionId, changes: Moved, out: &mut Effects) {
         let Broker { node, partitions, errands, coordinators, .. } = self;
         let replicas = Replicas::new(now, node, partitions);
         if changes.role || changes.high_watermark || changes.proposal {
-            produce::moved(&replicas, &mut self.produces, id, out);
-            markers::moved(&replicas, &mut self.markers, id, out);
+            if !self.produces.is_empty() {
+                produce::moved(&replicas, &mut self.produces, id, out);
+            }
+            if !self.markers.is_empty() {
+                markers::moved(&replicas, &mut self.markers, id, out);
+            }
         }
         if changes.role || changes.high_watermark || changes.end_offset {
             fetch::moved(&replicas, &mut self.fetches, id, changes.role, out);

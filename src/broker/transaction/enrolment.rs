@@ -69,7 +69,12 @@ impl Enrolments {
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
-        earliest([self.0.due(), self.0.deadline()])
+        earliest([self.due(), self.0.deadline()])
+    }
+
+    /// When the next one is to be sent.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.0.due()
     }
 
     pub(super) fn look_again(&mut self) {

@@ -93,6 +93,11 @@ impl Transactions {
         }
     }
 
+    /// Whether a marker or an enrolment is to be sent now.
+    pub(super) fn is_due(&self, now: Instant) -> bool {
+        earliest([self.deliveries.due(), self.enrolments.due()]).is_some_and(|due| due <= now)
+    }
+
     pub(super) fn opened(&mut self, conn: ConnId) {
         self.channels.opened(conn);
         self.deliveries.look_again();
