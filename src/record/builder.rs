@@ -37,8 +37,11 @@ impl Default for Builder {
 impl Builder {
     #[must_use]
     pub fn new() -> Self {
+        // With room for a small record, which is all that many batches have.
+        let mut bytes = Vec::with_capacity(4 * HEADER_BYTES);
+        bytes.resize(HEADER_BYTES, 0);
         Builder {
-            bytes: alloc::vec![0; HEADER_BYTES],
+            bytes,
             base_offset: Offset::ZERO,
             leader_epoch: LeaderEpoch::NONE,
             attributes: 0,

@@ -24,6 +24,20 @@ pub fn size(value: i64) -> usize {
 #[must_use]
 #[inline]
 pub fn read(bytes: &[u8], at: &mut usize) -> Option<i64> {
+    // Most have one byte.
+    let value = match *bytes.get(*at)? {
+        byte @ ..0x80 => {
+            *at += 1;
+            u64::from(byte)
+        }
+        _ => read_groups(bytes, at)?,
+    };
+    Some((value >> 1).cast_signed() ^ -((value & 1).cast_signed()))
+}
+
+/// Reads groups of seven bits, the lowest first.
+#[inline(never)]
+fn read_groups(bytes: &[u8], at: &mut usize) -> Option<u64> {
     let mut value = 0_u64;
     for index in 0..10_u32 {
         let byte = *bytes.get(*at)?;
@@ -33,7 +47,7 @@ pub fn read(bytes: &[u8], at: &mut usize) -> Option<i64> {
         }
         value |= u64::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            return Some((value >> 1).cast_signed() ^ -((value & 1).cast_signed()));
+            return Some(value);
         }
     }
     None
