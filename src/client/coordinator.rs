@@ -131,8 +131,7 @@ impl Coordinator {
             Some(found) if found.error.is_ok() && found.node != NodeId::NONE => {
                 // The client's metadata may lack this broker.
                 if let Some(endpoint) = &found.endpoint {
-                    let known = network.metadata.brokers.entry(found.node);
-                    known.or_insert_with(|| endpoint.clone());
+                    network.metadata.add_broker(found.node, endpoint);
                 }
                 self.state = State::Known(if self.apart { apart(found.node) } else { found.node });
                 self.failures = 0;

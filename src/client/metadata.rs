@@ -38,6 +38,7 @@ use crate::message::metadata::{MetadataResponse, PartitionInfo, TopicInfo};
 pub struct Metadata {
     /// A broker that forwards requests to the controller.
     pub controller: NodeId,
+    /// Clients change it only through the methods, or their cached leaders would not follow.
     pub brokers: BTreeMap<NodeId, Endpoint>,
     topics: BTreeMap<TopicName, TopicMetadata>,
     /// Topics that the last broker did not know. They are kept, because that broker may be behind.
@@ -46,6 +47,37 @@ pub struct Metadata {
     heard: BTreeMap<(TopicName, i32), Heard>,
     /// Topics that a broker has refused for good: it takes no such name, or not from this client.
     refused: BTreeMap<TopicName, ErrorCode>,
+    version: Version,
+}
+
+/// Grows whenever topics, leaders or brokers may have changed.
+#[derive(Clone, Copy, Debug, Eq)]
+struct Version(u64);
+
+/// Clients that know the same have equal metadata, however they have come to it.
+impl PartialEq for Version {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// What every step would look up in its client's [`Metadata`], kept until that changes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cached<T> {
+    /// No metadata has version 0.
+    version: u64,
+    value: T,
+}
+
+impl<T: Copy> Cached<T> {
+    #[inline]
+    pub fn get(&mut self, metadata: &Metadata, look_up: impl FnOnce() -> T) -> T {
+        if self.version != metadata.version.0 {
+            core::hint::cold_path();
+            *self = Cached { version: metadata.version.0, value: look_up() };
+        }
+        self.value
+    }
 }
 
 /// A topic that exists.
@@ -103,6 +135,7 @@ impl Default for Metadata {
             gone: BTreeMap::new(),
             heard: BTreeMap::new(),
             refused: BTreeMap::new(),
+            version: Version(1),
         }
     }
 }
@@ -142,11 +175,7 @@ impl Metadata {
     /// The leader of a partition, if there is one and its address is known.
     #[must_use]
     pub fn leader(&self, topic: &str, partition: i32) -> Option<Leader> {
-        self.leader_in(self.topics.get(topic)?, partition)
-    }
-
-    /// The same, of a topic that was looked up already.
-    pub(crate) fn leader_in(&self, topic: &TopicMetadata, partition: i32) -> Option<Leader> {
+        let topic = self.topics.get(topic)?;
         let leader = *topic.partitions.get(usize::try_from(partition).ok()?)?;
         self.brokers.contains_key(&leader.node).then_some(leader)
     }
@@ -179,6 +208,7 @@ impl Metadata {
         for info in &response.topics {
             changed |= next.update_topic(info);
         }
+        next.version = Version(self.version.0 + u64::from(changed));
         *self = next;
         changed
     }
@@ -198,7 +228,8 @@ impl Metadata {
         if !info.error.is_ok() {
             return false;
         }
-        let known = self.topics.get(name).or_else(|| self.gone.get(name));
+        let present = self.topics.get(name);
+        let known = present.or_else(|| self.gone.get(name));
         let is_other = known.is_some_and(|known| known.id != info.id);
         let known = known.filter(|known| known.id == info.id);
         let mut partitions = Vec::with_capacity(info.partitions.len());
@@ -222,12 +253,20 @@ impl Metadata {
             partitions[index] = newer(old, partition);
         }
         let topic = TopicMetadata { id: info.id, partitions };
-        if self.topics.get(name) == Some(&topic) {
+        if present == Some(&topic) {
             return false;
         }
         self.gone.remove(name);
         self.topics.insert(name.clone(), topic);
         true
+    }
+
+    /// Adds a broker that another answer has named, unless it is known.
+    pub(crate) fn add_broker(&mut self, node: NodeId, endpoint: &Endpoint) {
+        self.brokers.entry(node).or_insert_with(|| {
+            self.version.0 += 1;
+            endpoint.clone()
+        });
     }
 
     /// Takes over a leader epoch that came with an offset. A leader of an older epoch no longer
@@ -241,6 +280,7 @@ impl Metadata {
         match known.and_then(|known| known.partitions.get_mut(index?)) {
             Some(leader) if leader.epoch < new.epoch => {
                 *leader = Leader::unknown(new.epoch);
+                self.version.0 += 1;
                 true
             }
             Some(_) => false,
@@ -265,6 +305,7 @@ impl Metadata {
         match known {
             Some(leader) if leader.epoch < epoch && self.brokers.contains_key(&node) => {
                 *leader = Leader { node, epoch };
+                self.version.0 += 1;
                 true
             }
             Some(_) | None => false,
@@ -371,5 +412,23 @@ mod tests {
         gone.topics[0].error = ErrorCode::UnknownTopicOrPartition;
         assert!(known.update(&gone));
         assert_eq!(known.topic("orders"), None);
+    }
+
+    #[test]
+    fn a_cached_leader_follows_every_kind_of_change() {
+        let (mut known, mut cached) = (Metadata::default(), Cached::default());
+        let mut look = |known: &Metadata| cached.get(known, || leader(known));
+        assert_eq!(look(&known), None);
+        known.update(&metadata(&[(1, 5)]));
+        assert_eq!(look(&known), Some((1, 5)));
+        known.hint("orders", 0, NodeId(2), LeaderEpoch(6));
+        assert_eq!(look(&known), Some((2, 6)));
+        known.note_epoch(&"orders".into(), 0, LeaderEpoch(7).into());
+        assert_eq!(look(&known), None);
+        known.update(&metadata(&[(77, 7)]));
+        assert_eq!(look(&known), None, "its address is unknown");
+        let endpoint = known.brokers[&NodeId(1)].clone();
+        known.add_broker(NodeId(77), &endpoint);
+        assert_eq!(look(&known), Some((77, 7)));
     }
 }

@@ -307,9 +307,6 @@ impl<T> Network<T> {
     /// failed.
     fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<T> {
         let mut failed = Vec::new();
-        if self.channels.deadline().is_none_or(|at| at > now) {
-            return failed;
-        }
         for (_, tags) in self.channels.expire(now, rng, out) {
             failed.extend(self.failed(now, tags, rng));
         }

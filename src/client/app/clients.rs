@@ -1,10 +1,14 @@
 //! The clients inside an application, each with its own connections.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::take;
+
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 
 use crate::channel::Backoff;
 use crate::client::admin::{Admin, AdminSetup};
@@ -45,10 +49,12 @@ pub(super) struct Clients {
     store: Option<StoreClient>,
     producer_setup: Arc<ProducerSetup>,
     next_call: u64,
-    asked: BTreeMap<CallId, Asked>,
+    asked: IndexMap<CallId, Asked, FxBuildHasher>,
     /// The producer's connections, open or being opened.
     producer_conns: Vec<ConnId>,
     sought: Sought,
+    /// An empty list for the effects of the next client that steps.
+    spare: Effects,
 }
 
 #[derive(Clone, Debug)]
@@ -56,7 +62,7 @@ struct Asked {
     purpose: Purpose,
     of_producer: bool,
     /// The call that adds positions to the transaction, if it waits for this one (`written`).
-    then: Option<Op>,
+    then: Option<Box<Op>>,
 }
 
 /// A consumer that reads the changelog, and an admin client that finds its ends.
@@ -97,7 +103,8 @@ impl Clients {
             }),
             producer_setup,
             next_call: 0,
-            asked: BTreeMap::new(),
+            asked: IndexMap::default(),
+            spare: Effects::new(),
             producer_conns: Vec::new(),
             sought: Sought::default(),
         }
@@ -161,7 +168,7 @@ impl Clients {
             Some(question) => (Client::Admin, question, Some(op)),
             None => (Client::Producer, op, None),
         };
-        let call = self.call(Asked { purpose, of_producer: true, then }, op);
+        let call = self.call(Asked { purpose, of_producer: true, then: then.map(Box::new) }, op);
         self.step_client(client, now, call, inbox, out);
     }
 
@@ -311,7 +318,7 @@ impl Clients {
         inbox: &mut Inbox,
         out: &mut Effects,
     ) {
-        let mut own = Effects::new();
+        let mut own = take(&mut self.spare);
         match (client, &mut self.changelog) {
             (Client::Consumer, _) => self.consumer.step(now, input, &mut own),
             (Client::Producer, _) => self.producer.step(now, input, &mut own),
@@ -325,6 +332,7 @@ impl Clients {
             }
             self.pass_on(now, effect, inbox, out);
         }
+        self.spare = own;
     }
 
     fn watch_producer(&mut self, effect: &Effect) {
@@ -337,10 +345,10 @@ impl Clients {
 
     fn pass_on(&mut self, now: Now, effect: Effect, inbox: &mut Inbox, out: &mut Effects) {
         let Effect::Return { call, outcome } = effect else { return out.push(effect) };
-        let Some(Asked { purpose, then, .. }) = self.asked.remove(&call) else { return };
+        let Some(Asked { purpose, then, .. }) = self.asked.swap_remove(&call) else { return };
         if let Some(op) = then {
             return match self.epochs_told(&outcome) {
-                Ok(()) => self.send_offsets(now, purpose, op, inbox, out),
+                Ok(()) => self.send_offsets(now, purpose, *op, inbox, out),
                 Err(error) => inbox.push_back((purpose, Outcome::Failed(error))),
             };
         }

@@ -38,35 +38,42 @@ pub(super) struct Resend {
 impl<P: Processor> Engine<P> {
     /// Begins to process as many records as there are free workers.
     pub(super) fn start_tasks(&mut self, now: Now, todo: &mut Todo) {
+        // Most steps come with answers only.
+        if !self.lanes.values().any(Lane::has_waiting) {
+            return;
+        }
         let order = self.order();
         let mut started = false;
+        let mut busy = self.busy();
         let partitions: Vec<Partition> = self.lanes.keys().cloned().collect();
         for partition in partitions {
             let lane = self.lanes.get(&partition).expect("a partition of the table");
-            // Most steps come with answers only.
             if !lane.has_waiting() {
                 continue;
             }
             // A transaction has a limit of its own for its records.
             let room = match order {
                 Order::Transaction => self.room_in_transaction(),
-                Order::Key | Order::Free => self.setup.config.workers.saturating_sub(self.busy()),
+                Order::Key | Order::Free => self.setup.config.workers.saturating_sub(busy),
             };
             let below = self.startable_below(&partition);
             let ownership = lane.ownership;
             let (offsets, later) = lane.startable(now.mono, order, below, room);
             later.into_iter().for_each(|at| self.wake_at(at));
+            if offsets.is_empty() {
+                continue;
+            }
             for offset in offsets {
-                started = true;
                 let task = TaskRef { partition: partition.clone(), ownership, offset };
                 let is_done = self.run(now, &task, None, todo);
                 if !is_done && order == Order::Transaction {
                     break;
                 }
             }
+            (started, busy) = (true, self.busy());
         }
         if started {
-            let busy = u64::try_from(self.busy()).expect("a length fits u64");
+            let busy = u64::try_from(busy).expect("a length fits u64");
             self.counters.busiest = self.counters.busiest.max(busy);
         }
     }

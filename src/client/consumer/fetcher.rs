@@ -44,7 +44,8 @@ pub(crate) enum Asked {
 }
 
 /// The requests to make to one broker.
-struct Questions {
+#[derive(Clone, Debug, Default)]
+pub(super) struct Questions {
     node: NodeId,
     records: Vec<(usize, Position, LeaderEpoch)>,
     offsets: Vec<(usize, OffsetSpec, LeaderEpoch)>,
@@ -52,15 +53,23 @@ struct Questions {
 }
 
 impl Questions {
-    /// Those for a broker in a list that is sorted by brokers. It leads up to `partitions`.
-    fn to(node: NodeId, all: &mut Vec<Questions>, partitions: usize) -> &mut Questions {
+    /// Those for a broker in a list that is sorted by brokers.
+    fn to(node: NodeId, all: &mut Vec<Questions>) -> &mut Questions {
         let place = all.binary_search_by_key(&node, |it| it.node).unwrap_or_else(|place| {
-            let records = Vec::with_capacity(partitions.min(16));
-            let (offsets, epoch_ends) = (Vec::new(), Vec::new());
-            all.insert(place, Questions { node, records, offsets, epoch_ends });
+            all.insert(place, Questions { node, ..Questions::default() });
             place
         });
         &mut all[place]
+    }
+
+    fn is_empty(&self) -> bool {
+        self.records.is_empty() && self.offsets.is_empty() && self.epoch_ends.is_empty()
+    }
+
+    fn clear(&mut self) {
+        self.records.clear();
+        self.offsets.clear();
+        self.epoch_ends.clear();
     }
 
     fn add(&mut self, index: usize, question: Question, epoch: LeaderEpoch) {
@@ -76,52 +85,48 @@ impl Consumer {
     /// Sends the requests that the partitions need. Gives the time of the next one, if no answer
     /// comes first.
     pub(super) fn ask(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
-        let (nodes, mut next) = self.questions(now);
-        for questions in nodes {
+        let mut next = self.gather_questions(now);
+        let mut nodes = core::mem::take(&mut self.questions);
+        for questions in nodes.iter_mut().filter(|it| !it.is_empty()) {
             let node = questions.node;
             if self.network.ready(now, node, out) {
-                self.ask_node(now, node, &questions, out);
+                self.ask_node(now, node, questions, out);
             } else {
                 next = earliest([next, self.network.blocked_until(node)]);
             }
+            questions.clear();
         }
+        self.questions = nodes;
         next
     }
 
-    /// What to ask each broker now, and when the next back-off of a partition ends.
-    fn questions(&mut self, now: Instant) -> (Vec<Questions>, Option<Instant>) {
-        let (mut nodes, count) = (Vec::new(), self.slots.len());
+    /// Lists what to ask each broker now. Gives when the next back-off of a partition ends.
+    fn gather_questions(&mut self, now: Instant) -> Option<Instant> {
         let (mut next, mut lacks_leader) = (None, false);
-        let (metadata, mut indexes) = (&self.network.metadata, 0..);
-        for slots in self.slots.chunk_by_mut(|one, other| Arc::ptr_eq(&one.topic, &other.topic)) {
-            let topic = metadata.topic(&slots[0].topic);
-            for (slot, index) in slots.iter_mut().zip(&mut indexes) {
-                let leader = topic.and_then(|topic| metadata.leader_in(topic, slot.partition));
-                let (Some(leader), Some(topic)) = (leader, topic) else {
-                    if let Some(error) = metadata.refusal(&slot.topic) {
-                        slot.state = State::Failed(error);
-                        slot.buffer.clear();
-                    }
-                    lacks_leader = true;
-                    continue;
-                };
-                let Leader { node, epoch } = leader;
-                match slot.question(leader, topic.id) {
-                    None => {}
-                    Some(_) if slot.not_before > now => {
-                        next = earliest([next, Some(slot.not_before)])
-                    }
-                    Some(Question::Records(_)) if self.fetching.contains(&node) => {}
-                    Some(question) => {
-                        Questions::to(node, &mut nodes, count).add(index, question, epoch)
-                    }
+        let metadata = &self.network.metadata;
+        for (index, slot) in self.slots.iter_mut().enumerate() {
+            let Some((leader, topic)) = slot.leader(metadata) else {
+                if let Some(error) = metadata.refusal(&slot.topic) {
+                    slot.state = State::Failed(error);
+                    slot.buffer.clear();
+                }
+                lacks_leader = true;
+                continue;
+            };
+            let Leader { node, epoch } = leader;
+            match slot.question(leader, topic) {
+                None => {}
+                Some(_) if slot.not_before > now => next = earliest([next, Some(slot.not_before)]),
+                Some(Question::Records(_)) if self.fetching.contains(&node) => {}
+                Some(question) => {
+                    Questions::to(node, &mut self.questions).add(index, question, epoch)
                 }
             }
         }
         if lacks_leader {
             self.network.request_refresh();
         }
-        (nodes, next)
+        next
     }
 
     fn ask_node(&mut self, now: Instant, node: NodeId, questions: &Questions, out: &mut Effects) {
@@ -180,7 +185,7 @@ impl Consumer {
             });
         }
         self.turn = self.turn.wrapping_add(1);
-        self.fetching.insert(node);
+        self.fetching.push(node);
         let config = &self.setup.config;
         let request = Request::Fetch(FetchRequest {
             replica: None,
@@ -200,6 +205,7 @@ impl Consumer {
         self.network.send_within(now + patience, node, request, asked, out);
     }
 
+    #[cold]
     fn ask_offsets(
         &mut self,
         now: Instant,
@@ -219,6 +225,7 @@ impl Consumer {
         self.network.send(now, node, request, Asked::Offsets(of), out);
     }
 
+    #[cold]
     fn ask_epoch_ends(
         &mut self,
         now: Instant,
@@ -256,7 +263,7 @@ impl Consumer {
         if let (Asked::Records { node, of }, Response::Fetch(response)) = (&asked, response)
             && response.error.is_ok()
         {
-            self.fetching.remove(node);
+            self.fetching.retain(|other| other != node);
             for ((fence, position), answer) in of.iter().zip(&response.partitions) {
                 self.fetched(now, *fence, *position, answer, out);
             }
@@ -295,7 +302,7 @@ impl Consumer {
     pub(super) fn unanswered(&mut self, now: Instant, requests: Vec<Asked>) {
         for asked in requests {
             if let Asked::Records { node, .. } = &asked {
-                self.fetching.remove(node);
+                self.fetching.retain(|other| other != node);
             }
             self.group_unanswered(now, &asked);
             for fence in asked.fences() {
@@ -371,6 +378,9 @@ impl Consumer {
             if slot.position().is_none_or(|at| at.parted.is_some()) {
                 return;
             }
+        }
+        if answer.records.chunks().is_empty() && slot.buffer.is_empty() {
+            return;
         }
         slot.buffer.fill(asked.fetch_offset(), answer.records.chunks(), &answer.aborted, reading);
         if let Some(reached) = slot.buffer.skip_hidden() {

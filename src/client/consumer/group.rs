@@ -174,7 +174,7 @@ impl Consumer {
 
     /// Sends the requests that are due. Gives the time of the next one, if no answer comes first.
     pub(super) fn ask_group(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
-        let membership = self.group.as_ref()?.membership.as_ref();
+        let membership = self.group.as_mut()?.membership.as_mut();
         if membership.is_some_and(|own| own.wants_metadata(&self.network.metadata)) {
             self.network.request_refresh();
         }
@@ -217,12 +217,15 @@ impl Consumer {
     fn hold(&mut self) {
         let Some(group) = &self.group else { return };
         let owned = group.holding.owned();
-        let held = self.slots.iter().map(|slot| (&slot.topic, slot.partition));
-        if held.eq(owned.iter().map(|(topic, partition)| (topic, *partition))) {
+        if self.placed.as_ref().is_some_and(|placed| Arc::ptr_eq(placed, owned)) {
             return;
         }
-        let owned: Vec<(TopicName, i32)> = owned.iter().cloned().collect();
-        self.place(&owned);
+        let owned = Arc::clone(owned);
+        let held = self.slots.iter().map(|slot| (&slot.topic, slot.partition));
+        if !held.eq(owned.iter().map(|(topic, partition)| (topic, *partition))) {
+            self.place(&owned.iter().cloned().collect::<Vec<_>>());
+        }
+        self.placed = Some(owned);
     }
 
     /// Watches the metadata of exactly the topics that the consumer reads, subscribes to or
@@ -274,6 +277,7 @@ impl Consumer {
         blocked
     }
 
+    #[inline(never)]
     fn send_to_coordinator(
         &mut self,
         now: Instant,
@@ -391,6 +395,7 @@ impl Consumer {
 
     /// Goes on with leaving: waits for the commits, sends the request to leave, and returns the
     /// call.
+    #[cold]
     fn end_membership(&mut self, now: Instant, out: &mut Effects) {
         let Some((ctx, group)) = self.context(now) else { return };
         let Some(leaving) = &mut group.leaving else { return };

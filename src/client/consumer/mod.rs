@@ -25,15 +25,16 @@ mod tests;
 
 pub use self::membership::embedded::decode_assignment;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::channel::Backoff;
 use crate::client::consumer::assignor::CustomAssignor;
 use crate::client::consumer::autocommit::Moment;
-use crate::client::consumer::fetcher::Asked;
+use crate::client::consumer::fetcher::{Asked, Questions};
 use crate::client::consumer::group::Group;
+use crate::client::consumer::membership::holding::Partitions;
 use crate::client::consumer::poll::Poll;
 use crate::client::consumer::position::{Position, Slot, State};
 use crate::client::metadata::Heard;
@@ -44,7 +45,7 @@ use crate::error::ErrorCode;
 use crate::ids::{CallId, Endpoint, LeaderEpoch, NodeId, Offset, TopicName};
 use crate::machine::{Effect, Effects, Input, Machine};
 use crate::message::offsets::OffsetSpec;
-use crate::op::{self, Op, Outcome, SeekTo};
+use crate::op::{self, ConsumedRecord, Op, Outcome, SeekTo};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
 
@@ -81,9 +82,14 @@ pub struct Consumer {
     network: Network<Asked>,
     /// Sorted by topic and partition.
     slots: Vec<Slot>,
+    /// The member's partitions, if the slots are known to match them.
+    placed: Option<Arc<Partitions>>,
     fences: u64,
     /// Brokers with a fetch in flight.
-    fetching: BTreeSet<NodeId>,
+    fetching: Vec<NodeId>,
+    /// These two hold nothing between steps, and only keep their memory for the next.
+    questions: Vec<Questions>,
+    taken: Vec<ConsumedRecord>,
     /// Rotates the partitions, so that each comes first in some request and some poll.
     turn: usize,
     poll: Option<Poll>,
@@ -121,8 +127,11 @@ impl Consumer {
             rng: Rng::new(seed),
             network: Network::new(Arc::clone(&setup.bootstrap), network),
             slots: Vec::new(),
+            placed: None,
             fences: 0,
-            fetching: BTreeSet::new(),
+            fetching: Vec::new(),
+            questions: Vec::new(),
+            taken: Vec::new(),
             turn: 0,
             poll: None,
             group,
@@ -219,6 +228,7 @@ impl Consumer {
     /// Makes the slots match these sorted partitions. Partitions that stay keep their positions.
     fn place(&mut self, partitions: &[(TopicName, i32)]) {
         assert!(partitions.is_sorted(), "the assignment is sorted");
+        self.placed = None;
         let mut old = core::mem::take(&mut self.slots);
         for (topic, partition) in partitions {
             let kept = old.iter().position(|s| s.topic == *topic && s.partition == *partition);
@@ -231,9 +241,7 @@ impl Consumer {
                 Some(_) => State::Committed,
                 None => self.initial_state(ErrorCode::OffsetOutOfRange),
             };
-            // Neighbours share their topic's name, by which it is looked up once for all of them.
-            let shared = self.slots.last().map(|last| &last.topic).filter(|last| *last == topic);
-            self.slots.push(Slot::new(shared.unwrap_or(topic).clone(), *partition, fence, state));
+            self.slots.push(Slot::new(topic.clone(), *partition, fence, state));
         }
         self.watch_topics();
     }
@@ -277,6 +285,7 @@ impl Consumer {
             group.fail_lookups(ErrorCode::NetworkException, out);
         }
         self.slots.clear();
+        self.placed = None;
         self.network.shut_down(out);
         self.closed = true;
     }

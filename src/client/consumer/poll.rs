@@ -91,7 +91,7 @@ impl Consumer {
         if self.slots.iter().all(|slot| slot.buffer.is_empty()) {
             return None;
         }
-        let mut taken = Vec::new();
+        let taken = &mut self.taken;
         let first = self.turn % self.slots.len();
         for index in (first..self.slots.len()).chain(0..first) {
             if taken.len() == poll.max_records {
@@ -102,7 +102,7 @@ impl Consumer {
                 continue;
             }
             let before = taken.len();
-            take(slot, poll.max_records, &mut taken);
+            take(slot, poll.max_records, taken);
             let at = slot.position().filter(|at| at.epoch != LeaderEpoch::NONE);
             if let Some(at) = at.filter(|_| taken.len() > before) {
                 let known = self.handed.entry((slot.topic.clone(), slot.partition)).or_insert(at);
@@ -118,7 +118,7 @@ impl Consumer {
         }
         self.turn = self.turn.wrapping_add(1);
         self.auto_commit(now, Moment::Delivery);
-        Some(Outcome::Polled(taken.into()))
+        Some(Outcome::Polled(self.taken.drain(..).collect()))
     }
 
     /// The position of a batch that cannot be read, so that every poll fails. A seek to it fetches

@@ -1,7 +1,7 @@
 //! The consumer's position in one partition, and what it must find out before it can read on.
 
 use crate::client::consumer::buffer::{Buffer, Reached};
-use crate::client::metadata::Leader;
+use crate::client::metadata::{Cached, Leader, Metadata};
 use crate::config::OffsetReset;
 use crate::error::ErrorCode;
 use crate::event::{Event, Mark};
@@ -30,6 +30,7 @@ pub(crate) struct Slot {
     pub end: Offset,
     /// After a seek to a time: earlier records in the same batch are skipped.
     pub not_older_than: Option<Timestamp>,
+    leader: Cached<Option<(Leader, TopicId)>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +98,7 @@ impl Slot {
             buffer: Buffer::default(),
             end: Offset::NONE,
             not_older_than: None,
+            leader: Cached::default(),
         }
     }
 
@@ -109,6 +111,13 @@ impl Slot {
         self.failures = 0;
         self.buffer.clear();
         self.not_older_than = None;
+    }
+
+    /// The partition's leader if one is known, and the id of its topic.
+    pub fn leader(&mut self, metadata: &Metadata) -> Option<(Leader, TopicId)> {
+        self.leader.get(metadata, || {
+            Some((metadata.leader(&self.topic, self.partition)?, metadata.topic(&self.topic)?.id))
+        })
     }
 
     /// What to ask the leader next; none if there is nothing to ask now.

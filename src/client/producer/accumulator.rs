@@ -5,6 +5,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::client::metadata::{Leader, Metadata};
 use crate::client::producer::batch::{Batch, Limit};
 use crate::client::producer::partitioner::Spread;
 use crate::client::producer::queue::Queue;
@@ -111,6 +112,13 @@ impl Accumulator {
         &self.topics[queue.topic].name
     }
 
+    /// The leader of a queue's partition, if one is known.
+    #[inline]
+    pub fn leader_of(&mut self, queue: usize, metadata: &Metadata) -> Option<Leader> {
+        let Queue { topic, partition, leader, .. } = &mut self.queues[queue];
+        leader.get(metadata, || metadata.leader(&self.topics[*topic].name, *partition))
+    }
+
     pub fn has_memory(&self, size: usize, buffer_memory: u64) -> bool {
         u64::try_from(self.used + size).is_ok_and(|after| after <= buffer_memory)
     }
@@ -185,10 +193,11 @@ impl Accumulator {
     }
 
     pub fn check(&self, idempotent: bool) {
-        for queue in &self.queues {
+        let mut used = 0;
+        for queue in self.queues.iter().filter(|queue| !queue.batches.is_empty()) {
             queue.check(idempotent);
+            used += queue.batches.iter().map(|batch| batch.size).sum::<usize>();
         }
-        let batches = self.queues.iter().flat_map(|queue| &queue.batches);
-        assert_eq!(self.used, batches.map(|batch| batch.size).sum::<usize>(), "memory is counted");
+        assert_eq!(self.used, used, "memory is counted");
     }
 }

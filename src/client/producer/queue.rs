@@ -12,6 +12,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use crate::client::metadata::{Cached, Leader};
 use crate::client::producer::batch::{Batch, Limit, Number, Session, State};
 use crate::config::SequenceRestart;
 use crate::defect::Defects;
@@ -24,6 +25,7 @@ pub(crate) struct Queue {
     pub topic: usize,
     pub partition: i32,
     pub batches: VecDeque<Batch>,
+    pub leader: Cached<Option<Leader>>,
     /// The session that the last numbers belong to; none before the first.
     session: Option<Session>,
     /// The next sequence number in that session.
@@ -78,6 +80,7 @@ impl Queue {
             topic,
             partition,
             batches: VecDeque::new(),
+            leader: Cached::default(),
             session: None,
             next: 0,
             last_acked: None,
@@ -140,11 +143,14 @@ impl Queue {
 
     /// The batch that expires first, with its index. That is the first one, unless failed batches
     /// are brought forward.
+    #[inline(always)]
     pub fn oldest(&self, order: Order) -> Option<(usize, &Batch)> {
-        let mut batches = self.batches.iter().enumerate();
+        let first = self.batches.front()?;
         match order {
-            Order::Idempotent { .. } | Order::OneInFlight => batches.next(),
-            Order::Unordered => batches.min_by_key(|(_, batch)| batch.created),
+            Order::Idempotent { .. } | Order::OneInFlight => Some((0, first)),
+            Order::Unordered => {
+                self.batches.iter().enumerate().min_by_key(|(_, batch)| batch.created)
+            }
         }
     }
 
@@ -279,8 +285,12 @@ impl Queue {
 
     /// Removes the batches that were never sent, or all of them.
     pub fn drop_batches(&mut self, all: bool) -> Vec<Batch> {
+        let is_dropped = |batch: &Batch| all || batch.number.is_none();
+        if !self.batches.iter().any(is_dropped) {
+            return Vec::new();
+        }
         let (dropped, kept): (Vec<Batch>, Vec<Batch>) =
-            self.batches.drain(..).partition(|batch| all || batch.number.is_none());
+            self.batches.drain(..).partition(is_dropped);
         self.batches = kept.into();
         dropped.into_iter().map(Batch::in_doubt_if_sent).collect()
     }

@@ -88,14 +88,14 @@ impl Producer {
         let mut next = self.ensure_identity(now, out);
         let (order, readiness) = (self.order(), self.readiness());
         let (mut nodes, mut later) = (Vec::new(), None);
-        for queue in &self.accumulator.queues {
+        for index in 0..self.accumulator.queues.len() {
+            let queue = &self.accumulator.queues[index];
             let Some(candidate) = queue.candidate(order, readiness) else { continue };
             later = earliest([later, (candidate.ready > now).then_some(candidate.ready)]);
             if !self.is_enrolled(queue) {
                 continue;
             }
-            let topic = self.accumulator.topic_of(queue);
-            let Some(leader) = self.network.metadata.leader(topic, queue.partition) else {
+            let Some(leader) = self.accumulator.leader_of(index, &self.network.metadata) else {
                 self.network.request_refresh();
                 continue;
             };
@@ -103,9 +103,7 @@ impl Producer {
                 nodes.push(leader.node);
             }
         }
-        if nodes.is_empty() {
-            return earliest([next, later]);
-        }
+        let mut has_sent = false;
         for node in nodes {
             while self.network.in_flight(node) < self.max_in_flight() {
                 if !self.network.ready(now, node, out) {
@@ -115,11 +113,15 @@ impl Producer {
                 if !self.send_to(now, node, order, readiness, out) {
                     break;
                 }
+                has_sent = true;
             }
         }
+        if !has_sent {
+            return earliest([next, later]);
+        }
         // The batches after those just sent may still linger or back off.
-        let left =
-            self.accumulator.queues.iter().filter_map(|queue| queue.candidate(order, readiness));
+        let queues = self.accumulator.queues.iter().filter(|queue| !queue.batches.is_empty());
+        let left = queues.filter_map(|queue| queue.candidate(order, readiness));
         let later = left.map(|candidate| candidate.ready).filter(|ready| *ready > now);
         earliest([next, later.min()])
     }
@@ -137,15 +139,14 @@ impl Producer {
         let limit = usize::try_from(self.setup.config.max_request_size).expect("32 bits fit");
         let count = self.accumulator.queues.len();
         let (mut picked, mut size, mut any_ready) = (Vec::new(), 0, false);
-        for step in 0..count {
-            let index = (self.turn + step) % count;
+        let first = self.turn % count;
+        for index in (first..count).chain(0..first) {
             let queue = &self.accumulator.queues[index];
             let candidate = queue.candidate(order, readiness);
             let Some(candidate) = candidate.filter(|_| self.is_enrolled(queue)) else { continue };
-            let topic = self.accumulator.topic_of(queue);
-            let leader = self.network.metadata.leader(topic, queue.partition);
+            let leader = self.accumulator.leader_of(index, &self.network.metadata);
             let Some(leader) = leader.filter(|leader| leader.node == node) else { continue };
-            let bytes = queue.batches[candidate.index].wire_size();
+            let bytes = self.accumulator.queues[index].batches[candidate.index].wire_size();
             let fits = picked.is_empty() || size + bytes <= limit;
             // A ready batch counts even if lingering ones have filled the request. Otherwise it
             // would wait for them, with nothing to wake the producer for it.
@@ -441,7 +442,10 @@ impl Producer {
     pub(super) fn next_expiry(&self) -> Option<Instant> {
         let order = self.order();
         let oldest = self.accumulator.queues.iter().filter_map(|queue| queue.oldest(order));
-        oldest.map(|(_, batch)| batch.created + self.setup.config.delivery_timeout).min()
+        Some(
+            earliest(oldest.map(|(_, batch)| Some(batch.created)))?
+                + self.setup.config.delivery_timeout,
+        )
     }
 
     pub(super) fn give_up(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {

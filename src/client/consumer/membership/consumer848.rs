@@ -27,7 +27,8 @@ const BRIEF_IN_A_ROW: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Consumer848 {
-    topics: Vec<TopicName>,
+    /// Shared with what was reported: every step compares them, and an `Arc` equals itself at once.
+    topics: Arc<Vec<TopicName>>,
     /// The member id, which the client makes once for all its memberships, as Kafka's does. So a
     /// delayed request to leave, sent by one membership, may end the next one.
     member: Arc<str>,
@@ -63,7 +64,7 @@ struct Reported {
     owned: Arc<Partitions>,
     /// [`Consumer848::untaken`]
     untaken: Vec<(TopicId, i32)>,
-    topics: Vec<TopicName>,
+    topics: Arc<Vec<TopicName>>,
     /// The heartbeat checks the assignment: [`BRIEF_IN_A_ROW`].
     is_check: bool,
 }
@@ -71,7 +72,7 @@ struct Reported {
 impl Consumer848 {
     pub fn new(topics: Vec<TopicName>, round: u64, now: Instant, member: Arc<str>) -> Self {
         Consumer848 {
-            topics,
+            topics: Arc::new(topics),
             member,
             epoch: 0,
             state: State::Joining,
@@ -88,7 +89,7 @@ impl Consumer848 {
     }
 
     pub fn resubscribe(&mut self, topics: Vec<TopicName>) {
-        self.topics = topics;
+        self.topics = Arc::new(topics);
     }
 
     pub fn failure(&self) -> Option<ErrorCode> {
@@ -240,7 +241,7 @@ impl Consumer848 {
             rebalance_timeout: all.then_some(config.rebalance_timeout()),
             subscribed_topics: reported
                 .is_none_or(|reported| reported.topics != now.topics || may_be_undone(reported))
-                .then(|| self.topics.clone()),
+                .then(|| self.topics.to_vec()),
             assignor: all.then(|| config.group_remote_assignor.print().into()),
             owned: reported
                 .is_none_or(|reported| {

@@ -20,7 +20,7 @@ use crate::channel::Backoff;
 use crate::client::consumer::assignor::Assignor;
 use crate::client::consumer::{ConsumerSetup, GroupSetup};
 use crate::client::errors::is_retriable;
-use crate::client::metadata::Metadata;
+use crate::client::metadata::{Cached, Metadata};
 use crate::config::GroupProtocol;
 use crate::error::ErrorCode;
 use crate::ids::{TopicName, Uuid};
@@ -111,6 +111,8 @@ enum Protocol {
 #[derive(Clone, Debug)]
 pub(crate) struct Membership {
     topics: Vec<TopicName>,
+    /// Whether the metadata has all of them.
+    are_known: Cached<bool>,
     protocol: Protocol,
     /// The application must poll before this time; none while a poll waits for its answer.
     poll_by: Option<Instant>,
@@ -121,8 +123,9 @@ pub(crate) struct Membership {
 
 impl Membership {
     pub fn new(ctx: &mut Context<'_>, topics: Vec<TopicName>) -> Self {
-        let (protocol, poll_by) = (Protocol::Away, None);
-        let mut membership = Membership { topics, protocol, poll_by, silent_since: None };
+        let (are_known, protocol, poll_by) = (Cached::default(), Protocol::Away, None);
+        let mut membership =
+            Membership { topics, are_known, protocol, poll_by, silent_since: None };
         membership.begin(ctx);
         membership.poll_by = Some(ctx.now + ctx.setup.config.max_poll_interval);
         membership
@@ -153,6 +156,7 @@ impl Membership {
             Protocol::Away => {}
         }
         self.topics = topics;
+        self.are_known = Cached::default();
     }
 
     /// The application polls. If the member has left because the last poll was too long ago, it
@@ -320,8 +324,8 @@ impl Membership {
     }
 
     /// Whether the member misses a topic in the metadata.
-    pub fn wants_metadata(&self, metadata: &Metadata) -> bool {
-        let unknown = !metadata.has_all(&self.topics);
+    pub fn wants_metadata(&mut self, metadata: &Metadata) -> bool {
+        let unknown = !self.are_known.get(metadata, || metadata.has_all(&self.topics));
         let lost = match &self.protocol {
             Protocol::Consumer(consumer) => consumer.is_lost(metadata),
             Protocol::Classic(_) | Protocol::Away => false,
