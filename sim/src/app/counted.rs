@@ -114,6 +114,10 @@ impl Invariant for Counted {
         Ok(())
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }

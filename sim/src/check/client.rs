@@ -41,11 +41,11 @@ pub struct RecordHistory {
     /// A record was committed twice, and has no such excuse.
     pub has_own_doubles: bool,
     /// Per source and partition, the number committed last, and where.
-    order: BTreeMap<(PartitionId, u32), (u64, Offset)>,
+    order: IndexMap<(PartitionId, u32), (u64, Offset), FxBuildHasher>,
     /// Per source and partition, the number and offset acknowledged last.
-    acks: BTreeMap<(PartitionId, u32), (u64, Offset)>,
+    acks: IndexMap<(PartitionId, u32), (u64, Offset), FxBuildHasher>,
     /// Per partition, the end of what was acknowledged.
-    acknowledged: BTreeMap<PartitionId, Offset>,
+    acknowledged: IndexMap<PartitionId, Offset, FxBuildHasher>,
     /// Records that were committed behind later ones of their session.
     reordered: BTreeMap<PartitionId, Misplaced>,
     /// Records that were committed before, somewhere.
@@ -250,9 +250,10 @@ impl RecordHistory {
                     )
                 });
             }
-            let overtaken = self.cursors.iter().find(|((_, partition), next)| {
-                *partition == id && **next > offset && place.is_none() && !forgotten
-            });
+            let is_missing = place.is_none() && !forgotten;
+            let mut readers = is_missing.then_some(&self.cursors).into_iter().flatten();
+            let overtaken =
+                readers.find(|((_, partition), next)| *partition == id && **next > offset);
             tally.expect(Check::LostWrite, overtaken.is_none(), || {
                 let Some(((consumer, _), _)) = overtaken else { return String::new() };
                 format!(
@@ -266,8 +267,8 @@ impl RecordHistory {
         let is_elsewhere = self.places.get(&record) != Some(&(id, offset));
         let is_copy = is_elsewhere && self.is_second_copy(id, record, offset);
         if promises.ordered && !is_copy && self.knows_copies(id, promises) {
-            let (number, last) =
-                *self.acks.entry((id, record.source)).or_insert((record.number, offset));
+            let newest = self.acks.entry((id, record.source)).or_insert((record.number, offset));
+            let (number, last) = *newest;
             let grows = (record.number >= number) == (offset >= last);
             tally.expect(Check::NonmonotonicSend, grows, || {
                 format!(
@@ -277,7 +278,7 @@ impl RecordHistory {
                 )
             });
             if record.number > number {
-                self.acks.insert((id, record.source), (record.number, offset));
+                *newest = (record.number, offset);
             }
         }
         let end = self.acknowledged.entry(id).or_default();

@@ -1,5 +1,7 @@
 //! What clients are told: sends that were acknowledged, records that were read.
 
+use std::sync::Arc;
+
 use seedlog::config::IsolationLevel;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::op::ConsumedRecord;
@@ -41,22 +43,29 @@ impl Checkers {
     pub fn polled(&mut self, consumer: u32, records: &[ConsumedRecord]) {
         let Checkers { partitions, transactions, applications, history, tally, .. } = self;
         let isolation = self.settings.isolation;
-        for consumed in records {
-            let Some(topic) = self.image.names.get(&consumed.topic) else { continue };
-            let id = PartitionId { topic: *topic, partition: consumed.partition };
+        let is_same = |one: &ConsumedRecord, next: &ConsumedRecord| {
+            one.partition == next.partition && Arc::ptr_eq(&one.topic, &next.topic)
+        };
+        for records in records.chunk_by(is_same) {
+            let first = &records[0];
+            let Some(topic) = self.image.names.get(&first.topic) else { continue };
+            let id = PartitionId { topic: *topic, partition: first.partition };
             let Some(partition) = partitions.get(&id).filter(|shadow| !shadow.excused) else {
                 continue;
             };
-            let place = (id, consumed.offset);
             let committed = &partition.committed;
-            if isolation == IsolationLevel::ReadCommitted {
-                transactions.check_read(consumer, place, committed, tally);
+            let is_derived = applications.derives(&first.topic);
+            for consumed in records {
+                let place = (id, consumed.offset);
+                if isolation == IsolationLevel::ReadCommitted {
+                    transactions.check_read(consumer, place, committed, tally);
+                }
+                let value = consumed.value.as_ref().filter(|_| !is_derived);
+                let record = value.and_then(|value| RecordId::of(value));
+                let readable = |batch: &ShadowBatch| transactions.is_readable(id, batch, isolation);
+                let kept = (committed, partition.deleted);
+                history.polled(consumer, place, record, kept, &readable, tally);
             }
-            let value = consumed.value.as_ref().filter(|_| !applications.derives(&consumed.topic));
-            let record = value.and_then(|value| RecordId::of(value));
-            let readable = |batch: &ShadowBatch| transactions.is_readable(id, batch, isolation);
-            let kept = (committed, partition.deleted);
-            history.polled(consumer, place, record, kept, &readable, tally);
         }
     }
 

@@ -246,16 +246,22 @@ impl Tally {
     }
 
     /// An invariant was checked once; `holds` says whether it held.
+    #[inline]
     pub fn expect(&mut self, check: Check, holds: bool, detail: impl FnOnce() -> String) {
-        let count = &mut self.counts[check.index()];
-        count.checked += 1;
+        self.held(check, 1);
         if !holds {
-            count.violations += 1;
-            if self.violations.len() < KEPT {
-                let violation =
-                    Violation { check, at: self.now, event: self.event, detail: detail() };
-                self.violations.push(violation);
-            }
+            self.violated(check, detail);
+        }
+    }
+
+    /// Apart, so that the words of a violation do not stand in the way of every check.
+    #[cold]
+    #[inline(never)]
+    fn violated(&mut self, check: Check, detail: impl FnOnce() -> String) {
+        self.counts[check.index()].violations += 1;
+        if self.violations.len() < KEPT {
+            let violation = Violation { check, at: self.now, event: self.event, detail: detail() };
+            self.violations.push(violation);
         }
     }
 

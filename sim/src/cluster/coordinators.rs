@@ -160,9 +160,6 @@ impl Coordinators {
     /// Counts the coordinators that took over in the last step, and returns the changes of
     /// transactions that were reported in it.
     pub fn take_transitions(&mut self, image: &Image) -> Vec<Transition> {
-        if self.transitions.is_empty() && self.new_leaders.is_empty() {
-            return Vec::new();
-        }
         let topic = |kind: CoordinatorKind| image.names.get(kind.topic()).copied();
         let transactions = topic(CoordinatorKind::Transaction);
         let groups = topic(CoordinatorKind::Group);
@@ -176,6 +173,11 @@ impl Coordinators {
             }
         }
         std::mem::take(&mut self.transitions)
+    }
+
+    /// Whether [`Self::take_transitions`] has anything to do.
+    pub(crate) fn has_news(&self) -> bool {
+        !self.transitions.is_empty() || !self.new_leaders.is_empty()
     }
 
     /// A partition of `__transaction_state` got another leader, and so its transactions another

@@ -90,11 +90,13 @@ impl Conduct {
         Conduct { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
     }
 
+    #[inline(never)]
     pub fn delivered(&mut self, input: &Input) {
         self.input = Some(input.clone());
     }
 
     /// A process has made a step, or has started.
+    #[inline(never)]
     pub fn stepped(
         &mut self,
         world: &World<Process>,

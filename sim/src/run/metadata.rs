@@ -10,7 +10,7 @@ use seedlog::ids::{NodeId, Offset, PartitionId, TopicId, TopicName, TopicRef};
 use seedlog::machine::FileKey;
 use seedlog::message::Response;
 use seedlog::message::admin::ConfigResource;
-use seedlog::metadata::{Image, PartitionImage};
+use seedlog::metadata::{Image, PartitionImage, TopicImage};
 use seedlog::op::Outcome;
 
 use super::Watch;
@@ -56,7 +56,9 @@ impl Metadata {
         for fault in self.compare(applied, &image) {
             world.count(fault);
         }
-        if let Some(account) = &mut watch.account {
+        if let Some(account) = &mut watch.account
+            && image.names != self.image.names
+        {
             account.updated(&image);
         }
         self.image = image;
@@ -77,6 +79,15 @@ impl Metadata {
     }
 
     fn compare_topics(&mut self, image: &Image, seen: &mut Vec<Fault>) {
+        // Most images differ in leaders and ISRs only.
+        let size = |topic: &TopicImage| topic.partitions.len();
+        let old = &self.counted;
+        if old.names == image.names
+            && old.configs == image.configs
+            && old.topics.values().map(size).eq(image.topics.values().map(size))
+        {
+            return;
+        }
         for (name, id) in &image.names {
             if self.topics.insert(name.clone(), *id).is_some_and(|old| old != *id) {
                 seen.push(Fault::Churn);

@@ -303,22 +303,15 @@ impl Run {
             Stepped::Idle => self.give_up("nothing is left to happen".into()),
         }
         self.react();
-        for transition in self.watch.coordinators.take_transitions(&self.metadata.image) {
-            self.faults.transition(transition, &mut self.world);
+        if self.watch.coordinators.has_news() || !self.watch.cues.is_empty() {
+            self.cue_faults();
         }
-        while let Some((cue, process)) = self.watch.cues.pop() {
-            self.faults.cue(cue, process, &mut self.world);
+        if self.watch.apps.astray.is_some() {
+            self.judge_undeliverable();
         }
-        self.judge_undeliverable();
         self.shutdowns.go_on(&mut self.world, &mut self.watch);
         if self.script.is_running() {
-            self.refresh_metadata();
-            self.advance_script();
-            self.react();
-            if !self.script.is_running() {
-                let now = self.world.now();
-                Timer::Tick.set(&mut self.world, now);
-            }
+            self.follow_script();
         }
         if self.watch.checkers.as_ref().is_some_and(|checkers| !checkers.violations().is_empty()) {
             self.ending.stop = Some(Stop::Violated);
@@ -326,6 +319,29 @@ impl Run {
         !self.is_over()
     }
 
+    /// Tells the faults that wait for a state what the last step has brought about.
+    #[cold]
+    fn cue_faults(&mut self) {
+        for transition in self.watch.coordinators.take_transitions(&self.metadata.image) {
+            self.faults.transition(transition, &mut self.world);
+        }
+        while let Some((cue, process)) = self.watch.cues.pop() {
+            self.faults.cue(cue, process, &mut self.world);
+        }
+    }
+
+    #[inline(never)]
+    fn follow_script(&mut self) {
+        self.refresh_metadata();
+        self.advance_script();
+        self.react();
+        if !self.script.is_running() {
+            let now = self.world.now();
+            Timer::Tick.set(&mut self.world, now);
+        }
+    }
+
+    #[inline(never)]
     fn timer(&mut self, timer: Timer) {
         self.replay_due();
         match timer {
@@ -348,29 +364,36 @@ impl Run {
     }
 
     /// Tells the applications what the last step did to processes and calls.
+    #[inline]
     fn react(&mut self) {
         while !self.watch.changes.is_empty() || !self.watch.returned.is_empty() {
-            for (process, change) in std::mem::take(&mut self.watch.changes) {
-                self.workload.lifecycle(&mut self.world, &self.cluster, process, change);
-                if change == Lifecycle::Halted {
-                    self.halted(process);
-                }
-            }
-            let mut returned = std::mem::take(&mut self.watch.returned);
-            for (process, call, outcome) in returned.drain(..) {
-                let world = &mut self.world;
-                if self.cluster.who(process).role == Role::Admin {
-                    self.metadata.answered(&outcome, world);
-                }
-                self.workload.returned(world, &self.cluster, process, call, &outcome);
-            }
-            if self.watch.returned.is_empty() {
-                self.watch.returned = returned;
-            }
-            self.serve_clients();
+            self.tell_workload();
         }
     }
 
+    #[inline(never)]
+    fn tell_workload(&mut self) {
+        for (process, change) in std::mem::take(&mut self.watch.changes) {
+            self.workload.lifecycle(&mut self.world, &self.cluster, process, change);
+            if change == Lifecycle::Halted {
+                self.halted(process);
+            }
+        }
+        let mut returned = std::mem::take(&mut self.watch.returned);
+        for (process, call, outcome) in returned.drain(..) {
+            let world = &mut self.world;
+            if self.cluster.who(process).role == Role::Admin {
+                self.metadata.answered(&outcome, world);
+            }
+            self.workload.returned(world, &self.cluster, process, call, &outcome);
+        }
+        if self.watch.returned.is_empty() {
+            self.watch.returned = returned;
+        }
+        self.serve_clients();
+    }
+
+    #[cold]
     fn halted(&mut self, process: ProcessId) {
         metadata::count_shutdown(process, &self.cluster, &mut self.world);
         // A script restarts what it has shut down itself. A producer halts without a script: to

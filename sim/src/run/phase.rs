@@ -350,6 +350,7 @@ impl Run {
     }
 
     /// Reports an application that emits to a topic that does not exist: it would wait for ever.
+    #[cold]
     pub(super) fn judge_undeliverable(&mut self) {
         let Some(note) = self.watch.apps.astray.take() else { return };
         self.refresh_metadata();

@@ -99,10 +99,15 @@ impl Shutdowns {
     }
 
     /// Starts those that were to start and are down by now.
+    #[inline]
     pub fn go_on(&mut self, world: &mut World<Process>, watch: &mut Watch) {
-        if self.start_next.is_empty() {
-            return;
+        if !self.start_next.is_empty() {
+            self.start_stopped(world, watch);
         }
+    }
+
+    #[cold]
+    fn start_stopped(&mut self, world: &mut World<Process>, watch: &mut Watch) {
         let last = &self.last;
         let is_over = |process: &ProcessId| {
             !world.is_up(*process) || last.get(process) != Some(&world.incarnation(*process))

@@ -2,6 +2,7 @@
 //! the run itself has to react to.
 
 use std::collections::BTreeMap;
+use std::hint::cold_path;
 
 use seedlog::event::{Event, Mark, RaftRole};
 use seedlog::ids::CallId;
@@ -131,15 +132,19 @@ impl Marks {
 impl Observer<Process> for Watch {
     fn delivered(&mut self, world: &World<Process>, process: ProcessId, input: &Input) {
         if let Some(trace) = &mut self.trace {
+            cold_path();
             trace.delivered(world, process, input);
         }
         if let Some(story) = &mut self.story {
+            cold_path();
             story.delivered(world, process, self.cluster.who(process), input);
         }
         if let Some(chronicle) = &mut self.chronicle {
+            cold_path();
             chronicle.delivered(world, process, input);
         }
         if let Some(diagram) = &mut self.diagram {
+            cold_path();
             diagram.delivered(world, process, input);
         }
         let node = self.cluster.node(process);
@@ -173,15 +178,19 @@ impl Observer<Process> for Watch {
             }
         }
         if let Some(trace) = &mut self.trace {
+            cold_path();
             trace.effects(world, process, effects);
         }
         if let Some(story) = &mut self.story {
+            cold_path();
             story.effects(world, process, self.cluster.who(process), effects);
         }
         if let Some(chronicle) = &mut self.chronicle {
+            cold_path();
             chronicle.effects(world, process, effects);
         }
         if let Some(diagram) = &mut self.diagram {
+            cold_path();
             diagram.effects(world, process, effects);
         }
         let Some(checkers) = &mut self.checkers else { return };

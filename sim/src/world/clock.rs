@@ -7,7 +7,7 @@ use super::fault::Fault;
 /// The wall-clock time, in milliseconds, at which every world begins: 2026-01-01, 00:00 UTC.
 pub const EPOCH_MS: i64 = 1_767_225_600_000;
 
-const MILLION: i128 = 1_000_000;
+const MILLION: u64 = 1_000_000;
 const NANOS_PER_MS: i64 = 1_000_000;
 
 #[derive(Clone, Debug)]
@@ -38,9 +38,14 @@ impl Clock {
         } else if self.ppm == 0 {
             elapsed
         } else {
-            let scaled = i128::from(elapsed) * (MILLION + i128::from(self.ppm)) / MILLION;
-            u64::try_from(scaled).expect("rates are positive")
+            // In two parts: the whole product needs 128 bits, whose division is slow.
+            elapsed / MILLION * self.rate() + elapsed % MILLION * self.rate() / MILLION
         }
+    }
+
+    /// How many nanoseconds it counts in a million.
+    fn rate(&self) -> u64 {
+        MILLION.checked_add_signed(self.ppm.into()).expect("rates are positive")
     }
 
     #[inline]
@@ -64,9 +69,9 @@ impl Clock {
         let elapsed = if self.ppm == 0 {
             local
         } else {
-            let rate = MILLION + i128::from(self.ppm);
-            let scaled = (i128::from(local) * MILLION + rate - 1) / rate;
-            u64::try_from(scaled).unwrap_or(u64::MAX)
+            let rate = self.rate();
+            let rest = (local % rate * MILLION).div_ceil(rate);
+            (local / rate).saturating_mul(MILLION).saturating_add(rest)
         };
         Some(Instant::from_nanos(self.base.saturating_add(elapsed)).max(now))
     }

@@ -69,6 +69,7 @@ impl<N: Node> World<N> {
     }
 
     /// The input that an event turns into, if it still means something.
+    #[inline(never)]
     fn due(&mut self, event: Event) -> Option<(ProcessId, Input)> {
         match event {
             Event::Wake { process, token } => self.wake(process, token),
@@ -308,6 +309,7 @@ impl<N: Node> World<N> {
     }
 
     /// Delivers the oldest input that waited for a pause to end.
+    #[cold]
     fn next_in_inbox(
         &mut self,
         process: ProcessId,

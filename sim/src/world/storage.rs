@@ -18,6 +18,7 @@ use crate::value::{Draw as _, Span};
 impl<N: Node> World<N> {
     /// Carries out an effect on the process's own disk.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the caller passes effects on disks only")]
+    #[inline(never)]
     pub(super) fn store(&mut self, process: ProcessId, effect: Effect) {
         let now = self.time;
         let (disk, faults) = self.disk_and_faults(process);

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
 use seedlog::client::app::ledger::EXTERNAL;
 use seedlog::client::app::ledger::format::{Action, LedgerRequest, Posting};
 use seedlog::event::{ApplicationNote, AppliedNote, Event};
@@ -101,7 +103,7 @@ impl fmt::Display for Posted {
 pub struct LedgerReader {
     requests: Values<LedgerRequest>,
     postings: Values<Posting>,
-    asked: BTreeMap<Arc<str>, Action>,
+    asked: IndexMap<Arc<str>, Action, FxBuildHasher>,
     /// The last request that has written over each account's balance.
     writers: BTreeMap<Arc<str>, Arc<str>>,
 }
@@ -122,7 +124,7 @@ fn wanted(action: &Action, account: &str) -> Option<i64> {
 impl LedgerReader {
     #[must_use]
     pub fn new(requests: Values<LedgerRequest>, postings: Values<Posting>) -> Self {
-        LedgerReader { requests, postings, asked: BTreeMap::new(), writers: BTreeMap::new() }
+        LedgerReader { requests, postings, asked: IndexMap::default(), writers: BTreeMap::new() }
     }
 
     /// Remembers a request, or returns what a posting says. Malformed records are passed over.
@@ -164,6 +166,7 @@ impl LedgerReader {
     }
 
     /// What a store has done in one unit.
+    #[inline]
     pub fn noted(&mut self, event: &Event, at: Instant) -> Vec<Posted> {
         let Event::Application(note) = event else { return Vec::new() };
         let ApplicationNote::Applied(applied) = &**note else { return Vec::new() };
@@ -216,6 +219,10 @@ macro_rules! identity {
 
         fn judged(&self) -> Option<u64> {
             Some(self.judged)
+        }
+
+        fn follows_replication(&self) -> bool {
+            false
         }
 
         fn clone_box(&self) -> Box<dyn Invariant> {

@@ -255,6 +255,10 @@ impl Invariant for EachEndsOnce {
         Some(self.judged)
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }

@@ -148,6 +148,10 @@ impl Invariant for InOrder {
         Some(self.judged)
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }

@@ -36,6 +36,12 @@ pub trait Invariant: Send + Sync {
         Ok(())
     }
 
+    /// Whether [`Self::noted`] needs high watermarks and applied metadata, too: half of all notes.
+    /// They are left out if no invariant of the run does. It is asked once.
+    fn follows_replication(&self) -> bool {
+        true
+    }
+
     /// No transaction is visible in part now (a vector of last stable offsets that is closed under
     /// transactions): what has to hold between transactions can be checked here.
     ///
@@ -82,6 +88,8 @@ pub struct Invariants {
     /// More was lost than the protocol promises to survive: none is checked any more. An
     /// application whose offsets or state are gone cannot keep its promises.
     is_lost: bool,
+    /// Whether any of them [does](Invariant::follows_replication).
+    follows_replication: bool,
 }
 
 impl fmt::Debug for Invariants {
@@ -93,6 +101,7 @@ impl fmt::Debug for Invariants {
 impl Invariants {
     pub fn add(&mut self, invariant: Box<dyn Invariant>) {
         let (name, promise) = (invariant.name().into(), invariant.promise());
+        self.follows_replication |= invariant.follows_replication();
         self.all.push(Watched { name, promise, judged: invariant.judged(), invariant });
     }
 
@@ -132,6 +141,16 @@ impl Invariants {
     }
 
     pub fn noted(&mut self, event: &Event, tally: &mut Tally) {
+        let is_of_replication = matches!(
+            event,
+            Event::HighWatermark { .. }
+                | Event::QuorumHighWatermark { .. }
+                | Event::MetadataApplied { .. }
+                | Event::StateApplied { .. }
+        );
+        if is_of_replication && !self.follows_replication {
+            return;
+        }
         let now = tally.now();
         self.each(tally, 0, |invariant| invariant.noted(event, now));
     }

@@ -47,6 +47,7 @@ pub struct Trial<'a> {
 
 impl Conduct {
     /// A process is about to take an input: its disk has all that it has written so far.
+    #[inline(never)]
     pub fn rests(&mut self, world: &World<Process>, process: ProcessId, checkers: &mut Checkers) {
         let Some(broker) = world.node(process).and_then(Process::broker) else { return };
         let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];

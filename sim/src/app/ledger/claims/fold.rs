@@ -148,6 +148,10 @@ impl Invariant for DeterministicFold {
         self.restored(note)
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }

@@ -34,6 +34,10 @@ impl Invariant for Readable {
         Ok(())
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }

@@ -173,6 +173,10 @@ impl Invariant for LedgerCycles {
         self.found.take().map_or(Ok(()), Err)
     }
 
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
     fn clone_box(&self) -> Box<dyn Invariant> {
         Box::new(self.clone())
     }
