@@ -330,6 +330,8 @@ fn what_the_present_swarms_have_found_stays_mended() {
         ("swarm_applications", 16_005_127),
         // A member gives partitions up twice in one epoch, and its late commit meets their owner.
         ("swarm_clients", 27_501_330),
+        // A follower has compacted away the second copy of a record, which its leader still serves.
+        ("swarm_replicas", 30_002_120),
         // The rules of conduct have taken one thing of a step for another.
         ("swarm_replicas", 1_503_373),
         ("swarm_strays", 910_625),

@@ -356,7 +356,10 @@ impl RecordHistory {
         if let Some(record) = record {
             let place = self.places.get(&record).copied();
             if place.is_some() || !self.is_forgotten(id, offset) {
-                let there = place == Some((id, offset)) || is_copy(record, offset, committed);
+                // `committed` lacks what one replica has compacted away and another still serves.
+                let there = place == Some((id, offset))
+                    || self.is_second_copy(id, record, offset)
+                    || is_copy(record, offset, committed);
                 tally.expect(Check::InconsistentOffsets, there, || {
                     format!(
                         "{} read record {record} at {id} offset {offset}, but {}",
@@ -426,7 +429,7 @@ fn whereabouts(place: Option<LogPosition>) -> String {
     }
 }
 
-/// Without idempotence a record may be at several offsets.
+/// Whether the log has the record there, also as a copy that is not allowed: J2 tells of that.
 fn is_copy(record: RecordId, offset: Offset, committed: &ShadowLog) -> bool {
     let Some(batch) = committed.at(offset) else { return false };
     RecordId::in_batch(&batch.bytes).any(|found| found == (record, offset))
