@@ -298,3 +298,20 @@ fn what_lies_below_a_deletion_may_differ() {
     t.mark(B3, 1, 3, false);
     t.expect_nothing();
 }
+
+#[test]
+fn a_second_copy_that_a_follower_has_compacted_away_can_be_read_from_the_leader() {
+    let (twice, other) = (records(1, 1)[0], records(2, 1)[0]);
+    for (read, expected) in [(twice, &[][..]), (other, &["J1"])] {
+        let mut t = Script::new();
+        t.checkers.settings.promises.no_duplicates = false;
+        t.holds(&[
+            batch(0, 0, &[twice]),
+            batch_of(1, 0, 1, 0, &[twice]),
+            batch_of(2, 0, 1, 1, &[other]),
+        ]);
+        t.compacts(B2, (0, 2), &[]);
+        t.poll(1, read);
+        assert_eq!(t.codes(), expected);
+    }
+}
