@@ -38,7 +38,7 @@ fn the_page_has_the_code_that_is_compiled_here() {
     let blocks: Vec<&str> = blocks.map(|block| block.expect("it ends")).collect();
     let [library, test, mended, program] = &blocks[..] else { panic!("four: {blocks:?}") };
     assert_eq!(code(library), code(&read("tests/guide/seats.rs")));
-    let deployed = read("runtime/services/tests/clerk.rs").replace("super::seats::", "seats::");
+    let deployed = read("crates/services/tests/clerk.rs").replace("super::seats::", "seats::");
     assert_eq!(code(program), code(&deployed));
     // Here it is a module of this program, and meant to fail.
     let test = test.replace("use seats::Clerk;", "");

@@ -33,7 +33,7 @@ fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
 }
 
 fn sources() -> Vec<(String, String)> {
-    ["src", "sim", "runtime", "tests"]
+    ["src", "sim", "runtime", "crates", "tests"]
         .iter()
         .flat_map(|folder| files(folder, "rs"))
         .map(|path| {
@@ -317,7 +317,9 @@ fn may_be_exempt(name: &str) -> bool {
         "sim/src/bench/",
         "sim/src/simulation/",
         "runtime/",
-        "tests/mutation/",
+        "crates/recording/",
+        "crates/services/",
+        "crates/mutation-",
         "tests/released.rs",
     ];
     rooms.iter().any(|room| name.starts_with(room))

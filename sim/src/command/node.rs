@@ -188,7 +188,7 @@ mod tests {
     /// How a broker starts again that has found this, and then was recorded to halt.
     fn started(survived: Survived) -> Life {
         let released = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../runtime/recording/tests/released/broker-1.rec");
+            .join("../crates/recording/tests/released/broker-1.rec");
         let mut replay = Replay::open(&released).expect("it is one");
         let mut start = replay.start().expect("it reads").expect("it has a start").clone();
         start.survived = survived;

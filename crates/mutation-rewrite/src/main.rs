@@ -20,7 +20,7 @@ fn main() -> ExitCode {
 #[expect(clippy::disallowed_methods, reason = "this is where the command line comes in")]
 fn run() -> Result<ExitCode, String> {
     let words: Vec<_> = std::env::args_os().skip(1).collect();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(3).expect("in the workspace");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("in the workspace");
     // The check runs so little that the compiler would take longer to optimise it.
     let is_long = words.first().is_some_and(|word| word != "check");
     let hunt = build::hunt(root, if is_long { tree::OPTIMISED } else { tree::PLAIN })?;

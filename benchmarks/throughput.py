@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How fast `seedlog up` serves librdkafka, beside another build of it.
 
-    runtime/bench/throughput.py OTHER [THIS]      two `seedlog` binaries; THIS defaults to
+    benchmarks/throughput.py OTHER [THIS]      two `seedlog` binaries; THIS defaults to
                                                   target/release/seedlog
 
 Both builds take turns, and which is first alternates. Each turn starts one cluster on loopback, and

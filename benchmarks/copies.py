@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How many records a second the `copy` service copies, beside the same with the crate rdkafka.
 
-    cargo build --release --workspace && runtime/bench/copies.py
+    cargo build --release --workspace && benchmarks/copies.py
 
 Both take turns, and which is first alternates. Each turn starts one broker on loopback, with its
 records in memory, writes records with keys to `orders`, starts one of the two, and looks at how

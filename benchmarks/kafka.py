@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How `seedlog` serves librdkafka beside Apache Kafka, both on disk.
 
-    runtime/bench/kafka.py KAFKA [SEEDLOG]        the folder with the jars of an Apache Kafka (`libs`
+    benchmarks/kafka.py KAFKA [SEEDLOG]        the folder with the jars of an Apache Kafka (`libs`
                                                   of a release), and a `seedlog` binary, which
                                                   defaults to target/release/seedlog
 

@@ -14,7 +14,7 @@ pub const OPTIMISED: &str = "optimised";
 pub const PLAIN: &str = "plain";
 
 /// What the workspace is built from.
-const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "tests/mutation", "scenarios"];
+const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
 
 /// Writes the copy, without the mistakes that are `refused`, and gives all the others.
 pub fn write(root: &Path, tree: &Path, refused: &BTreeSet<String>) -> Result<Vec<Mistake>, String> {
