@@ -5,13 +5,13 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::app::Config;
+use crate::address::LOOPBACK;
 use crate::cluster::{Cluster, Home, Ports, defaults};
+use crate::config::Config;
 use crate::settings::Settings;
 
-const LOOPBACK: &str = "127.0.0.1";
 /// A cluster of this process needs a fraction of a second.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Brokers in this process, with their records in memory: for tests, and for trying things out.
 /// Clients of any kind find them on loopback.
@@ -26,7 +26,7 @@ impl Brokers {
         let ports = Ports { first: free(count)?, http: None };
         let config = (defaults(count), Settings::default());
         let mut cluster = Cluster::start(count, 1, ports, config, Home::Shared, None, None).await?;
-        match tokio::time::timeout(PATIENCE, cluster.ready()).await {
+        match tokio::time::timeout(STARTUP_TIMEOUT, cluster.ready()).await {
             Ok(ready) => ready.map(|()| Brokers(cluster)),
             Err(_) => Err("the brokers do not serve in time".to_owned()),
         }

@@ -14,23 +14,18 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::http::is_healthy;
-use crate::log;
+use crate::log::{self, warn};
 use crate::settings::PREFIX;
-use crate::terminal::complain;
 
 /// Before a process that has died is started again: doubled each time, unless it ran for long.
 const REST: Duration = Duration::from_millis(100);
 const LONGEST_REST: Duration = Duration::from_secs(5);
-const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// For the end of a process that was told to end. It has its own patience, which is shorter.
-const PATIENCE: Duration = Duration::from_secs(15);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a process is asked whether it lives, and how long it may give no answer.
 const BEAT: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(10);
-
-/// How long a port or a directory that is in use is waited for: the processes of a cluster that
-/// was killed end a moment after it, and later if their disk is busy.
-pub const PREDECESSOR: Duration = Duration::from_secs(3);
 
 /// What its keeper is asked.
 enum Ask {
@@ -76,8 +71,8 @@ impl Child {
     /// Starts it; what is said `once` is left out when it is started again.
     pub fn start(&mut self, once: &'static [&'static str]) {
         let (asks, taken) = mpsc::unbounded_channel();
-        let (say, there) = oneshot::channel();
-        let task = tokio::spawn(keep(self.program.clone(), once, say, taken));
+        let (started, there) = oneshot::channel();
+        let task = tokio::spawn(keep(self.program.clone(), once, started, taken));
         self.keeper = Some(Keeper { asks, there: Some(there), task });
     }
 
@@ -96,7 +91,7 @@ impl Child {
         let Some(keeper) = &self.keeper else { return (false, "stopped".to_owned()) };
         let (ask, answer) = oneshot::channel();
         let _ = keeper.asks.send(Ask::Status(ask));
-        match tokio::time::timeout(ANSWER_PATIENCE, answer).await {
+        match tokio::time::timeout(STATUS_TIMEOUT, answer).await {
             Ok(answer) => answer.unwrap_or((false, "failed".to_owned())),
             // Somebody has paused it, or the machine is busy.
             Err(_) => (false, "does not answer".to_owned()),
@@ -116,7 +111,7 @@ impl Child {
 
 /// How a process has ended.
 enum End {
-    Told,
+    Requested,
     Died { status: ExitStatus, was_there: bool },
 }
 
@@ -134,7 +129,7 @@ async fn keep(
         let once = if there.is_some() { once } else { &[] };
         let process = match spawn(&program, once) {
             Ok(process) => process,
-            Err(error) => return complain(format_args!("{name}: {error}")),
+            Err(error) => return warn(format_args!("{name}: {error}")),
         };
         let end = attend(&program, process, &mut there, &mut asks).await;
         let End::Died { status, was_there } = end else { return };
@@ -142,7 +137,7 @@ async fn keep(
         if !was_there && there.is_some() && status.code().is_some() {
             return;
         }
-        complain(format_args!("{name} has died ({status}), and is started again"));
+        warn(format_args!("{name} has died ({status}), and is started again"));
         rest = if started.elapsed() > LONGEST_REST { REST } else { (rest * 2).min(LONGEST_REST) };
         let over = tokio::time::sleep(rest);
         tokio::pin!(over);
@@ -217,7 +212,7 @@ async fn attend(
             () = &mut silence, if was_there && !is_silent => {
                 is_silent = true;
                 let (name, waited) = (&program.name, SILENCE.as_secs());
-                complain(format_args!("{name} has not answered for {waited} s, and is killed"));
+                warn(format_args!("{name} has not answered for {waited} s, and is killed"));
                 let _ = process.start_kill();
             }
             ask = asks.recv() => match ask {
@@ -228,7 +223,7 @@ async fn attend(
                 }
                 Some(Ask::Quit) => {
                     let _ = input.write_all(b"quit\n").await;
-                    let _ = tokio::time::timeout(PATIENCE, process.wait()).await;
+                    let _ = tokio::time::timeout(EXIT_TIMEOUT, process.wait()).await;
                     break;
                 }
                 None => break,
@@ -236,7 +231,7 @@ async fn attend(
         }
     }
     let _ = process.kill().await;
-    End::Told
+    End::Requested
 }
 
 /// Ends once a process has given no sign of life for too long.

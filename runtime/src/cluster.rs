@@ -13,25 +13,25 @@ use std::time::Duration;
 
 use seedlog::config::{BrokerConfig, Voter};
 use seedlog::ids::{Endpoint, Listeners, NodeId};
+use seedlog_wire::Role;
 use tokio::task::JoinSet;
 
+use crate::address::LOOPBACK;
 use crate::child::{Child, Program};
-use crate::codec::Listener as Role;
 use crate::disk::{Disk, Files, save};
 use crate::http;
-use crate::identity::OF_ONE;
-use crate::node::{Clock, Handle, Network};
+use crate::log::warn;
+use crate::mailbox::{Clock, Handle};
+use crate::node::Network;
 use crate::security::listeners::of_up;
-use crate::security::{Door, Limits, Listener, Protocol, Ways};
-use crate::server::{self, Running, Surroundings, voter, why};
+use crate::security::{Acceptor, Connectors, Limits, Listener, Protocol};
+use crate::server::{self, NodeContext, Running, voter, why};
 use crate::services::{SERVICES, Services};
-use crate::settings::{Settings, variable};
+use crate::settings::{PER_NODE_SETTINGS, Settings, variable};
 use crate::socket::{self, bind};
-use crate::terminal::complain;
 
 /// Controllers count from the next: brokers and controllers share one number space.
 const BEFORE_CONTROLLERS: i32 = 1_000_000;
-const LOOPBACK: &str = "127.0.0.1";
 
 /// Where the nodes of a cluster run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,9 +116,9 @@ fn listener((name, protocol): &(String, Protocol), at: Endpoint) -> Listener {
 }
 
 /// The way in there.
-fn door(settings: &Settings, listener: &Listener) -> Result<Door, String> {
+fn acceptor(settings: &Settings, listener: &Listener) -> Result<Acceptor, String> {
     let limits = Arc::new(Limits::read(settings)?);
-    Door::new(settings, listener, Role::Broker, &limits, false)
+    Acceptor::new(settings, listener, Role::Broker, &limits, false)
 }
 
 /// Refuses what would keep every broker's listener closed, to clients or to the other processes of
@@ -129,13 +129,13 @@ pub fn check_listener(
 ) -> Result<(), String> {
     let nowhere = Endpoint { host: LOOPBACK.into(), port: 0 };
     let listener = listener(&of_up(settings)?, nowhere);
-    door(settings, &listener)?;
+    acceptor(settings, &listener)?;
     if services && listener.protocol != Protocol::Plaintext {
         let protocol = listener.protocol.name();
         return Err(format!("--services come to brokers by PLAINTEXT only, and not by {protocol}"));
     }
     if processes {
-        Ways::of_node(settings, Some(&listener), Vec::new())?;
+        Connectors::of_node(settings, Some(&listener), Vec::new())?;
     }
     Ok(())
 }
@@ -219,8 +219,8 @@ impl Cluster {
         self.record.as_ref().map(|dir| dir.join(format!("{node}.rec")))
     }
 
-    fn surroundings(&self, node: &str) -> Surroundings {
-        Surroundings {
+    fn context(&self, node: &str) -> NodeContext {
+        NodeContext {
             voters: Arc::clone(&self.voters),
             config: self.config.clone(),
             network: Network::Process(Arc::clone(&self.nodes)),
@@ -264,7 +264,8 @@ impl Cluster {
         args.extend(pages.as_ref().map(|at| format!("--http={at}").into()));
         let default = server::defaults();
         // What says who a node is, or where it is found, cannot be the same for all.
-        let of_all = BrokerConfig::all_names().into_iter().filter(|name| !OF_ONE.contains(name));
+        let of_all =
+            BrokerConfig::all_names().into_iter().filter(|name| !PER_NODE_SETTINGS.contains(name));
         let set = of_all.filter_map(|name| {
             let value = self.config.get(name).filter(|own| default.get(name).as_ref() != Some(own));
             Some((variable(name), value?))
@@ -301,10 +302,10 @@ impl Cluster {
         }
         let node = format!("controller-{}", index + 1);
         let disk = self.disk(&node)?;
-        let Running { handle, node } = self.surroundings(&node).controller(own, disk, true)?;
+        let Running { handle, node } = self.context(&node).controller(own, disk, true)?;
         tokio::spawn(async move {
             let why = why(node.await.ok().as_ref());
-            complain(format_args!(
+            warn(format_args!(
                 "controller {} has stopped: {why}; end this cluster and start it again",
                 index + 1
             ));
@@ -328,7 +329,7 @@ impl Cluster {
             Slot::Down { .. } => {}
         }
         let endpoint = self.endpoint(number);
-        let door = door(&self.settings, &listener(&self.listener, endpoint.clone()))?;
+        let acceptor = acceptor(&self.settings, &listener(&self.listener, endpoint.clone()))?;
         let listener = bind(&endpoint).await?;
         let pages = http::bind(self.at.pages(number).as_ref()).await?;
         let mut disk = match &mut self.brokers[number - 1] {
@@ -337,9 +338,9 @@ impl Cluster {
         }
         .map_or_else(|| self.disk(&format!("broker-{number}")), Ok)?;
         let id = NodeId(i32::try_from(number).expect("brokers are few"));
-        let surroundings = self.surroundings(&format!("broker-{number}"));
+        let context = self.context(&format!("broker-{number}"));
         let found = (endpoint.clone(), Listeners::default());
-        let broker = match surroundings.broker(id, found, &mut disk) {
+        let broker = match context.broker(id, found, &mut disk) {
             Ok(broker) => broker,
             Err(error) => {
                 // What is in memory is there for the next try.
@@ -349,7 +350,7 @@ impl Cluster {
         };
         self.nodes.lock().expect("no panic").insert(endpoint, broker.handle.clone());
         let mut listeners = JoinSet::new();
-        listeners.spawn(socket::accept(listener, broker.handle.clone(), door));
+        listeners.spawn(socket::accept(listener, broker.handle.clone(), acceptor));
         if let Some(pages) = pages {
             listeners.spawn(http::serve(pages, broker.handle.clone()));
         }
@@ -391,7 +392,7 @@ impl Cluster {
         })
         .await;
         let (why, disk) = (why(ended.as_ref()), ended.map(|ended| ended.disk));
-        complain(format_args!("broker {number} has stopped: {why}; {}", cure(number)));
+        warn(format_args!("broker {number} has stopped: {why}; {}", cure(number)));
         self.nodes.lock().expect("no panic").remove(&self.endpoint(number));
         self.brokers[number - 1] = Slot::Down { disk, why: Some(why) };
     }

@@ -13,14 +13,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
-use crate::app::told;
-use crate::node::{Handle, Mail};
+use crate::mailbox::{Handle, Mail};
+use crate::signal::shutdown_signal;
 use crate::socket;
 
 /// A node that is silent for longer is stuck.
-const PATIENCE: Duration = Duration::from_secs(2);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// For callers who wait for an answer when a server has to end.
-const FAREWELL: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// OpenMetrics, which Prometheus reads.
 const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -43,7 +43,7 @@ pub async fn serve(listener: TcpListener, node: Handle) {
 ///
 /// # Errors
 /// Nobody can listen there.
-pub async fn serve_until_told(at: &str, pages: Router) -> Result<(), String> {
+pub async fn serve_until_shutdown(at: &str, pages: Router) -> Result<(), String> {
     let wrong = |error: std::io::Error| format!("{at}: {error}");
     let listener = TcpListener::bind(at).await.map_err(wrong)?;
     let (stop, stopped) = oneshot::channel::<()>();
@@ -54,11 +54,11 @@ pub async fn serve_until_told(at: &str, pages: Router) -> Result<(), String> {
     tokio::pin!(server);
     tokio::select! {
         served = &mut server => return served.map_err(wrong),
-        told = told() => told?,
+        signal = shutdown_signal() => signal?,
     }
     drop(stop);
     // A caller who goes on listening does not keep the process.
-    let _ = tokio::time::timeout(FAREWELL, server).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, server).await;
     Ok(())
 }
 
@@ -83,13 +83,13 @@ pub async fn is_healthy(at: &Endpoint) -> bool {
         Ok::<bool, std::io::Error>(answer == OK)
     };
     // The page itself waits that long for an answer.
-    matches!(tokio::time::timeout(PATIENCE * 2, ask).await, Ok(Ok(true)))
+    matches!(tokio::time::timeout(RESPONSE_TIMEOUT * 2, ask).await, Ok(Ok(true)))
 }
 
 pub async fn ask<T>(node: &Handle, question: impl FnOnce(oneshot::Sender<T>) -> Mail) -> Option<T> {
     let (ask, answer) = oneshot::channel();
     node.mail.send(question(ask)).ok()?;
-    tokio::time::timeout(PATIENCE, answer).await.ok()?.ok()
+    tokio::time::timeout(RESPONSE_TIMEOUT, answer).await.ok()?.ok()
 }
 
 async fn health(State(node): State<Handle>) -> (StatusCode, &'static str) {

@@ -1,41 +1,53 @@
 //! The core on real sockets and files.
+//!
+//! # Features
+//!
+//! - `cli` (default): the `seedlog` command and its dependencies. The library API does not need it.
+//! - `redis`: a [`Store`] backed by Redis.
 
+#![cfg_attr(
+    not(feature = "cli"),
+    allow(dead_code, reason = "only the command line uses some parts of the server modules")
+)]
+
+mod address;
 mod app;
 mod brokers;
 mod child;
+#[cfg(feature = "cli")]
+mod cli;
 mod client;
 mod cluster;
-mod codec;
-mod command;
-mod console;
+mod config;
+mod credentials;
 mod disk;
+mod entropy;
 mod http;
-mod identity;
 mod log;
+mod mailbox;
 mod metrics;
 mod node;
-mod pending;
-mod process;
 mod quorum;
 mod recorder;
 mod security;
 mod server;
 mod services;
 mod settings;
+mod signal;
 mod socket;
-mod terminal;
-mod told;
-mod tools;
+mod store;
 
 #[cfg(feature = "redis")]
 pub use crate::app::redis::Redis;
-pub use crate::app::store::{Answer, Memory, Store};
-pub use crate::app::{Config, Running, Service};
+pub use crate::app::{Running, Service};
 pub use crate::brokers::Brokers;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use crate::cli::main;
 pub use crate::client::consumer::Consumer;
 pub use crate::client::producer::{Producer, Sent, Unsent};
 pub use crate::client::topics::{Topic, Topics};
-#[doc(hidden)]
-pub use crate::command::main;
-pub use crate::http::serve_until_told as serve;
+pub use crate::config::Config;
+pub use crate::http::serve_until_shutdown as serve;
 pub use crate::log::open_once as open_log;
+pub use crate::store::{Answer, Memory, Store};

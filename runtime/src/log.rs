@@ -1,9 +1,10 @@
 //! The log on stderr: what the process complains of, and what its nodes do if that is asked for.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display};
-use std::io;
+use std::io::{self, IsTerminal, Write};
 use std::str::FromStr;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, mpsc};
 
 use seedlog::event::{ApplicationNote, Event};
 use tracing::field::{Field, Visit};
@@ -11,8 +12,6 @@ use tracing::{Level, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
-
-use crate::terminal::write_line;
 
 /// The environment's word for `--log`.
 pub const VARIABLE: &str = "SEEDLOG_LOG";
@@ -63,6 +62,9 @@ impl Display for Log {
 static OPENED: OnceLock<Log> = OnceLock::new();
 static NODE: OnceLock<String> = OnceLock::new();
 
+/// Takes complaints as long as a line is typed on the terminal that shows them.
+static ABOVE_THE_LINE: OnceLock<mpsc::Sender<String>> = OnceLock::new();
+
 /// Says everything that way from now on: as the command line says, or else the environment.
 pub fn open(given: Option<Log>) -> Result<(), String> {
     let is_first = open_as(given)?;
@@ -109,6 +111,37 @@ pub fn warn(what: impl Display) {
     tracing::warn!(node = NODE.get().map(String::as_str), "{what}");
 }
 
+/// Writes a line, with its end, to stderr.
+fn write_line(line: &[u8]) {
+    let above = ABOVE_THE_LINE.get();
+    let line = String::from_utf8_lossy(line);
+    if above.is_none_or(|printer| printer.send(line.to_string()).is_err()) {
+        // Nobody reads what is wrong: there is nobody to tell.
+        let _ = io::stderr().write_all(line.as_bytes());
+    }
+}
+
+/// Gives complaints to `print` from now on, if they would go to a terminal. It may wait until the
+/// line is touched, and has a thread for that: nobody who complains may wait.
+pub fn warn_above_prompt(mut print: impl FnMut(String) -> bool + Send + 'static) {
+    if !io::stderr().is_terminal() {
+        return;
+    }
+    let (sender, lines) = mpsc::channel();
+    std::thread::spawn(move || while lines.recv().is_ok_and(&mut print) {});
+    let _ = ABOVE_THE_LINE.set(sender);
+}
+
+/// Names a setting of Kafka's that is taken and does nothing here: once, and with the place where
+/// it was given if that helps.
+pub fn warn_no_effect(name: &str, place: Option<&str>) {
+    static NAMED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if NAMED.lock().expect("no panic while held").insert(name.to_owned()) {
+        let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
+        warn(format_args!("{place}{name} is taken, and has no effect here"));
+    }
+}
+
 /// Says what a node has done. What happens with every record is for those who debug.
 pub fn note(node: &str, event: &Event) {
     let is_rare = matches!(
@@ -142,7 +175,7 @@ pub fn note(node: &str, event: &Event) {
 /// Takes a line at a time.
 struct Stderr;
 
-impl io::Write for Stderr {
+impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         write_line(line);
         Ok(line.len())

@@ -1,85 +1,24 @@
 //! Drives one machine: a mailbox, a timer, and the effects of each step carried out in their order.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 
 use seedlog::access::{ScramCredential, ScramMechanism};
 use seedlog::event::Event;
 use seedlog::ids::{CallId, ConnId, CorrelationId, Endpoint};
 use seedlog::machine::{Effect, Effects, Input, Machine};
-use seedlog::message::{Records, Request, Response};
+use seedlog::message::{Records, Response};
 use seedlog::op::Outcome;
-use seedlog::time::{Instant, Now, Timestamp};
-use tokio::sync::{mpsc, oneshot};
+use seedlog::time::{Instant, Now};
+use tokio::sync::mpsc;
 
-use crate::app::store;
 use crate::disk::Disk;
-use crate::log;
+use crate::log::{self, warn};
+use crate::mailbox::{Clock, Handle, Mail, Mailbox, Peer};
 use crate::metrics::Metrics;
 use crate::recorder::Recorder;
-use crate::socket::{self, Outside};
-use crate::terminal::{complain, say_without_effect};
-
-/// What arrives in a node's mailbox.
-pub enum Mail {
-    Input(Input),
-    /// A connection from outside, under a new inbound id.
-    Accepted(ConnId, Peer),
-    /// Asks for the line that `status` shows, and whether the node serves.
-    Inspect(oneshot::Sender<(bool, String)>),
-    /// Asks for what the node counts.
-    Measure(oneshot::Sender<Metrics>),
-    /// Asks what the node knows of a user's password.
-    Credential(String, ScramMechanism, oneshot::Sender<Option<ScramCredential>>),
-    /// Stops at once, as a crash would.
-    Stop,
-}
-
-pub type Mailbox = mpsc::UnboundedSender<Mail>;
-
-/// The other end of a connection.
-pub enum Peer {
-    /// A node of this process, and the connection as it knows it.
-    Node(Mailbox, ConnId),
-    /// Whoever asks on a socket: takes answers, and none where a request has none.
-    Accepted(mpsc::UnboundedSender<(CorrelationId, Option<Arc<Response>>)>),
-    /// A node on a socket: takes requests.
-    Dialled(mpsc::UnboundedSender<(CorrelationId, Arc<Request>)>),
-}
-
-/// How a node in this process is reached.
-#[derive(Clone)]
-pub struct Handle {
-    pub mail: Mailbox,
-    conns: Arc<AtomicU64>,
-}
-
-impl Handle {
-    pub fn new(mail: Mailbox) -> Self {
-        Handle { mail, conns: Arc::new(AtomicU64::new(0)) }
-    }
-
-    /// A new inbound connection of that node.
-    pub fn accept(&self, peer: Peer) -> ConnId {
-        let conn = ConnId::inbound(self.conns.fetch_add(1, Ordering::Relaxed));
-        // A node that stopped meanwhile drops the peer, which closes it.
-        let _ = self.mail.send(Mail::Accepted(conn, peer));
-        conn
-    }
-
-    /// What that node knows of a user's password.
-    pub async fn credential(
-        &self,
-        user: &str,
-        mechanism: ScramMechanism,
-    ) -> Option<ScramCredential> {
-        let (ask, answer) = oneshot::channel();
-        self.mail.send(Mail::Credential(user.to_owned(), mechanism, ask)).ok()?;
-        answer.await.ok()?
-    }
-}
+use crate::socket::{self, ConnectionContext};
+use crate::store;
 
 /// Where a node's connections lead.
 #[derive(Clone)]
@@ -87,33 +26,8 @@ pub enum Network {
     /// To the nodes of this process, by where they listen.
     Process(Arc<Mutex<BTreeMap<Endpoint, Handle>>>),
     /// To sockets.
-    Sockets(Arc<Outside>),
+    Sockets(Arc<ConnectionContext>),
 }
-
-/// Both clocks of this process.
-#[derive(Clone, Copy, Debug)]
-pub struct Clock(std::time::Instant);
-
-impl Clock {
-    pub fn start() -> Self {
-        Clock(std::time::Instant::now())
-    }
-
-    pub fn now(self) -> Now {
-        let nanos = u64::try_from(self.0.elapsed().as_nanos()).expect("585 years");
-        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let wall = Timestamp(i64::try_from(wall.as_millis()).expect("far from now"));
-        Now { mono: Instant::from_nanos(nanos), wall }
-    }
-
-    fn at(self, instant: Instant) -> tokio::time::Instant {
-        let elapsed = std::time::Duration::from_nanos(instant.as_nanos());
-        let at = self.0.checked_add(elapsed).unwrap_or_else(|| self.0 + YEAR);
-        at.into()
-    }
-}
-
-const YEAR: std::time::Duration = std::time::Duration::from_secs(365 * 86_400);
 
 /// What others may see of a machine.
 pub struct View<M> {
@@ -269,8 +183,8 @@ impl<M: Machine> Node<M> {
             Effect::Return { call, outcome } => {
                 let _ = self.returns.send((call, outcome));
             }
-            Effect::Note(Event::SettingWithoutEffect { name }) => say_without_effect(&name, None),
-            Effect::Note(Event::Damaged { what }) => complain(format_args!(
+            Effect::Note(Event::SettingWithoutEffect { name }) => log::warn_no_effect(&name, None),
+            Effect::Note(Event::Damaged { what }) => warn(format_args!(
                 "{}: its {what} is damaged, and others may rely on what it held: put its directory \
                  back from a copy, or begin with a new one for the whole cluster",
                 self.view.name
@@ -293,16 +207,16 @@ impl<M: Machine> Node<M> {
                 self.peers.insert(conn, Peer::Node(target.mail, inbound));
                 self.local.push_back(Input::Opened { conn });
             }
-            Network::Sockets(outside) => {
+            Network::Sockets(context) => {
                 let (requests, taken) = mpsc::unbounded_channel();
                 self.peers.insert(conn, Peer::Dialled(requests));
                 let mail = self.mail.clone();
-                match outside.store.as_ref().filter(|_| to == store::place()) {
+                match context.store.as_ref().filter(|_| to == store::endpoint()) {
                     Some(store) => {
                         tokio::spawn(store::carry(Arc::clone(store), conn, taken, mail));
                     }
                     None => {
-                        tokio::spawn(socket::dial(to, conn, Arc::clone(outside), taken, mail));
+                        tokio::spawn(socket::dial(to, conn, Arc::clone(context), taken, mail));
                     }
                 }
             }

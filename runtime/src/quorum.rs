@@ -14,7 +14,7 @@ use seedlog::config::Voter;
 use seedlog::ids::{Endpoint, NodeId};
 
 use crate::disk::save;
-use crate::server::seed;
+use crate::entropy::random_bytes;
 
 /// What the controllers' directories were when a broker last spoke with them.
 pub struct Known {
@@ -37,8 +37,7 @@ pub fn directory_id(data: &Path) -> Result<String, String> {
     match std::fs::read_to_string(&file) {
         Ok(id) => Ok(id.trim().to_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            let random = *seed().first_chunk().expect("it is longer");
-            let id = uuid::Uuid::from_bytes(random).to_string();
+            let id = uuid::Uuid::from_bytes(random_bytes()).to_string();
             save(&file, format!("{id}\n").as_bytes()).map_err(failed)?;
             Ok(id)
         }

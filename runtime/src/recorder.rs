@@ -14,7 +14,7 @@ use seedlog::time::Now;
 use seedlog_recording::{HEAD, Start, Writer, end_of};
 
 use crate::disk::hold;
-use crate::terminal::complain;
+use crate::log::warn;
 
 /// So many bytes may wait to be written. Then the machine waits, too: its disk is as slow.
 const MOST_WAITING: usize = 32 << 20;
@@ -80,7 +80,7 @@ impl Recorder {
         let write = move || {
             if let Err(error) = write(file, start, &taken, &left) {
                 let place = path.display();
-                complain(format_args!("{place}: {error}: the recording ends here"));
+                warn(format_args!("{place}: {error}: the recording ends here"));
             }
         };
         let thread = std::thread::Builder::new().name("recorder".into()).spawn(write);

@@ -1,6 +1,5 @@
 //! A controller or a broker at work on its disk, whatever carries its messages.
 
-use std::io::Read;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,22 +18,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::disk::Disk;
+use crate::entropy::seed;
+use crate::mailbox::{Clock, Handle, Mail};
 use crate::metrics::Metrics;
-use crate::node::{Clock, Handle, Mail, Network, Node, View};
+use crate::node::{Network, Node, View};
 use crate::recorder::Recorder;
 
 /// All clusters have this id: what keeps them apart is where their controllers are.
 const CLUSTER_ID: &str = "seedlog";
-const SHUTDOWN_PATIENCE: Duration = Duration::from_secs(10);
-
-/// Randomness of one incarnation.
-pub fn seed() -> [u8; 32] {
-    let mut seed = [0; 32];
-    let source =
-        std::fs::File::open("/dev/urandom").and_then(|mut file| file.read_exact(&mut seed));
-    source.expect("the system has randomness");
-    seed
-}
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a server is set to unless a user says otherwise. By Kafka's heartbeat interval a broker
 /// would often serve two seconds later: its first heartbeat comes before it knows the metadata.
@@ -54,7 +46,7 @@ pub fn voter(node: NodeId, endpoint: Endpoint) -> Voter {
 }
 
 /// What a node has around it.
-pub struct Surroundings {
+pub struct NodeContext {
     pub voters: Arc<[Voter]>,
     /// Controllers go by what their brokers are set to.
     pub config: BrokerConfig,
@@ -102,7 +94,7 @@ fn check_owner(survived: &Survived, node: NodeId) -> Result<(), String> {
     }
 }
 
-impl Surroundings {
+impl NodeContext {
     /// Nodes that come over sockets must prove that they are some before there can be any rule.
     fn check_access(&self) -> Result<(), String> {
         let alone =
@@ -248,7 +240,7 @@ impl Running {
     /// Waits until the node has stopped, and stops it if that takes too long. Gives its disk back
     /// if it did not fail.
     pub async fn stopped(mut self) -> Option<Disk> {
-        let ended = match tokio::time::timeout(SHUTDOWN_PATIENCE, &mut self.node).await {
+        let ended = match tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut self.node).await {
             Ok(ended) => ended,
             Err(_) => {
                 self.stop();

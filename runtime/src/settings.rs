@@ -3,20 +3,43 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use clap::Args;
 use java_properties::{LineContent, PropertiesIter};
 use seedlog::config::{BrokerConfig, Known, Pair, known};
 use toml::de::{DeTable, DeValue};
 
-use crate::security::{Jaas, Mechanism};
+use crate::credentials::{Jaas, Mechanism};
 
 /// Before a setting's name in the environment. There it is in capitals, `_` stands for a dot, and
 /// `__` for an underscore.
 pub const PREFIX: &str = "SEEDLOG_SET_";
+
+/// The setting that lists the controllers.
+pub const VOTERS: &str = "controller.quorum.voters";
+
+/// The settings that say something of one node.
+pub const PER_NODE_SETTINGS: [&str; 10] = [
+    "node.id",
+    "broker.id",
+    VOTERS,
+    "log.dirs",
+    "log.dir",
+    "listeners",
+    "advertised.listeners",
+    "inter.broker.listener.name",
+    "controller.listener.names",
+    "listener.security.protocol.map",
+];
+
+/// Returns the environment variables of this process whose names are valid Unicode.
+pub fn environment_variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().filter_map(|(name, value)| {
+        Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
+    })
+}
 
 /// The variable of a setting.
 pub fn variable(name: &str) -> String {
@@ -27,18 +50,6 @@ pub fn variable(name: &str) -> String {
 /// Before a setting that holds for one listener: `listener.name.NAME.SETTING`, or
 /// `listener.name.NAME.MECHANISM.SETTING`.
 const OF_A_LISTENER: &str = "listener.name.";
-
-/// Where a server's settings may come from.
-#[derive(Args)]
-pub struct SettingsArgs {
-    /// A file of settings: Kafka's `server.properties`, or the same names in TOML.
-    #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
-    /// A setting by Kafka's name (`--help` lists them); may be given again, and wins over the
-    /// environment (`SEEDLOG_SET_LOG_RETENTION_MS`), which wins over the file.
-    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = argument)]
-    settings: Vec<Pair>,
-}
 
 /// The setting of brokers that is behind a name.
 fn bare(name: &str) -> &str {
@@ -69,7 +80,7 @@ fn is_secret(name: &str) -> bool {
 
 /// Reads an argument. What is wrong with one that may hold a password is said later, by its name:
 /// here all of it would be printed.
-fn argument(text: &str) -> Result<Pair, String> {
+pub fn argument(text: &str) -> Result<Pair, String> {
     pair(text).or_else(|why| match text.split_once('=') {
         Some((name, value)) if text.contains("password") => Ok((name.into(), value.into())),
         _ => Err(why),
@@ -91,22 +102,6 @@ impl Given {
     /// What is wrong with it, and where it stands.
     pub fn wrong(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.place)
-    }
-}
-
-impl SettingsArgs {
-    /// Everything that this process was given.
-    pub fn gather(&self) -> Result<Settings, String> {
-        let mut settings = self.config.as_deref().map_or_else(|| Ok(Settings::default()), read)?;
-        settings.add_variables(std::env::vars_os().filter_map(|(name, value)| {
-            Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
-        }))?;
-        for (name, value) in &self.settings {
-            let is_secret = is_secret(name) || value.contains("password");
-            let shown = if is_secret { String::new() } else { format!("={value}") };
-            settings.add(name, value, format!("--set {name}{shown}"))?;
-        }
-        Ok(settings)
     }
 }
 
@@ -160,6 +155,18 @@ const JAAS: &str = "sasl.jaas.config";
 pub struct Settings(BTreeMap<String, Given>);
 
 impl Settings {
+    /// Merges the file, the environment and the `--set` arguments. Later sources take precedence.
+    pub fn gather(file: Option<&Path>, arguments: &[Pair]) -> Result<Settings, String> {
+        let mut settings = file.map_or_else(|| Ok(Settings::default()), read)?;
+        settings.add_variables(environment_variables())?;
+        for (name, value) in arguments {
+            let is_secret = is_secret(name) || value.contains("password");
+            let shown = if is_secret { String::new() } else { format!("={value}") };
+            settings.add(name, value, format!("--set {name}{shown}"))?;
+        }
+        Ok(settings)
+    }
+
     /// Takes a setting away from the others: it says something of one node.
     pub fn take(&mut self, name: &str) -> Option<Given> {
         self.0.remove(name)

@@ -21,7 +21,7 @@ use crate::transactions::Over;
 const ACCOUNTS: [&str; 5] = ["ann", "bob", "cid", "dan", "eve"];
 const USERS: u32 = 8;
 const LEDGERS: u16 = 2;
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A Redis that keeps nothing on disk.
 fn redis(room: &Directory) -> Option<(Talker, String)> {
@@ -53,7 +53,7 @@ fn wish(id: String, chance: &mut u32) -> LedgerRequest {
 
 /// Sends a request until somebody says what became of it: whether it was accepted.
 fn insist(port: u16, body: &str, chance: &mut u32) -> bool {
-    let patience = Instant::now() + PATIENCE;
+    let patience = Instant::now() + TIMEOUT;
     loop {
         let ledger = u16::try_from(chosen(chance, LEDGERS.into())).expect("there are few");
         match try_request(port + ledger, "POST /transaction?wait=5", body) {
@@ -152,7 +152,7 @@ pub fn accounts_hold_what_was_accepted(bootstrap: &str, replace: Replace<'_>) {
         let done = users.into_iter().flat_map(|user| user.join().expect("all have answers"));
         (kills, done.collect::<Vec<_>>())
     });
-    let patience = Instant::now() + PATIENCE;
+    let patience = Instant::now() + TIMEOUT;
     loop {
         // What was refused may wait there once more, and be paid for by now.
         let accepted = accepted(bootstrap);

@@ -20,7 +20,7 @@ const SECONDS: u64 = 25;
 /// From one kill to the next, of brokers as of services.
 const PACE: Duration = Duration::from_secs(3);
 /// How long nothing may come once nobody is killed any more.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 const COPIERS: usize = 3;
 /// The keys of the records that are copied.
 const CUSTOMERS: usize = 20;
@@ -127,7 +127,7 @@ fn read(
 /// Waits until all are there, and a little longer for any that come twice.
 fn settle(seen: &AtomicUsize, sent: usize) {
     let (mut last, mut since) = (0, Instant::now());
-    while last < sent && since.elapsed() < PATIENCE {
+    while last < sent && since.elapsed() < TIMEOUT {
         thread::sleep(Duration::from_millis(100));
         let now = seen.load(Ordering::Relaxed);
         if now > last {

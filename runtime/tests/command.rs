@@ -215,3 +215,18 @@ fn released_command_lines_are_taken() {
         assert_eq!(soon(&mut seedlog(args)).0, Some(code), "{args:?}");
     }
 }
+
+#[test]
+fn completions_prints_a_script_for_each_supported_shell() {
+    for shell in ["bash", "elvish", "fish", "powershell", "zsh"] {
+        let output = seedlog(&["completions", shell]).output().expect("seedlog should start");
+        assert!(output.status.success() && output.stderr.is_empty(), "{shell}: {output:?}");
+        let script = String::from_utf8(output.stdout).expect("the script should be UTF-8");
+        for word in ["seedlog", "reset-offsets", "from-beginning"] {
+            assert!(script.contains(word), "the {shell} script does not contain {word}");
+        }
+    }
+    let (code, stderr) = soon(&mut seedlog(&["completions", "cmd"]));
+    assert_eq!(code, Some(2), "{stderr}");
+    assert!(stderr.contains("possible values: bash"), "{stderr}");
+}

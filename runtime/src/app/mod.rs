@@ -1,14 +1,11 @@
 //! Applications: a processor that the simulator has tried runs here against any Kafka.
 //!
 //! - [`Service`]: what it reads, how it delivers, and its life from start to end;
-//! - `config`: its settings; `topics`: what it reads; `worker`: a member of its group, with its
-//!   counters;
-//! - `store`: what a processor may ask beside Kafka.
+//! - `topics`: its input and changelog topics;
+//! - `worker`: one member of its consumer group, with its metrics.
 
-mod config;
 #[cfg(feature = "redis")]
 pub mod redis;
-pub mod store;
 mod topics;
 mod worker;
 
@@ -24,26 +21,27 @@ use seedlog::ids::{CallId, TopicName};
 use seedlog::machine::Input;
 use seedlog::op::Op;
 use seedlog::record::Compression;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-pub use self::config::Config;
-use self::store::Store;
-use self::topics::{Ends, Places};
+use self::topics::{Ends, ServiceTopics};
 use self::worker::Worker;
 use crate::client::topics::Topics;
+use crate::config::{self, Config};
 use crate::disk::Disk;
+use crate::entropy::seed;
 use crate::http;
+use crate::log::warn;
+use crate::mailbox::{Clock, Handle, Mail, Mailbox};
 use crate::metrics::Metrics;
-use crate::node::{Clock, Handle, Mail, Mailbox, Network, Node, View};
-use crate::security::Ways;
-use crate::server::seed;
-use crate::socket::Outside;
-use crate::terminal::complain;
+use crate::node::{Network, Node, View};
+use crate::security::Connectors;
+use crate::signal::shutdown_signal;
+use crate::socket::ConnectionContext;
+use crate::store::{self, Store};
 
 /// For records that are in work when a service is told to end.
-const FAREWELL: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Records that one transaction takes: its end costs as much however many they are.
 const TRANSACTION: usize = 10_000;
 
@@ -166,7 +164,7 @@ impl<P: Processor + Send + 'static> Service<P> {
             instance: resolved.instance.as_ref().map(|own| named(own, number)),
             inputs: self.inputs.clone(),
             changelog: self.changelog.clone(),
-            store: self.store.as_ref().map(|_| store::place()),
+            store: self.store.as_ref().map(|_| store::endpoint()),
         };
         (0..self.members).map(|number| Arc::new(setup(number))).collect()
     }
@@ -183,21 +181,21 @@ impl<P: Processor + Send + 'static> Service<P> {
             return Err(format!("{}: a changelog follows the partitions of one input", self.name));
         }
         let resolved = self.config.resolve()?;
-        let outside = Arc::new(Outside {
-            ways: Ways::of_client(resolved.way.clone()),
+        let context = Arc::new(ConnectionContext {
+            connectors: Connectors::of_client(resolved.connector.clone()),
             compression: Some(Compression::from(resolved.producer.compression_type)),
             store: self.store.clone(),
             client_id: resolved.client_id.clone(),
-            ..Outside::default()
+            ..ConnectionContext::default()
         });
-        let places = Places {
+        let service_topics = ServiceTopics {
             topics: Topics::of(&self.config)?.in_background(),
             inputs: self.inputs.clone(),
             changelog: self.changelog.clone(),
             ends: Ends::default(),
         };
         let mut preparing = JoinSet::new();
-        preparing.spawn(places.clone().prepare());
+        preparing.spawn(service_topics.clone().prepare());
         let times = Histogram::new(exponential_buckets(0.000_25, 2.0, 18));
         let (clock, mut members, mut nodes) = (Clock::start(), Vec::new(), JoinSet::new());
         for setup in self.setups(&resolved) {
@@ -209,15 +207,23 @@ impl<P: Processor + Send + 'static> Service<P> {
                 metrics: Worker::metrics,
                 credential: |_, _, _| None,
             };
-            let network = Network::Sockets(Arc::clone(&outside));
+            let network = Network::Sockets(Arc::clone(&context));
             let node = Node::new(mail.clone(), Disk::default(), network, clock, view, returns);
-            let (processor, told) = (self.processor.clone(), (times.clone(), places.ends.clone()));
+            let (processor, told) =
+                (self.processor.clone(), (times.clone(), service_topics.ends.clone()));
             let start =
                 move |now, out: &mut _| Worker::start(&setup, processor, seed(), told, now, out);
             nodes.spawn(async move { drop(node.run(start, inbox).await) });
             members.push(Member { mail, closed });
         }
-        Ok(Running { name: self.name, members, nodes, times, places, _preparing: preparing })
+        Ok(Running {
+            name: self.name,
+            members,
+            nodes,
+            times,
+            service_topics,
+            _preparing: preparing,
+        })
     }
 
     /// Starts it and works until the process is told to end (SIGTERM, Ctrl-C). What is in work then
@@ -234,22 +240,12 @@ impl<P: Processor + Send + 'static> Service<P> {
             return running.serve(&at, Router::new()).await;
         }
         tokio::select! {
-            ended = told() => ended?,
+            ended = shutdown_signal() => ended?,
             why = running.failed() => return Err(why),
         }
         running.stop().await;
         Ok(())
     }
-}
-
-/// Waits until this process is told to end: by SIGTERM, or by Ctrl-C.
-pub async fn told() -> Result<(), String> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
-    }
-    Ok(())
 }
 
 /// What this machine is called: a member is known by it.
@@ -270,7 +266,7 @@ pub struct Running {
     members: Vec<Member>,
     nodes: JoinSet<()>,
     times: Histogram,
-    places: Places,
+    service_topics: ServiceTopics,
     /// Ends with the service.
     _preparing: JoinSet<()>,
 }
@@ -300,11 +296,11 @@ impl Running {
             }
         };
         let is_closed = tokio::select! {
-            closed = tokio::time::timeout(FAREWELL, closed) => closed.is_ok(),
-            _ = told() => false,
+            closed = tokio::time::timeout(SHUTDOWN_TIMEOUT, closed) => closed.is_ok(),
+            _ = shutdown_signal() => false,
         };
         if !is_closed {
-            complain(format_args!("{}: what was in work is left to others", self.name));
+            warn(format_args!("{}: what was in work is left to others", self.name));
         }
     }
 
@@ -312,10 +308,10 @@ impl Running {
     pub fn pages(&self) -> Router {
         let (mail, mut inbox) = mpsc::unbounded_channel();
         let (members, times) = (self.handles(), self.times.clone());
-        let places = self.places.clone();
+        let service_topics = self.service_topics.clone();
         tokio::spawn(async move {
             while let Some(mail) = inbox.recv().await {
-                places.refresh().await;
+                service_topics.refresh().await;
                 if let Mail::Inspect(answer) = mail {
                     let _ = answer.send(status(&members).await);
                 } else if let Mail::Measure(answer) = mail {
@@ -341,7 +337,7 @@ impl Running {
     pub async fn serve(mut self, at: &str, pages: Router) -> Result<(), String> {
         let pages = pages.merge(self.pages());
         tokio::select! {
-            served = http::serve_until_told(at, pages) => served?,
+            served = http::serve_until_shutdown(at, pages) => served?,
             why = self.failed() => return Err(why),
         }
         self.stop().await;

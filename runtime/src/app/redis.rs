@@ -7,8 +7,8 @@ use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Client, Script, ScriptInvocation};
 use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
 
-use super::store::{Answer, Memory, Store};
-use crate::terminal::complain;
+use crate::log::warn;
+use crate::store::{Answer, Memory, Store};
 
 /// How long an id is remembered, in seconds: a day, which is far longer than any client repeats a
 /// request.
@@ -87,7 +87,7 @@ impl Redis {
         if let Some(url) = std::env::var("REDIS_URL").ok().filter(|url| !url.is_empty()) {
             return Ok(Redis::open(&url)?);
         }
-        complain("REDIS_URL names no store: it is in memory, and gone when this process ends");
+        warn("REDIS_URL names no store: it is in memory, and gone when this process ends");
         Ok(Arc::new(Memory::default()))
     }
 

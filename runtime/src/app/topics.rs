@@ -8,12 +8,12 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicName};
 
 use crate::client::topics::Topics;
-use crate::terminal::complain;
+use crate::log::warn;
 
 /// Between two looks at what is missing.
 const PAUSE: Duration = Duration::from_secs(5);
 /// A page about the service does not wait longer for brokers.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where the logs of the inputs end, as their leaders say. A member whose room for records is full
 /// reads nothing, and hears of nothing new.
@@ -28,20 +28,20 @@ impl Ends {
 }
 
 #[derive(Clone)]
-pub struct Places {
+pub struct ServiceTopics {
     pub topics: Topics,
     pub inputs: Vec<TopicName>,
     pub changelog: Option<TopicName>,
     pub ends: Ends,
 }
 
-impl Places {
+impl ServiceTopics {
     /// Waits until the service has all that it needs, and says what it lacks.
     pub async fn prepare(self) {
         let mut said = String::new();
         while let Err(missing) = self.look().await {
             if missing != said {
-                complain(&missing);
+                warn(&missing);
                 said = missing;
             }
             tokio::time::sleep(PAUSE).await;
@@ -83,6 +83,6 @@ impl Places {
                 self.ends.0.lock().expect("no panic while held").extend(ends);
             }
         };
-        let _ = tokio::time::timeout(PATIENCE, ask).await;
+        let _ = tokio::time::timeout(REFRESH_TIMEOUT, ask).await;
     }
 }

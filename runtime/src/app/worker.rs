@@ -13,8 +13,8 @@ use seedlog::op::ConsumedRecord;
 use seedlog::time::{Instant, Now};
 
 use super::topics::Ends;
+use crate::log::warn;
 use crate::metrics::Metrics;
-use crate::terminal::complain;
 
 /// One record in so many is timed.
 const TIMED: i64 = 16;
@@ -110,7 +110,7 @@ impl<P: Processor> Worker<P> {
             self.malformed += 1;
             if self.malformed == 1 {
                 let MalformedNote { topic, partition, offset, format, reason, .. } = note;
-                complain(format_args!(
+                warn(format_args!(
                     "{topic}-{partition} offset {offset} is no {format}: {reason}; more of that \
                      kind are only counted (service_records_malformed)"
                 ));

@@ -13,10 +13,10 @@ use seedlog::time::Duration;
 
 use super::Client;
 use super::topics::Topics;
-use crate::app::Config;
-use crate::security::Ways;
-use crate::server::seed;
-use crate::socket::{CLIENT_ID, Outside};
+use crate::config::Config;
+use crate::entropy::seed;
+use crate::security::{CLIENT_ID, Connectors};
+use crate::socket::ConnectionContext;
 
 /// Records of one poll.
 const MOST: usize = 500;
@@ -83,10 +83,16 @@ impl Consumer {
             defects: Defects::NONE,
             space: SPACE,
         });
-        let (ways, compression) = (Ways::of_client(resolved.way), Some(Compression::None));
-        let outside = Outside { ways, compression, client_id: named, ..Outside::default() };
+        let (connectors, compression) =
+            (Connectors::of_client(resolved.connector), Some(Compression::None));
+        let context = ConnectionContext {
+            connectors,
+            compression,
+            client_id: named,
+            ..ConnectionContext::default()
+        };
         let start = move |now, out: &mut _| Machine::start(&setup, seed(), now, out);
-        Ok(Consumer { client: Client::run_in(outside, start), poll: None, polled: None })
+        Ok(Consumer { client: Client::run_in(context, start), poll: None, polled: None })
     }
 
     /// The next records, in the order of each partition. Nothing is lost if this is dropped

@@ -1,13 +1,7 @@
-//! The core's own clients over sockets: `seedlog produce`, `seedlog consume`, and the admin client
-//! of the tools.
+//! The core's own clients over sockets: producer, consumer and admin client.
 
-mod consume;
 pub mod consumer;
-mod line;
-mod produce;
 pub mod producer;
-pub mod service;
-mod settings;
 pub mod topics;
 
 use std::sync::Arc;
@@ -22,44 +16,48 @@ use seedlog::record::Compression;
 use seedlog::time::{Duration, Now};
 use tokio::sync::mpsc;
 
-pub use self::consume::{ConsumeArgs, consume};
-pub use self::produce::{ProduceArgs, produce};
-pub use self::settings::FileArgs;
 use crate::disk::Disk;
+use crate::entropy::seed;
+use crate::mailbox::{Clock, Mail, Mailbox};
 use crate::metrics::Metrics;
-use crate::node::{Clock, Mail, Mailbox, Network, Node, View};
-use crate::security::{Way, Ways};
-use crate::server::seed;
-use crate::socket::{CLIENT_ID, Outside};
+use crate::node::{Network, Node, View};
+use crate::security::{CLIENT_ID, Connector, Connectors};
+use crate::socket::ConnectionContext;
 
 /// A client machine and its calls.
 pub struct Client {
     mail: Mailbox,
     outcomes: mpsc::UnboundedReceiver<(CallId, Outcome)>,
-    calls: u64,
-    outside: Arc<Outside>,
+    /// The number of calls sent so far.
+    pub calls: u64,
+    pub context: Arc<ConnectionContext>,
 }
 
 impl Client {
     /// For somebody who waits for it.
-    fn run<M: Machine + Send + 'static>(
+    pub fn run<M: Machine + Send + 'static>(
         compression: Compression,
-        way: Way,
+        connector: Connector,
         start: impl FnOnce(Now, &mut Effects) -> M + Send + 'static,
     ) -> Self {
-        let (compression, ways) = (Some(compression), Ways::of_client(way));
-        let outside = Outside { ways, compression, is_awaited: true, ..Outside::default() };
-        Client::run_in(outside, start)
+        let (compression, connectors) = (Some(compression), Connectors::of_client(connector));
+        let context = ConnectionContext {
+            connectors,
+            compression,
+            is_awaited: true,
+            ..ConnectionContext::default()
+        };
+        Client::run_in(context, start)
     }
 
-    fn run_in<M: Machine + Send + 'static>(
-        outside: Outside,
+    pub fn run_in<M: Machine + Send + 'static>(
+        context: ConnectionContext,
         start: impl FnOnce(Now, &mut Effects) -> M + Send + 'static,
     ) -> Self {
         let (mail, inbox) = mpsc::unbounded_channel();
         let (returns, outcomes) = mpsc::unbounded_channel();
-        let outside = Arc::new(outside);
-        let (network, clock) = (Network::Sockets(Arc::clone(&outside)), Clock::start());
+        let context = Arc::new(context);
+        let (network, clock) = (Network::Sockets(Arc::clone(&context)), Clock::start());
         let view = View {
             name: CLIENT_ID.to_owned(),
             status: |_| (true, String::new()),
@@ -68,14 +66,14 @@ impl Client {
         };
         let node = Node::new(mail.clone(), Disk::default(), network, clock, view, returns);
         tokio::spawn(node.run(start, inbox));
-        Client { mail, outcomes, calls: 0, outside }
+        Client { mail, outcomes, calls: 0, context }
     }
 
     /// An admin client, each of whose calls ends within that time. What keeps it from its brokers
     /// it says at once if somebody waits for it.
     pub fn admin(
         bootstrap: &Arc<[Endpoint]>,
-        way: Way,
+        connector: Connector,
         timeout: Duration,
         is_awaited: bool,
     ) -> Self {
@@ -88,9 +86,14 @@ impl Client {
             defects: Defects::NONE,
         });
         let start = move |now, out: &mut _| Admin::start(&setup, seed(), now, out);
-        let (compression, ways) = (Some(Compression::None), Ways::of_client(way));
-        let outside = Outside { ways, compression, is_awaited, ..Outside::default() };
-        Client::run_in(outside, start)
+        let (compression, connectors) = (Some(Compression::None), Connectors::of_client(connector));
+        let context = ConnectionContext {
+            connectors,
+            compression,
+            is_awaited,
+            ..ConnectionContext::default()
+        };
+        Client::run_in(context, start)
     }
 
     /// Calls are numbered from 0 on.
@@ -104,7 +107,7 @@ impl Client {
         self.outcomes.recv().await.expect("the client runs as long as this")
     }
 
-    async fn call(&mut self, op: Op) -> Outcome {
+    pub async fn call(&mut self, op: Op) -> Outcome {
         self.send(op);
         self.outcome().await.1
     }
@@ -114,20 +117,4 @@ impl Drop for Client {
     fn drop(&mut self) {
         let _ = self.mail.send(Mail::Stop);
     }
-}
-
-pub fn endpoints(list: &str) -> Result<Arc<[Endpoint]>, String> {
-    list.split(',').map(endpoint).collect()
-}
-
-pub fn endpoint(text: &str) -> Result<Endpoint, String> {
-    let parts = text.trim().rsplit_once(':');
-    let parts = parts.and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port) = parts.ok_or_else(|| format!("{text:?}: expected host:port"))?;
-    Ok(Endpoint { host: host.into(), port })
-}
-
-/// What `--help` ends with.
-pub fn listed(names: &[&str]) -> String {
-    format!("Settings: {}", names.join(", "))
 }

@@ -13,10 +13,10 @@ use seedlog::record::Compression;
 use tokio::sync::{mpsc, oneshot};
 
 use super::Client;
-use crate::app::Config;
-use crate::security::Ways;
-use crate::server::seed;
-use crate::socket::{CLIENT_ID, Outside};
+use crate::config::Config;
+use crate::entropy::seed;
+use crate::security::{CLIENT_ID, Connectors};
+use crate::socket::ConnectionContext;
 
 /// Sends records. Its clones are the same producer; it ends with the last of them.
 #[derive(Clone)]
@@ -54,9 +54,14 @@ impl Producer {
     pub fn start(config: &Config) -> Result<Self, String> {
         let resolved = config.resolve()?;
         let compression = Some(Compression::from(resolved.producer.compression_type));
-        let ways = Ways::of_client(resolved.way);
+        let connectors = Connectors::of_client(resolved.connector);
         let client_id = resolved.client_id.clone();
-        let outside = Outside { ways, compression, client_id, ..Outside::default() };
+        let context = ConnectionContext {
+            connectors,
+            compression,
+            client_id,
+            ..ConnectionContext::default()
+        };
         let setup = Arc::new(ProducerSetup {
             client_id: resolved.client_id.unwrap_or_else(|| CLIENT_ID.into()),
             bootstrap: resolved.bootstrap,
@@ -67,7 +72,7 @@ impl Producer {
             space: SPACE,
         });
         let start = move |now, out: &mut _| Machine::start(&setup, seed(), now, out);
-        let client = Client::run_in(outside, start);
+        let client = Client::run_in(context, start);
         let (asker, asks) = mpsc::unbounded_channel();
         tokio::spawn(carry(client, asks));
         Ok(Producer(asker))

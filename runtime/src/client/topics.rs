@@ -13,11 +13,11 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Duration;
 
 use super::Client;
-use crate::app::Config;
-use crate::security::Way;
+use crate::config::Config;
+use crate::security::Connector;
 
 /// For an answer to any question.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// No broker answers like that.
 const GARBAGE: ErrorCode = ErrorCode::UnknownServerError;
@@ -33,7 +33,7 @@ pub struct Topic {
 #[derive(Clone)]
 pub struct Topics {
     bootstrap: Arc<[Endpoint]>,
-    way: Way,
+    connector: Connector,
     patience: Duration,
     /// Whether somebody waits for the answers.
     is_awaited: bool,
@@ -46,11 +46,15 @@ impl Topics {
     /// What is wrong with the settings.
     pub fn of(config: &Config) -> Result<Self, String> {
         let resolved = config.resolve()?;
-        Ok(Topics::new(&resolved.bootstrap, resolved.way, PATIENCE))
+        Ok(Topics::new(&resolved.bootstrap, resolved.connector, REQUEST_TIMEOUT))
     }
 
-    pub(crate) fn new(bootstrap: &Arc<[Endpoint]>, way: Way, patience: Duration) -> Self {
-        Topics { bootstrap: Arc::clone(bootstrap), way, patience, is_awaited: true }
+    pub(crate) fn new(
+        bootstrap: &Arc<[Endpoint]>,
+        connector: Connector,
+        patience: Duration,
+    ) -> Self {
+        Topics { bootstrap: Arc::clone(bootstrap), connector, patience, is_awaited: true }
     }
 
     /// For questions that are asked again and again: others say what is wrong with the brokers.
@@ -162,8 +166,8 @@ impl Topics {
 
     /// Asks any broker, by a client of its own.
     async fn ask(&self, request: Request) -> Result<Arc<Response>, ErrorCode> {
-        let way = self.way.clone();
-        let mut client = Client::admin(&self.bootstrap, way, self.patience, self.is_awaited);
+        let connector = self.connector.clone();
+        let mut client = Client::admin(&self.bootstrap, connector, self.patience, self.is_awaited);
         match client.call(Op::Admin(request)).await {
             Outcome::Answered(response) => Ok(response),
             Outcome::Failed(error) | Outcome::Unknown(error) => Err(error),

@@ -38,11 +38,11 @@ pub struct Rewrite {
 
 /// The directory of a log, for the worker. None once the log is removed, since another one may have
 /// its name then, or once a change has failed, since those behind it build on it.
-pub struct Place(Mutex<Option<PathBuf>>);
+pub struct LogDir(Mutex<Option<PathBuf>>);
 
-impl Place {
+impl LogDir {
     pub fn new(dir: PathBuf) -> Self {
-        Place(Mutex::new(Some(dir)))
+        LogDir(Mutex::new(Some(dir)))
     }
 
     fn dir(&self) -> MutexGuard<'_, Option<PathBuf>> {
@@ -54,7 +54,7 @@ impl Place {
         *self.dir() = None;
     }
 
-    pub fn is_left(place: &Weak<Place>) -> bool {
+    pub fn is_left(place: &Weak<LogDir>) -> bool {
         place.upgrade().is_none_or(|place| place.dir().is_none())
     }
 

@@ -15,12 +15,12 @@ use seedlog::ids::{LogId, PartitionId, Uuid};
 use seedlog::machine::{Effect, FileKey, Input, LogName, Survived, SurvivedLog};
 use seedlog::message::LogRange;
 
+use super::RELEASE_TIMEOUT;
 use super::change::Change;
 use super::log::{FoundLog, LogFiles};
 use super::worker::{self, Job};
-use crate::child::PREDECESSOR;
-use crate::node::{Mail, Mailbox};
-use crate::terminal::complain;
+use crate::log::warn;
+use crate::mailbox::{Mail, Mailbox};
 
 /// The version of the layout, in the file `format`.
 const FORMAT: &str = "1";
@@ -49,7 +49,7 @@ fn at(path: &Path) -> impl FnOnce(io::Error) -> String + '_ {
 /// Keeps a file for this process. `what` is named to others that want it.
 pub fn hold(lock: &File, what: &Path) -> Result<(), String> {
     let mut held = lock.try_lock();
-    let patience = Instant::now() + PREDECESSOR;
+    let patience = Instant::now() + RELEASE_TIMEOUT;
     while matches!(held, Err(TryLockError::WouldBlock)) && Instant::now() < patience {
         std::thread::sleep(LOCK_PAUSE);
         held = lock.try_lock();
@@ -175,7 +175,7 @@ impl Files {
         log.read(range).unwrap_or_else(|error| {
             // A damaged header is no reason to stop all that is read from elsewhere.
             let is_damage = error.kind() == io::ErrorKind::Other;
-            complain(at(&log.dir)(error));
+            warn(at(&log.dir)(error));
             if !is_damage {
                 let _ = self.mail().send(Mail::Input(Input::Lost { log: range.log }));
             }
@@ -243,7 +243,7 @@ impl Files {
         Ok(done.err().map(|error| {
             // A smaller batch behind the one that failed may fit, and would leave a hole.
             let files = self.logs.remove(&log);
-            complain(at(files.as_ref().map_or(&self.root, |files| &files.dir))(error));
+            warn(at(files.as_ref().map_or(&self.root, |files| &files.dir))(error));
             Input::Lost { log }
         }))
     }
@@ -254,7 +254,7 @@ impl Files {
         let path = self.path(file)?;
         match std::fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                complain(at(&path)(error));
+                warn(at(&path)(error));
                 return Some(Input::LostFile { file });
             }
             Ok(()) | Err(_) => self.job(Job::Delete(path)),

@@ -11,7 +11,7 @@ use seedlog::message::LogRange;
 use seedlog::record::{BatchHeader, HEADER_BYTES};
 
 use super::batches::{Unflushed, wide};
-use super::change::{Change, Place, Rewrite, finish};
+use super::change::{Change, LogDir, Rewrite, finish};
 use super::content::{SegmentFile, whole};
 use super::segment::{Segment, remove};
 
@@ -24,7 +24,7 @@ pub struct LogFiles {
     pub name: Arc<LogName>,
     pub dir: PathBuf,
     /// The same for the worker.
-    pub place: Arc<Place>,
+    pub place: Arc<LogDir>,
     /// In the order of their offsets; the last is appended to.
     segments: Vec<Segment>,
     /// The next batch begins a segment.
@@ -43,7 +43,7 @@ pub struct Stored {
     pub from: u64,
     pub to: u64,
     /// They stay there as long as somebody has this.
-    _place: Arc<Place>,
+    _place: Arc<LogDir>,
 }
 
 /// Segments, and their batches that are to be made durable.
@@ -52,7 +52,7 @@ pub type Dirty = Vec<(Arc<SegmentFile>, Unflushed)>;
 impl LogFiles {
     /// A new log in an empty directory.
     pub fn new(name: Arc<LogName>, dir: PathBuf) -> Self {
-        let place = Arc::new(Place::new(dir.clone()));
+        let place = Arc::new(LogDir::new(dir.clone()));
         LogFiles { name, dir, place, segments: Vec::new(), rolls: false }
     }
 

@@ -11,6 +11,8 @@ mod segment;
 mod tests;
 mod worker;
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use seedlog::machine::{Effect, Input, Survived};
 use seedlog::message::LogRange;
@@ -19,7 +21,11 @@ pub use files::{Files, hold};
 pub use memory::Memory;
 pub use worker::save;
 
-use crate::node::Mailbox;
+use crate::mailbox::Mailbox;
+
+/// How long a port or a directory that is in use is waited for: the processes of a cluster that
+/// was killed end a moment after it, and later if their disk is busy.
+pub const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Where a process keeps its logs and small files.
 pub enum Disk {

@@ -24,7 +24,7 @@ use seedlog::time::{Instant, Now, Timestamp};
 use tokio::sync::mpsc;
 
 use super::{Files, Memory};
-use crate::node::{Mail, Mailbox};
+use crate::mailbox::{Mail, Mailbox};
 
 const LOG: LogId = LogId(1);
 

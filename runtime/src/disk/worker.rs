@@ -11,10 +11,10 @@ use seedlog::ids::{LogId, LogPoint, Offset};
 use seedlog::machine::{FileKey, Input};
 use seedlog::record::batches;
 
-use super::change::{Change, Place};
+use super::change::{Change, LogDir};
 use super::log::{Dirty, Stored};
-use crate::node::{Mail, Mailbox};
-use crate::terminal::complain;
+use crate::log::warn;
+use crate::mailbox::{Mail, Mailbox};
 
 pub enum Job {
     Flush {
@@ -40,7 +40,7 @@ pub enum Job {
     Change {
         log: LogId,
         dir: PathBuf,
-        place: Arc<Place>,
+        place: Arc<LogDir>,
         change: Change,
         mail: Mailbox,
     },
@@ -50,7 +50,7 @@ pub enum Job {
         path: PathBuf,
         value: Bytes,
         /// Of the log that it belongs to.
-        place: Option<Weak<Place>>,
+        place: Option<Weak<LogDir>>,
         mail: Mailbox,
     },
     /// Removes a small file.
@@ -103,7 +103,7 @@ fn work(queue: &Receiver<Job>) {
                 }
             }
             Job::Save { file, path, value, place, mail } => {
-                let is_gone = || place.as_ref().is_some_and(Place::is_left);
+                let is_gone = || place.as_ref().is_some_and(LogDir::is_left);
                 let saved = if is_gone() { Ok(()) } else { save(&path, &value) };
                 let input = match saved {
                     // Its log was removed, and another one may have that name by now.
@@ -113,7 +113,7 @@ fn work(queue: &Receiver<Job>) {
                     }
                     Ok(()) => Input::Saved { file },
                     Err(error) => {
-                        complain(format_args!("{}: {error}", path.display()));
+                        warn(format_args!("{}: {error}", path.display()));
                         has_lost_save = true;
                         Input::LostFile { file }
                     }
@@ -128,7 +128,7 @@ fn work(queue: &Receiver<Job>) {
             Job::Sync(path) => drop(sync(&path)),
             Job::Remove(path) => {
                 if let Err(error) = std::fs::remove_dir_all(&path) {
-                    complain(format_args!("{}: {error}", path.display()));
+                    warn(format_args!("{}: {error}", path.display()));
                 }
             }
             Job::Restart => has_lost_save = false,
@@ -146,7 +146,7 @@ fn flushed(log: LogId, dirty: &Dirty) -> Option<Input> {
 }
 
 fn lost(log: LogId, dir: &Path, done: &str, error: &io::Error) -> Input {
-    complain(format_args!("{}: cannot be {done}: {error}", dir.display()));
+    warn(format_args!("{}: cannot be {done}: {error}", dir.display()));
     Input::Lost { log }
 }
 

@@ -78,7 +78,7 @@ impl Limits {
         self: &Arc<Self>,
         from: IpAddr,
         free: Option<OwnedSemaphorePermit>,
-    ) -> Option<Place> {
+    ) -> Option<ConnectionPermit> {
         let most = self.others.get(&from).copied().unwrap_or(self.of_an_address);
         let mut guests = self.guests.lock().expect("no panic while held");
         let there = guests.entry(from).or_default();
@@ -86,7 +86,7 @@ impl Limits {
             return None;
         }
         *there += 1;
-        Some(Place { limits: Arc::clone(self), from, _free: free })
+        Some(ConnectionPermit { limits: Arc::clone(self), from, _free: free })
     }
 
     /// Waits until there is memory for a request of that size, if that has a limit.
@@ -116,13 +116,13 @@ fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
 }
 
 /// Somebody's place, which is free again when this is dropped.
-pub struct Place {
+pub struct ConnectionPermit {
     limits: Arc<Limits>,
     pub from: IpAddr,
     _free: Option<OwnedSemaphorePermit>,
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut guests = self.limits.guests.lock().expect("no panic while held");
         if let Some(there) = guests.get_mut(&self.from) {

@@ -4,10 +4,10 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
 
 use seedlog::ids::Endpoint;
+use seedlog_wire::Role;
 
 use super::tls::ClientAuth;
-use crate::client::endpoint;
-use crate::codec::Listener as Role;
+use crate::address::endpoint;
 use crate::settings::Settings;
 
 /// What is spoken on a connection, below Kafka's requests.

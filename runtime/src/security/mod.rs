@@ -2,15 +2,16 @@
 //! The core is told who it is that asks, and decides what he may do.
 //!
 //! - `listeners`: where a node listens, and what is spoken there;
-//! - `door`: who is let in at a listener, by `tls` and `sasl`;
-//! - `way`: the same from the other end, for nodes among themselves, clients and tools;
+//! - `acceptor`: who is let in at a listener, by `tls` and `sasl`;
+//! - `connector`: the same from the other end, for nodes among themselves, clients and tools;
 //! - `limits`: of connections, requests and time;
-//! - `scram`, `jaas`: passwords, and where they stand;
+//! - `scram`: the SCRAM exchange (RFC 5802);
 //! - `pem`, `subject`, `mapping`: keys, certificates, and the users that these name;
-//! - `stream`: bytes, encrypted or not.
+//! - `stream`, `frames`: the byte stream, with or without TLS, and its frames.
 
-mod door;
-mod jaas;
+mod acceptor;
+mod connector;
+mod frames;
 mod limits;
 pub mod listeners;
 mod mapping;
@@ -20,12 +21,12 @@ mod scram;
 mod stream;
 mod subject;
 mod tls;
-mod way;
 
-pub use door::{Door, Entered};
-pub use jaas::Jaas;
-pub use limits::{Limits, Place, open_files};
+pub use acceptor::{Acceptor, AuthenticatedConnection};
+pub use connector::{CLIENT_ID, CLIENT_SECURITY_SETTINGS, Connector, Connectors, Failure};
+pub use frames::Frames;
+#[cfg(feature = "cli")]
+pub use limits::open_files;
+pub use limits::{ConnectionPermit, Limits};
 pub use listeners::{Listener, Protocol};
-pub use sasl::Mechanism;
-pub use stream::{Reader, Writer};
-pub use way::{OF_CLIENTS, Way, Ways};
+pub use stream::Writer;

@@ -5,51 +5,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use seedlog::access::{Principal, ScramMechanism};
-
-use super::jaas::Jaas;
-use super::scram::{Asked, First, same};
-use crate::codec::sasl::{
-    Step, bare, decode_step, is_step, refuse_token, tell_mechanisms, tell_token,
+use seedlog_wire::sasl::{
+    Step, decode_step, encode_authenticate_error, encode_authenticate_response,
+    encode_handshake_response, encode_raw_token, is_step,
 };
-use crate::codec::{Head, Listener};
-use crate::node::Handle;
+use seedlog_wire::{Head, Role, ServerContext};
+
+use super::scram::{Asked, First, same};
+use crate::credentials::{Jaas, Mechanism};
+use crate::mailbox::Handle;
 use crate::settings::Scope;
-
-/// A way to prove who one is, and that this project speaks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mechanism {
-    Plain,
-    Scram(ScramMechanism),
-}
-
-impl Mechanism {
-    pub const ALL: [Mechanism; 3] = [
-        Mechanism::Plain,
-        Mechanism::Scram(ScramMechanism::Sha256),
-        Mechanism::Scram(ScramMechanism::Sha512),
-    ];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Mechanism::Plain => "PLAIN",
-            Mechanism::Scram(mechanism) => mechanism.name(),
-        }
-    }
-
-    /// The class that Kafka's settings name.
-    pub fn module(self) -> &'static str {
-        match self {
-            Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
-            Mechanism::Scram(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
-        }
-    }
-
-    pub fn read(name: &str) -> Result<Mechanism, String> {
-        let found = Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name.trim());
-        let all = Mechanism::ALL.map(Mechanism::name).join(", ");
-        found.ok_or_else(|| format!("{name} is not spoken here: say one of {all}"))
-    }
-}
 
 /// What a listener asks of those who log in.
 pub struct Rules {
@@ -61,7 +26,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    pub fn read(settings: &Scope<'_>, role: Listener) -> Result<Rules, String> {
+    pub fn read(settings: &Scope<'_>, role: Role) -> Result<Rules, String> {
         const ENABLED: &str = "sasl.enabled.mechanisms";
         let listener = settings.listener;
         let Some(enabled) = settings.get(ENABLED) else {
@@ -72,7 +37,7 @@ impl Rules {
         let read = |list: &str| list.split(',').map(Mechanism::read).collect::<Result<_, _>>();
         let mechanisms: Vec<Mechanism> = enabled.parse(read)?;
         let is_scram = |mechanism: &Mechanism| *mechanism != Mechanism::Plain;
-        if role == Listener::Controller && mechanisms.iter().any(is_scram) {
+        if role == Role::Controller && mechanisms.iter().any(is_scram) {
             let why = "controllers cannot look up passwords that they keep themselves: say PLAIN";
             return Err(enabled.wrong(why));
         }
@@ -116,7 +81,7 @@ enum Stage {
 /// The login of one connection, which may come again.
 pub struct Login {
     rules: Arc<Rules>,
-    role: Listener,
+    server: ServerContext,
     stage: Stage,
     /// Who it was, and by what.
     proved: Option<(Principal, Mechanism)>,
@@ -125,8 +90,8 @@ pub struct Login {
 }
 
 impl Login {
-    pub fn new(rules: Arc<Rules>, role: Listener) -> Self {
-        Login { rules, role, stage: Stage::Open, proved: None, until: None }
+    pub fn new(rules: Arc<Rules>, server: ServerContext) -> Self {
+        Login { rules, server, stage: Stage::Open, proved: None, until: None }
     }
 
     /// Who it is, once that is proved.
@@ -149,7 +114,7 @@ impl Login {
                 (None, frame)
             }
             Stage::Open | Stage::Chosen { .. } | Stage::Asked { .. } => {
-                match decode_step(frame, self.role)? {
+                match decode_step(frame, &self.server)? {
                     Step::Versions(answer) => return Ok(answer),
                     Step::Mechanism { head, name, wrapped } => {
                         return self.choose(head, &name, wrapped);
@@ -173,9 +138,13 @@ impl Login {
         };
         let done = done.and_then(|(token, user)| Ok((token, self.prove(user)?)));
         match (done, head) {
-            (Ok((token, lifetime)), Some(head)) => Ok(tell_token(head, token.into(), lifetime)?),
-            (Ok((token, _)), None) => Ok(bare(&token)),
-            (Err(why), Some(head)) => Err(Refused { answer: Some(refuse_token(head, &why)?), why }),
+            (Ok((token, lifetime)), Some(head)) => {
+                Ok(encode_authenticate_response(head, token.into(), lifetime)?)
+            }
+            (Ok((token, _)), None) => Ok(encode_raw_token(&token)),
+            (Err(why), Some(head)) => {
+                Err(Refused { answer: Some(encode_authenticate_error(head, &why)?), why })
+            }
             (Err(why), None) => Err(Refused::from(why)),
         }
     }
@@ -185,7 +154,7 @@ impl Login {
         let names: Vec<&str> = all.iter().map(|mechanism| mechanism.name()).collect();
         let chosen = all.iter().copied().find(|mechanism| mechanism.name() == name);
         let before = self.proved.as_ref().map(|(_, mechanism)| *mechanism);
-        let answer = tell_mechanisms(head, chosen.is_some(), &names)?;
+        let answer = encode_handshake_response(head, chosen.is_some(), &names)?;
         let Some(mechanism) = chosen.filter(|chosen| before.is_none_or(|other| other == *chosen))
         else {
             let why = format!("it wants SASL mechanism {name:?}; there is {}", names.join(", "));
@@ -260,8 +229,11 @@ mod tests {
     use super::super::scram::Attempt;
     use super::super::scram::tests::credential;
     use super::*;
-    use crate::codec::sasl::{ask_mechanism, learn_mechanisms, learn_token, send_token};
-    use crate::node::Mail;
+    use crate::mailbox::Mail;
+    use seedlog_wire::sasl::{
+        decode_authenticate_response, decode_handshake_response, encode_authenticate_request,
+        encode_handshake_request,
+    };
 
     /// A node that knows the password of `ann`: it is `right`.
     fn node() -> Handle {
@@ -279,7 +251,10 @@ mod tests {
         let text = format!("{} required user_ann=\"right\";", Mechanism::Plain.module());
         let users = Jaas::read(&text, Mechanism::Plain).unwrap_or_else(|why| panic!("{why}"));
         let (mechanisms, lifetime) = (Mechanism::ALL.into(), Some(Duration::from_secs(60)));
-        Login::new(Arc::new(Rules { mechanisms, users, lifetime }), Listener::Broker)
+        Login::new(
+            Arc::new(Rules { mechanisms, users, lifetime }),
+            ServerContext::new(Role::Broker),
+        )
     }
 
     /// What somebody is told who sends a request: as it is framed, both ways.
@@ -289,15 +264,17 @@ mod tests {
     }
 
     async fn token(login: &mut Login, node: &Handle, token: &str) -> Result<Bytes, String> {
-        let request = send_token(token.as_bytes()).expect("it is short");
-        let told = learn_token(say(login, node, request).await).expect("it is an answer");
+        let request = encode_authenticate_request("client", token.as_bytes()).expect("it is short");
+        let told =
+            decode_authenticate_response(say(login, node, request).await).expect("it is an answer");
         told.map(|(token, _)| token)
     }
 
     async fn prove(login: &mut Login, mechanism: Mechanism, user: &str, password: &str) -> bool {
         let node = node();
-        let asked = ask_mechanism(mechanism.name()).expect("it is short");
-        let others = learn_mechanisms(say(login, &node, asked).await).expect("it is an answer");
+        let asked = encode_handshake_request("client", mechanism.name()).expect("it is short");
+        let others =
+            decode_handshake_response(say(login, &node, asked).await).expect("it is an answer");
         assert_eq!(others, None);
         let Mechanism::Scram(scram) = mechanism else {
             return token(login, &node, &format!("\0{user}\0{password}")).await.is_ok();
@@ -330,7 +307,8 @@ mod tests {
         let mut login = login();
         assert!(prove(&mut login, Mechanism::Plain, "ann", "right").await);
         assert!(prove(&mut login, Mechanism::Plain, "ann", "right").await);
-        let other = ask_mechanism("SCRAM-SHA-256").expect("it is short").slice(4..);
+        let other =
+            encode_handshake_request("client", "SCRAM-SHA-256").expect("it is short").slice(4..);
         assert!(login.take(other, &node()).await.is_err(), "by the same mechanism");
         assert!(!login.wants(&[0, 3]) && login.wants(&[0, 17]));
         login.until = Some(Instant::now());
@@ -341,8 +319,9 @@ mod tests {
     #[tokio::test]
     async fn an_unknown_mechanism_is_answered_with_all_that_there_are() {
         let (mut login, node) = (login(), node());
-        let asked = ask_mechanism("GSSAPI").expect("it is short");
-        let others = learn_mechanisms(say(&mut login, &node, asked).await).expect("an answer");
+        let asked = encode_handshake_request("client", "GSSAPI").expect("it is short");
+        let others =
+            decode_handshake_response(say(&mut login, &node, asked).await).expect("an answer");
         let all = Mechanism::ALL.map(|mechanism| mechanism.name().to_owned());
         assert_eq!(others, Some(all.into()));
     }

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use ring::{digest, hmac, pbkdf2};
 use seedlog::access::{ScramCredential, ScramMechanism};
 
-use crate::server::seed;
+use crate::entropy::seed;
 
 /// Rounds that a server may ask for: more would keep this process busy for seconds.
 const MOST_ITERATIONS: u32 = 1_000_000;

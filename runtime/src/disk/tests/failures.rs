@@ -23,8 +23,9 @@ use tokio::task::JoinHandle;
 use self::own_disk::mount_small;
 use super::*;
 use crate::disk::Disk;
+use crate::mailbox::{Clock, Mail};
 use crate::metrics::Metrics;
-use crate::node::{Clock, Mail, Network, Node, View};
+use crate::node::{Network, Node, View};
 
 /// What the process is asked; any other number: to append so many batches at once.
 const FLUSH: CallId = CallId(100);
@@ -306,25 +307,25 @@ impl Directory {
 
 /// Where the files are.
 #[derive(Clone, Copy)]
-enum Place {
+enum Location {
     Anywhere,
     SmallDisk,
     /// In a directory of somebody who is not root.
     Nobodys,
 }
 
-impl Place {
+impl Location {
     /// Goes there with the calling thread, or says why not.
     fn enter(self, directory: &Directory) -> Result<(), String> {
         match self {
-            Place::Anywhere => {}
-            Place::SmallDisk => mount_small(&directory.0, "256k")?,
-            Place::Nobodys if Uid::effective().is_root() => {
+            Location::Anywhere => {}
+            Location::SmallDisk => mount_small(&directory.0, "256k")?,
+            Location::Nobodys if Uid::effective().is_root() => {
                 fs::create_dir(&directory.0).unwrap();
                 chown(&directory.0, Some(NOBODY), None).unwrap();
                 setfsuid(NOBODY.into());
             }
-            Place::Nobodys => {}
+            Location::Nobodys => {}
         }
         Ok(())
     }
@@ -332,7 +333,7 @@ impl Place {
 
 struct Case {
     what: &'static str,
-    place: Place,
+    place: Location,
     before: &'static [CallId],
     /// Whether the process dies before the disk fails.
     dies: bool,
@@ -346,7 +347,7 @@ struct Case {
 /// Seven batches fill a segment, and four of them are flushed.
 const USUAL: Case = Case {
     what: "nothing",
-    place: Place::Anywhere,
+    place: Location::Anywhere,
     before: &[CallId(4), FLUSH, CallId(3)],
     dies: false,
     simulated: |_| {},
@@ -375,7 +376,7 @@ const BROKEN: Case = Case {
 };
 const READ_ONLY: Case = Case {
     what: "read-only",
-    place: Place::Nobodys,
+    place: Location::Nobodys,
     in_files: |directory| directory.allow(0o555),
     ..FULL
 };
@@ -393,7 +394,7 @@ const CASES: &[Case] = &[
     Case { what: "full, for a small file", then: &[SAVE], told: LOST_FILE, ..FULL },
     Case {
         what: "full, but for a small batch behind a large one",
-        place: Place::SmallDisk,
+        place: Location::SmallDisk,
         before: &[CallId(4), FLUSH, CallId(1)],
         in_files: Directory::fill,
         then: &[CallId(2)],

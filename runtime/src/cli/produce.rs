@@ -1,0 +1,182 @@
+//! `seedlog produce`
+
+use std::sync::Arc;
+
+use clap::Args;
+use seedlog::client::{Producer, ProducerSetup, SPACE};
+use seedlog::config::{Pair, ProducerConfig};
+use seedlog::defect::Defects;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{Endpoint, TopicName};
+use seedlog::op::{Op, Outcome, SendRecord};
+use tokio::io::{AsyncBufReadExt, BufReader};
+
+use super::client_settings::{FileArgs, help, pair};
+use super::error::Error;
+use super::line::Line;
+use crate::address::endpoints;
+use crate::client::Client;
+use crate::entropy::seed;
+use crate::log::warn;
+use crate::security::CLIENT_ID;
+
+/// What is wrong with the topic or the cluster: the next record would fare no better.
+const FINAL: [ErrorCode; 2] = [ErrorCode::InvalidTopicException, ErrorCode::RequestTimedOut];
+
+#[derive(Args)]
+#[command(after_long_help = help(ProducerConfig::NAMES))]
+pub struct ProduceArgs {
+    /// Brokers to ask first: host:port,..
+    #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]
+    bootstrap: Arc<[Endpoint]>,
+    #[arg(long)]
+    topic: String,
+    /// Splits a line into key and value.
+    #[arg(long)]
+    key_separator: Option<String>,
+    /// How batches are compressed: none, gzip, snappy, lz4 or zstd.
+    #[arg(long, hide_possible_values = true)]
+    #[arg(value_parser = ["none", "gzip", "snappy", "lz4", "zstd"])]
+    compression: Option<String>,
+    /// Reads each line as a JSON object, as `consume --json` writes them.
+    #[arg(long, conflicts_with = "key_separator")]
+    json: bool,
+    /// A producer setting under Kafka's name (`--help` lists them): `acks=1`.
+    #[arg(long = "set", value_name = "NAME=VALUE")]
+    #[arg(value_parser = |text: &str| pair(text, ProducerConfig::pair))]
+    settings: Vec<Pair>,
+    #[command(flatten)]
+    file: FileArgs,
+}
+
+fn start(args: &ProduceArgs) -> Result<Client, Error> {
+    let mut config = ProducerConfig::default();
+    let (connector, settings) = args.file.gather(&args.settings, ProducerConfig::NAMES)?;
+    config.set_pairs(&settings)?;
+    if let Some(compression) = &args.compression {
+        config.set("compression.type", compression)?;
+    }
+    config.max_block = config.max_block.min(config.delivery_timeout);
+    let compression = config.compression_type.into();
+    let client_id = CLIENT_ID.into();
+    let (defects, partitioner) = (Defects::NONE, None);
+    let setup = Arc::new(ProducerSetup {
+        client_id,
+        bootstrap: Arc::clone(&args.bootstrap),
+        config,
+        defects,
+        partitioner,
+        transactional_id: None,
+        space: SPACE,
+    });
+    let start = move |now, out: &mut _| Producer::start(&setup, seed(), now, out);
+    Ok(Client::run(compression, connector, start))
+}
+
+pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
+    let mut client = start(&args)?;
+    let topic: TopicName = args.topic.as_str().into();
+    // Bytes are sent as they are: what is no text to us may be a record to its reader.
+    let mut lines = BufReader::new(tokio::io::stdin()).split(b'\n');
+    let (mut open, mut failed, mut why) = (true, 0_u64, String::new());
+    let mut wrong = None;
+    while open || client.calls > 0 {
+        tokio::select! {
+            line = lines.next_segment(), if open => match line.map_err(|error| error.to_string())? {
+                Some(line) => match args.read(&line, &topic) {
+                    Ok(record) => client.send(Op::Send(record)),
+                    Err(error) => {
+                        wrong = Some(format!("line {}: {error}", client.calls + 1));
+                        client.send(Op::Flush);
+                        open = false;
+                    }
+                },
+                None => {
+                    client.send(Op::Flush);
+                    open = false;
+                }
+            },
+            (call, outcome) = client.outcome() => match outcome {
+                Outcome::Done => break,
+                Outcome::Failed(error) | Outcome::Unknown(error) => {
+                    failed += 1;
+                    if !FINAL.contains(&error) {
+                        let line = call.0 + 1;
+                        warn(format_args!("line {line} was not acknowledged: {error}"));
+                        continue;
+                    }
+                    why = format!(": {error}");
+                    if std::mem::take(&mut open) {
+                        client.send(Op::Flush);
+                    }
+                }
+                Outcome::Sent { .. }
+                | Outcome::Polled(_)
+                | Outcome::Rebalanced(_)
+                | Outcome::Committed(_)
+                | Outcome::Answered(_) => {}
+            },
+        }
+    }
+    match wrong {
+        Some(wrong) if failed == 0 => return Err(format!("{wrong}; all before it is sent").into()),
+        Some(wrong) => warn(wrong),
+        None => {}
+    }
+    if failed > 0 {
+        return Err(format!("{failed} records were not acknowledged{why}").into());
+    }
+    Ok(())
+}
+
+impl ProduceArgs {
+    fn read(&self, line: &[u8], topic: &TopicName) -> Result<SendRecord, String> {
+        if self.json {
+            return Line::read(line, topic);
+        }
+        Ok(record(topic, line, self.key_separator.as_deref()))
+    }
+}
+
+/// A record of a line, whose end may be that of Windows.
+fn record(topic: &TopicName, line: &[u8], separator: Option<&str>) -> SendRecord {
+    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    let split = separator.filter(|separator| !separator.is_empty()).and_then(|separator| {
+        let at = line.windows(separator.len()).position(|part| part == separator.as_bytes())?;
+        Some((&line[..at], &line[at + separator.len()..]))
+    });
+    let (key, value) = match split {
+        Some((key, value)) => (Some(key.to_owned().into()), value),
+        None => (None, line),
+    };
+    SendRecord {
+        topic: topic.clone(),
+        partition: None,
+        key,
+        value: Some(value.to_owned().into()),
+        headers: Vec::new(),
+        timestamp: None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_is_sent_byte_for_byte() {
+        type Row = (&'static [u8], Option<&'static str>, Option<&'static [u8]>, &'static [u8]);
+        let table: [Row; 6] = [
+            (b"a:b", None, None, b"a:b"),
+            (b"a:b:c\r", Some(":"), Some(b"a"), b"b:c"),
+            (b"\xff=>\xfe", Some("=>"), Some(b"\xff"), b"\xfe"),
+            (b"ab", Some(":"), None, b"ab"),
+            (b"ab", Some(""), None, b"ab"),
+            (b"", Some(":"), None, b""),
+        ];
+        for (line, separator, key, value) in table {
+            let sent = record(&"t".into(), line, separator);
+            assert_eq!((sent.key.as_deref(), sent.value.as_deref()), (key, Some(value)));
+        }
+    }
+}

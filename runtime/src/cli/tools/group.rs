@@ -1,0 +1,194 @@
+//! `seedlog group`
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{Args, Subcommand};
+use seedlog::error::ErrorCode;
+use seedlog::ids::TopicName;
+use seedlog::message::group::{DeleteGroupsRequest, ListGroupsRequest};
+use seedlog::message::offsets::OffsetSpec;
+use serde_json::{Value, json};
+
+use super::lookup::{Group, Offsets, committed, find, listed};
+use super::reset::{ResetArgs, reset};
+use super::table::{NONE, Table, or_none, printable};
+use super::{Admin, Report, Server, ask};
+use crate::cli::error::Error;
+
+#[derive(Args)]
+pub struct GroupArgs {
+    #[command(flatten)]
+    server: Server,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Lists all groups.
+    List,
+    /// Shows members, committed offsets, and how far these are behind.
+    Describe {
+        /// Without any, all groups.
+        #[arg(value_name = "GROUP")]
+        names: Vec<String>,
+    },
+    /// Deletes groups without members, with their committed offsets.
+    Delete {
+        #[arg(required = true, value_name = "GROUP")]
+        names: Vec<String>,
+    },
+    /// Commits other offsets for a group without members; shows them only, without --execute.
+    ResetOffsets(ResetArgs),
+}
+
+/// `seedlog group`
+pub async fn group(args: GroupArgs) -> Result<(), Error> {
+    let GroupArgs { server, command } = args;
+    let mut admin = server.connect()?;
+    let result = match command {
+        Command::List => list(&mut admin, &server).await,
+        Command::Describe { names } => describe(&mut admin, &server, names).await,
+        Command::Delete { names } => {
+            let one = |name: String| DeleteGroupsRequest { groups: vec![name.into()] };
+            let mut report = Report::new("groups");
+            for answer in ask!(admin, each DeleteGroups(names.into_iter().map(one))) {
+                for (name, error) in answer.groups {
+                    report.add(&name, error, None, "deleted");
+                }
+            }
+            report.end(&server)
+        }
+        Command::ResetOffsets(args) => reset(&mut admin, &server, args).await,
+    };
+    Ok(result?)
+}
+
+async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
+    let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
+    let answer = ask!(admin, ListGroups(request));
+    // One that moves from broker to broker may be listed twice.
+    let groups: BTreeMap<_, _> = answer.groups.iter().map(|group| (&group.group, group)).collect();
+    let mut table = Table::new(["GROUP", "TYPE", "PROTOCOL", "STATE"]);
+    let mut documents = Vec::new();
+    for (name, group) in groups {
+        let cells = [name, &group.kind, &group.protocol_type, &group.state];
+        table.add(cells.map(ToString::to_string));
+        documents.push(json!({
+            "name": &**name,
+            "type": &*group.kind,
+            "protocol": &*group.protocol_type,
+            "state": &*group.state,
+        }));
+    }
+    server.show(&json!({ "groups": documents }), table.text());
+    Ok(())
+}
+
+async fn describe(
+    admin: &mut Admin,
+    server: &Server,
+    mut names: Vec<String>,
+) -> Result<(), String> {
+    if names.is_empty() {
+        let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
+        let all = ask!(admin, ListGroups(request)).groups;
+        // Others, such as share groups, have no offsets of this kind.
+        let ours = all
+            .iter()
+            .filter(|group| ["classic", "consumer"].contains(&&*group.kind.to_lowercase()));
+        names = ours.map(|group| group.group.to_string()).collect();
+        names.sort();
+        names.dedup();
+    }
+    let mut report = Report::new("groups");
+    for name in names {
+        let Some(group) = find(admin, &name).await? else {
+            report.add(&name, ErrorCode::GroupIdNotFound, None, "");
+            continue;
+        };
+        let committed = committed(admin, &name).await?;
+        let held = group.members.iter().flat_map(|member| member.partitions.iter().cloned());
+        let places: BTreeSet<_> = committed.keys().cloned().chain(held).collect();
+        let ends = listed(admin, places.clone(), OffsetSpec::Latest).await?;
+        let (text, document) = described(&name, &group, &places, &committed, &ends);
+        report.text += &text;
+        report.documents.push(document);
+    }
+    report.end(server)
+}
+
+/// A group for people, and as a document.
+fn described(
+    name: &str,
+    group: &Group,
+    places: &BTreeSet<(TopicName, i32)>,
+    committed: &Offsets,
+    ends: &Offsets,
+) -> (String, Value) {
+    let heads = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST"];
+    let mut table = Table::new(heads);
+    let mut offsets = Vec::new();
+    for place in places {
+        let member = group.members.iter().find(|member| member.partitions.contains(place));
+        let (committed, end) = (committed.get(place), ends.get(place));
+        let lag = committed.zip(end).map(|(committed, end)| end - committed);
+        table.add([
+            place.0.to_string(),
+            place.1.to_string(),
+            or_none(committed),
+            or_none(end),
+            or_none(lag),
+            or_none(member.map(|member| &member.id)),
+            or_none(member.map(|member| &member.client)),
+            or_none(member.map(|member| &member.host)),
+        ]);
+        offsets.push(json!({
+            "topic": &*place.0,
+            "partition": place.1,
+            "committed": committed,
+            "end": end,
+            "lag": lag,
+            "member": member.map(|member| &member.id),
+        }));
+    }
+    let mut members = Vec::new();
+    for member in &group.members {
+        if member.partitions.is_empty() {
+            let none = || NONE.to_owned();
+            let (id, client, host) = (&member.id, &member.client, &member.host);
+            let [id, client, host] = [id, client, host].map(Clone::clone);
+            table.add([none(), none(), none(), none(), none(), id, client, host]);
+        }
+        let held = member.partitions.iter();
+        let held = held.map(|(topic, index)| json!({ "topic": &**topic, "partition": index }));
+        members.push(json!({
+            "id": member.id,
+            "instance": member.instance,
+            "client": member.client,
+            "host": member.host,
+            "partitions": held.collect::<Vec<_>>(),
+        }));
+    }
+    let Group { kind, state, assignor, .. } = group;
+    let text = format!(
+        "group {}: {state}, {kind} protocol, members: {}{}\n{}\n",
+        printable(name),
+        group.members.len(),
+        if assignor.is_empty() {
+            String::new()
+        } else {
+            format!(", assignor {}", printable(assignor))
+        },
+        table.text()
+    );
+    let document = json!({
+        "name": name,
+        "type": kind,
+        "state": state,
+        "assignor": assignor,
+        "members": members,
+        "offsets": offsets,
+    });
+    (text, document)
+}

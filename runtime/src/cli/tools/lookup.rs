@@ -1,0 +1,150 @@
+//! Looks up a group's members, its committed offsets, and the offsets of partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog::client::consumer::decode_assignment;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, NodeId, Offset, TopicName, TopicRef};
+use seedlog::message::commit::{OffsetFetchGroup, OffsetFetchRequest};
+use seedlog::message::consumer_group::ConsumerGroupDescribeRequest;
+use seedlog::message::fetch::Isolation;
+use seedlog::message::group::DescribeGroupsRequest;
+use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
+
+use super::refusal::refusal;
+use super::table::printable;
+use super::topic::known;
+use super::{Admin, ask};
+
+/// A group of either protocol.
+pub struct Group {
+    /// `classic` or `consumer`
+    pub kind: &'static str,
+    pub state: String,
+    pub assignor: String,
+    pub members: Vec<Member>,
+}
+
+pub struct Member {
+    pub id: String,
+    pub instance: Option<String>,
+    pub client: String,
+    pub host: String,
+    pub partitions: Vec<(TopicName, i32)>,
+}
+
+/// Asks for a group by each protocol; none if neither has it.
+pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String> {
+    let request = DescribeGroupsRequest { groups: vec![name.into()] };
+    let answer = ask!(admin, DescribeGroups(request)).groups.pop();
+    // Older brokers know an unknown group as a dead one.
+    let answer = answer.filter(|group| &*group.state != "Dead" || !group.error.is_ok());
+    match answer {
+        Some(group) if group.error.is_ok() => {
+            let member = |member: &seedlog::message::group::DescribedMember| Member {
+                id: member.member.to_string(),
+                instance: member.instance.as_ref().map(ToString::to_string),
+                client: member.client_id.to_string(),
+                host: member.client_host.to_string(),
+                // Other applications than consumers have a form of their own.
+                partitions: decode_assignment(&member.assignment).unwrap_or_default(),
+            };
+            return Ok(Some(Group {
+                kind: "classic",
+                state: group.state.to_string(),
+                assignor: group.protocol.to_string(),
+                members: group.members.iter().map(member).collect(),
+            }));
+        }
+        Some(group) if group.error != ErrorCode::GroupIdNotFound => {
+            return Err(refusal(&format!("group {}", printable(name)), group.error, None));
+        }
+        Some(_) | None => {}
+    }
+    let request = ConsumerGroupDescribeRequest { groups: vec![name.into()] };
+    let answer = ask!(admin, ConsumerGroupDescribe(request)).groups.pop();
+    let Some(group) = answer.filter(|group| group.error.is_ok()) else { return Ok(None) };
+    let member = |member: &seedlog::message::consumer_group::DescribedConsumerMember| {
+        let of = |(_, topic, partitions): &(_, TopicName, Vec<i32>)| {
+            partitions.iter().map(|partition| (topic.clone(), *partition)).collect::<Vec<_>>()
+        };
+        Member {
+            id: member.member.to_string(),
+            instance: member.instance.as_ref().map(ToString::to_string),
+            client: member.client_id.to_string(),
+            host: member.client_host.to_string(),
+            partitions: member.assignment.iter().flat_map(of).collect(),
+        }
+    };
+    Ok(Some(Group {
+        kind: "consumer",
+        state: group.state.to_string(),
+        assignor: group.assignor.to_string(),
+        members: group.members.iter().map(member).collect(),
+    }))
+}
+
+/// Offsets by partition.
+pub type Offsets = BTreeMap<(TopicName, i32), i64>;
+
+pub async fn committed(admin: &mut Admin, group: &str) -> Result<Offsets, String> {
+    let asked = OffsetFetchGroup { group: group.into(), member: None, partitions: None };
+    let request = OffsetFetchRequest { groups: vec![asked], require_stable: false };
+    let Some(answer) = ask!(admin, OffsetFetch(request)).groups.pop() else {
+        return Ok(Offsets::new());
+    };
+    if !answer.error.is_ok() && answer.error != ErrorCode::GroupIdNotFound {
+        return Err(refusal(&format!("group {}", printable(group)), answer.error, None));
+    }
+    let one = |found: &seedlog::message::commit::FetchedOffset| match &found.topic {
+        TopicRef::Name(topic) if found.offset != Offset::NONE => {
+            Some(((topic.clone(), found.partition), found.offset.0))
+        }
+        TopicRef::Name(_) | TopicRef::Id(_) => None,
+    };
+    Ok(answer.partitions.iter().filter_map(one).collect())
+}
+
+/// Asks the leaders of partitions. Those without a leader, and those that are gone, have no offset.
+pub async fn listed(
+    admin: &mut Admin,
+    places: impl IntoIterator<Item = (TopicName, i32)>,
+    spec: OffsetSpec,
+) -> Result<Offsets, String> {
+    let places: BTreeSet<(TopicName, i32)> = places.into_iter().collect();
+    let names: BTreeSet<String> = places.iter().map(|(topic, _)| topic.to_string()).collect();
+    if names.is_empty() {
+        return Ok(Offsets::new());
+    }
+    let mut partitions = Vec::new();
+    for topic in known(admin, Some(names.into_iter().collect())).await? {
+        let Some(name) = topic.name else { continue };
+        for partition in topic.partitions {
+            let index = partition.partition;
+            if partition.leader != NodeId::NONE && places.contains(&(name.clone(), index)) {
+                partitions.push(ListOffsetsPartition {
+                    topic: TopicRef::Name(name.clone()),
+                    partition: index,
+                    current_leader_epoch: LeaderEpoch::NONE,
+                    spec,
+                });
+            }
+        }
+    }
+    if partitions.is_empty() {
+        return Ok(Offsets::new());
+    }
+    let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
+    let mut offsets = Offsets::new();
+    for found in ask!(admin, ListOffsets(request)).partitions {
+        let TopicRef::Name(topic) = found.topic else { continue };
+        if !found.error.is_ok() {
+            let place = format!("{topic}-{}", found.partition);
+            return Err(refusal(&place, found.error, None));
+        }
+        if found.offset != Offset::NONE {
+            offsets.insert((topic, found.partition), found.offset.0);
+        }
+    }
+    Ok(offsets)
+}

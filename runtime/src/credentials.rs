@@ -1,0 +1,159 @@
+//! SASL mechanisms, and user names and passwords in the format of Kafka's `sasl.jaas.config`:
+//! `MODULE required username=".." ..;`.
+
+use std::collections::BTreeMap;
+
+use seedlog::access::ScramMechanism;
+
+/// A way to prove who one is, and that this project speaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mechanism {
+    Plain,
+    Scram(ScramMechanism),
+}
+
+impl Mechanism {
+    pub const ALL: [Mechanism; 3] = [
+        Mechanism::Plain,
+        Mechanism::Scram(ScramMechanism::Sha256),
+        Mechanism::Scram(ScramMechanism::Sha512),
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Mechanism::Plain => "PLAIN",
+            Mechanism::Scram(mechanism) => mechanism.name(),
+        }
+    }
+
+    /// The class that Kafka's settings name.
+    pub fn module(self) -> &'static str {
+        match self {
+            Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
+            Mechanism::Scram(_) => "org.apache.kafka.common.security.scram.ScramLoginModule",
+        }
+    }
+
+    pub fn read(name: &str) -> Result<Mechanism, String> {
+        let found = Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name.trim());
+        let all = Mechanism::ALL.map(Mechanism::name).join(", ");
+        found.ok_or_else(|| format!("{name} is not spoken here: say one of {all}"))
+    }
+}
+
+/// The options of a login module.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Jaas(BTreeMap<String, String>);
+
+/// Before the name of a user that a listener knows: `user_ann="her password"`.
+const USER: &str = "user_";
+
+impl Jaas {
+    /// Reads what is given for a mechanism. What is wrong with it is said without its values.
+    pub fn read(text: &str, mechanism: Mechanism) -> Result<Jaas, String> {
+        let module = mechanism.module();
+        let expected = || format!("expected {module} required username=\"..\" password=\"..\";");
+        let mut words = Words(text);
+        let (given, flag) = (words.next(), words.next());
+        let flags = ["required", "requisite", "sufficient", "optional"];
+        let is_flag = |flag: String| flags.contains(&&*flag.to_lowercase());
+        if given.as_deref() != Some(module) || !flag.is_some_and(is_flag) {
+            return Err(expected());
+        }
+        let mut options = BTreeMap::new();
+        loop {
+            match (words.next().as_deref(), words.next().as_deref()) {
+                (Some(";"), None) => return Ok(Jaas(options)),
+                (Some(name), Some("=")) => {
+                    let value = words.next().filter(|value| value != ";");
+                    let value = value.ok_or_else(|| format!("{name} has no value"))?;
+                    options.insert(name.to_owned(), value);
+                }
+                _ => return Err(format!("{}, with a semicolon at its end", expected())),
+            }
+        }
+    }
+
+    /// Who this process is elsewhere, and by which password.
+    pub fn own(&self) -> Option<(&str, &str)> {
+        Some((self.0.get("username")?, self.0.get("password")?))
+    }
+
+    /// The password of a user who comes here.
+    pub fn password(&self, user: &str) -> Option<&str> {
+        self.0.get(&format!("{USER}{user}")).map(String::as_str)
+    }
+
+    pub fn has_users(&self) -> bool {
+        self.0.keys().any(|name| name.starts_with(USER))
+    }
+}
+
+/// Words, signs, and what stands between quotes.
+struct Words<'a>(&'a str);
+
+impl Iterator for Words<'_> {
+    type Item = String;
+
+    fn next(&mut self) -> Option<String> {
+        let text = self.0.trim_start();
+        let quote = text.chars().next()?;
+        if !matches!(quote, '"' | '\'') {
+            let sign = |letter: char| letter.is_whitespace() || "=;\"'".contains(letter);
+            let end = text.find(sign).unwrap_or(text.len()).max(quote.len_utf8());
+            let (word, rest) = text.split_at(end);
+            self.0 = rest;
+            return Some(word.to_owned());
+        }
+        let (mut word, mut letters) = (String::new(), text[1..].char_indices());
+        while let Some((at, letter)) = letters.next() {
+            match letter {
+                '\\' => word.extend(letters.next().map(|(_, letter)| letter)),
+                _ if letter == quote => {
+                    self.0 = &text[1 + at + 1..];
+                    return Some(word);
+                }
+                _ => word.push(letter),
+            }
+        }
+        // Without its second quote it is no word, and nothing is behind it.
+        self.0 = "";
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
+
+    #[test]
+    fn names_and_passwords_are_read_as_kafka_reads_them() {
+        let text = format!(
+            "{PLAIN} required\n  username=\"broker\" password='a \"b\"'\n user_ann = \"x\\\"=;\";"
+        );
+        let read = Jaas::read(&text, Mechanism::Plain).unwrap_or_else(|why| panic!("{why}"));
+        assert_eq!(read.own(), Some(("broker", "a \"b\"")));
+        assert_eq!((read.password("ann"), read.password("broker")), (Some("x\"=;"), None));
+    }
+
+    #[test]
+    fn what_is_wrong_is_said_without_a_password() {
+        for rest in [
+            "",
+            " required",
+            " required password=\"secret\"",
+            " required password=\"secret;",
+            " required password=;",
+            " password=\"secret\";",
+            " required \"secret\";",
+        ] {
+            let wrong = Jaas::read(&format!("{PLAIN}{rest}"), Mechanism::Plain);
+            let wrong = wrong.err().expect("it is wrong");
+            assert!(!wrong.contains("secret"), "{wrong}");
+        }
+        let other = Jaas::read("a.ScramLoginModule required;", Mechanism::Plain);
+        assert!(other.err().expect("it is of another mechanism").contains(PLAIN));
+    }
+}
