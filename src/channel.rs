@@ -1,9 +1,9 @@
 //! Outbound connections: connecting, reconnect backoff, correlation ids and request timeouts.
 //!
-//! After Kafka's `NetworkClient`: there is one connection to a peer, with several requests in
-//! flight, which are answered in order. If the connection breaks or a request times out, all
-//! requests in flight on it fail, and the owner decides which to send again. [`Turns`] is for the
-//! other end: requests that come in on one connection.
+//! Modeled on Kafka's `NetworkClient`. There is one connection per peer. It can have several
+//! requests in flight, whose responses arrive in order. If the connection breaks or a request times
+//! out, all its in-flight requests fail and the owner decides which to retry. [`Turns`] handles the
+//! server side of a connection.
 
 mod turns;
 
@@ -19,17 +19,17 @@ use crate::message::Request;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-/// One owner's connections by peer, in a connection space of their own (see [`ConnId::outbound`]).
-/// `P` names a peer. The owner gives a `T` with each request, and gets it back with the answer.
+/// One component's connections, in their own connection id space (see [`ConnId::outbound`]). `P`
+/// identifies a peer. `T` is a tag that is passed with each request and returned with its response.
 #[derive(Clone, Debug)]
 pub struct Channels<P, T> {
     space: u8,
     backoff: Backoff,
     next_conn: u64,
     next_correlation: u32,
-    /// In the order of their peers. They are few.
+    /// Sorted by peer. There are only a few.
     channels: Vec<(P, Channel<T>)>,
-    /// The next timeout. Every step asks for it, and few change it.
+    /// The next timeout. Cached because every step reads it and few steps change it.
     deadline: Option<Instant>,
 }
 
@@ -41,7 +41,7 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// How long to wait after `failures` failures in a row (the first failure counts 0).
+    /// Returns the delay after `failures` consecutive failures, counting from 0.
     pub fn after(self, failures: u32, rng: &mut Rng) -> Duration {
         let full = self.base.saturating_mul(1 << failures.min(20)).min(self.max);
         let fifth = full / 5;
@@ -52,7 +52,7 @@ impl Backoff {
 #[derive(Clone, Debug)]
 struct Channel<T> {
     state: State,
-    /// Failed connection attempts in a row.
+    /// The number of consecutive connection failures.
     failures: u32,
     in_flight: VecDeque<InFlight<T>>,
 }
@@ -68,7 +68,7 @@ enum State {
     },
     Dialling {
         conn: ConnId,
-        /// When the attempt times out, since a lost SYN has no answer at all.
+        /// When the attempt times out. A lost SYN produces no error.
         until: Instant,
     },
     Open {
@@ -102,7 +102,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         }
     }
 
-    /// Where a peer's channel is, or else where it belongs.
+    /// Returns the index of the peer's channel, or the index at which to insert it.
     fn place(&self, peer: &P) -> Result<usize, usize> {
         self.channels.binary_search_by(|(other, _)| other.cmp(peer))
     }
@@ -111,14 +111,14 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         Some(&self.channels[self.place(peer).ok()?].1)
     }
 
-    /// Whether a connection belongs to this pool.
+    /// Returns whether the connection belongs to this pool.
     #[must_use]
     pub fn owns(&self, conn: ConnId) -> bool {
         conn.space() == self.space
     }
 
-    /// Whether a request can be sent now. If not, opens a connection, unless it must back off. The
-    /// owner tries again when the connection is [`Ready`], or at the deadline.
+    /// Returns whether a request can be sent now. If not, starts connecting unless a backoff is in
+    /// effect. Call it again when the connection is [`Ready`], or at the deadline.
     ///
     /// [`Ready`]: Channels::opened
     pub fn ready(&mut self, now: Instant, peer: &P, to: &Endpoint, out: &mut Effects) -> bool {
@@ -144,19 +144,19 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         }
     }
 
-    /// Requests without an answer yet.
+    /// Returns the number of requests that await a response.
     #[must_use]
     pub fn in_flight(&self, peer: &P) -> usize {
         self.get(peer).map_or(0, |channel| channel.in_flight.len())
     }
 
-    /// Whether a request can be sent now. Opens no connection.
+    /// Returns whether a request can be sent now, without opening a connection.
     #[must_use]
     pub fn is_open(&self, peer: &P) -> bool {
         self.get(peer).is_some_and(|channel| matches!(channel.state, State::Open { .. }))
     }
 
-    /// Whether a connection is being opened.
+    /// Returns whether a connection attempt is in progress.
     #[must_use]
     pub fn is_dialling(&self, peer: &P) -> bool {
         self.get(peer).is_some_and(|channel| matches!(channel.state, State::Dialling { .. }))
@@ -172,7 +172,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         }
     }
 
-    /// When [`Channels::ready`] may connect again, if it must back off.
+    /// Returns when [`Channels::ready`] may reconnect, if the connection is down.
     #[must_use]
     pub fn blocked_until(&self, peer: &P) -> Option<Instant> {
         match self.get(peer)?.state {
@@ -181,7 +181,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         }
     }
 
-    /// Sends on an open connection; `tag` comes back with the answer or the failure.
+    /// Sends a request on an open connection. `tag` is returned with the response or the failure.
     ///
     /// # Panics
     /// If the channel is not [`ready`](Channels::ready).
@@ -198,7 +198,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         self.deadline = earliest([self.deadline, Some(deadline)]);
     }
 
-    /// Sends a request that has no answer (Produce with acks=0).
+    /// Sends a request that has no response (Produce with `acks=0`).
     ///
     /// # Panics
     /// If the channel is not [`ready`](Channels::ready).
@@ -214,14 +214,16 @@ impl<P: Ord + Clone, T> Channels<P, T> {
     ) -> (&mut Channel<T>, CorrelationId) {
         let correlation = CorrelationId(self.next_correlation);
         self.next_correlation = self.next_correlation.wrapping_add(1);
-        let place = self.place(peer).expect("only an open channel sends");
+        let place = self.place(peer).expect("the channel must be open to send");
         let (_, channel) = &mut self.channels[place];
-        let State::Open { conn } = channel.state else { panic!("only an open channel sends") };
+        let State::Open { conn } = channel.state else {
+            panic!("the channel must be open to send")
+        };
         out.push(Effect::Send { conn, correlation, request });
         (channel, correlation)
     }
 
-    /// Takes `Input::Opened`. Gives the peer, which is ready now.
+    /// Handles `Input::Opened`. Returns the peer that is now ready.
     pub fn opened(&mut self, conn: ConnId) -> Option<P> {
         let (peer, channel) =
             self.channels.iter_mut().find(|(_, channel)| channel.state.dials(conn))?;
@@ -231,8 +233,8 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         Some(peer)
     }
 
-    /// Takes `Input::Closed`. Gives the peer and the requests that were in flight, oldest first;
-    /// none for a connection that is not among these any more.
+    /// Handles `Input::Closed`. Returns the peer and the tags of its in-flight requests, oldest
+    /// first. Returns `None` if the connection is no longer in the pool.
     pub fn closed(&mut self, now: Instant, conn: ConnId, rng: &mut Rng) -> Option<(P, Vec<T>)> {
         let (peer, channel) = self.channels.iter_mut().find(|(_, channel)| {
             channel.state.dials(conn) || channel.state == State::Open { conn }
@@ -245,8 +247,8 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         Some(lost)
     }
 
-    /// Takes `Input::Response`. Gives the peer and the request's tag; none if the request is not in
-    /// flight any more (the answer is a duplicate, or came over an old connection).
+    /// Handles `Input::Response`. Returns the peer and the request's tag. Returns `None` if the
+    /// response is a duplicate or arrived on an old connection.
     pub fn answered(&mut self, conn: ConnId, correlation: CorrelationId) -> Option<(P, T)> {
         let (peer, channel) =
             self.channels.iter_mut().find(|(_, channel)| channel.state == State::Open { conn })?;
@@ -261,8 +263,8 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         Some((peer, request.tag))
     }
 
-    /// Closes connections with an overdue request, or that did not open in time. Gives the requests
-    /// that were in flight on them.
+    /// Closes connections on which a request or the connection attempt timed out. Returns the tags
+    /// of their in-flight requests.
     pub fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<(P, Vec<T>)> {
         if self.deadline.is_none_or(|at| at > now) {
             return Vec::new();
@@ -286,7 +288,7 @@ impl<P: Ord + Clone, T> Channels<P, T> {
             .collect()
     }
 
-    /// Closes the connection to a peer. Gives the requests that were in flight.
+    /// Closes the connection to a peer. Returns the tags of its in-flight requests.
     pub fn close(&mut self, peer: &P, out: &mut Effects) -> Vec<T> {
         let Ok(place) = self.place(peer) else { return Vec::new() };
         let (_, channel) = self.channels.remove(place);
@@ -297,8 +299,8 @@ impl<P: Ord + Clone, T> Channels<P, T> {
         channel.in_flight.into_iter().map(|request| request.tag).collect()
     }
 
-    /// The next timeout of a request or a dial. The end of a backoff is not included: an owner that
-    /// has something to send asks [`Channels::blocked_until`].
+    /// Returns the next request or connection timeout. This excludes the end of a backoff, for
+    /// which see [`Channels::blocked_until`].
     #[must_use]
     #[inline]
     pub fn deadline(&self) -> Option<Instant> {
@@ -344,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_comes_back_with_its_tag_once() {
+    fn a_response_returns_the_tag_once() {
         let (mut channels, mut out) = (channels(), Effects::new());
         let now = Instant::ZERO;
         assert!(!channels.ready(now, &7, &endpoint(), &mut out));
@@ -358,18 +360,18 @@ mod tests {
     }
 
     #[test]
-    fn a_dial_without_an_answer_is_given_up() {
+    fn a_connection_attempt_times_out() {
         let (mut channels, mut out, mut rng) = (channels(), Effects::new(), Rng::from_number(1));
         channels.ready(Instant::ZERO, &7, &endpoint(), &mut out);
         assert!(channels.is_dialling(&7) && !channels.is_open(&7));
-        let until = channels.deadline().expect("a dial has a deadline");
+        let until = channels.deadline().expect("a connection attempt has a deadline");
         assert_eq!(until, Instant::ZERO + SETUP_TIMEOUT);
         assert_eq!(channels.expire(until, &mut rng, &mut out), [(7, alloc::vec![])]);
         assert!(channels.blocked_until(&7).is_some());
     }
 
     #[test]
-    fn a_late_answer_closes_the_connection_and_fails_what_is_in_flight() {
+    fn a_timeout_closes_the_connection_and_fails_in_flight_requests() {
         let (mut channels, mut out, mut rng) = (channels(), Effects::new(), Rng::from_number(1));
         let now = Instant::ZERO;
         channels.ready(now, &7, &endpoint(), &mut out);
@@ -382,7 +384,7 @@ mod tests {
             channels.expire(late, &mut rng, &mut out),
             [(7, alloc::vec!["first", "second"])]
         );
-        assert!(!channels.ready(late, &7, &endpoint(), &mut out), "the backoff holds");
+        assert!(!channels.ready(late, &7, &endpoint(), &mut out), "the backoff is still in effect");
         let until = channels.blocked_until(&7).expect("down");
         assert!(until >= late + Duration::from_millis(40));
         assert!(!channels.ready(until, &7, &endpoint(), &mut out));

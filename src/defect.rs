@@ -1,8 +1,7 @@
-//! The zoo's switches: historically real protocol bugs, each off unless a run asks for it.
+//! Switches for the zoo, a collection of historical protocol bugs. All are off by default.
 //!
-//! A switch stands exactly at the rule that it breaks, one `if` each. Without the cargo feature
-//! `defects` every test of a switch is a constant `false`, and the correct protocol is all there
-//! is.
+//! Each switch is a single `if` next to the rule that it breaks. Without the cargo feature
+//! `defects`, every such condition is the constant `false` and only the correct protocol remains.
 
 use core::fmt;
 
@@ -12,245 +11,267 @@ use strum::{IntoStaticStr, VariantArray};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum Defect {
-    /// Follower on new leader epoch truncates to its local HW; right: truncate to leader's
-    /// (epoch,endOffset) answer. (KIP-101; spec KafkaTruncateToHighWatermark)
+    /// In a new leader epoch, a follower truncates to its own high watermark. Correct: truncate to
+    /// the epoch and end offset that the leader returns. (KIP-101; spec
+    /// KafkaTruncateToHighWatermark)
     TruncateToHw,
-    /// Leader returns end offset of the *requested* epoch only (or next epoch's start), follower
-    /// truncates once; right: leader returns (largest epoch ≤ requested, its end offset);
-    /// follower iterates with its own largest epoch ≤ that. (KIP-279, KAFKA-6361)
+    /// The leader returns only the end offset of the *requested* epoch (or the start of the next),
+    /// and the follower truncates once. Correct: the leader returns its largest epoch ≤ the
+    /// requested one with its end offset, and the follower repeats with its own largest epoch ≤
+    /// that. (KIP-279, KAFKA-6361)
     TruncateSingleEpochLookup,
-    /// Become-follower skips truncation if leader id unchanged; right: skip only if newEpoch ≤
-    /// oldEpoch+1 (modern: always re-validate on epoch change). (KAFKA-7164)
+    /// A follower skips truncation if the leader id is unchanged. Correct: skip only if the new
+    /// epoch ≤ the old epoch + 1; current Kafka validates on every epoch change. (KAFKA-7164)
     SkipTruncateOnMissedEpoch,
-    /// Add follower once it fetches in epoch; right: require LEO ≥ leader HW. ("CHECK" guard in
-    /// KIP-966 spec)
+    /// A follower joins the ISR as soon as it fetches in the current epoch. Correct: its log end
+    /// offset must reach the leader's high watermark. ("CHECK" guard in the KIP-966 spec)
     IsrJoinBelowHw,
-    /// Require only LEO ≥ HW; right: also LEO ≥ leader-epoch start offset (LESO), because a new
-    /// leader's HW may be stale. (KAFKA-7128; KIP-966 spec)
+    /// A follower only has to reach the high watermark to join the ISR. Correct: it must also reach
+    /// the leader epoch start offset, because a new leader's high watermark may be stale.
+    /// (KAFKA-7128; KIP-966 spec)
     IsrJoinNoLeso,
-    /// AlterPartition carries ids only; right: carry fetch-time broker epoch; controller rejects
-    /// ≠ registered epoch (INELIGIBLE_REPLICA). (KIP-903, KAFKA-14617)
+    /// AlterPartition carries only broker ids. Correct: it carries the broker epoch from the fetch,
+    /// and the controller returns INELIGIBLE_REPLICA if that is not the registered epoch. (KIP-903,
+    /// KAFKA-14617)
     IsrRejoinStaleBrokerEpoch,
-    /// Leader/controller accept fenced or shutting-down replica in ISR; right: reject. (KIP-841,
-    /// KAFKA-13916/14140)
+    /// The leader and the controller admit a fenced or shutting-down replica to the ISR. Correct:
+    /// reject it. (KIP-841, KAFKA-13916/14140)
     IsrRejoinFenced,
-    /// HW over *proposed* shrunken ISR; right: over maximal ISR = committed ∪ pending. (KIP-497,
-    /// AsyncIsr spec, KAFKA-13091 area)
+    /// The high watermark is computed over the *proposed*, smaller ISR. Correct: use the maximal
+    /// ISR, the union of the committed and the pending ISR. (KIP-497, AsyncIsr spec, related to
+    /// KAFKA-13091)
     HwOptimisticShrink,
-    /// HW over committed ISR while expansion pending; right: maximal ISR. (KIP-497)
+    /// The high watermark is computed over the committed ISR while an expansion is pending.
+    /// Correct: use the maximal ISR. (KIP-497)
     HwCommittedIsrOnExpand,
-    /// Controller accepts AlterPartition with old partition epoch; right: require equal
-    /// (INVALID_UPDATE_VERSION), higher ⇒ NOT_CONTROLLER. (KIP-497, KAFKA-12367)
+    /// The controller accepts AlterPartition with an old partition epoch. Correct: return
+    /// INVALID_UPDATE_VERSION for a lower epoch and NOT_CONTROLLER for a higher one. (KIP-497,
+    /// KAFKA-12367)
     AlterPartitionNoCas,
-    /// Count a follower's LEO for HW whatever epoch it fetched in; right: only fetches carrying
-    /// the leader's epoch. (KIP-320 rule 3)
+    /// A follower's fetch counts toward the high watermark regardless of its leader epoch. Correct:
+    /// count only fetches that carry the current leader epoch. (KIP-320 rule 3)
     HwNoFollowerEpoch,
-    /// OffsetForLeaderEpoch answered by any broker that thinks it leads; right: check
-    /// currentLeaderEpoch (FENCED/UNKNOWN_LEADER_EPOCH). (KIP-320 rule 2)
+    /// Any broker that considers itself leader serves OffsetForLeaderEpoch. Correct: check
+    /// `currentLeaderEpoch`, and return FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH. (KIP-320 rule
+    /// 2)
     UnfencedTruncationLookup,
-    /// Leader records follower LEO=fetchOffset although it answers divergingEpoch; right: skip
-    /// update. (KAFKA-13141)
+    /// The leader records the fetch offset as the follower's log end offset even when it returns
+    /// `divergingEpoch`. Correct: skip the update. (KAFKA-13141)
     DivergingFetchCounts,
-    /// Advance HW with |ISR| < minISR; right: freeze HW. (KAFKA-15583, KIP-966)
+    /// The high watermark advances while the ISR is below `min.insync.replicas`. Correct: it does
+    /// not advance. (KAFKA-15583, KIP-966)
     HwBelowMinIsr,
-    /// Keep last ISR member as sole candidate even after lossy restart; right: let ISR go empty,
-    /// use ELR. (KIP-966 "last replica standing")
+    /// The last ISR member remains the only candidate even after it lost data in a restart.
+    /// Correct: let the ISR become empty and use the ELR. (KIP-966 "last replica standing")
     ReelectLastIsr,
-    /// Lossy broker re-registers and stays in ISR/ELR; right: previousBrokerEpoch ≠ stored ⇒
-    /// remove. (KIP-966, KAFKA-15586)
+    /// A broker that may have lost data registers again and stays in the ISR or ELR. Correct:
+    /// remove it if `previousBrokerEpoch` differs from the stored epoch. (KIP-966, KAFKA-15586)
     UncleanRestartKeepsElr,
-    /// Pick any live replica when ISR empty; right: stay offline (or recovery). (Jepsen Kafka
-    /// 2013: 987 acked, 520 lost; KIP-106)
+    /// Any live replica is elected when the ISR is empty. Correct: the partition stays offline or
+    /// enters recovery. (Jepsen Kafka 2013: 987 acknowledged, 520 lost; KIP-106)
     UncleanElectionOn,
-    /// Acks=all with ISR={leader} acks; right: minISR check at append *and* at completion
-    /// (NOT_ENOUGH_REPLICAS(_AFTER_APPEND)). (same, `checkEnoughReplicasReachOffset`)
+    /// A write with `acks=all` is acknowledged when only the leader is in the ISR. Correct: check
+    /// `min.insync.replicas` at append *and* at completion, and return NOT_ENOUGH_REPLICAS or
+    /// NOT_ENOUGH_REPLICAS_AFTER_APPEND. (Jepsen Kafka 2013; `checkEnoughReplicasReachOffset`)
     MinIsrOne,
-    /// New leader treats its whole log as final; right: serve/decide only after an entry of its
-    /// own epoch is committed. (Redpanda #5090/#5025)
+    /// A new leader treats its whole log as committed. Correct: serve and decide only after an
+    /// entry of its own epoch is committed. (Redpanda #5090/#5025)
     LeaderServesBeforeBarrier,
-    /// Replica of a deleted+recreated topic treated as same; right: compare topic id, delete
-    /// stray before serving. (KIP-516, KAFKA-14616)
+    /// A replica of a deleted topic is reused for a new topic of the same name. Correct: compare
+    /// topic ids and delete the old replica before serving. (KIP-516, KAFKA-14616)
     NoTopicIdCheck,
-    /// HW = majority offset ≥ epochStart; right: must be **>** epochStartOffset (own LeaderChange
-    /// replicated). (KAFKA-12619 off-by-one)
+    /// The high watermark advances once a majority is at the epoch start offset. Correct: a
+    /// majority must be **beyond** it, so that the leader's own LeaderChange record is replicated.
+    /// (KAFKA-12619, off by one)
     KraftCommitPriorEpoch,
-    /// Restarted leader stays leader in same epoch; right: start Resigned in that epoch.
-    /// (KAFKA-10527)
+    /// A restarted leader remains leader in the same epoch. Correct: it starts as Resigned in that
+    /// epoch. (KAFKA-10527)
     KraftLeaderResumesEpoch,
-    /// Leader sends / follower acks unflushed data; right: flush before it counts. (KAFKA-10533)
+    /// The leader sends, and followers acknowledge, unflushed data. Correct: data counts only after
+    /// a flush. (KAFKA-10533)
     KraftNoFlush,
-    /// Reply before persisting (epoch, votedFor); right: durable first. (review of quorum-state
-    /// file (confluentinc/kafka#302); ClickHouse #111454 same class)
+    /// A voter responds before it persists its epoch and vote. Correct: persist them first. (review
+    /// of the quorum-state file, confluentinc/kafka#302; ClickHouse #111454 is similar)
     KraftVoteNotDurable,
-    /// Voter with wiped disk rejoins under same id; right: (id, directoryId) is identity; wiped
-    /// voter is not a voter. (KIP-853, KAFKA-17426)
+    /// A voter with a wiped disk rejoins under the same id. Correct: a voter is identified by node
+    /// id and directory id, so a wiped node is not a voter. (KIP-853, KAFKA-17426)
     KraftAmnesiacVoter,
-    /// Grant if candidate offset ≥ mine; right: compare (lastEpoch, then offset). (Raft §5.4.1;
-    /// `handleVoteRequest`)
+    /// A voter grants its vote if the candidate's end offset is at least its own. Correct: compare
+    /// the last epoch first, then the offset. (Raft §5.4.1; `handleVoteRequest`)
     KraftVoteIgnoresRecency,
-    /// Partitioned leader never resigns; right: resign if no majority fetch in 1.5×fetchTimeout.
-    /// (KAFKA-15489)
+    /// A partitioned leader never resigns. Correct: resign if no majority fetches within 1.5 times
+    /// the fetch timeout. (KAFKA-15489)
     KraftNoCheckQuorum,
-    /// Answer client/broker from speculative state; right: reply when record committed. (KIP-631;
-    /// KAFKA-14457 (metrics variant))
+    /// The controller responds from uncommitted state. Correct: respond after the record is
+    /// committed. (KIP-631; KAFKA-14457 is a variant in metrics)
     ControllerReplyBeforeCommit,
-    /// Accept new incarnation while old session valid; right: DUPLICATE_BROKER_REGISTRATION; same
-    /// incarnation keeps epoch. (KIP-631, KAFKA-16952)
+    /// The controller registers a new incarnation while the old session is valid. Correct: return
+    /// DUPLICATE_BROKER_REGISTRATION; the same incarnation keeps its epoch. (KIP-631, KAFKA-16952)
     BrokerDoubleRegistration,
-    /// Next-PID block not in snapshot; right: persist ProducerIds in snapshot. (KIP-730,
-    /// KAFKA-13357)
+    /// The next producer id block is missing from snapshots. Correct: include the ProducerIds
+    /// record. (KIP-730, KAFKA-13357)
     PidBlockReissued,
-    /// Retry of appended batch gets OUT_OF_ORDER; right: return cached offset as success.
-    /// (Redpanda #3039)
+    /// A retry of an appended batch gets OUT_OF_ORDER_SEQUENCE_NUMBER. Correct: succeed with the
+    /// cached offset. (Redpanda #3039)
     DedupeReturnsOos,
-    /// Keep last batch only; right: last 5 per (pid, partition). (KAFKA-5494, Redpanda #3038)
+    /// Only the last batch is kept for deduplication. Correct: keep the last 5 per producer and
+    /// partition. (KAFKA-5494, Redpanda #3038)
     DedupeWindowOne,
-    /// Append any seq > last; right: seq == last+1 or (0 after MAX). (KIP-98 [S code])
+    /// Any sequence number above the last one is accepted. Correct: accept only the next one, which
+    /// is 0 after the maximum. (KIP-98 and Kafka's source code)
     SeqGapAccepted,
-    /// Follower does not rebuild producer state; right: rebuild on replication and recovery.
-    /// (KAFKA-5249, 9892)
+    /// A follower does not rebuild producer state. Correct: rebuild it during replication and
+    /// recovery. (KAFKA-5249, 9892)
     ProducerStateNotReplicated,
-    /// Truncate log but not producer state / unstable offset; right: rewind both first.
-    /// (KAFKA-12153)
+    /// The log is truncated, but the producer state and the first unstable offset are not. Correct:
+    /// rewind both first. (KAFKA-12153)
     ProducerStateNotTruncated,
-    /// MAX+1; right: wrap to 0. (KAFKA-7692/7693)
+    /// The sequence number overflows after its maximum. Correct: it wraps to 0. (KAFKA-7692/7693)
     SeqWrap,
-    /// One request in flight is one a connection, so that a partition whose leader moves has two;
-    /// right: with max.in.flight=1 a partition waits for its request, whoever leads it.
-    /// (KAFKA-3197)
+    /// The in-flight limit applies per connection, so a partition whose leader moves has two
+    /// requests in flight. Correct: with `max.in.flight=1`, a partition waits for its request
+    /// regardless of the leader. (KAFKA-3197)
     ReorderInflight,
-    /// Client reuses its sequence numbers in the next transaction, and the broker dedupes to the
-    /// old aborted record; right: epoch bump or reset per transaction. (Redpanda #5026)
+    /// The client reuses its sequence numbers in the next transaction, and the broker treats the
+    /// batch as a duplicate of an aborted one. Correct: bump the epoch or reset per transaction.
+    /// (Redpanda #5026)
     SeqReuseAfterAbort,
-    /// EndTxn keyed by (producer id, epoch) only, and the epoch constant across transactions;
-    /// right: bump the epoch with each transaction (KIP-890 part 2). (KAFKA-17754)
+    /// EndTxn is identified only by producer id and epoch, and the epoch is constant across
+    /// transactions. Correct: bump the epoch with each transaction (KIP-890 part 2). (KAFKA-17754)
     DelayedEndtxn,
-    /// Transactional batch appended with no open transaction at the coordinator; right: verify
-    /// first (v1) or add implicitly (v2). (KIP-890 part 1, KAFKA-14561/14402)
+    /// A transactional batch is appended although the coordinator has no open transaction. Correct:
+    /// verify the partition first (v1) or add it implicitly (v2). (KIP-890 part 1,
+    /// KAFKA-14561/14402)
     ProduceAfterMarker,
-    /// Timeout abort keeps the epoch; right: bump the epoch and abort with it. (KAFKA-6119)
+    /// An abort after a timeout keeps the producer epoch. Correct: bump the epoch and abort with
+    /// the new one. (KAFKA-6119)
     TimeoutNoBump,
-    /// InitProducerId aborts an open transaction with the old epoch; right: bump first.
+    /// InitProducerId aborts an open transaction with the old epoch. Correct: bump the epoch first.
     /// (KAFKA-5231)
     InitpidNoBump,
-    /// Partition ignores the coordinator epoch of a marker; right: reject a lower one
-    /// (TRANSACTION_COORDINATOR_FENCED). (KIP-98)
+    /// A partition ignores the coordinator epoch of a marker. Correct: reject a lower epoch with
+    /// TRANSACTION_COORDINATOR_FENCED. (KIP-98)
     ZombieTcMarker,
-    /// Coordinator sends markers and answers before Prepare is committed in its log; right: after.
-    /// (KIP-98)
+    /// The coordinator sends markers and responds before the Prepare record is committed. Correct:
+    /// wait for the commit. (KIP-98)
     TcDecideBeforeDurable,
-    /// A loading coordinator does not resume transactions in Prepare; right: send their markers
-    /// again. (KoP #1412)
+    /// A loading coordinator does not resume transactions in a Prepare state. Correct: resend their
+    /// markers. (KoP #1412)
     TcLoadDropsPrepare,
-    /// A new coordinator reads its log to the end and sends markers for a Prepare that it finds
-    /// there, committed or not; right: wait until all that it has read is committed. If the log
-    /// loses the decision again, the next coordinator aborts what is committed in one partition
-    /// already. (Apache Kafka up to 4.3.0: `TransactionStateManager.loadTransactionMetadata`)
+    /// A new coordinator reads its log to the end and sends markers for every Prepare record, even
+    /// an uncommitted one. If the log then loses that record, the next coordinator aborts a
+    /// transaction that one partition has already committed. Correct: wait until all loaded records
+    /// are committed. (Apache Kafka up to 4.3.0: `TransactionStateManager.loadTransactionMetadata`)
     TcLoadUncommittedPrepare,
-    /// A coordinator forgets a transition that its log does not commit in time, and goes on from
-    /// the state before; right: it stays pending, for the log may still commit it. (Apache Kafka up
-    /// to 4.3.0: `TransactionStateManager.appendTransactionToLog`)
+    /// A coordinator drops a transition whose append times out, and continues from the previous
+    /// state. Correct: keep it pending, because the log may still commit it. (Apache Kafka up to
+    /// 4.3.0: `TransactionStateManager.appendTransactionToLog`)
     TcForgetsLateAppend,
-    /// Partition accepts a marker with its present epoch; right: v2 needs a higher one. (KIP-1228,
-    /// KAFKA-19446)
+    /// A partition accepts a marker with the current producer epoch. Correct: v2 requires a higher
+    /// epoch. (KIP-1228, KAFKA-19446)
     Tv2MarkerSameEpochOk,
-    /// Coordinator accepts partitions while the last transaction is in Prepare; right:
-    /// CONCURRENT_TRANSACTIONS. (KIP-98)
+    /// The coordinator adds partitions while the previous transaction is in a Prepare state.
+    /// Correct: return CONCURRENT_TRANSACTIONS. (KIP-98)
     NewTxnBeforeComplete,
-    /// Client sends EndTxn with unacknowledged sends; right: wait for all of them. (client
-    /// contract)
+    /// The client sends EndTxn while sends are unacknowledged. Correct: wait for all of them.
+    /// (client contract)
     CommitBeforeFlush,
-    /// Readers of committed data may read the record at the LSO; right: only below. (Redpanda
-    /// #3036)
+    /// A `read_committed` consumer can read the record at the last stable offset. Correct: it reads
+    /// only below that offset. (Redpanda #3036)
     LsoOffByOne,
-    /// LSO = high watermark; right: min(first undecided, high watermark). (KIP-98)
+    /// The last stable offset equals the high watermark. Correct: it is at most the first offset of
+    /// any open transaction. (KIP-98)
     LsoIgnoresOpen,
-    /// A fetch that waited omits the list of aborted transactions; right: include it. (KAFKA-5376)
+    /// A delayed fetch omits the list of aborted transactions. Correct: include it. (KAFKA-5376)
     AbortedListDropped,
-    /// Consumer drops batches of an aborted producer whatever their offset; right: from the
-    /// transaction's first offset to its abort marker. (librdkafka #3020/#2377)
+    /// The consumer drops all batches of a producer that aborted, regardless of offset. Correct:
+    /// drop them only from the transaction's first offset to its abort marker. (librdkafka
+    /// #3020/#2377)
     ClientAbortFilterLoose,
-    /// OffsetCommit accepted from any member; right: member and generation must match. (KAFKA-2555)
+    /// OffsetCommit is accepted from any member. Correct: the member id and generation must match.
+    /// (KAFKA-2555)
     CommitNoGenerationCheck,
-    /// TxnOffsetCommit without member and generation; right: checked as a plain commit. (KIP-447,
-    /// KAFKA-9365)
+    /// TxnOffsetCommit is not checked for member id and generation. Correct: check it like
+    /// OffsetCommit. (KIP-447, KAFKA-9365)
     TxnCommitNoFencing,
-    /// OffsetFetch ignores offsets of an open transaction; right: UNSTABLE_OFFSET_COMMIT if asked
-    /// for stable ones. (KIP-447)
+    /// OffsetFetch ignores pending offsets of an open transaction. Correct: return
+    /// UNSTABLE_OFFSET_COMMIT if the request requires stable offsets. (KIP-447)
     OffsetFetchUnstable,
-    /// A commit marker overwrites a newer plain commit; right: the higher offset of the record in
-    /// the log wins. (KAFKA-14505, Redpanda CORE-17000)
+    /// A commit marker overwrites a newer non-transactional commit. Correct: the record that is
+    /// later in the log wins. (KAFKA-14505, Redpanda CORE-17000)
     TxnOffsetLastWins,
-    /// A demoted coordinator completes deferred commits when the new leader's records move the high
-    /// watermark; right: only while it leads. (KAFKA-20634)
+    /// A former coordinator completes deferred commits when the new leader's records advance the
+    /// high watermark. Correct: complete them only while it is the leader. (KAFKA-20634)
     GroupHwAfterDemotion,
-    /// A new coordinator serves before its replay reaches the end; right:
+    /// A new coordinator serves requests before it has replayed its whole log. Correct: return
     /// COORDINATOR_LOAD_IN_PROGRESS. (KAFKA-16030)
     LoadPartial,
-    /// A partition that waits for its revocation and is targeted anew loses its epoch; right: kept
-    /// until released. (KAFKA-16147)
+    /// A partition that is pending revocation loses its epoch when it is targeted again. Correct:
+    /// keep the epoch until the partition is released. (KAFKA-16147)
     #[strum(to_string = "double-assign-848")]
     DoubleAssign848,
-    /// A group goes over to KIP-848 with what its members were given last; right: also with what
-    /// they keep until they have given it up. (Apache Kafka 4.3.0)
+    /// A group migrates to KIP-848 with only the members' latest assignments. Correct: also include
+    /// the partitions that members still own and have yet to revoke. (Apache Kafka 4.3.0)
     #[strum(to_string = "forget-kept-848")]
     ForgetKept848,
-    /// Cooperative: a partition is given to its new owner in the round in which the old one still
-    /// holds it; right: two rounds, the claim of the highest generation wins. (KIP-429,
+    /// A cooperative rebalance assigns a partition to its new owner while the old owner still has
+    /// it. Correct: use two rounds; the claim with the highest generation wins. (KIP-429,
     /// KAFKA-14639/13419/12984)
     AssignBeforeRevoke,
-    /// Offsets are committed before the effect; right: effect, then commit, or one transaction.
-    /// (Kafka's documentation: at most once)
+    /// Offsets are committed before the side effect. Correct: commit after the side effect, or do
+    /// both in one transaction. (Kafka's documentation: at most once)
     CommitThenProcess,
-    /// Auto-commit takes the positions of the present poll; right: of the one before. (Jepsen,
-    /// 2024-11-13)
+    /// Auto-commit commits the positions of the current poll. Correct: commit those of the previous
+    /// poll. (Jepsen, 2024-11-13)
     AutocommitLatestPoll,
-    /// No id for the effect; right: dedupe by record id in the same atomic unit. (Kafka's
-    /// documentation)
+    /// The side effect has no id. Correct: deduplicate by record id, atomically with the side
+    /// effect. (Kafka's documentation)
     ProcessThenCommitNoDedupe,
-    /// A paused owner writes after takeover; right: the store checks a fencing token, the
-    /// newest that it gave out. (KIP-447's motive)
+    /// A paused owner writes after another consumer took over. Correct: the store accepts only the
+    /// newest fencing token that it issued. (motivation of KIP-447)
     ZombieConsumerEffect,
-    /// A new transactional id at each start; right: a stable one, or KIP-447's group metadata.
-    /// (iceberg #18038/#18039)
+    /// Each start uses a new transactional id. Correct: use a stable id, or the group metadata of
+    /// KIP-447. (iceberg #18038/#18039)
     RandomTransactionalId,
-    /// After an abort the position is kept; right: seek to what is committed. (KAFKA-17582,
-    /// franz-go #1222)
+    /// The consumer keeps its position after an abort. Correct: seek to the committed offsets.
+    /// (KAFKA-17582, franz-go #1222)
     NoRewindOnAbort,
-    /// Balances fold uncommitted records; right: read_committed. (KIP-98)
+    /// Balances include uncommitted records. Correct: use `read_committed`. (KIP-98)
     ReadUncommittedLedger,
-    /// Balance read, debit appended later, nothing in between serialised; right: one writer for
-    /// each account, checked where it is applied. (write skew)
+    /// The balance is read and the debit is appended later, without serialization. Correct: use one
+    /// writer per account, and check the balance when applying the debit. (write skew)
     LedgerCheckThenAct,
-    /// Debit and credit in two sends; right: one transaction or one record. (Redpanda's chaos
-    /// tests)
+    /// The debit and the credit are two separate sends. Correct: use one transaction or one record.
+    /// (Redpanda's chaos tests)
     LedgerSplitLegs,
-    /// Dedupe entries live shorter than retries; right: longer than the delivery timeout.
-    /// (KIP-854/360)
+    /// Deduplication entries expire before retries end. Correct: keep them longer than the delivery
+    /// timeout. (KIP-854/360)
     DedupeKeyExpiry,
-    /// A client's retry makes a new request id; right: the same one. (Jepsen: indeterminate)
+    /// A client retries with a new request id. Correct: reuse the id. (Jepsen: indeterminate
+    /// results)
     RetryFreshId,
-    /// Replay accepts partial last batch; right: stop at first bad CRC/length.
+    /// Recovery accepts a partial last batch. Correct: stop at the first invalid CRC or length.
     /// (`analyzeAndValidateRecords`, recovery)
     TornTailNoCrc,
-    /// Keep appending after failed write; right: fence log. (KAFKA-10778)
+    /// Appends continue after a failed write. Correct: fence the log. (KAFKA-10778)
     AppendAfterIoError,
-    /// HW / epoch-cache / producer snapshot file written lazily or non-atomically; right: fsync +
-    /// rename, tolerate loss. (KAFKA-16541, 9892, 1647)
+    /// The high watermark, leader epoch or producer snapshot file is written lazily or
+    /// non-atomically. Correct: fsync and rename, and tolerate a missing file. (KAFKA-16541, 9892,
+    /// 1647)
     CheckpointNotFsynced,
 }
 
 impl Defect {
-    /// Every switch, in the order of the zoo.
+    /// All defects, in declaration order.
     pub const ALL: &'static [Defect] = Defect::VARIANTS;
 
-    /// The name that scenarios use.
+    /// Returns the name that scenarios use.
     #[must_use]
     pub const fn id(self) -> &'static str {
         self.into_str()
     }
 
-    #[expect(clippy::as_conversions, reason = "nothing else gives a variant's place")]
+    #[expect(clippy::as_conversions, reason = "only a cast yields the discriminant")]
     const fn bit(self) -> u128 {
         1 << self as u32
     }
@@ -262,15 +283,15 @@ impl fmt::Display for Defect {
     }
 }
 
-/// The switches that are on in one process.
+/// The defects that are enabled in one process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Defects(u128);
 
 impl Defects {
-    /// The correct protocol.
+    /// No defects: the correct protocol.
     pub const NONE: Defects = Defects(0);
 
-    /// Whether `defect` is on. Constantly false without the feature `defects`.
+    /// Returns whether `defect` is enabled. Always `false` without the feature `defects`.
     #[must_use]
     #[inline]
     pub const fn has(self, defect: Defect) -> bool {
@@ -287,7 +308,7 @@ impl Defects {
         self.0 == 0
     }
 
-    /// The switches that are on, in the order of the zoo.
+    /// Returns the enabled defects, in declaration order.
     pub fn iter(self) -> impl Iterator<Item = Defect> {
         Defect::ALL.iter().copied().filter(move |defect| self.0 & defect.bit() != 0)
     }
@@ -298,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_switch_has_a_bit_of_its_own() {
+    fn every_defect_has_a_distinct_bit() {
         let all = Defect::ALL.iter().fold(Defects::NONE, |defects, defect| defects.with(*defect));
         assert_eq!(all.iter().count(), Defect::ALL.len());
         assert_eq!(Defects::NONE.iter().count(), 0);

@@ -1,14 +1,14 @@
-//! Kafka's error codes: what a peer's or a user's mistake is answered with.
+//! Kafka's error codes.
 
 use core::fmt;
 
 use strum::IntoStaticStr;
 
-/// Ties each code to its number. Not as its discriminant: `Hash` takes that, and the digests of all
-/// runs would be others.
+/// Maps each variant to its wire code. The code is not the discriminant, because `Hash` uses the
+/// discriminant and all run digests would change.
 macro_rules! codes {
     ($($(#[$meta:meta])* $variant:ident = $code:literal,)*) => {
-        /// An error code of Kafka's protocol. Only the codes that seedlog knows; see
+        /// An error code of the Kafka protocol. Includes only the codes that seedlog uses; see
         /// `org.apache.kafka.common.protocol.Errors`.
         #[derive(
             Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr,
@@ -21,7 +21,7 @@ macro_rules! codes {
         }
 
         impl ErrorCode {
-            /// The number on the wire.
+            /// Returns the code used on the wire.
             #[must_use]
             pub const fn code(self) -> i16 {
                 match self {
@@ -30,7 +30,7 @@ macro_rules! codes {
                 }
             }
 
-            /// The code with that number; an unknown one reads as `UNKNOWN_SERVER_ERROR`.
+            /// Converts a wire code. An unknown code becomes `UNKNOWN_SERVER_ERROR`.
             #[must_use]
             pub const fn from_code(code: i16) -> Self {
                 match code {
@@ -144,7 +144,7 @@ codes! {
     DuplicateVoter = 126,
     VoterNotFound = 127,
     InvalidRegularExpression = 128,
-    // Behind the others: `Hash` takes the place, and the digests of all runs would be others.
+    // Add new variants at the end: `Hash` uses the position, so reordering changes all run digests.
     GroupAuthorizationFailed = 30,
     ClusterAuthorizationFailed = 31,
     UnsupportedSaslMechanism = 33,
@@ -153,7 +153,7 @@ codes! {
 }
 
 impl ErrorCode {
-    /// Kafka's name.
+    /// Returns Kafka's name for the error.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.into_str()

@@ -1,4 +1,4 @@
-//! Identity of a process on its disk: Kafka's `meta.properties`.
+//! The identity that a node stores on its disk: Kafka's `meta.properties`.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::ids::{NodeId, Uuid};
 use crate::rng::Rng;
 
-/// What formatting a disk writes there. A wiped disk has none, and its next owner gets a new
-/// directory id: it is no longer the voter that it was (KIP-853).
+/// The identity written when a disk is formatted. A wiped disk gets a new directory id, so the node
+/// no longer counts as the same voter (KIP-853).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MetaProperties {
     pub cluster_id: Arc<str>,
@@ -25,7 +25,7 @@ impl MetaProperties {
             .into()
     }
 
-    /// Reads the file; none if it is damaged.
+    /// Parses the file. Returns `None` if it is corrupt.
     #[must_use]
     pub fn decode(file: &[u8]) -> Option<Self> {
         let text = core::str::from_utf8(file).ok()?;
@@ -40,8 +40,8 @@ impl MetaProperties {
     }
 }
 
-/// The identity of a disk, from its `file`. If that is missing, damaged or another node's, gives a
-/// new identity, and the file to write.
+/// Returns the directory id stored in `file`. If the file is missing, corrupt or belongs to another
+/// node, returns a new id and the file content to write.
 #[must_use]
 pub fn identity(
     file: Option<&Bytes>,
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_reads_back() {
+    fn the_file_round_trips() {
         let properties = MetaProperties {
             cluster_id: "test".into(),
             node: NodeId(3),

@@ -1,4 +1,4 @@
-//! Newtypes for everything that Kafka numbers or names.
+//! Newtypes for Kafka's identifiers, epochs and offsets.
 
 use alloc::sync::Arc;
 use core::cmp::Ordering;
@@ -23,8 +23,8 @@ macro_rules! id {
 }
 
 id!(
-    /// A broker or a controller; both share one number space (KIP-500). Negative: not known, or a
-    /// bootstrap server.
+    /// The id of a broker or a controller. Both share one id space (KIP-500). A negative id means
+    /// an unknown node or a bootstrap server.
     NodeId(i32)
 );
 id!(
@@ -32,12 +32,12 @@ id!(
     BrokerEpoch(i64)
 );
 id!(
-    /// How often a partition has had a new leader (KIP-101).
+    /// A partition's leader epoch, which increases with each leader change (KIP-101).
     LeaderEpoch(i32)
 );
 id!(
-    /// The version of a partition's registration: grows with each change of leader, ISR or replicas
-    /// (KIP-497).
+    /// The version of a partition's metadata, which increases with each change of leader, ISR or
+    /// replicas (KIP-497).
     PartitionEpoch(i32)
 );
 id!(
@@ -45,27 +45,27 @@ id!(
     QuorumEpoch(i32)
 );
 id!(
-    /// An idempotent or transactional producer (KIP-98); -1 is none.
+    /// The id of an idempotent or transactional producer (KIP-98), or -1 for none.
     ProducerId(i64)
 );
 id!(
-    /// A producer's session under one id; -1 is none.
+    /// The epoch of a producer id, or -1 for none.
     ProducerEpoch(i16)
 );
 id!(
-    /// A connection as one process sees it: see [`ConnId::outbound`] and [`ConnId::inbound`].
+    /// A process-local connection id. See [`ConnId::outbound`] and [`ConnId::inbound`].
     ConnId(u64)
 );
 id!(
-    /// A request's number on its connection.
+    /// Matches a response to its request on a connection.
     CorrelationId(u32)
 );
 id!(
-    /// One of a process's logs: a handle that stays with the log over restarts.
+    /// A process-local log id that is stable across restarts.
     LogId(u32)
 );
 id!(
-    /// One call of an application into a client process.
+    /// The id of one application call to a client process.
     CallId(u64)
 );
 id!(
@@ -112,21 +112,21 @@ impl ProducerEpoch {
 }
 
 impl ConnId {
-    /// A connection that the process opens itself. Each owner inside a process (the raft client, a
-    /// fetcher, ..) counts in a `space` of its own (1..=127), so that answers find their owner.
+    /// Returns the id of a connection that the process opens. Each component, such as the Raft
+    /// client or a fetcher, uses its own `space` (1..=127), so that responses can be routed to it.
     #[must_use]
     pub fn outbound(space: u8, counter: u64) -> Self {
-        assert!((1..=127).contains(&space), "space 0 is inbound");
+        assert!((1..=127).contains(&space), "an outbound space must be in 1..=127");
         ConnId((u64::from(space) << 56) | (counter & ((1 << 56) - 1)))
     }
 
-    /// A connection that the driver accepted; the driver counts.
+    /// Returns the id of an accepted connection. The driver supplies the counter.
     #[must_use]
     pub fn inbound(counter: u64) -> Self {
         ConnId(counter & ((1 << 56) - 1))
     }
 
-    /// 0 for inbound connections, otherwise the owner given to [`ConnId::outbound`].
+    /// Returns the space passed to [`ConnId::outbound`], or 0 for an inbound connection.
     #[must_use]
     pub fn space(self) -> u8 {
         u8::try_from(self.0 >> 56).expect("a shifted u64 fits 8 bits")
@@ -165,7 +165,8 @@ impl Sub<Offset> for Offset {
     }
 }
 
-/// A durable position. Truncation reuses offsets, so an offset alone does not name a record.
+/// An offset with its leader epoch. Truncation reuses offsets, so an offset alone does not identify
+/// a record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogPoint {
     pub epoch: LeaderEpoch,
@@ -176,7 +177,8 @@ pub struct LogPoint {
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Uuid(pub [u32; 4]);
 
-/// The order of its words, without a branch for each: every request looks partitions up by it.
+/// Orders by the words, compared as one integer to avoid branches. Every request looks up
+/// partitions by topic id.
 impl Ord for Uuid {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -226,7 +228,7 @@ impl Uuid {
         Uuid(words)
     }
 
-    /// Reads what its `Display` writes.
+    /// Parses the `Display` format: 32 hexadecimal digits.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut words = [0; 4];
@@ -249,13 +251,13 @@ impl fmt::Debug for Uuid {
     }
 }
 
-/// A topic's identity: a topic that is deleted and made again gets a new one (KIP-516).
+/// A topic id. A topic that is deleted and recreated gets a new id (KIP-516).
 pub type TopicId = Uuid;
 
 /// A topic's name.
 pub type TopicName = Arc<str>;
 
-/// Why no topic can have that name, if none can.
+/// Returns the reason that `name` is not a valid topic name, or `None` if it is valid.
 #[must_use]
 pub fn topic_name_fault(name: &str) -> Option<&'static str> {
     const MAX_BYTES: usize = 249;
@@ -267,7 +269,7 @@ pub fn topic_name_fault(name: &str) -> Option<&'static str> {
     (!name.chars().all(legal)).then_some(message)
 }
 
-/// A partition of a topic with that identity.
+/// A topic id and a partition index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId {
     pub topic: TopicId,
@@ -280,26 +282,25 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// How a request names a topic: newer versions of Kafka's APIs by identity, older ones by name.
+/// A topic in a request. Newer API versions use the id, and older versions use the name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TopicRef {
     Name(TopicName),
     Id(TopicId),
 }
 
-/// Where a process listens.
+/// The host and port on which a process listens.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Endpoint {
     pub host: Arc<str>,
     pub port: u16,
 }
 
-/// A broker's listeners beside the one that brokers use among themselves: what each is called, and
-/// where clients find it.
+/// The names and advertised endpoints of a broker's listeners, except the inter-broker listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Listeners(pub Arc<[(Arc<str>, Endpoint)]>);
 
-/// A broker that has no others hashes as it did before there were any: digests of runs stay.
+/// An empty list adds nothing to the hash, which keeps run digests stable.
 impl core::hash::Hash for Listeners {
     fn hash<H: core::hash::Hasher>(&self, state: &mut H) {
         if !self.0.is_empty() {
@@ -319,7 +320,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_uuid_survives_its_bytes() {
+    fn a_uuid_round_trips() {
         let id = Uuid([1, 0x8000_0000, u32::MAX, 7]);
         assert_eq!(Uuid::from_bytes(id.to_bytes()), id);
         assert_eq!(alloc::format!("{id}"), "0000000180000000ffffffff00000007");
@@ -328,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_knows_its_owner() {
+    fn a_connection_id_keeps_its_space() {
         assert_eq!(ConnId::outbound(3, 9).space(), 3);
         assert_eq!(ConnId::inbound(9).space(), 0);
         assert_ne!(ConnId::outbound(3, 9), ConnId::outbound(4, 9));

@@ -1,55 +1,74 @@
-//! seedlog: a Kafka-compatible messaging core, written as pure state machines.
+//! A Kafka-compatible broker, controller and client, written as deterministic state machines.
 //!
-//! # The boundary
+//! # Who needs this crate
 //!
-//! A process (a broker, a controller, a client) is a [`machine::Machine`]: plain data that takes
-//! one [`machine::Input`] at a time and answers with an ordered list of [`machine::Effect`]s. It
-//! owns its timers, its randomness and its indexes; it names no clock, socket, file, thread or
-//! hash map, and `no_std` with `forbid(unsafe_code)` is what enforces that. Cloning a machine
-//! forks it, dropping it crashes it.
+//! Use this crate to embed seedlog's state machines in your own program, to write an application
+//! that runs in the simulator, or to work on seedlog itself. You do not need it to run a cluster or
+//! a scenario: use the `seedlog` and `sim` commands. To run a server or a client on real sockets
+//! and disks from Rust, start with `seedlog-runtime`. To run simulations from Rust, start with
+//! `seedlog-sim`.
 //!
-//! Two drivers deliver inputs and carry out effects: the simulator's world and tokio. Both are
-//! thin, because a decision made in a driver is a decision that no simulation tests. The order of
-//! a step's effects is the happens-before that crashes attack: an append reaches the page cache,
-//! only a flush that was answered survives a power loss, and whatever must wait for that waits in
-//! the core.
+//! # Main types
 //!
-//! Payload bytes stay with the driver. A [`log::Log`] is an index of small batch metadata; a
-//! fetch answer names a range ([`message::LogRange`]) that the driver resolves when it sends.
+//! - [`machine::Machine`] is the trait that every broker, controller and client implements.
+//! - [`machine::Input`] and [`machine::Effect`] are everything that a machine receives and does.
+//! - [`message::Request`] and [`message::Response`] are Kafka's APIs as plain structs.
+//! - [`op::Op`] and [`op::Outcome`] are an application's calls to a client, and their results.
+//! - [`event::Event`] is what a machine reports to invariant checks and traces.
+//! - [`error::ErrorCode`] lists Kafka's error codes, and [`config`] parses Kafka's settings.
 //!
-//! # The rooms, from the ground up
+//! # Machines and drivers
 //!
-//! - the ground: both clocks and keyed timers ([`time`]), seeded draws ([`rng`]), newtypes
-//!   ([`ids`]), Kafka's error codes ([`error`]) and settings ([`config`]), the zoo's switches
-//!   ([`defect`]), what checkers may observe ([`event`]), what applications ask ([`op`]), a
-//!   disk's identity ([`format`]), who may do what ([`access`]);
-//! - [`machine`], [`channel`], [`message`]: the boundary; outbound connections with back-off and
-//!   time-outs; what crosses a connection;
-//! - [`record`]: RecordBatch v2, byte for byte Kafka's, and the types of its schemas;
-//! - [`log`]: a partition's log: segments, leader epochs, producer state, recovery, retention,
-//!   compaction;
-//! - [`metadata`]: the records of the metadata log, and the image that they add up to, committed
-//!   and speculative;
-//! - [`replica`]: one partition on one broker: leader, follower, ISR, high watermark, truncation;
-//! - [`raft`]: the KRaft quorum: one file per role, durable votes, snapshots;
-//! - [`coordinator`]: state that lives in a log: decide, append, apply, answer on commit;
-//! - [`controller`]: who decides cluster metadata: registration, elections, placement,
-//!   reassignment;
-//! - [`broker`]: who serves clients, follows the metadata and hosts replicas;
-//! - [`client`]: producer, consumer and admin.
+//! A machine is plain data. It takes one input at a time and returns an ordered list of effects. It
+//! owns its timers, its random number generator and its indexes. It uses no clock, socket, file,
+//! thread or randomly seeded hash map, which `no_std` and `forbid(unsafe_code)` enforce. Cloning a
+//! machine forks the process, and dropping it is a crash.
 //!
-//! A room uses those above it in this list and never those below; `broker`, `controller` and
-//! `client` do not know each other. `tests/tidy.rs` holds them to it.
+//! A driver delivers the inputs and executes the effects. There are two: the simulator and the
+//! tokio runtime. Both are thin, because simulation cannot test a decision that a driver makes.
+//! Effects are executed in order, and a crash can occur between any two. An append only reaches the
+//! page cache. Data survives a power loss only after its flush has completed, and the machine
+//! itself must wait for that completion.
 //!
-//! # Three kinds of failure
+//! The driver stores the record payloads. A [`log::Log`] is only an index of batch metadata. A
+//! fetch response refers to a [`message::LogRange`], which the driver replaces with the stored
+//! bytes when it sends the response.
 //!
-//! A peer's or a user's mistake is an error code in a response. A disk's is `Lost`, and ends in
-//! `Halt`. Ours is a panic: assertions stay on in release builds.
+//! # Modules, from the lowest layer up
 //!
-//! # Switches
+//! - Basics: clocks and timers ([`time`]), seeded random numbers ([`rng`]), identifiers ([`ids`]),
+//!   error codes ([`error`]), settings ([`config`]), injectable bugs ([`defect`]), observable
+//!   events ([`event`]), application calls ([`op`]), disk identity ([`format`]), and ACLs and
+//!   credentials ([`access`]).
+//! - [`machine`], [`channel`], [`message`]: the driver interface, connections with backoff and
+//!   timeouts, and requests and responses.
+//! - [`record`]: Kafka's record batch format v2, and the primitive types of its schemas.
+//! - [`log`]: a partition's log, with segments, leader epochs, producer state, recovery, retention
+//!   and compaction.
+//! - [`metadata`]: metadata records, and the committed and speculative images built from them.
+//! - [`replica`]: one partition on one broker, with leader and follower roles, the ISR, the high
+//!   watermark and truncation.
+//! - [`raft`]: the KRaft quorum, with one file per role, durable votes and snapshots.
+//! - [`coordinator`]: the group and transaction coordinators, which keep their state in a log and
+//!   respond after a write is committed.
+//! - [`controller`]: broker registration, leader elections, replica placement and reassignment.
+//! - [`broker`]: serves clients, follows the metadata log and hosts replicas.
+//! - [`client`]: the producer, consumer and admin clients.
 //!
-//! [`defect::Defect`] lists protocol bugs that once were real. Each stands as one `if` at the
-//! rule that it breaks, and is a constant `false` unless the cargo feature `defects` is on.
+//! A module may depend only on modules that precede it in this list. `broker`, `controller` and
+//! `client` do not depend on each other. `tests/tidy.rs` enforces both rules.
+//!
+//! # Error handling
+//!
+//! An invalid request gets an error code in its response. A disk failure arrives as
+//! [`machine::Input::Lost`] and leads to [`machine::Effect::Halt`]. A bug in seedlog causes a
+//! panic: assertions stay enabled in release builds.
+//!
+//! # Cargo features
+//!
+//! `defects` allows enabling the historical protocol bugs that [`defect::Defect`] lists. Each bug
+//! is a single `if` next to the rule that it breaks. Without the feature, the condition is the
+//! constant `false`.
 #![no_std]
 #![forbid(unsafe_code)]
 

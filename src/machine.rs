@@ -1,8 +1,8 @@
-//! The boundary: a process is a [`Machine`], and everything that crosses its edge is an [`Input`]
-//! or an [`Effect`].
+//! The interface between a process and its driver. A process is a [`Machine`] that receives
+//! [`Input`]s and emits [`Effect`]s.
 //!
-//! The driver (the simulator's world, or tokio) delivers inputs one at a time and carries out the
-//! effects in their order. That order *is* the happens-before that crash faults attack.
+//! The driver (the simulator or the tokio runtime) delivers inputs one at a time and executes the
+//! effects in order. That order is the happens-before relation that crash faults test.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,106 +16,109 @@ use crate::message::{Request, Response};
 use crate::op::{Op, Outcome};
 use crate::time::{Instant, Now};
 
-/// One process: a broker, a controller or a client. Plain data: cloning it forks it, dropping it
-/// crashes it.
+/// A broker, controller or client process. It is plain data: cloning it forks the process, and
+/// dropping it is a crash.
 pub trait Machine: Clone {
-    /// Takes one input to completion. Total: bad requests are answered, broken invariants panic,
-    /// nothing waits.
+    /// Processes one input without blocking. An invalid request gets an error response. A violated
+    /// invariant causes a panic.
     fn step(&mut self, now: Now, input: Input, out: &mut Effects);
 
-    /// When to next deliver [`Input::Wake`]. An early wake is harmless.
+    /// Returns when to deliver the next [`Input::Wake`]. Delivering it early is harmless.
     fn deadline(&self) -> Option<Instant>;
 
-    /// Whether its port is open. A driver refuses connections as long as it is not.
+    /// Returns whether the process accepts connections. The driver refuses them while this is
+    /// `false`.
     fn listens(&self) -> bool {
         true
     }
 }
 
-/// What happens to a process.
+/// An event that the driver delivers to a process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// The deadline is reached (or, harmlessly, not yet). Also the first input of a new process.
+    /// The deadline has passed. May also arrive early, and is the first input of a new process.
     Wake,
-    /// A connection that the process asked for is up.
+    /// A connection requested with `Connect` is established.
     Opened { conn: ConnId },
-    /// A connection was closed, by either side. Also the answer to a failed `Connect`.
+    /// A connection was closed by either side, or a `Connect` failed.
     Closed { conn: ConnId },
     /// A request on a connection that the driver accepted.
     Request { from: ConnId, correlation: CorrelationId, request: Arc<Request> },
-    /// The answer to a request that the process sent.
+    /// The response to a request that the process sent.
     Response { conn: ConnId, correlation: CorrelationId, response: Arc<Response> },
-    /// Everything appended to `log` below `upto` survives a power loss.
+    /// Everything appended to `log` below `upto` is durable.
     Flushed { log: LogId, upto: LogPoint },
-    /// The last `Save` of that file survives a power loss.
+    /// The last `Save` of the file is durable.
     Saved { file: FileKey },
-    /// The bytes that a `Load` asked for: whole batches, from the one that holds `from`.
+    /// The result of a `Load`: whole batches, starting with the one that contains `from`.
     Loaded { log: LogId, from: Offset, batches: Arc<[Bytes]> },
-    /// The disk failed under this log (EIO, full): no later append to it can be trusted.
+    /// An I/O error (EIO, disk full) occurred on this log. Later appends to it are unreliable.
     Lost { log: LogId },
-    /// The disk failed under this file: what it holds is the old or the new content.
+    /// An I/O error occurred on this file. It contains either the old or the new content.
     LostFile { file: FileKey },
-    /// An application asks a client process for something.
+    /// An application calls a client process.
     Call { call: CallId, op: Arc<Op> },
-    /// Who is at the other end of a connection that the driver accepted. It comes before that
-    /// connection's first request; a later one says that it is somebody else now. A connection of
-    /// which nobody was named is the cluster's own, and may do everything.
+    /// Identifies the peer of an accepted connection. Arrives before the connection's first
+    /// request, and again if the identity changes. A connection without this input is internal to
+    /// the cluster and has all permissions.
     Identified { from: ConnId, who: Arc<Peer> },
 }
 
-/// What a process does to the world.
+/// An action that a process requests from its driver.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Opens a connection under an id of the process's own choice ([`ConnId::outbound`]).
+    /// Opens a connection. The process chooses the id ([`ConnId::outbound`]).
     Connect { conn: ConnId, to: Endpoint },
     /// Closes a connection. No `Closed` follows for it.
     Close { conn: ConnId },
     /// Sends a request on an open outbound connection.
     Send { conn: ConnId, correlation: CorrelationId, request: Arc<Request> },
-    /// Answers a request. [`crate::message::Records::Stored`] inside is resolved by the driver at
-    /// once.
+    /// Sends a response. The driver immediately resolves any [`crate::message::Records::Stored`] in
+    /// it.
     Respond { to: ConnId, correlation: CorrelationId, response: Arc<Response> },
-    /// A request that has no answer is done: the driver may hand over the next of its connection.
+    /// Completes a request that has no response, so the driver may deliver the connection's next
+    /// request.
     Served { to: ConnId, correlation: CorrelationId },
-    /// A new, empty log, or one that recovery could use again. Durable at once.
+    /// Creates an empty log, or reuses one that recovery found. Immediately durable.
     Create { log: LogId, name: Arc<LogName> },
-    /// One batch at the end of a log, into the page cache: a process crash keeps it, a power loss
-    /// may not.
+    /// Appends one batch to the page cache. It survives a process crash, but may not survive a
+    /// power loss.
     Append { log: LogId, base: Offset, batch: Bytes },
-    /// Makes everything appended so far durable; answered by [`Input::Flushed`] with `upto`.
+    /// Makes everything appended so far durable. Completes with an [`Input::Flushed`] that carries
+    /// `upto`.
     Flush { log: LogId, upto: LogPoint },
-    /// Removes all batches whose base offset is at or above `to` (and any torn bytes behind them).
+    /// Removes all batches whose base offset is at or above `to`, and any torn bytes after them.
     Truncate { log: LogId, to: Offset },
-    /// Removes all batches that end below `to`; durable lazily, and only if the files that were
-    /// saved before it are: those have what the batches showed.
+    /// Removes all batches that end below `to`. Becomes durable lazily, and only after previously
+    /// saved files, which hold the state derived from those batches.
     Trim { log: LogId, to: Offset },
     /// Replaces the bytes of a range of whole, sealed batches: `from <= base offset < to`
     /// (compaction).
     Rewrite { log: LogId, from: Offset, to: Offset, batches: Arc<[Bytes]> },
     /// Removes a log and its files.
     Remove { log: LogId },
-    /// Writes a small file whole, atomically; answered by [`Input::Saved`].
+    /// Atomically replaces a small file. Completes with [`Input::Saved`].
     Save { file: FileKey, value: Bytes },
     /// Removes a small file.
     Delete { file: FileKey },
-    /// Reads batches back; answered by [`Input::Loaded`].
+    /// Reads stored batches. Completes with [`Input::Loaded`].
     Load { log: LogId, from: Offset, max_bytes: u32 },
-    /// Answers a call of the application.
+    /// Returns the result of an application call.
     Return { call: CallId, outcome: Outcome },
-    /// Something that a checker may want to know; the runtime traces it.
+    /// Reports an event to the simulator's checks. The runtime writes it to its trace.
     Note(Event),
-    /// The process cannot go on (its disk failed, or another has taken its id): the driver stops it
-    /// as if it had crashed.
+    /// Stops the process as if it had crashed, because its disk failed or another process took its
+    /// id.
     Halt,
-    /// What is appended to the log from now on is in a new segment: for a disk that keeps each in a
-    /// file of its own, and removes it whole.
+    /// Starts a new segment for later appends. Used by drivers that store each segment in its own
+    /// file and delete whole files.
     Roll { log: LogId },
 }
 
-/// A small file of a process, each written whole.
+/// Identifies a small file that is always written as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FileKey {
-    /// Identity of the process on its disk: cluster, node and directory ids (`meta.properties`).
+    /// The cluster, node and directory ids (`meta.properties`).
     MetaProperties,
     /// Raft's durable epoch and vote (`quorum-state`).
     QuorumState,
@@ -129,11 +132,12 @@ pub enum FileKey {
     LeaderEpochs(LogId),
     /// A log's producer state at some offset (`*.snapshot`).
     Producers(LogId),
-    /// Where a log begins, if retention or DeleteRecords moved it (`log-start-offset-checkpoint`).
+    /// The log start offset, if retention or DeleteRecords advanced it
+    /// (`log-start-offset-checkpoint`).
     LogStart(LogId),
 }
 
-/// What a log is for; on real disks, the name of its directory.
+/// The name of a log. On a real disk, it determines the directory name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LogName {
     /// The metadata quorum's log (`__cluster_metadata-0`).
@@ -142,7 +146,7 @@ pub enum LogName {
     Partition { topic: crate::ids::TopicName, id: PartitionId },
 }
 
-/// What a process finds when it starts: whatever bytes survived, in whatever state.
+/// The disk contents at startup. They may be incomplete or corrupt after a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survived {
     /// Sorted by key.
@@ -152,7 +156,7 @@ pub struct Survived {
 }
 
 impl Survived {
-    /// The content of a file.
+    /// Returns the content of a file, or `None` if it does not exist.
     #[must_use]
     pub fn file(&self, key: FileKey) -> Option<&Bytes> {
         let index = self.files.binary_search_by_key(&key, |(key, _)| *key).ok()?;
@@ -160,20 +164,21 @@ impl Survived {
     }
 }
 
-/// A log as a crash left it.
+/// The contents of one log at startup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SurvivedLog {
     pub log: LogId,
     pub name: Arc<LogName>,
-    /// The headers of its first batches, and control batches whole, for a driver that knows that
-    /// these survive any crash and need not be read again ([`crate::log::essence`]).
+    /// The headers of the log's first batches, with control batches in full
+    /// ([`crate::log::essence`]). A driver uses this for batches that are known to be durable, to
+    /// avoid reading them again.
     pub headers: Bytes,
-    /// The stored bytes of all others, in order. A batch never spans two chunks; a chunk holds one
-    /// or more batches and may end in a torn one or hold flipped bits.
+    /// The stored bytes of the remaining batches, in order. A batch never spans two chunks. A chunk
+    /// holds one or more batches, and may end in a torn batch or contain flipped bits.
     pub chunks: Vec<Bytes>,
 }
 
-/// Effects of a step, in order. The driver owns the buffer and uses it again.
+/// The effects of a step, in order. The driver owns and reuses the buffer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
     list: Vec<Effect>,
@@ -209,22 +214,22 @@ impl Effects {
         self.list.is_empty()
     }
 
-    /// Those from one on, which may still change.
+    /// Returns the effects from index `first` on, for modification.
     pub fn since(&mut self, first: usize) -> &mut [Effect] {
         &mut self.list[first..]
     }
 
-    /// Takes out the effects that `is_meant` picks, in order. The others stay.
+    /// Removes and returns the effects that match `is_meant`, in order.
     pub fn extract(&mut self, is_meant: impl Fn(&Effect) -> bool) -> Vec<Effect> {
         self.list.extract_if(.., |effect| is_meant(effect)).collect()
     }
 
-    /// Takes the effects out, in order, and keeps the buffer.
+    /// Removes and returns all effects in order, keeping the allocation.
     #[inline]
     pub fn drain(&mut self) -> impl Iterator<Item = Effect> + '_ {
         self.list.drain(..)
     }
 }
 
-const _: () = assert!(size_of::<Input>() <= 64, "inputs stay in one cache line");
-const _: () = assert!(size_of::<Effect>() <= 64, "effects stay in one cache line");
+const _: () = assert!(size_of::<Input>() <= 64, "an input must fit in one cache line");
+const _: () = assert!(size_of::<Effect>() <= 64, "an effect must fit in one cache line");

@@ -1,7 +1,7 @@
-//! Both clocks, and the keyed timers that a machine owns.
+//! The monotonic clock, the wall clock and keyed timers.
 //!
-//! Deadlines use [`Instant`], which only grows while a process lives. Record timestamps, retention
-//! and transaction timeouts use [`Timestamp`], which may jump in either direction.
+//! Deadlines use [`Instant`], which never decreases while a process runs. Record timestamps,
+//! retention and transaction timeouts use [`Timestamp`], which may jump in either direction.
 
 use alloc::vec::Vec;
 use core::ops::{Add, AddAssign, Sub};
@@ -27,21 +27,21 @@ impl Instant {
         self.0
     }
 
-    /// The time from `earlier` to `self`; zero if `earlier` is later.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub const fn since(self, earlier: Instant) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 }
 
-/// Whole nanoseconds of a duration, capped at `u64::MAX` (585 years).
+/// Converts a duration to nanoseconds, capped at `u64::MAX` (585 years).
 #[must_use]
 #[inline]
 pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Whole milliseconds of a duration, as Kafka's settings and timestamps count them.
+/// Converts a duration to whole milliseconds, the unit of Kafka's settings and timestamps.
 #[must_use]
 pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
@@ -86,16 +86,16 @@ impl Timestamp {
     }
 }
 
-/// What both clocks of a process show when a step begins.
+/// The readings of both clocks at the start of a step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Now {
     pub mono: Instant,
     pub wall: Timestamp,
 }
 
-/// Keyed deadlines, ordered by time and then by key, so that ties break the same way everywhere.
+/// Keyed deadlines, ordered by time and then by key, so that ties break deterministically.
 ///
-/// A table holds few keys (tens), so a sorted vector beats a tree.
+/// There are only tens of keys, so a sorted vector is faster than a tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timers<K> {
     by_time: Vec<(Instant, K)>,
@@ -127,7 +127,7 @@ impl<K: Ord + Clone> Timers<K> {
         self.by_time.iter().find(|(_, k)| k == key).map(|(at, _)| *at)
     }
 
-    /// The earliest deadline.
+    /// Returns the earliest deadline.
     #[must_use]
     pub fn next(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)
@@ -146,11 +146,11 @@ impl<K: Ord + Clone> Timers<K> {
     }
 }
 
-/// The earliest of several deadlines, of which some may be none.
+/// Returns the earliest of several optional deadlines.
 #[must_use]
 pub fn earliest(deadlines: impl IntoIterator<Item = Option<Instant>>) -> Option<Instant> {
-    // Asked after every step: this is quicker than `flatten().min()`.
-    // Without a branch: which of them are there changes from step to step.
+    // This runs after every step. It is faster than `flatten().min()` because it avoids branches,
+    // which predict badly here.
     let (mut any, mut first) = (false, Instant::FAR);
     for deadline in deadlines {
         any |= deadline.is_some();

@@ -1,4 +1,4 @@
-//! The transition table of a connection, as the code has it.
+//! A snapshot test of a connection's state transitions.
 
 use std::fmt::Write as _;
 use std::format;
@@ -21,7 +21,7 @@ fn endpoint() -> Endpoint {
     Endpoint { host: "b1".into(), port: 9092 }
 }
 
-/// The newest connection that the pool has dialled.
+/// Returns the pool's most recent connection.
 fn own(pool: &Pool) -> ConnId {
     ConnId::outbound(1, pool.next_conn.saturating_sub(1))
 }
@@ -92,7 +92,7 @@ fn starts() -> [(&'static str, Pool); 6] {
     ]
 }
 
-fn told(pool: &Pool) -> String {
+fn describe(pool: &Pool) -> String {
     let Some(channel) = pool.get(&PEER) else { return "Unknown".into() };
     let state = match channel.state {
         State::Down { until } if until > NOW => "Down, backs off",
@@ -107,11 +107,11 @@ fn told(pool: &Pool) -> String {
 fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, start) in starts() {
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String cannot fail");
         for (what, trigger) in TRIGGERS {
             let (mut pool, mut out) = (start.clone(), Effects::new());
             trigger(&mut pool, &mut out);
-            let mut line = told(&pool);
+            let mut line = describe(&pool);
             for effect in out.as_slice() {
                 if let Effect::Connect { .. } = effect {
                     line.push_str(", connects");
@@ -119,8 +119,8 @@ fn the_transition_table_is_known() {
                     line.push_str(", closes");
                 }
             }
-            if line != told(&start) {
-                writeln!(table, "  {what:<28} -> {line}").expect("text grows");
+            if line != describe(&start) {
+                writeln!(table, "  {what:<28} -> {line}").expect("writing to a String cannot fail");
             }
         }
     }

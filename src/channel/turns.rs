@@ -1,8 +1,9 @@
-//! Inbound connections of a server. It serves one request of a connection at a time.
+//! Serializes the requests of each inbound connection.
 //!
-//! Kafka mutes a connection from a request until its answer is sent (`SocketServer`), also while
-//! the request waits in purgatory. So a producer's batches cannot overtake each other, even if one
-//! of them has to wait. A client that needs two answers at the same time opens two connections.
+//! Kafka mutes a connection from the time it reads a request until it sends the response
+//! (`SocketServer`), even while the request is in purgatory. A producer's batches therefore cannot
+//! be reordered when one of them is delayed. A client needs two connections for two concurrent
+//! requests.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -15,22 +16,22 @@ use crate::ids::{ConnId, CorrelationId};
 use crate::machine::{Effect, Effects, Input};
 use crate::message::Request;
 
-/// For each connection: the request that is being served, and those that wait behind it. The driver
-/// bounds their number, since it stops reading from a connection without answers.
+/// The current request and the queued requests of each connection. The driver bounds the queue,
+/// because it stops reading from a connection with too many outstanding requests.
 #[derive(Clone, Debug, Default)]
 pub struct Turns {
-    lines: IndexMap<ConnId, Line, FxBuildHasher>,
+    lines: IndexMap<ConnId, RequestQueue, FxBuildHasher>,
 }
 
 #[derive(Clone, Debug)]
-struct Line {
+struct RequestQueue {
     served: CorrelationId,
     waiting: VecDeque<(CorrelationId, Arc<Request>)>,
 }
 
 impl Turns {
-    /// The input, if it can be taken now; a request whose connection is busy comes back from
-    /// [`Self::next`].
+    /// Returns the input if it can be processed now. A request on a busy connection is queued, and
+    /// [`Self::next`] returns it later.
     pub fn admit(&mut self, input: Input) -> Option<Input> {
         match input {
             Input::Request { from, correlation, request } => match self.lines.entry(from) {
@@ -39,7 +40,7 @@ impl Turns {
                     None
                 }
                 Entry::Vacant(free) => {
-                    free.insert(Line { served: correlation, waiting: VecDeque::new() });
+                    free.insert(RequestQueue { served: correlation, waiting: VecDeque::new() });
                     Some(Input::Request { from, correlation, request })
                 }
             },
@@ -60,7 +61,8 @@ impl Turns {
         }
     }
 
-    /// The next request whose turn has come, after the effects from `seen` on.
+    /// Scans the effects from index `seen` on for a completed request, and returns the next queued
+    /// request of its connection.
     pub fn next(&mut self, out: &Effects, seen: &mut usize) -> Option<Input> {
         while let Some(effect) = out.as_slice().get(*seen) {
             *seen += 1;
@@ -123,13 +125,13 @@ mod tests {
         Input::Request { from, correlation: CorrelationId(number), request }
     }
 
-    fn answer(conn: u64, number: u32) -> Effect {
+    fn respond(conn: u64, number: u32) -> Effect {
         let response = Arc::new(Response::Store(StoreResponse::Failed(ErrorCode::None)));
         let correlation = CorrelationId(number);
         Effect::Respond { to: ConnId::inbound(conn), correlation, response }
     }
 
-    /// The request that is taken after these effects.
+    /// Returns the queued requests that these effects release.
     fn after(turns: &mut Turns, effects: impl IntoIterator<Item = Effect>) -> Vec<Input> {
         let (mut out, mut seen) = (Effects::new(), 0);
         effects.into_iter().for_each(|effect| out.push(effect));
@@ -137,22 +139,26 @@ mod tests {
     }
 
     #[test]
-    fn a_request_waits_until_the_one_before_is_answered() {
+    fn a_request_waits_for_the_previous_response() {
         let mut turns = Turns::default();
         assert_eq!(turns.admit(request(1, 0)), Some(request(1, 0)));
         assert_eq!(turns.admit(request(1, 1)), None);
         assert_eq!(turns.admit(request(1, 2)), None);
-        assert_eq!(turns.admit(request(2, 0)), Some(request(2, 0)), "others do not wait for it");
-        assert_eq!(after(&mut turns, [answer(1, 2), answer(2, 0)]), []);
-        assert_eq!(after(&mut turns, [answer(1, 0)]), [request(1, 1)]);
+        assert_eq!(
+            turns.admit(request(2, 0)),
+            Some(request(2, 0)),
+            "other connections are not blocked"
+        );
+        assert_eq!(after(&mut turns, [respond(1, 2), respond(2, 0)]), []);
+        assert_eq!(after(&mut turns, [respond(1, 0)]), [request(1, 1)]);
         let served = Effect::Served { to: ConnId::inbound(1), correlation: CorrelationId(1) };
-        assert_eq!(after(&mut turns, [served]), [request(1, 2)], "without an answer, too");
-        assert_eq!(after(&mut turns, [answer(1, 2)]), []);
+        assert_eq!(after(&mut turns, [served]), [request(1, 2)], "`Served` also releases it");
+        assert_eq!(after(&mut turns, [respond(1, 2)]), []);
         assert!(turns.lines.is_empty());
     }
 
     #[test]
-    fn what_waits_goes_with_its_connection() {
+    fn closing_a_connection_drops_its_queued_requests() {
         for by_peer in [true, false] {
             let (mut turns, conn) = (Turns::default(), ConnId::inbound(1));
             turns.admit(request(1, 0));
@@ -162,7 +168,7 @@ mod tests {
             } else {
                 assert_eq!(after(&mut turns, [Effect::Close { conn }]), []);
             }
-            assert_eq!(after(&mut turns, [answer(1, 0)]), []);
+            assert_eq!(after(&mut turns, [respond(1, 0)]), []);
             assert!(turns.lines.is_empty());
         }
     }

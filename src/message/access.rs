@@ -1,4 +1,4 @@
-//! Who may do what: DescribeAcls (29), CreateAcls (30), DeleteAcls (31),
+//! ACL and credential APIs: DescribeAcls (29), CreateAcls (30), DeleteAcls (31),
 //! DescribeUserScramCredentials (50) and AlterUserScramCredentials (51).
 
 use alloc::string::String;
@@ -9,8 +9,8 @@ use crate::access::acl::AclFilter;
 use crate::access::{Acl, ScramCredential, ScramMechanism};
 use crate::error::ErrorCode;
 
-/// None, here and below, is what has a part that Kafka does not know, or that says any where one
-/// has to be named.
+/// In this module, a `None` filter, ACL or mechanism stands for an invalid one: it has a value that
+/// is unknown to Kafka, or `ANY` where a specific value is required.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeAclsRequest {
     pub filter: Option<AclFilter>,
@@ -30,7 +30,7 @@ pub struct CreateAclsRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CreateAclsResponse {
-    /// One for each that was asked for, in that order.
+    /// One result per requested ACL, in request order.
     pub results: Vec<(ErrorCode, Option<String>)>,
 }
 
@@ -41,13 +41,13 @@ pub struct DeleteAclsRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeleteAclsResponse {
-    /// One for each filter, in that order, with what it has found.
+    /// One result per filter, in request order, with the ACLs that it matched.
     pub filters: Vec<(ErrorCode, Option<String>, Vec<Acl>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeUserScramCredentialsRequest {
-    /// None, or an empty list: all users.
+    /// `None` or an empty list selects all users.
     pub users: Option<Vec<Arc<str>>>,
 }
 
@@ -63,7 +63,7 @@ pub struct DescribedUser {
     pub user: Arc<str>,
     pub error: ErrorCode,
     pub message: Option<String>,
-    /// With their iterations. The rest is nobody's business.
+    /// The mechanism and iteration count of each credential. Salts and keys are never returned.
     pub credentials: Vec<(Option<ScramMechanism>, i32)>,
 }
 
@@ -73,7 +73,7 @@ pub struct AlterUserScramCredentialsRequest {
     pub upsertions: Vec<ScramUpsertion>,
 }
 
-/// A new password, or the first one.
+/// Creates or replaces a user's credential.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ScramUpsertion {
     pub user: Arc<str>,
@@ -83,6 +83,6 @@ pub struct ScramUpsertion {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterUserScramCredentialsResponse {
-    /// Each user once.
+    /// One result per user.
     pub users: Vec<(Arc<str>, ErrorCode, Option<String>)>,
 }

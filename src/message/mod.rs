@@ -1,7 +1,7 @@
-//! What crosses a connection: the newest version of each API as plain domain structs.
+//! Requests and responses: the newest version of each API, as plain structs.
 //!
-//! Wire versions exist only in the runtime's codec. Requests and responses travel behind `Arc`, so
-//! that a duplicated or delayed message and a forked world share them.
+//! Only the runtime's codec handles wire versions. Messages are passed in an `Arc`, so that
+//! duplicated or delayed messages and forked simulations share them.
 
 pub mod access;
 pub mod admin;
@@ -36,13 +36,13 @@ macro_rules! apis {
             $($(#[$doc])* $api($request),)*
         }
 
-        /// The answer to the request of the same name.
+        /// The response to the [`Request`] variant of the same name.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub enum Response {
             $($(#[$doc])* $api($response),)*
         }
 
-        /// The APIs that seedlog speaks.
+        /// The APIs that seedlog supports.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Api {
             $($(#[$doc])* $api,)*
@@ -51,7 +51,7 @@ macro_rules! apis {
         impl Api {
             pub const ALL: &'static [Api] = &[$(Api::$api,)*];
 
-            /// Kafka's name of the API.
+            /// Returns Kafka's name for the API.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -159,15 +159,15 @@ apis! {
     UnregisterBroker(cluster::UnregisterBrokerRequest, cluster::UnregisterBrokerResponse),
     AllocateProducerIds(cluster::AllocateProducerIdsRequest, cluster::AllocateProducerIdsResponse),
     AlterPartition(partition::AlterPartitionRequest, partition::AlterPartitionResponse),
-    /// Raft (KIP-595): asks for a vote, or with `pre_vote` (KIP-996) whether one would be given.
+    /// Raft (KIP-595): requests a vote, or a non-binding pre-vote (KIP-996).
     Vote(raft::VoteRequest, raft::VoteResponse),
     BeginQuorumEpoch(raft::BeginQuorumEpochRequest, raft::BeginQuorumEpochResponse),
     EndQuorumEpoch(raft::EndQuorumEpochRequest, raft::EndQuorumEpochResponse),
-    /// Raft's replication: Kafka's Fetch on `__cluster_metadata`.
+    /// Raft replication: Kafka's Fetch on `__cluster_metadata`.
     QuorumFetch(raft::QuorumFetchRequest, raft::QuorumFetchResponse),
-    /// Raft's snapshots (KIP-630).
+    /// Raft snapshot transfer (KIP-630).
     FetchSnapshot(raft::FetchSnapshotRequest, raft::FetchSnapshotResponse),
-    /// An external store's, not Kafka's.
+    /// The API of the external store. Not part of Kafka.
     Store(store::StoreRequest, store::StoreResponse),
     DescribeAcls(access::DescribeAclsRequest, access::DescribeAclsResponse),
     CreateAcls(access::CreateAclsRequest, access::CreateAclsResponse),
@@ -182,7 +182,7 @@ apis! {
     ),
 }
 
-/// The pattern of what a group or transaction coordinator serves: of a `Request` or a `Response`.
+/// Expands to a `Request` or `Response` pattern for the group and transaction coordinator APIs.
 macro_rules! coordinated {
     ($kind:ident) => {
         $crate::message::$kind::FindCoordinator(_)
@@ -208,7 +208,7 @@ macro_rules! coordinated {
 }
 pub(crate) use coordinated;
 
-/// The pattern of what a broker tells operators' tools, of its own disk or of the metadata.
+/// Expands to a pattern for the admin queries that a broker serves from its own disk or metadata.
 macro_rules! operator_query {
     ($kind:ident) => {
         $crate::message::$kind::DescribeConfigs(_)
@@ -222,7 +222,7 @@ macro_rules! operator_query {
 }
 pub(crate) use operator_query;
 
-/// The pattern of what Raft serves.
+/// Expands to a pattern for the Raft APIs.
 macro_rules! quorum {
     ($kind:ident) => {
         $crate::message::$kind::Vote(_)
@@ -234,29 +234,29 @@ macro_rules! quorum {
 }
 pub(crate) use quorum;
 
-/// Record batches on their way: the bytes of the batches themselves, or the name of stored ones.
+/// The record batches in a message: either their bytes or a reference to a log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Records {
-    /// Whole batches in order, one or more to a chunk; a batch never spans chunks. Off the wire all
-    /// of it may be garbage.
+    /// Whole batches in order, one or more per chunk. A batch never spans chunks. Bytes received
+    /// from the network are not yet validated.
     Inline(Vec<Bytes>),
-    /// Batches of a log of the answering process. Only inside an `Effect::Respond`: the driver puts
-    /// the bytes in their place before anybody else sees the message.
+    /// Batches in a log of the responding process. Valid only inside an `Effect::Respond`: the
+    /// driver replaces it with the bytes before it sends the response.
     Stored(LogRange),
 }
 
 impl Records {
     pub const EMPTY: Records = Records::Inline(Vec::new());
 
-    /// The chunks of records that came over a connection.
+    /// Returns the chunks of a received message.
     ///
     /// # Panics
-    /// If the driver let a `Stored` range through: a bug of the driver.
+    /// If the records are `Stored`, which indicates a bug in the driver.
     #[must_use]
     pub fn chunks(&self) -> &[Bytes] {
         match self {
             Records::Inline(chunks) => chunks,
-            Records::Stored(_) => panic!("the driver resolves stored ranges before it sends"),
+            Records::Stored(_) => panic!("the driver must resolve stored ranges before sending"),
         }
     }
 }
