@@ -1,8 +1,8 @@
-//! The file with the high watermarks of all partitions: `replication-offset-checkpoint`.
+//! The `replication-offset-checkpoint` file, which stores the high watermark of each partition.
 //!
-//! It may be too low: a leader finds its high watermark again from its followers, and a follower
-//! truncates by leader epoch, never to the checkpoint (KIP-101). It must not be too high, for
-//! retention and compaction go by it.
+//! A stored value may be too low: a leader recomputes its high watermark from its followers, and a
+//! follower truncates by leader epoch, never to the checkpoint (KIP-101). It must not be too high,
+//! because retention and compaction rely on it.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,11 +12,11 @@ use bytes::Bytes;
 
 use crate::ids::{Offset, PartitionId, Uuid};
 
-/// Writes the file: a version, the number of lines, and a line per partition, as Kafka does, but
-/// with topic ids instead of names.
+/// Encodes the file: a version, the number of entries, and one line per partition. This is Kafka's
+/// format, with topic ids instead of names.
 pub(super) fn encode(marks: &BTreeMap<PartitionId, Offset>) -> Bytes {
     let mut text = String::new();
-    let print = "printing into a string does not fail";
+    let print = "writing to a string cannot fail";
     writeln!(text, "0\n{}", marks.len()).expect(print);
     for (PartitionId { topic, partition }, offset) in marks {
         writeln!(text, "{topic} {partition} {offset}").expect(print);
@@ -24,7 +24,7 @@ pub(super) fn encode(marks: &BTreeMap<PartitionId, Offset>) -> Bytes {
     text.into()
 }
 
-/// Reads the file. A damaged one counts as missing.
+/// Decodes the file. A corrupt file is treated as missing.
 pub(super) fn decode(file: &[u8]) -> BTreeMap<PartitionId, Offset> {
     let Ok(text) = core::str::from_utf8(file) else { return BTreeMap::new() };
     let mut lines = text.lines();
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_checkpoint_reads_back_and_a_damaged_one_is_empty() {
+    fn checkpoint_round_trips_and_corrupt_file_decodes_as_empty() {
         let id = |partition| PartitionId { topic: Uuid([1, 2, 3, u32::MAX]), partition };
         let marks = BTreeMap::from([(id(0), Offset(5)), (id(3), Offset(0))]);
         let file = encode(&marks);

@@ -1,4 +1,4 @@
-//! DescribeConfigs: the settings in force, and where each comes from.
+//! DescribeConfigs: returns the effective value and the source of each setting.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -69,7 +69,7 @@ fn answer(
     configs: Result<Vec<ConfigEntry>, Refusal>,
     names: Option<&[Arc<str>]>,
 ) -> DescribedConfigs {
-    // Some clients ask for all with an empty list, others with none.
+    // Some clients request all settings with an empty list, others with a null list.
     let names = names.filter(|names| !names.is_empty());
     let asked = |entry: &ConfigEntry| names.is_none_or(|names| names.contains(&entry.name));
     let (error, message, configs) = match configs {
@@ -90,7 +90,7 @@ fn topic(image: &Image, name: &TopicName) -> Result<Vec<ConfigEntry>, Refusal> {
     Ok(image.topic_entries(|name| own?.get(name).cloned()))
 }
 
-/// The settings for all brokers, from the metadata.
+/// Returns the cluster-wide default broker settings from the metadata.
 fn of_all_brokers(image: &Image) -> Vec<ConfigEntry> {
     let stored = image.configs.get(&ConfigResource::Broker(None)).into_iter().flatten();
     let names = stored.map(|(name, _)| Arc::clone(name));
@@ -103,8 +103,8 @@ fn of_all_brokers(image: &Image) -> Vec<ConfigEntry> {
     names.iter().map(entry).collect()
 }
 
-/// A broker setting from the metadata. One that Kafka does not know may be a plugin's secret, so
-/// its value stays hidden.
+/// Describes a broker setting that is stored in the metadata. If Kafka does not define the setting,
+/// its value is hidden, because it may be a plugin's secret.
 fn stored_entry(name: &Arc<str>, values: Vec<(Arc<str>, ConfigSource)>) -> ConfigEntry {
     let Some(known) = known::of_broker(name) else {
         let source = values.first().map_or(ConfigSource::Default, |(_, source)| *source);
@@ -129,7 +129,8 @@ fn described(known: &Known, values: Vec<(Arc<str>, ConfigSource)>) -> ConfigEntr
     config_entry(known, value.as_deref(), source, synonyms, is_applied)
 }
 
-/// The settings of this broker: from the metadata, from its start, and Kafka's defaults.
+/// Returns this broker's settings. In order of precedence, values come from the metadata, the
+/// static configuration and Kafka's defaults.
 fn broker(setup: &BrokerSetup, image: &Image) -> Vec<ConfigEntry> {
     let entry = |known: &Known| {
         let mut values = image.broker_values(known.name);
@@ -148,10 +149,10 @@ fn broker(setup: &BrokerSetup, image: &Image) -> Vec<ConfigEntry> {
             }
         }
     }
-    // Settings that only seedlog has.
+    // Settings that exist only in seedlog.
     let default = BrokerConfig::default();
     for name in BrokerConfig::NAMES.iter().filter(|name| known::of_broker(name).is_none()) {
-        let value = setup.broker.get(name).expect("a listed name has a value");
+        let value = setup.broker.get(name).expect("every listed setting has a value");
         let is_default = default.get(name).as_ref() == Some(&value);
         let source = if is_default { ConfigSource::Default } else { ConfigSource::Static };
         let detail = ConfigDetail { read_only: true, ..ConfigDetail::default() };
@@ -160,8 +161,9 @@ fn broker(setup: &BrokerSetup, image: &Image) -> Vec<ConfigEntry> {
     entries
 }
 
-/// Settings from the broker's start that have a field of their own, or follow from where it runs.
-/// The image has the others ([`Home`](crate::metadata::Home)).
+/// Returns the static value of a setting that has its own `BrokerConfig` field or is derived from
+/// the server configuration. The image provides the other static values
+/// ([`Home`](crate::metadata::Home)).
 fn started_with(setup: &BrokerSetup, known: &Known) -> Option<String> {
     let server = &setup.server;
     let listener = || format!("PLAINTEXT://{}:{}", server.endpoint.host, server.endpoint.port);
@@ -179,7 +181,8 @@ fn started_with(setup: &BrokerSetup, known: &Known) -> Option<String> {
     }
 }
 
-/// A group's settings; where it has none of its own, those of the brokers for all groups.
+/// Returns a group's settings. Those that the group does not override fall back to the broker
+/// settings.
 fn group(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> {
     let own = image.configs.get(resource);
     let entry = |known: &Known| {
@@ -198,7 +201,8 @@ fn group(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> {
     known::of_groups().map(entry).collect()
 }
 
-/// KIP-714. The broker only shows these settings: it asks no client for metrics.
+/// Returns the settings of a client metrics subscription (KIP-714). The broker only reports them.
+/// It does not collect metrics from clients.
 fn client_metrics(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> {
     let own = image.configs.get(resource);
     let names = [

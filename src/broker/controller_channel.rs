@@ -1,9 +1,9 @@
 //! The connections to the active controller, and the requests in flight on them.
 //!
-//! After Kafka's `NodeToControllerChannelManager`: the target is the leader of the metadata quorum.
-//! Registrations and heartbeats have their own connection, so that a slow request cannot make the
-//! broker look dead, and a late heartbeat fails nothing else. So have changes of the ISR, which
-//! must not wait for clients' requests.
+//! Modeled on Kafka's `NodeToControllerChannelManager`: the target is the leader of the metadata
+//! quorum. Registrations and heartbeats use a dedicated connection, so a slow request cannot expire
+//! the broker's session and a heartbeat timeout does not fail other requests. ISR changes also use
+//! a dedicated connection, because they must not queue behind forwarded client requests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,12 +16,13 @@ use crate::message::Request;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant};
 
-/// The connection space of these channels.
+/// The connection id space of the controller connections.
 pub(super) const SPACE: u8 = 3;
 
 const RECONNECT: Backoff = Backoff { base: Duration::from_millis(50), max: Duration::from_secs(1) };
 
-/// The three connections to a controller.
+/// The three connections to a controller: for the broker lifecycle, for ISR changes and for all
+/// other requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Connection {
     Life,
@@ -29,16 +30,16 @@ pub(super) enum Connection {
     Work,
 }
 
-/// What a request to the controller is for.
+/// The purpose of a request to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ControllerRequest {
     Registration,
     Heartbeat,
     AlterPartition,
     ProducerIds,
-    /// A client's request, by its number among the forwarded ones.
+    /// A forwarded client request, identified by its sequence number.
     Forward(u64),
-    /// CreateTopics for a topic that a client has asked about.
+    /// CreateTopics for automatic topic creation.
     AutoCreate(TopicName),
 }
 
@@ -46,7 +47,7 @@ pub(super) enum ControllerRequest {
 #[derive(Clone, Debug)]
 pub(super) struct ControllerChannel {
     channels: Channels<(NodeId, Connection), ControllerRequest>,
-    /// The active controller, as far as this broker knows.
+    /// The last known active controller.
     target: Option<NodeId>,
 }
 
@@ -55,14 +56,14 @@ impl ControllerChannel {
         ControllerChannel { channels: Channels::new(SPACE, RECONNECT), target: None }
     }
 
-    /// Follows the quorum's leader. If it has changed, gives the errands that the old one will not
-    /// answer.
+    /// Updates the target to the quorum leader. If the leader changed, closes the old connections
+    /// and returns the requests that were in flight on them.
     pub(super) fn follow(
         &mut self,
         leader: Option<NodeId>,
         out: &mut Effects,
     ) -> Vec<ControllerRequest> {
-        // No leader is known now, and the old one may still answer.
+        // Keep the connections while no leader is known: the old leader may still respond.
         if leader.is_none() || leader == self.target {
             return Vec::new();
         }
@@ -72,7 +73,8 @@ impl ControllerChannel {
         connections.flat_map(|connection| self.channels.close(&(old, connection), out)).collect()
     }
 
-    /// Whether an errand can be sent on that connection now. If not, opens it.
+    /// Returns whether a request can be sent on `connection` now. Otherwise starts connecting, if
+    /// possible.
     pub(super) fn ready(
         &mut self,
         now: Instant,
@@ -87,8 +89,10 @@ impl ControllerChannel {
         self.channels.ready(now, &(target, connection), &voter.endpoint, out)
     }
 
-    /// When an errand that is due at `due` can be sent. None if no timer is needed: without a
-    /// controller, or while the connection is being opened, another input comes first.
+    /// Returns the earliest time at which a request that is due at `due` can be sent.
+    ///
+    /// Returns `None` if no timer is needed: while there is no controller or the connection is
+    /// being opened, another input triggers the send.
     pub(super) fn when(&self, connection: Connection, due: Option<Instant>) -> Option<Instant> {
         let (due, peer) = (due?, (self.target?, connection));
         if self.channels.is_dialling(&peer) {
@@ -97,8 +101,10 @@ impl ControllerChannel {
         Some(self.channels.blocked_until(&peer).map_or(due, |until| due.max(until)))
     }
 
+    /// Sends a request on `connection`.
+    ///
     /// # Panics
-    /// If that connection is not ready.
+    /// Panics if the connection is not ready.
     pub(super) fn send(
         &mut self,
         connection: Connection,
@@ -107,7 +113,7 @@ impl ControllerChannel {
         errand: ControllerRequest,
         out: &mut Effects,
     ) {
-        let target = self.target.expect("a connection is ready only with a target");
+        let target = self.target.expect("a ready connection has a target");
         self.channels.send(&(target, connection), request, deadline, errand, out);
     }
 
@@ -115,7 +121,7 @@ impl ControllerChannel {
         self.channels.opened(conn);
     }
 
-    /// A connection broke. Gives the errands that were in flight on it.
+    /// Handles a closed connection. Returns the requests that were in flight on it.
     pub(super) fn closed(
         &mut self,
         now: Instant,
@@ -133,7 +139,7 @@ impl ControllerChannel {
         self.channels.answered(conn, correlation).map(|(_, errand)| errand)
     }
 
-    /// Gives the errands that have waited too long for an answer.
+    /// Returns the requests that failed because of a timeout.
     pub(super) fn expire(
         &mut self,
         now: Instant,

@@ -1,5 +1,5 @@
-//! Errands are this broker's requests to the active controller. This file sends each when it is
-//! due, and handles its answer.
+//! Sends this broker's requests to the active controller when they are due, and handles the
+//! responses.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -24,14 +24,14 @@ use crate::message::partition::AlterPartitionRequest;
 use crate::message::{Request, Response};
 use crate::time::{Instant, Now, earliest};
 
-/// All errands, waiting or in flight.
+/// All requests to the controller, pending or in flight.
 #[derive(Clone, Debug)]
 pub(super) struct Errands {
     channel: ControllerChannel,
     pub forwards: Forwards,
     pub isr_changes: IsrChanges,
     pub producer_ids: ProducerIds,
-    /// Topics that are being created because a client has asked about them.
+    /// Topics whose automatic creation is in progress.
     creating: BTreeSet<TopicName>,
 }
 
@@ -46,7 +46,7 @@ impl Errands {
         }
     }
 
-    /// When the next errand can be sent.
+    /// Returns the earliest time at which the next request can be sent.
     pub(super) fn next_due(&self, node: &Node) -> Option<Instant> {
         earliest([
             self.channel.when(Connection::Life, node.lifecycle.deadline()),
@@ -64,15 +64,15 @@ impl Errands {
         earliest([self.forwards.due(), own])
     }
 
-    /// InitProducerId without a transactional id. It always begins a new session, whatever id the
-    /// request names.
+    /// Handles InitProducerId without a transactional id. Always allocates a new producer id,
+    /// ignoring any id in the request.
     pub(super) fn init_producer_id(&mut self, now: Now, client: Requester, out: &mut Effects) {
         if let Some(id) = self.producer_ids.take(now.mono, client) {
             respond(client, id_answer(Ok(id)), out);
         }
     }
 
-    /// Sends the errands that are due.
+    /// Sends the requests that are due.
     pub(super) fn run(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
         let due = |at: Option<Instant>| at.is_some_and(|at| at <= now.mono);
         if due(node.lifecycle.deadline())
@@ -96,7 +96,7 @@ impl Errands {
     fn report(&mut self, now: Now, node: &mut Node, out: &mut Effects) {
         let caught_up = node.metadata.is_published();
         let applied = node.metadata.applied();
-        // An unanswered heartbeat is repeated early enough to keep the session.
+        // The timeout is short enough to retry a heartbeat before the session expires.
         let deadline = now.mono + node.setup.broker.broker_heartbeat_interval * 2;
         let (request, errand) =
             match node.lifecycle.report(now.mono, &node.setup, applied, caught_up) {
@@ -149,7 +149,8 @@ impl Errands {
         }
     }
 
-    /// Follows the quorum's leader. Errands that a former one has not answered are due again.
+    /// Switches to the current quorum leader. Requests in flight to the previous leader fail and
+    /// are retried.
     pub(super) fn follow(
         &mut self,
         now: Now,
@@ -180,7 +181,7 @@ impl Errands {
         }
     }
 
-    /// Fails errands that the controller has not answered in time.
+    /// Fails in-flight requests that have timed out.
     pub(super) fn expire_sent(
         &mut self,
         now: Now,
@@ -193,7 +194,7 @@ impl Errands {
         }
     }
 
-    /// An errand has no answer: makes it due again.
+    /// Handles a request that received no response, so that it can be retried.
     fn failed(
         &mut self,
         now: Now,
@@ -212,7 +213,7 @@ impl Errands {
             }
             ControllerRequest::ProducerIds => self.producer_ids.failed(now.mono),
             ControllerRequest::Forward(number) => self.forwards.failed(now.mono, *number),
-            // The next request for the topic creates it.
+            // The next client request for the topic retries the creation.
             ControllerRequest::AutoCreate(name) => {
                 self.creating.remove(name);
             }
@@ -253,7 +254,7 @@ impl Errands {
             (ControllerRequest::AutoCreate(name), _) => {
                 self.creating.remove(name);
             }
-            // The answer does not fit the request: it counts as none.
+            // A response of the wrong type is treated as no response.
             (
                 ControllerRequest::Registration
                 | ControllerRequest::Heartbeat
@@ -264,7 +265,7 @@ impl Errands {
         }
     }
 
-    /// Refuses clients' requests that have waited too long for the controller.
+    /// Sends error responses for client requests that timed out waiting for the controller.
     pub(super) fn expire(&mut self, now: Now, out: &mut Effects) {
         self.forwards.expire(now.mono, out);
         while let Some(client) = self.producer_ids.expire(now.mono) {
@@ -272,7 +273,7 @@ impl Errands {
         }
     }
 
-    /// Creates missing topics that a client has asked about (`auto.create.topics.enable`).
+    /// Creates missing topics that a client requested (`auto.create.topics.enable`).
     pub(super) fn auto_create(
         &mut self,
         now: Now,
@@ -292,7 +293,8 @@ impl Errands {
         }
     }
 
-    /// Creates a topic, unless that is under way. The client that needs it asks again.
+    /// Sends CreateTopics, unless one is in flight for the topic or the connection is not ready.
+    /// The request is not queued, because the client that needs the topic retries.
     pub(super) fn create_topic(
         &mut self,
         now: Now,

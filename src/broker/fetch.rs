@@ -1,4 +1,4 @@
-//! Fetch: answers at once if there are enough bytes; otherwise the request waits.
+//! Fetch: responds immediately if enough bytes are available, and delays the request otherwise.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use crate::message::fetch::{FetchPartition, FetchRequest, FetchResponse, Fetched
 use crate::message::{Records, Request, Response};
 use crate::replica::{Budget, Reader};
 
-/// How many bytes of records an answer carries.
+/// Returns the size of the records in bytes.
 fn bytes_of(records: &Records) -> u32 {
     match records {
         Records::Stored(range) => range.bytes,
@@ -26,14 +26,15 @@ fn bytes_of(records: &Records) -> u32 {
     }
 }
 
-/// What a fetch gets if it is answered now.
+/// The response that a fetch would receive now.
 struct Answer {
     partitions: Vec<FetchedPartition>,
     bytes: u32,
 }
 
 impl Answer {
-    /// `fill` answers each of `asked` within what the ones before it have left of the budget.
+    /// Builds the response by calling `fill` for each item of `asked`, with the byte budget that
+    /// the previous partitions left.
     fn of<A>(
         request: &FetchRequest,
         asked: impl Iterator<Item = A>,
@@ -50,9 +51,11 @@ impl Answer {
         Answer { partitions, bytes }
     }
 
-    /// Whether it has an error or news that must not wait.
+    /// Returns whether the response has an error or a diverging epoch that must be sent without
+    /// delay.
     fn is_urgent(&self) -> bool {
-        // The error for an unknown partition can wait: the others may still get records.
+        // An unknown partition does not end the wait, because the other partitions may still
+        // receive records.
         let goes_on =
             [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
         self.partitions.iter().any(|it| !goes_on.contains(&it.error) || it.diverging.is_some())
@@ -64,11 +67,13 @@ impl Answer {
     }
 }
 
-/// Fetches that found too few bytes, and wait for one of their partitions.
+/// Delayed fetches, which found too few bytes and wait for a change to one of their partitions.
 pub(super) type Fetches = Purgatory<PartitionId, Arc<Request>, ()>;
 
 fn asked(request: &Request) -> &FetchRequest {
-    let Request::Fetch(request) = request else { panic!("only fetches are parked so") };
+    let Request::Fetch(request) = request else {
+        panic!("the fetch purgatory holds only Fetch requests")
+    };
     request
 }
 
@@ -96,7 +101,7 @@ pub(super) fn fetch(
         arrivals.push(arrival);
     }
     let may_wait = !watched.is_empty() && request.min_bytes > 0 && !request.max_wait.is_zero();
-    // Most fetches find nothing, and wait: their answer is made only then.
+    // Most fetches find no records and are delayed. For those, building the response is deferred.
     if !(is_idle && may_wait) {
         let arrived = request.partitions.iter().zip(&arrivals);
         let answer = Answer::of(request, arrived, |(ask, arrival), budget, to| match *arrival {
@@ -111,8 +116,8 @@ pub(super) fn fetch(
     fetches.park(client, deadline, Arc::clone(shared), watched);
 }
 
-/// Answers the waiting fetches that this partition has enough for. If its leadership has changed
-/// (`role`), answers all that wait for it.
+/// Completes the delayed fetches on this partition that are now satisfied. If `role` is true, the
+/// leadership changed and all of them are completed.
 pub(super) fn moved(
     replicas: &Replicas<'_>,
     fetches: &mut Fetches,
@@ -132,21 +137,21 @@ pub(super) fn moved(
     }
 }
 
-/// Answers the fetches whose time is up, with the records that there are.
+/// Completes the fetches whose maximum wait has elapsed, with the records that are available.
 pub(super) fn expire(replicas: &Replicas<'_>, fetches: &mut Fetches, out: &mut Effects) {
     while let Some(late) = fetches.expire(replicas.now.mono) {
         answer(replicas, late.client, &late.request, out);
     }
 }
 
-/// Whether a waiting fetch has enough bytes, now that this partition has changed.
+/// Returns whether a delayed fetch can complete after a change to partition `id`.
 fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest) -> bool {
     let image = replicas.node.image();
     let own = request
         .partitions
         .iter()
         .find(|ask| ask.partition == id.partition && image.resolve(&ask.topic) == Some(id.topic));
-    // The topic is gone from the metadata: the fetch gets an error.
+    // The topic is no longer in the metadata, so the fetch completes with an error.
     let Some(ask) = own else { return true };
     let answer = read(replicas, id, request, ask);
     if !answer.error.is_ok() || answer.diverging.is_some() {
@@ -159,7 +164,7 @@ fn is_satisfied(replicas: &Replicas<'_>, id: PartitionId, request: &FetchRequest
     }
 }
 
-/// Answers a fetch that has waited.
+/// Sends the response to a delayed fetch.
 fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &mut Effects) {
     let request = asked(request);
     let reader = Reader::of(request.replica, request.isolation);
@@ -173,14 +178,14 @@ fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &m
                 Err(error) => *to = refused(replicas, ask, error),
             }
         });
-    // KAFKA-5376: a fetch that has waited needs the list of aborted transactions, too.
+    // KAFKA-5376: the response to a delayed fetch must also list the aborted transactions.
     if ctx.defects.has(Defect::AbortedListDropped) {
         answer.partitions.iter_mut().for_each(|partition| partition.aborted.clear());
     }
     answer.send(client, out);
 }
 
-/// What a waiting fetch would get from one partition.
+/// Returns what a delayed fetch would read from one partition.
 fn read(
     replicas: &Replicas<'_>,
     id: PartitionId,
@@ -195,7 +200,7 @@ fn read(
     replica.read(&replicas.ctx(), ask, reader, budget)
 }
 
-/// How many bytes a waiting fetch would get in all.
+/// Returns the total number of bytes available to a delayed fetch.
 fn available(replicas: &Replicas<'_>, request: &FetchRequest) -> u64 {
     let read = |ask: &FetchPartition| {
         let id = replicas.find(&ask.topic, ask.partition).ok()?;

@@ -1,9 +1,9 @@
-//! Fetches from other brokers for the partitions that this broker follows. There is one fetcher for
-//! each leader, with one request at a time.
+//! Replica fetchers for the partitions that this broker follows. There is one fetcher per leader,
+//! with at most one request in flight.
 //!
-//! The replica decides what to ask for its partition, and handles the answer
-//! ([`Replica::fetch_request`](crate::replica::Replica::fetch_request)); this is only the
-//! transport. A fetch that finds nothing waits at the leader, so an idle cluster is quiet.
+//! This module is only the transport. Each replica builds its part of the request and handles its
+//! part of the response ([`Replica::fetch_request`](crate::replica::Replica::fetch_request)). The
+//! leader delays a fetch that finds no records, so an idle cluster has little traffic.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -20,7 +20,7 @@ use crate::message::{Request, Response};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-/// The connection space of the fetchers.
+/// The connection id space of the fetchers.
 pub(super) const SPACE: u8 = 2;
 
 const RECONNECT: Backoff = Backoff { base: Duration::from_millis(50), max: Duration::from_secs(1) };
@@ -31,12 +31,12 @@ pub(super) struct Fetchers {
     channels: Channels<NodeId, Arc<Request>>,
     followed: BTreeMap<PartitionId, NodeId>,
     leaders: BTreeMap<NodeId, BTreeSet<PartitionId>>,
-    /// Leaders to which there may be something to send: after an answer, or a change of a
-    /// connection, a partition or a timer.
+    /// Leaders for which a fetch may be ready, because of a response, a timer, or a change to a
+    /// connection or partition.
     awake: BTreeSet<NodeId>,
-    /// When connections can be opened again, after their backoff.
+    /// The time at which the reconnect backoff for each leader ends.
     dial_at: BTreeMap<NodeId, Instant>,
-    /// Fetches that were lost with their connection. The replicas have yet to hear of that.
+    /// Fetches that failed with their connection and have not been reported to the replicas yet.
     failed: Vec<Arc<Request>>,
 }
 
@@ -52,7 +52,7 @@ impl Fetchers {
         }
     }
 
-    /// Fetches a partition from that leader from now on; with `None`, stops fetching it.
+    /// Sets the leader to fetch a partition from. `None` stops fetching the partition.
     pub(super) fn follow(&mut self, id: PartitionId, leader: Option<NodeId>, out: &mut Effects) {
         let old = self.followed.get(&id).copied();
         if let Some(leader) = leader {
@@ -69,7 +69,7 @@ impl Fetchers {
                 self.leaders.remove(&old);
                 self.awake.remove(&old);
                 self.dial_at.remove(&old);
-                // The replica will ignore an answer that is still to come.
+                // An in-flight fetch can be dropped, because the replica would ignore its response.
                 self.channels.close(&old, out);
             }
         }
@@ -78,11 +78,14 @@ impl Fetchers {
             self.leaders.entry(leader).or_default().insert(id);
         }
         let partitions: usize = self.leaders.values().map(BTreeSet::len).sum();
-        assert_eq!(partitions, self.followed.len(), "each partition is fetched once");
-        assert!(self.leaders.values().all(|each| !each.is_empty()), "no idle fetchers");
+        assert_eq!(partitions, self.followed.len(), "each partition has exactly one fetcher");
+        assert!(
+            self.leaders.values().all(|each| !each.is_empty()),
+            "every fetcher has a partition"
+        );
     }
 
-    /// A replica that follows this leader has something to fetch.
+    /// Marks the fetcher for `leader` as having a partition that is ready to fetch.
     pub(super) fn wake(&mut self, leader: NodeId) {
         self.awake.insert(leader);
     }
@@ -98,7 +101,7 @@ impl Fetchers {
         }
     }
 
-    /// Fails fetches that have waited too long, and opens connections whose backoff is over.
+    /// Fails fetches that have timed out, and wakes the fetchers whose reconnect backoff has ended.
     pub(super) fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) {
         for (leader, lost) in self.channels.expire(now, rng, out) {
             self.awake.insert(leader);
@@ -113,7 +116,7 @@ impl Fetchers {
         });
     }
 
-    /// Closes all connections for good.
+    /// Closes all connections and stops fetching.
     pub(super) fn stop(&mut self, out: &mut Effects) {
         self.channels.close_all(out);
         self.followed.clear();
@@ -130,15 +133,22 @@ impl Room for Fetchers {
     }
 
     fn check(&self) {
-        assert!(self.awake.is_empty() && self.failed.is_empty(), "a step leaves nothing to do");
+        assert!(
+            self.awake.is_empty() && self.failed.is_empty(),
+            "no fetcher work remains after a step"
+        );
         let is_followed = |leader| self.leaders.contains_key(leader);
-        assert!(self.dial_at.keys().all(is_followed), "only a followed leader is dialled again");
-        assert_eq!(self.followed.is_empty(), self.leaders.is_empty(), "fetchers end together");
+        assert!(self.dial_at.keys().all(is_followed), "only followed leaders are reconnected");
+        assert_eq!(
+            self.followed.is_empty(),
+            self.leaders.is_empty(),
+            "fetchers exist exactly when partitions are followed"
+        );
     }
 }
 
 impl Fetchers {
-    /// Tells the replicas which fetches were lost.
+    /// Reports failed fetches to the replicas.
     pub(super) fn report_lost(&mut self, replicas: &mut Replicas<'_>) {
         for lost in &self.failed {
             failed(replicas, lost);
@@ -168,7 +178,7 @@ impl Fetchers {
             return;
         }
         let Some(endpoint) = ctx.image.brokers.get(&leader).map(|broker| &broker.endpoint) else {
-            // The leader is not in the metadata, which will soon name another.
+            // The leader is not in the metadata. A later metadata update will assign a new leader.
             return;
         };
         if !channels.ready(now.mono, &leader, endpoint, out) {
@@ -201,8 +211,8 @@ impl Fetchers {
         let Response::Fetch(answer) = response else { return failed(replicas, &sent) };
         let asked = fetch_of(&sent);
         let ctx = replicas.ctx();
-        // KIP-903: an answer to another incarnation of this broker cannot come, but one to another
-        // epoch of it in the same process could.
+        // KIP-903: a response cannot belong to another incarnation of this broker, but it could
+        // belong to another broker epoch of the same process.
         let own = asked.replica.is_some_and(|(_, epoch)| epoch == ctx.broker_epoch);
         if !answer.error.is_ok() || answer.partitions.len() != asked.partitions.len() || !own {
             return failed(replicas, &sent);
@@ -216,7 +226,7 @@ impl Fetchers {
     }
 }
 
-/// Tells replicas that their fetch was lost, so that they back off.
+/// Reports a failed fetch to its replicas, so that they back off.
 #[cold]
 fn failed(replicas: &mut Replicas<'_>, sent: &Request) {
     let ctx = replicas.ctx();
@@ -228,7 +238,7 @@ fn failed(replicas: &mut Replicas<'_>, sent: &Request) {
 }
 
 fn fetch_of(request: &Request) -> &FetchRequest {
-    let Request::Fetch(fetch) = request else { panic!("fetchers only fetch") };
+    let Request::Fetch(fetch) = request else { panic!("fetchers send only Fetch requests") };
     fetch
 }
 

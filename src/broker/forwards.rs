@@ -1,5 +1,5 @@
-//! Clients' requests that only the active controller can decide. The broker forwards each, and
-//! passes the answer back (KIP-590).
+//! Client requests that only the active controller can handle. The broker forwards each request and
+//! relays the response (KIP-590).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,8 +15,8 @@ use crate::machine::{Effect, Effects};
 use crate::message::{Request, Response, refusal};
 use crate::time::{Duration, Instant, Now};
 
-/// How long to wait before a request is forwarded again.
-const REST: Duration = Duration::from_millis(50);
+/// The delay before a forwarded request is retried.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug)]
 struct Forwarded {
@@ -24,16 +24,17 @@ struct Forwarded {
     request: Arc<Request>,
 }
 
-/// The forwarded requests, by number.
+/// The forwarded requests, by sequence number.
 #[derive(Clone, Debug)]
 pub(super) struct Forwards(Retries<Forwarded>);
 
 impl Forwards {
     pub(super) fn new() -> Self {
-        Forwards(Retries::new(REST))
+        Forwards(Retries::new(RETRY_BACKOFF))
     }
 
-    /// Forwards a request, and waits no longer than the client does.
+    /// Queues a request for forwarding. It expires after its own timeout or the broker's request
+    /// timeout, whichever is shorter.
     pub(super) fn add(&mut self, now: Now, node: &Node, client: Requester, request: &Arc<Request>) {
         let longest = node.setup.broker.request_timeout;
         let timeout = timeout_of(request).filter(|own| !own.is_zero());
@@ -42,12 +43,12 @@ impl Forwards {
         self.0.add(now.mono, Some(now.mono + timeout), forwarded);
     }
 
-    /// When the next request is to be sent.
+    /// Returns when the next request is due.
     pub(super) fn due(&self) -> Option<Instant> {
         self.0.due()
     }
 
-    /// The requests to send now, each with the time until which its client waits.
+    /// Takes the requests that are due, each with its sequence number and deadline.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<(u64, Arc<Request>, Instant)> {
         let due = self.0.take_due(now).into_iter();
         let due = due.filter_map(|number| {
@@ -57,7 +58,7 @@ impl Forwards {
         due.collect()
     }
 
-    /// The request has no answer: repeats it after a while.
+    /// Schedules a retry of a request that received no response.
     pub(super) fn failed(&mut self, now: Instant, number: u64) {
         self.0.again(now, number);
     }
@@ -77,11 +78,15 @@ impl Forwards {
         }
     }
 
-    /// Refuses the requests that have waited too long for the controller.
+    /// Responds with REQUEST_TIMED_OUT to requests that are past their deadline.
     pub(super) fn expire(&mut self, now: Instant, out: &mut Effects) {
         for late in self.0.expire(now) {
             let answer = refusal::controlled(&late.request, ErrorCode::RequestTimedOut);
-            respond(late.client, answer.expect("what is forwarded can be refused"), out);
+            respond(
+                late.client,
+                answer.expect("every forwarded request type has an error response"),
+                out,
+            );
         }
     }
 }
@@ -96,7 +101,7 @@ impl Room for Forwards {
     }
 }
 
-/// How long a client lets the controller take for its request, if the request says so.
+/// Returns the timeout field of the request, if it has one.
 fn timeout_of(request: &Request) -> Option<Duration> {
     if let Request::CreateTopics(ask) = request {
         Some(ask.timeout)

@@ -1,5 +1,5 @@
-//! Follows new metadata: which partitions this broker hosts, with what settings, and which leaders
-//! they follow.
+//! Applies metadata changes to the replicas: which partitions this broker hosts, their settings and
+//! the leaders that they follow.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -18,12 +18,13 @@ use crate::replica::Replica;
 use crate::time::{Duration, Now};
 
 impl Partitions {
-    /// All partitions of the metadata image, and the hosted ones that it may no longer have.
+    /// Returns all partitions in the metadata image, plus hosted partitions that are no longer in
+    /// it.
     pub(super) fn with_all_of(&self, image: &Image) -> BTreeSet<PartitionId> {
         image.partitions().map(|(id, _)| id).chain(self.ids()).collect()
     }
 
-    /// Gives the replicas the settings in force.
+    /// Applies changed settings to the replicas.
     pub(super) fn update_configs(&mut self, node: &Node, changes: &Changes) {
         if changes.topic_configs.is_empty() && !changes.configs && !changes.all {
             return;
@@ -39,7 +40,7 @@ impl Partitions {
         }
     }
 
-    /// Creates the replica of a partition, over its old log if that has survived.
+    /// Creates the replica of a partition, and recovers its log if one was found on disk.
     fn host(&mut self, now: Now, node: &Node, id: PartitionId, out: &mut Effects) {
         let topic = &node.image().topics[&id.topic];
         let defects = node.setup.server.defects;
@@ -71,7 +72,8 @@ impl Partitions {
 }
 
 impl Replicas<'_> {
-    /// Brings one partition in line with the image. Gives the leader that it follows.
+    /// Applies a partition's metadata to its replica, creating the replica if needed. Returns the
+    /// leader to fetch from if the replica is a follower.
     pub(super) fn place(
         &mut self,
         id: PartitionId,
@@ -88,7 +90,8 @@ impl Replicas<'_> {
     }
 }
 
-/// The settings for all logs of this broker, which can change while it runs.
+/// Returns the effective `producer.id.expiration.ms`. It applies to all logs of this broker and can
+/// change at run time.
 fn producer_id_expiration(node: &Node) -> Duration {
     let set = node.image().broker_values(known::PRODUCER_ID_EXPIRATION);
     let set = set.first().and_then(|(value, _)| Setting::parse(value).ok());

@@ -1,6 +1,6 @@
-//! AlterPartition: sends the ISR proposals of all partitions in one request, one request at a time.
+//! AlterPartition: batches the ISR proposals of all partitions, with at most one request in flight.
 //!
-//! After Kafka's `AlterPartitionManager` (KIP-497).
+//! Modeled on Kafka's `AlterPartitionManager` (KIP-497).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,17 +12,17 @@ use crate::machine::Effects;
 use crate::message::partition::{AlterPartition, AlterPartitionResponse};
 use crate::time::Instant;
 
-/// The ISR proposals, waiting or in flight.
+/// The ISR proposals, pending or in flight.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IsrChanges {
     waiting: BTreeMap<PartitionId, AlterPartition>,
     in_flight: Vec<AlterPartition>,
-    /// When the first waiting proposal came.
+    /// When the oldest pending proposal was added.
     since: Instant,
 }
 
 impl IsrChanges {
-    /// Adds a partition's newest proposal. It replaces an older one that still waits.
+    /// Queues a proposal. It replaces any pending proposal for the same partition.
     pub(super) fn propose(&mut self, now: Instant, proposal: AlterPartition) {
         if self.waiting.is_empty() {
             self.since = now;
@@ -30,19 +30,20 @@ impl IsrChanges {
         self.waiting.insert(proposal.partition, proposal);
     }
 
-    /// When the next request is due; none while one is in flight.
+    /// Returns when the next request is due, or `None` if nothing is pending or a request is in
+    /// flight.
     pub(super) fn due(&self) -> Option<Instant> {
         (!self.waiting.is_empty() && self.in_flight.is_empty()).then_some(self.since)
     }
 
-    /// Takes all waiting proposals, to be sent.
+    /// Marks all pending proposals as in flight and returns them.
     pub(super) fn send(&mut self) -> Vec<AlterPartition> {
-        assert!(self.in_flight.is_empty(), "one request at a time");
+        assert!(self.in_flight.is_empty(), "at most one request is in flight");
         self.in_flight = core::mem::take(&mut self.waiting).into_values().collect();
         self.in_flight.clone()
     }
 
-    /// Gives each leading replica the answer to its proposal.
+    /// Passes the result of each proposal to its replica.
     pub(super) fn answered(
         &mut self,
         replicas: &mut Replicas<'_>,
@@ -61,7 +62,7 @@ impl IsrChanges {
         }
     }
 
-    /// The whole request has failed: each leading replica decides what to do about its proposal.
+    /// Handles a failure of the whole request. Each replica decides whether to retry its proposal.
     pub(super) fn refused(
         &mut self,
         replicas: &mut Replicas<'_>,
@@ -102,9 +103,13 @@ mod tests {
         changes.propose(now, proposal(1, 0));
         changes.propose(now, proposal(1, 1));
         assert_eq!(changes.due(), Some(now));
-        assert_eq!(changes.send(), [proposal(0, 1), proposal(1, 1)], "the newer wish counts");
+        assert_eq!(
+            changes.send(),
+            [proposal(0, 1), proposal(1, 1)],
+            "the newer proposal replaces the older one"
+        );
         changes.propose(now, proposal(1, 2));
-        assert_eq!(changes.due(), None, "one is under way");
+        assert_eq!(changes.due(), None, "a request is in flight");
         assert_eq!(core::mem::take(&mut changes.in_flight).len(), 2);
         assert_eq!(changes.send(), [proposal(1, 2)]);
     }

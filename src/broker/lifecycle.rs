@@ -1,4 +1,4 @@
-//! A broker's registration, heartbeats and controlled shutdown at the controller (KIP-631).
+//! Broker registration, heartbeats and controlled shutdown (KIP-631).
 
 use alloc::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::message::cluster::{
 use crate::rng::Rng;
 use crate::time::{Duration, Instant};
 
-/// The first backoff after a failure. It doubles up to two seconds.
+/// The retry backoff. It doubles after each failure, up to two seconds.
 const RETRY: crate::channel::Backoff =
     crate::channel::Backoff { base: Duration::from_millis(50), max: Duration::from_secs(2) };
 
@@ -23,16 +23,17 @@ pub(super) enum Report {
     Heartbeat(BrokerHeartbeatRequest),
 }
 
-/// The state of this incarnation at the controller.
+/// The registration state of this broker incarnation.
 #[derive(Clone, Debug)]
 pub(super) struct Lifecycle {
     incarnation: Uuid,
     directory: Uuid,
     previous_epoch: BrokerEpoch,
     epoch: BrokerEpoch,
-    /// The controller has unfenced this incarnation once. It may be fenced again by now.
+    /// Whether the controller has ever unfenced this incarnation. It may have been fenced again
+    /// since.
     was_unfenced: bool,
-    /// A registration or a heartbeat is in flight.
+    /// Whether a registration or a heartbeat is in flight.
     in_flight: bool,
     next_at: Instant,
     failures: u32,
@@ -41,7 +42,8 @@ pub(super) struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// `previous_epoch` is that of the last incarnation if it was shut down cleanly (KIP-966).
+    /// Creates the state of an unregistered broker. `previous_epoch` is the broker epoch of the
+    /// previous incarnation, if that shut down cleanly (KIP-966).
     pub(super) fn new(
         incarnation: Uuid,
         directory: Uuid,
@@ -70,34 +72,35 @@ impl Lifecycle {
         self.epoch != BrokerEpoch::NONE
     }
 
-    /// Whether the controller has ever unfenced this incarnation.
+    /// Returns whether the controller has ever unfenced this incarnation.
     pub(super) fn was_unfenced(&self) -> bool {
         self.was_unfenced
     }
 
-    /// Asks for a controlled shutdown with the next heartbeat, which is due at once.
+    /// Requests a controlled shutdown in the next heartbeat, which becomes due immediately.
     pub(super) fn shut_down(&mut self, now: Instant) {
         self.want_shutdown = true;
         self.heartbeat_now(now);
     }
 
-    /// Whether the controller has allowed this broker to shut down.
+    /// Returns whether the controller has allowed this broker to shut down.
     pub(super) fn may_shut_down(&self) -> bool {
         self.may_shut_down
     }
 
-    /// Makes the next heartbeat due at once.
+    /// Makes the next heartbeat due immediately.
     pub(super) fn heartbeat_now(&mut self, now: Instant) {
         self.next_at = self.next_at.min(now);
     }
 
-    /// When the next request is due; none while one is in flight.
+    /// Returns when the next request is due, or `None` while one is in flight.
     pub(super) fn deadline(&self) -> Option<Instant> {
         (!self.in_flight).then_some(self.next_at)
     }
 
-    /// The request to send now, if one is due. `caught_up`: the broker has applied its own
-    /// registration from the metadata log, and can serve.
+    /// Builds the registration or heartbeat that is due, and marks it as in flight. `caught_up` is
+    /// true if the broker has applied its own registration from the metadata log and can serve
+    /// clients.
     pub(super) fn report(
         &mut self,
         now: Instant,
@@ -105,7 +108,10 @@ impl Lifecycle {
         applied: Offset,
         caught_up: bool,
     ) -> Report {
-        assert!(!self.in_flight && self.next_at <= now, "a report is sent when it is due");
+        assert!(
+            !self.in_flight && self.next_at <= now,
+            "a registration or heartbeat is sent only when due"
+        );
         self.in_flight = true;
         let server = &setup.server;
         if self.is_registered() {
@@ -129,7 +135,7 @@ impl Lifecycle {
         })
     }
 
-    /// The controller has answered the registration; true if this incarnation has got its epoch.
+    /// Handles the registration response. Returns `true` if a broker epoch was assigned.
     pub(super) fn registered(
         &mut self,
         now: Instant,
@@ -147,7 +153,7 @@ impl Lifecycle {
         true
     }
 
-    /// Takes the controller's answer to a heartbeat.
+    /// Handles a heartbeat response.
     pub(super) fn heartbeat_answered(
         &mut self,
         now: Instant,
@@ -168,7 +174,7 @@ impl Lifecycle {
         }
     }
 
-    /// The request was refused or has no answer: repeats it after a backoff.
+    /// Schedules a retry with backoff after an error response or a missing response.
     pub(super) fn failed(&mut self, now: Instant, rng: &mut Rng) {
         self.in_flight = false;
         self.next_at = now + RETRY.after(self.failures, rng);
@@ -176,8 +182,11 @@ impl Lifecycle {
     }
 
     pub(super) fn check(&self) {
-        assert!(!self.was_unfenced || self.is_registered(), "only who is registered may serve");
-        assert!(!self.may_shut_down || self.want_shutdown, "only who asks is let go");
+        assert!(!self.was_unfenced || self.is_registered(), "only a registered broker is unfenced");
+        assert!(
+            !self.may_shut_down || self.want_shutdown,
+            "shutdown is allowed only after it was requested"
+        );
     }
 }
 
@@ -201,18 +210,18 @@ mod tests {
         let report = life.report(now, &setup(1), Offset(3), false);
         let Report::Register(request) = report else { panic!("registration comes first") };
         assert_eq!(request.previous_epoch, BrokerEpoch(5));
-        assert_eq!(life.deadline(), None, "one report at a time");
+        assert_eq!(life.deadline(), None, "at most one request is in flight");
         let answer = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };
         assert!(life.registered(now, &answer, &mut rng));
         let Report::Heartbeat(request) = life.report(now, &setup(1), Offset(3), false) else {
-            panic!("then heartbeats")
+            panic!("heartbeats follow the registration")
         };
         assert_eq!(request.epoch, BrokerEpoch(9));
-        assert!(request.want_fence, "not before the broker has caught up");
+        assert!(request.want_fence, "the broker stays fenced until it has caught up");
     }
 
     #[test]
-    fn a_refused_registration_is_repeated_after_a_backoff() {
+    fn rejected_registration_is_retried_after_a_backoff() {
         let (mut life, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
         let _ = life.report(now, &setup(1), Offset(3), false);
         let answer = BrokerRegistrationResponse {
@@ -220,12 +229,12 @@ mod tests {
             epoch: BrokerEpoch::NONE,
         };
         assert!(!life.registered(now, &answer, &mut rng));
-        assert!(life.deadline().expect("due again") >= now + Duration::from_millis(40));
+        assert!(life.deadline().expect("a retry is scheduled") >= now + Duration::from_millis(40));
         assert!(!life.is_registered());
     }
 
     #[test]
-    fn a_broker_has_been_let_serve_once_a_heartbeat_says_so_whatever_comes_later() {
+    fn was_unfenced_stays_true_after_the_broker_is_fenced_again() {
         let (mut life, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
         let _ = life.report(now, &setup(1), Offset(3), false);
         let answer = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };
@@ -247,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_broker_that_asked_is_let_go() {
+    fn shutdown_is_allowed_only_after_it_was_requested() {
         let (mut life, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
         let _ = life.report(now, &setup(1), Offset(3), false);
         let answer = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };

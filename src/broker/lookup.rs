@@ -1,7 +1,8 @@
-//! ListOffsets by time: the index finds the batch, and the batch is searched for the record.
+//! ListOffsets. A lookup by timestamp finds the batch in the index and then searches the batch for
+//! the record.
 //!
-//! A batch with several records has to be read from the disk for that, and opened if it is
-//! compressed.
+//! Searching a batch with several records requires reading it from disk, and decompressing it if it
+//! is compressed.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -23,13 +24,13 @@ use crate::message::{LogRange, Response};
 use crate::record::{BatchError, BatchHeader, Codecs, Records, batches, open};
 use crate::time::{Instant, Timestamp};
 
-/// Requests that wait for batches to be read.
+/// ListOffsets requests that wait for batches to be read from disk.
 pub(super) type Lookups = Purgatory<(LogId, Offset), Lookup, Wanted>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Lookup {
     isolation: Isolation,
-    /// The answers in the order of the request, first by the index alone.
+    /// The results in request order. Initially they are based on the index alone.
     partitions: Vec<ListedOffset>,
 }
 
@@ -41,7 +42,7 @@ pub(super) struct Wanted {
     batch: LogRange,
 }
 
-/// ListOffsets.
+/// Handles ListOffsets.
 pub(super) fn list(
     replicas: &Replicas<'_>,
     lookups: &mut Lookups,
@@ -72,14 +73,15 @@ pub(super) fn list(
     lookups.park(client, deadline, lookup, waits);
 }
 
-/// The partitions that the request names more than once. As in Kafka, each gets INVALID_REQUEST.
+/// Returns the partitions that occur more than once in the request. As in Kafka, each fails with
+/// INVALID_REQUEST.
 fn named_twice(request: &ListOffsetsRequest) -> BTreeSet<(&TopicRef, i32)> {
     let mut seen = BTreeSet::new();
     let named = request.partitions.iter().map(|ask| (&ask.topic, ask.partition));
     named.filter(|partition| !seen.insert(*partition)).collect()
 }
 
-/// A batch was read: searches it for the requests that wait for it.
+/// Searches a batch that was read from disk for each request that waits for it.
 pub(super) fn loaded(
     replicas: &Replicas<'_>,
     lookups: &mut Lookups,
@@ -122,7 +124,8 @@ fn answer(client: Requester, lookup: Lookup, out: &mut Effects) {
 }
 
 impl Lookup {
-    /// Searches a batch. If the record is not there, gives the next batch to search.
+    /// Searches a batch and updates the result. Returns the next batch to search if the record is
+    /// not in this one.
     fn look_into(
         &mut self,
         replicas: &Replicas<'_>,
@@ -141,23 +144,25 @@ impl Lookup {
         };
         match first_at(batch, replicas.node.codecs, time, listed.offset) {
             Ok(Some(found)) => (listed.timestamp, listed.offset) = found,
-            // The record with the batch's greatest timestamp lies before the start of the log.
+            // The record with the batch's maximum timestamp is before the log start offset.
             Ok(None) if matches!(ask.spec, OffsetSpec::At(_)) => {
                 let (next, batch) = list_offset(replicas, ask, self.isolation, range.to);
                 *listed = next;
                 return batch;
             }
-            // The broker cannot open the batch, so the answer is the batch's own timestamp and
-            // offset.
+            // The broker cannot decode the batch, so the result keeps the timestamp and offset of
+            // the batch.
             Ok(None) | Err(BatchError::Compressed | BatchError::Invalid) => {}
-            // The log was truncated meanwhile, or the disk is damaged: another leader may know.
+            // The log was truncated during the read, or the disk is corrupt. The client should
+            // retry, possibly with another leader.
             Err(_) => *listed = ListedOffset::refused(ask, ErrorCode::NotLeaderOrFollower),
         }
         None
     }
 }
 
-/// The answer by the index alone, from an offset on; and the batch to search for the exact record.
+/// Looks up an offset at or after `from` using only the index. Also returns the batch to search for
+/// the exact record, if a search is needed.
 fn list_offset(
     replicas: &Replicas<'_>,
     ask: &ListOffsetsPartition,
@@ -183,7 +188,8 @@ fn load(batch: LogRange) -> Effect {
     Effect::Load { log: batch.log, from: batch.from, max_bytes: batch.bytes }
 }
 
-/// The first record of a batch, from an offset on, with a timestamp of `time` or later.
+/// Returns the first record in a batch with an offset of at least `from` and a timestamp of at
+/// least `time`.
 fn first_at(
     batch: &[u8],
     codecs: Option<Codecs>,

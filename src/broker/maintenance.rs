@@ -1,4 +1,4 @@
-//! What a broker does for its logs in the background: checkpoints, retention and compaction.
+//! Background log maintenance: checkpoints, retention and compaction.
 
 use alloc::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::machine::{Effect, Effects, FileKey};
 use crate::time::Now;
 
 impl Partitions {
-    /// Writes the checkpoint of high watermarks, if one has moved.
+    /// Writes the high watermark checkpoint if its content has changed.
     pub(super) fn checkpoint(&mut self, out: &mut Effects) {
         let marks: BTreeMap<PartitionId, Offset> =
             self.iter().map(|(id, replica)| (id, replica.high_watermark())).collect();
@@ -20,7 +20,8 @@ impl Partitions {
         }
     }
 
-    /// Removes or compacts old records below the high watermark. Each replica does so by itself.
+    /// Deletes or compacts old records below the high watermark. Leaders and followers do this
+    /// independently.
     pub(super) fn retain(&mut self, now: Now, out: &mut Effects) {
         for replica in self.iter_mut() {
             let high_watermark = replica.high_watermark();

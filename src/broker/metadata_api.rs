@@ -1,4 +1,4 @@
-//! Metadata and DescribeCluster: the metadata image, as clients see it.
+//! Metadata and DescribeCluster: the client's view of the metadata image.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,8 +12,8 @@ use crate::message::metadata::{
 };
 use crate::metadata::{Image, PartitionImage, TopicImage};
 
-/// Answers a metadata request of somebody who has come by that listener. Also gives the names of
-/// unknown topics, which may be created now.
+/// Builds the response to a Metadata request received on `listener`. Also returns the names of
+/// unknown topics, which are candidates for automatic creation.
 pub(super) fn metadata(
     server: &ServerConfig,
     image: &Image,
@@ -66,8 +66,8 @@ pub(super) fn describe_cluster(
     }
 }
 
-/// The broker that clients take for the controller. Any live broker forwards their requests, so it
-/// is this one, if it is alive.
+/// Returns the broker to report to clients as the controller. Every live broker forwards admin
+/// requests, so this is the local broker unless it is fenced.
 fn any_broker(own: NodeId, image: &Image) -> NodeId {
     let alive = |node: &NodeId| image.brokers.get(node).is_some_and(|broker| !broker.fenced);
     if alive(&own) {
@@ -103,7 +103,7 @@ fn describe(image: &Image, id: TopicId, topic: &TopicImage) -> TopicInfo {
 
 pub(super) fn info(image: &Image, index: i32, partition: &PartitionImage) -> PartitionInfo {
     let alive = |node: &NodeId| image.brokers.get(node).is_some_and(|broker| !broker.fenced);
-    // If the leader's address is unknown, clients learn that there is no leader.
+    // A fenced or unregistered leader is reported as no leader.
     let reachable = alive(&partition.leader);
     PartitionInfo {
         error: if reachable { ErrorCode::None } else { ErrorCode::LeaderNotAvailable },

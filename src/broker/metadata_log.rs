@@ -1,9 +1,9 @@
-//! Follows the metadata log: committed batches are applied to the image, and the image decides what
+//! Applies committed batches of the metadata log to the image, which determines the partitions that
 //! the broker hosts and leads.
 //!
-//! The broker does not act on the image until that has the registration of this incarnation.
-//! Before, the image may be older than the logs on the disk, and its leaderships were decided for
-//! the last incarnation.
+//! The broker does not act on the image until it contains the registration of this incarnation. An
+//! earlier image may be older than the logs on disk, and its leader assignments were made for the
+//! previous incarnation.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -14,18 +14,18 @@ use crate::machine::Effects;
 use crate::message::admin::ConfigResource;
 use crate::metadata::{Changed, Home, Image, MetadataRecord};
 
-/// The image, and the changes on which the broker has yet to act.
+/// The metadata image, and the changes that the broker has not acted on yet.
 #[derive(Clone, Debug)]
 pub(super) struct Metadata {
     image: Arc<Image>,
-    /// Of the image, for checkers.
+    /// The digest of the image, for checkers.
     digest: u64,
-    /// The offset of the last record in the image; -1 before any.
+    /// The offset of the last record applied to the image, or -1 if there is none.
     applied: Offset,
     changes: Changes,
-    /// Whether this broker has acted on an image with its registration.
+    /// Whether this broker has acted on an image that contains its registration.
     published: bool,
-    /// Whether this broker is fenced, as last noted for checkers.
+    /// Whether this broker is fenced, as last reported to checkers.
     fenced: bool,
 }
 
@@ -33,9 +33,9 @@ pub(super) struct Metadata {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Changes {
     any: bool,
-    /// A whole new image.
+    /// Whether the whole image was replaced.
     pub all: bool,
-    /// The settings of all topics have changed.
+    /// Whether broker settings changed, which may affect every topic.
     pub configs: bool,
     pub topics_removed: bool,
     pub topic_configs: BTreeSet<crate::ids::TopicName>,
@@ -71,7 +71,7 @@ impl Metadata {
         self.changes.any
     }
 
-    /// Whether the image has the registration of this incarnation.
+    /// Returns whether the image contains the broker's registration with this epoch.
     pub(super) fn knows(&self, node: NodeId, epoch: BrokerEpoch) -> bool {
         self.image.brokers.get(&node).is_some_and(|broker| broker.epoch == epoch)
     }
@@ -89,10 +89,10 @@ impl Metadata {
     #[inline(never)]
     pub(super) fn commit(&mut self, batch: &bytes::Bytes, last: Offset, out: &mut Effects) {
         let records = MetadataRecord::read_batch(batch)
-            .expect("a committed batch passed its checksum and holds what a controller wrote");
+            .expect("a committed batch has a valid checksum and contains controller records");
         let is_new = records.iter().all(|(offset, _)| *offset > self.applied);
         assert!(is_new, "the metadata log is applied once and in order");
-        // Most batches only show that the controller lives.
+        // Most batches contain only the no-op records that the controller writes periodically.
         if records.iter().any(|(_, record)| *record != MetadataRecord::NoOp) {
             let image = Arc::make_mut(&mut self.image);
             for (offset, record) in &records {
@@ -114,7 +114,7 @@ impl Metadata {
         self.changes.all = true;
     }
 
-    /// Notes for checkers whether this broker was fenced or unfenced.
+    /// Emits an event for checkers if this broker was fenced or unfenced.
     pub(super) fn note_fenced(&mut self, node: NodeId, epoch: BrokerEpoch, out: &mut Effects) {
         let own = self.image.brokers.get(&node).filter(|broker| broker.epoch == epoch);
         let fenced = own.is_none_or(|broker| broker.fenced);

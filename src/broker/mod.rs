@@ -1,24 +1,25 @@
-//! The process that serves clients: it follows the metadata quorum, hosts replicas of partitions
-//! and answers for those it leads.
+//! The process that serves clients. It follows the metadata quorum, hosts partition replicas and
+//! handles requests for the partitions that it leads.
 //!
-//! The broker is made of rooms. Each has its own state, and its functions borrow what else they
-//! use:
+//! The broker consists of components. Each component owns its state, and its functions borrow any
+//! other state that they use:
 //!
-//! - `node`: who this broker is, its registration, and the metadata that it has applied. Every room
-//!   may read it, and `errands` keeps it registered.
-//! - `partitions`, with `hosting`, `maintenance` and `checkpoint`: the replicas here.
-//! - `produce`, `fetch`, `lookup` and `offsets` serve requests about them; a request that must wait
-//!   does so in `purgatory`.
-//! - `fetcher`: fetches from the leaders that this broker follows. `errands`: requests to the
-//!   controller; `forwards`, `isr_changes` and `producer_ids` say which.
-//! - `access`: who is at the other end of the clients' connections, and what they may do.
-//! - `coordination`: the coordinators on this broker. `transaction`: markers, and partitions that a
-//!   transaction has yet to add.
+//! - `node`: the broker's identity, its registration and the metadata that it has applied. Every
+//!   component may read it. `controller_requests` keeps the registration alive.
+//! - `partitions`, with `hosting`, `maintenance` and `checkpoint`: the local replicas.
+//! - `produce`, `fetch`, `lookup` and `offsets`: request handlers for those replicas. Delayed
+//!   requests wait in `purgatory`.
+//! - `fetcher`: replica fetchers, one for each leader that this broker follows.
+//! - `controller_requests`: requests to the active controller. `forwards`, `isr_changes` and
+//!   `producer_ids` hold the pending ones.
+//! - `access`: authentication and authorization of client connections.
+//! - `coordination`: the coordinators hosted on this broker.
+//! - `transaction`: transaction markers, and adding partitions to transactions (KIP-890).
 //!
-//! `room` has the functions that all rooms share. Only `process` sees them all: it passes each
-//! input to the room that it is for, and then *settles*: it acts on newly committed metadata,
-//! completes the requests that waited for a partition, and sends fetches and requests to the
-//! controller. So all consequences of a step leave with that step, in a fixed order.
+//! `component` defines the trait that the components share. Only `process` has access to all of
+//! them. It dispatches each input to one component and then *settles*: it acts on newly committed
+//! metadata, completes delayed requests, and sends replica fetches and controller requests. As a
+//! result, all effects of a step are emitted in that step, in a fixed order.
 
 mod access;
 mod checkpoint;
@@ -57,7 +58,7 @@ use crate::config::{BrokerConfig, ServerConfig};
 
 pub use process::Broker;
 
-/// What a broker is started with.
+/// The configuration that a broker starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerSetup {
     pub server: Arc<ServerConfig>,

@@ -1,5 +1,5 @@
-//! What this broker knows of itself and the cluster: its setup, its state at the controller, and
-//! the metadata that it has applied.
+//! The broker's view of itself and the cluster: its configuration, its registration state and the
+//! metadata that it has applied.
 
 use alloc::sync::Arc;
 
@@ -13,11 +13,11 @@ use crate::rng::Rng;
 use crate::time::Now;
 use crate::{coordinator, replica};
 
-/// What all parts of a broker may read.
+/// The state that all components of a broker may read.
 #[derive(Clone, Debug)]
 pub(super) struct Node {
     pub setup: Arc<BrokerSetup>,
-    /// The codecs that open compressed batches. Without them such batches are refused.
+    /// The codecs that decompress batches. If `None`, compressed batches are rejected.
     pub codecs: Option<Codecs>,
     pub rng: Rng,
     pub lifecycle: Lifecycle,
@@ -33,7 +33,7 @@ impl Node {
         self.metadata.image()
     }
 
-    /// The context for calls to a replica.
+    /// Returns the context for calls to a replica.
     pub(super) fn for_replicas(&self, now: Now) -> replica::Context<'_> {
         replica::Context {
             now,
@@ -45,7 +45,7 @@ impl Node {
         }
     }
 
-    /// The context for calls to a coordinator.
+    /// Returns the context for calls to a coordinator.
     pub(super) fn for_coordinators(&self, now: Now) -> coordinator::Context<'_> {
         coordinator::Context {
             now,
@@ -56,7 +56,8 @@ impl Node {
         }
     }
 
-    /// The leader of a partition, for clients that have asked the wrong broker (KIP-951).
+    /// Returns the leader and leader epoch of a partition, to redirect clients that sent a request
+    /// to the wrong broker (KIP-951).
     pub(super) fn leader_of(
         &self,
         topic: &TopicRef,

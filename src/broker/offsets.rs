@@ -16,7 +16,7 @@ use crate::message::offsets::{
 };
 use crate::time::Instant;
 
-/// OffsetForLeaderEpoch.
+/// Handles OffsetForLeaderEpoch.
 pub(super) fn epoch_ends(
     replicas: &Replicas<'_>,
     client: Requester,
@@ -33,13 +33,13 @@ pub(super) fn epoch_ends(
     respond(client, Response::OffsetForLeaderEpoch(response), out);
 }
 
-/// DeleteRecords requests that wait until every live replica has deleted the records, too. The
-/// answers are in the order of the request. Until a partition is done, its answer is
-/// REQUEST_TIMED_OUT, and the request waits with the answer's index and the low watermark that it
-/// needs.
+/// DeleteRecords requests that wait until every live replica has deleted the records.
+///
+/// The results are in request order. A partition's result is REQUEST_TIMED_OUT until the partition
+/// is done. Each wait holds the index of the result and the required low watermark.
 pub(super) type Deletions = Purgatory<PartitionId, Vec<DeletedRecords>, (usize, Offset)>;
 
-/// DeleteRecords.
+/// Handles DeleteRecords.
 pub(super) fn delete(
     replicas: &mut Replicas<'_>,
     deletions: &mut Deletions,
@@ -51,7 +51,7 @@ pub(super) fn delete(
     let mut waits = Vec::new();
     for (index, ask) in request.partitions.iter().enumerate() {
         let deleted = replicas.find(&ask.topic, ask.partition).and_then(|id| {
-            // Only the coordinators delete from the internal topics.
+            // Only the coordinators may delete records from internal topics.
             if kind_of(replicas.node.image(), id).is_some() {
                 return Err(ErrorCode::InvalidTopicException);
             }
@@ -73,8 +73,8 @@ pub(super) fn delete(
     deletions.park(client, replicas.now.mono + request.timeout, answers, waits);
 }
 
-/// Fills in the answer for one partition. False while a live replica has not deleted its records
-/// yet.
+/// Fills in the result for one partition. Returns `false` if a live replica has not deleted the
+/// records yet.
 fn follows(
     replicas: &Replicas<'_>,
     id: PartitionId,
@@ -91,7 +91,7 @@ fn follows(
     true
 }
 
-/// A partition's low watermark or leadership has changed: answers the requests that waited for it.
+/// Tries to complete the delayed requests of a partition whose low watermark or leadership changed.
 pub(super) fn moved(
     replicas: &Replicas<'_>,
     deletions: &mut Deletions,

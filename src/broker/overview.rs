@@ -1,4 +1,4 @@
-//! Answers operators' tools about the cluster and this broker's disk.
+//! Read-only admin requests that describe the cluster and this broker's logs.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -21,7 +21,7 @@ use crate::message::overview::{
 use crate::message::{Request, Response};
 use crate::metadata::{Image, TopicImage};
 
-/// The answer to a request of an operator's tool; none for other requests.
+/// Returns the response to a read-only admin request, or `None` for any other request.
 pub(super) fn tell(node: &Node, partitions: &Partitions, request: &Request) -> Option<Response> {
     let image = node.image();
     if let Request::DescribeConfigs(ask) = request {
@@ -62,7 +62,7 @@ fn log_dirs(partitions: &Partitions, request: &DescribeLogDirsRequest) -> Descri
     DescribeLogDirsResponse { error: ErrorCode::None, logs: logs.collect() }
 }
 
-/// One page of topics with their partitions, of at most `most` partitions.
+/// Returns one page of topics and their partitions, with at most `most` partitions.
 fn topic_partitions(
     image: &Image,
     most: usize,
@@ -102,7 +102,7 @@ fn topic_partitions(
         left -= partitions.len();
         topics.push(PagedTopic { error: ErrorCode::None, name: name.clone(), id, partitions });
         if end < topic.partitions.len() {
-            let next = Some((name, i32::try_from(end).expect("partitions are i32")));
+            let next = Some((name, i32::try_from(end).expect("partition indexes fit in i32")));
             return DescribeTopicPartitionsResponse { topics, next };
         }
     }
@@ -112,7 +112,7 @@ fn topic_partitions(
 fn page(image: &Image, topic: &TopicImage, first: usize, most: usize) -> Vec<PagedPartition> {
     let partitions = (0..).zip(&topic.partitions).skip(first).take(most);
     let described = partitions.map(|(index, partition)| PagedPartition {
-        // A partition without a leader has no error of its own here.
+        // This API does not report an error for a partition without a leader.
         info: PartitionInfo { error: ErrorCode::None, ..info(image, index, partition) },
         eligible_leaders: partition.elr.clone(),
         last_known_leaders: partition.last_known_elr.clone(),
@@ -120,8 +120,8 @@ fn page(image: &Image, topic: &TopicImage, first: usize, most: usize) -> Vec<Pag
     described.collect()
 }
 
-/// All resources of these kinds. Topics, live brokers and their loggers are always listed, others
-/// only if they have settings.
+/// Lists the resources of the requested types. Topics, live brokers and their loggers are always
+/// listed. Other resources are listed only if they have settings.
 fn config_resources(
     image: &Image,
     request: &ListConfigResourcesRequest,

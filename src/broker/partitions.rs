@@ -1,4 +1,4 @@
-//! The replicas that a broker hosts, by partition and by log.
+//! The replicas that a broker hosts, indexed by partition and by log.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -17,7 +17,7 @@ use crate::log::Log;
 use crate::replica::{Changes, Context, Replica};
 use crate::time::{Instant, Now, earliest};
 
-/// The hosted partitions with the context for their replicas, for the length of one step.
+/// The hosted partitions and the context for their replicas, borrowed for one step.
 #[derive(Debug)]
 pub(super) struct Replicas<'a> {
     pub now: Now,
@@ -34,21 +34,21 @@ impl<'a> Replicas<'a> {
         self.node.for_replicas(self.now)
     }
 
-    /// The partition that a request means, if this broker hosts it.
+    /// Resolves a partition named in a request, if this broker hosts it.
     ///
     /// # Errors
-    /// The error for the client: the partition is unknown, or led by another broker.
+    /// Returns the error code for the client if the partition is unknown or not hosted here.
     pub(super) fn find(&self, topic: &TopicRef, partition: i32) -> Result<PartitionId, ErrorCode> {
         self.named(topic, partition).map(Replica::id)
     }
 
-    /// The same, as its replica.
+    /// Like [`Self::find`], but returns the replica.
     #[inline(always)]
     pub(super) fn named(&self, topic: &TopicRef, partition: i32) -> Result<&Replica, ErrorCode> {
         Ok(&self.partitions.hosted[self.place_of(topic, partition)?].replica)
     }
 
-    /// The same, for a call that may change something that requests wait for.
+    /// Returns the replica for a call that may affect delayed requests, and marks it as touched.
     #[inline(always)]
     pub(super) fn touch_named(
         &mut self,
@@ -81,47 +81,47 @@ impl<'a> Replicas<'a> {
         })
     }
 
-    /// The replica of a partition that was just found.
+    /// Returns the replica of a partition that [`Self::find`] has resolved.
     pub(super) fn get(&self, id: PartitionId) -> &Replica {
-        self.partitions.get(id).expect("only what is hosted is found")
+        self.partitions.get(id).expect("a resolved partition is hosted")
     }
 
-    /// The same, for a call that may change something that requests wait for.
+    /// Returns the replica for a call that may affect delayed requests, and marks it as touched.
     pub(super) fn touch(&mut self, id: PartitionId) -> &mut Replica {
-        self.partitions.touch(id).expect("only what is hosted is found")
+        self.partitions.touch(id).expect("a resolved partition is hosted")
     }
 }
 
 #[derive(Clone, Debug)]
 struct Hosted {
     replica: Box<Replica>,
-    /// Whether it is in [`Partitions::touched`].
+    /// Whether the replica is in [`Partitions::touched`].
     is_touched: bool,
 }
 
-/// All replicas, and which of them the present step has touched.
+/// All replicas, and the ones that the current step has touched.
 #[derive(Clone, Debug)]
 pub(super) struct Partitions {
-    /// In the order of their ids.
+    /// Sorted by partition id.
     hosted: IndexMap<PartitionId, Hosted, FxBuildHasher>,
     by_log: BTreeMap<LogId, PartitionId>,
     next_log: LogId,
-    /// The replicas that the step has touched and not yet settled, by their places in `hosted`: an
-    /// idle fetch touches many, and changes none.
+    /// Indexes into `hosted` of the replicas that this step has touched and not yet settled.
+    /// Touched does not imply changed: an idle fetch touches many replicas and changes none.
     touched: VecDeque<usize>,
-    /// Those that the step has changed. They are checked after it.
+    /// The replicas that this step has changed. Their invariants are checked after the step.
     changed: Vec<PartitionId>,
     /// The earliest deadline of all replicas.
     due: Option<Instant>,
-    /// The logs that were on the disk at the start. They wait here until the metadata says which
-    /// are still needed.
+    /// The logs found on disk at startup. They are kept here until the metadata shows which are
+    /// still needed.
     pub found: Found,
-    /// The last checkpoint of high watermarks, so that the same one is not written twice.
+    /// The last high watermark checkpoint written, to skip writing an identical one.
     pub written_high_watermarks: Bytes,
 }
 
 impl Partitions {
-    /// `next_log` is above every log that the disk holds.
+    /// Creates an empty set of replicas. `next_log` must be greater than every log id on disk.
     pub(super) fn new(next_log: LogId, found: Found) -> Self {
         Partitions {
             hosted: IndexMap::default(),
@@ -135,7 +135,7 @@ impl Partitions {
         }
     }
 
-    /// A new log id, which no log of this broker has had.
+    /// Allocates an unused log id.
     pub(super) fn new_log(&mut self) -> LogId {
         let log = self.next_log;
         self.next_log = LogId(log.0 + 1);
@@ -153,7 +153,7 @@ impl Partitions {
     }
 
     pub(super) fn remove(&mut self, id: PartitionId) -> Option<Replica> {
-        assert!(self.touched.is_empty(), "places change only when all replicas are settled");
+        assert!(self.touched.is_empty(), "replicas are removed only when all are settled");
         let replica = *self.hosted.shift_remove(&id)?.replica;
         self.by_log.remove(&replica.log().id());
         Some(replica)
@@ -163,8 +163,8 @@ impl Partitions {
         self.hosted.get(&id).map(|hosted| &*hosted.replica)
     }
 
-    /// A replica, for a call that may change something that requests wait for: it is settled at the
-    /// end of the step.
+    /// Returns the replica for a call that may affect delayed requests. The replica is marked as
+    /// touched and is settled at the end of the step.
     pub(super) fn touch(&mut self, id: PartitionId) -> Option<&mut Replica> {
         let place = self.hosted.get_index_of(&id)?;
         Some(self.touch_at(place))
@@ -179,7 +179,7 @@ impl Partitions {
         replica
     }
 
-    /// A new step begins: forgets which replicas the last one has changed.
+    /// Starts a step by clearing the list of changed replicas.
     pub(super) fn begin(&mut self) {
         self.changed.clear();
     }
@@ -188,7 +188,7 @@ impl Partitions {
         self.get(*self.by_log.get(&log)?).map(Replica::log)
     }
 
-    /// The replica of a log; it counts as touched and as changed.
+    /// Returns the replica that owns a log, and marks it as touched and changed.
     pub(super) fn by_log(&mut self, log: LogId) -> Option<&mut Replica> {
         let id = *self.by_log.get(&log)?;
         self.changed.push(id);
@@ -199,7 +199,8 @@ impl Partitions {
         self.hosted.iter().map(|(id, hosted)| (*id, &*hosted.replica))
     }
 
-    /// All replicas, for calls that change nothing that requests wait for.
+    /// Returns all replicas without marking them as touched. The caller must not change anything
+    /// that delayed requests wait for.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Replica> {
         self.hosted.values_mut().map(|hosted| &mut *hosted.replica)
     }
@@ -208,7 +209,8 @@ impl Partitions {
         self.hosted.keys().copied().collect()
     }
 
-    /// The next touched replica that has changed. Notes the new deadlines of all on the way.
+    /// Returns the next touched replica that has changed. Also records the deadline of each replica
+    /// that it visits.
     pub(super) fn next_changed(&mut self) -> Option<(&mut Replica, Changes)> {
         loop {
             let place = self.touched.pop_front()?;
@@ -223,7 +225,7 @@ impl Partitions {
         }
     }
 
-    /// The replicas that have something due. The caller touches them.
+    /// Returns the partitions whose deadline has passed. The caller must touch them.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<PartitionId> {
         if self.due.is_none_or(|due| due > now) {
             return Vec::new();
@@ -246,14 +248,14 @@ impl Room for Partitions {
         self.due
     }
 
-    /// Looks at the replicas that the last step has changed.
+    /// Checks the replicas that the last step changed.
     fn check(&self) {
-        assert!(self.touched.is_empty(), "a step settles what it touched");
-        assert_eq!(self.by_log.len(), self.hosted.len(), "each replica has a log of its own");
+        assert!(self.touched.is_empty(), "every touched replica is settled in the same step");
+        assert_eq!(self.by_log.len(), self.hosted.len(), "each replica has its own log");
         for id in &self.changed {
             let Some(replica) = self.get(*id) else { continue };
             replica.check();
-            assert!(replica.log().id() < self.next_log, "log ids are used once");
+            assert!(replica.log().id() < self.next_log, "log ids are not reused");
         }
     }
 }

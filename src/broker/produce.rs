@@ -1,4 +1,4 @@
-//! Produce: appends the batches, and answers as soon as `acks` allows.
+//! Produce: appends the batches and responds as soon as `acks` allows.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -24,22 +24,24 @@ use crate::message::{Records, Response};
 use crate::record::BatchHeader;
 use crate::time::{Instant, Now, Timestamp};
 
-/// Produce requests with acks=all that wait for high watermarks. The answers are in the order of
-/// the request. Until a partition is done, its answer is REQUEST_TIMED_OUT, and the request waits
-/// with the answer's index and the high watermark that it needs.
+/// Produce requests with acks=all that wait for high watermarks.
+///
+/// The results are in request order. A partition's result is REQUEST_TIMED_OUT until the partition
+/// is done. Each wait holds the index of the result and the required high watermark.
 pub(super) type Produces = Purgatory<PartitionId, Vec<ProducedPartition>, (usize, Offset)>;
 
-/// The missing answers, by partition: the index of each, and the high watermark that it needs.
+/// The partitions that are not done yet, each with the index of its result and the required high
+/// watermark.
 type Missing = Vec<(PartitionId, (usize, Offset))>;
 
-/// What a produce request still needs after its first pass.
+/// What remains to be done for a produce request after the first pass.
 #[must_use]
 #[derive(Debug)]
 pub(super) enum NextStep {
     Nothing,
-    /// The broker has closed the connection, so there is no answer to send.
+    /// The broker closed the connection and sends no response.
     HangUp,
-    /// The transaction's coordinator must learn of these partitions first.
+    /// These partitions must first be added to the transaction, or verified, at its coordinator.
     Enrol(Claim),
 }
 
@@ -61,8 +63,9 @@ pub(super) fn produce(
     }
 }
 
-/// A request writes for one transaction, and names it. No coordinator would ever end another, and
-/// its readers would wait for ever (Kafka's `ReplicaManager.handleProduceAppend`).
+/// Checks that a transactional request has a transactional id and a single producer id and epoch
+/// (Kafka's `ReplicaManager.handleProduceAppend`). Otherwise it could open a transaction that no
+/// coordinator would end, which would block `read_committed` consumers forever.
 fn check_transaction(request: &ProduceRequest) -> Result<(), ErrorCode> {
     let firsts = request.partitions.iter().filter_map(|it| it.records.chunks().first());
     let headers = firsts.filter_map(|batch| BatchHeader::parse(batch).ok());
@@ -80,8 +83,8 @@ fn check_transaction(request: &ProduceRequest) -> Result<(), ErrorCode> {
     }
 }
 
-/// The partitions to which the transaction writes for the first time, as far as this broker knows.
-/// Its coordinator must learn of them first.
+/// Returns the partitions in which this broker has no open transaction for the producer. They must
+/// be added or verified at the transaction coordinator before the append.
 fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
     let transactional_id = request.transactional_id.as_ref()?;
     let mut claim = None;
@@ -105,7 +108,7 @@ fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
     claim
 }
 
-/// Appends the batches that the transaction's coordinator has not refused, and answers when `acks`
+/// Appends the batches that the transaction coordinator has not rejected, and responds when `acks`
 /// allows.
 pub(super) fn append_all(
     replicas: &mut Replicas<'_>,
@@ -127,7 +130,8 @@ pub(super) fn append_all(
     finish(replicas.now, produces, client, request, (answers, waits), out)
 }
 
-/// Answers when `acks` allows. With acks=all some partitions may still wait for a high watermark.
+/// Completes the request according to `acks`, or delays it while partitions wait for a high
+/// watermark.
 fn finish(
     now: Now,
     produces: &mut Produces,
@@ -138,8 +142,8 @@ fn finish(
 ) -> NextStep {
     match request.acks {
         Acks::None => {
-            // The producer expects no answer, so the broker can only show an error by closing the
-            // connection.
+            // With acks=0 there is no response, so the broker can report an error only by closing
+            // the connection.
             if answers.iter().any(|answer| !answer.error.is_ok()) {
                 out.push(Effect::Close { conn: client.0 });
                 return NextStep::HangUp;
@@ -157,8 +161,8 @@ fn finish(
     NextStep::Nothing
 }
 
-/// Appends one partition's batch. With acks=all, also gives the high watermark that the answer
-/// waits for.
+/// Appends one partition's batch. With acks=all, also returns the high watermark to wait for, if it
+/// is not reached yet.
 fn append(
     replicas: &mut Replicas<'_>,
     acks: Acks,
@@ -200,7 +204,7 @@ fn append(
                 (answer, None)
             }
             None => {
-                // The answer if the high watermark does not get there in time.
+                // This error remains if the high watermark does not advance in time.
                 answer.error = ErrorCode::RequestTimedOut;
                 (answer, Some((id, required)))
             }
@@ -226,8 +230,9 @@ fn append_batch(
     if let Some(error) = verdicts.get(&id).filter(|error| !error.is_ok()) {
         return Err(*error);
     }
-    // While the request waited for other partitions, a marker may have ended the transaction in
-    // this one, or this one may have come here. The producer's next try makes the broker ask.
+    // While the request waited for other partitions to be verified, a marker may have ended the
+    // transaction in this partition, or this broker may have become its leader. Return a retriable
+    // error, so that the producer's retry triggers verification.
     let was_left_out = !verdicts.is_empty() && !verdicts.contains_key(&id);
     if was_left_out && replicas.get(id).leads() && begins_transaction(replicas, id, batch) {
         return Err(ErrorCode::NotEnoughReplicas);
@@ -237,7 +242,7 @@ fn append_batch(
     Ok((id, appended))
 }
 
-/// Whether the batch would be the first of its transaction in the partition.
+/// Returns whether the batch would be the first of its transaction in the partition.
 fn begins_transaction(replicas: &Replicas<'_>, id: PartitionId, batch: &Bytes) -> bool {
     BatchHeader::parse(batch).is_ok_and(|header| {
         let session = (header.producer_id, header.producer_epoch);
@@ -245,8 +250,8 @@ fn begins_transaction(replicas: &Replicas<'_>, id: PartitionId, batch: &Bytes) -
     })
 }
 
-/// The partition's high watermark or leadership has changed: answers the requests that waited for
-/// it.
+/// Tries to complete the delayed requests of a partition whose high watermark or leadership
+/// changed.
 pub(super) fn moved(
     replicas: &Replicas<'_>,
     produces: &mut Produces,
@@ -271,7 +276,8 @@ pub(super) fn moved(
     }
 }
 
-/// Answers the requests whose time is up. Partitions that still wait have timed out.
+/// Completes the requests that are past their deadline. Partitions that are not done fail with
+/// REQUEST_TIMED_OUT.
 pub(super) fn expire(produces: &mut Produces, now: Instant, out: &mut Effects) {
     while let Some(late) = produces.expire(now) {
         out.note(Event::Sometimes(Mark::ProduceTimedOut));
@@ -283,7 +289,7 @@ fn answer(client: Requester, partitions: Vec<ProducedPartition>, out: &mut Effec
     respond(client, Response::Produce(ProduceResponse { partitions }), out);
 }
 
-/// The batch for a partition; a request may have only one.
+/// Returns a partition's batch. A request must contain exactly one batch per partition.
 fn single(records: &Records) -> Result<&Bytes, ErrorCode> {
     match records.chunks() {
         [batch] => Ok(batch),

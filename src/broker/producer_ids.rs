@@ -1,4 +1,4 @@
-//! Producer ids for InitProducerId, from blocks that the controller gives out (KIP-730).
+//! Producer ids for InitProducerId, taken from blocks that the controller allocates (KIP-730).
 
 use alloc::vec::Vec;
 
@@ -12,12 +12,12 @@ use crate::message::cluster::AllocateProducerIdsResponse;
 use crate::message::produce::InitProducerIdResponse;
 use crate::time::{Duration, Instant};
 
-/// How long a producer waits for a block before it is told to try again.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// How long to wait after the controller has refused a block.
-const RETRY: Duration = Duration::from_millis(50);
+/// How long a producer waits for a new block before it receives a retriable error.
+const BLOCK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay before a failed AllocateProducerIds request is retried.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The rest of the current block.
+/// The unused ids of the current block.
 #[derive(Clone, Debug, Default)]
 struct Block {
     next: i64,
@@ -38,44 +38,44 @@ impl Block {
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProducerIds {
     block: Block,
-    /// All wait for the same thing, a block, and each is given one id.
+    /// All requests wait on the same key, the next block. Each receives one id from it.
     waiting: Purgatory<(), Option<ProducerId>, ()>,
-    /// A coordinator has found the block used up. Its client will try again.
+    /// Whether a coordinator found the block exhausted. Its client retries later.
     wanted: bool,
     in_flight: bool,
     retry_at: Instant,
 }
 
 impl ProducerIds {
-    /// A new producer id. None if the block is used up: then the producer waits.
+    /// Returns a new producer id. If the block is exhausted, delays the request and returns `None`.
     pub(super) fn take(&mut self, now: Instant, client: Requester) -> Option<ProducerId> {
         let id = self.block.draw();
         if id.is_none() {
-            self.waiting.park(client, now + PATIENCE, None, [((), ())].into());
+            self.waiting.park(client, now + BLOCK_WAIT_TIMEOUT, None, [((), ())].into());
         }
         id
     }
 
-    /// A new producer id for a coordinator, which does not wait for one.
+    /// Returns a new producer id for a coordinator. If the block is exhausted, schedules a request
+    /// for a new block and returns `None`.
     pub(super) fn take_now(&mut self) -> Option<ProducerId> {
         let id = self.block.draw();
         self.wanted |= id.is_none();
         id
     }
 
-    /// When to ask the controller for a block; none if no block is needed, or one is asked for
-    /// already.
+    /// Returns when to request a block, or `None` if no block is needed or a request is in flight.
     pub(super) fn due(&self) -> Option<Instant> {
         let wanted = self.wanted || self.deadline().is_some();
         (wanted && !self.in_flight).then_some(self.retry_at)
     }
 
     pub(super) fn asked(&mut self) {
-        assert!(!self.in_flight, "one block at a time");
+        assert!(!self.in_flight, "at most one block request is in flight");
         self.in_flight = true;
     }
 
-    /// Takes the controller's answer. Gives the waiting producers with their ids.
+    /// Handles the controller's response. Returns the waiting producers that received an id.
     pub(super) fn answered(
         &mut self,
         now: Instant,
@@ -98,10 +98,10 @@ impl ProducerIds {
 
     pub(super) fn failed(&mut self, now: Instant) {
         self.in_flight = false;
-        self.retry_at = now + RETRY;
+        self.retry_at = now + RETRY_BACKOFF;
     }
 
-    /// The next producer that has waited too long.
+    /// Removes and returns the next waiting producer that has timed out.
     pub(super) fn expire(&mut self, now: Instant) -> Option<Requester> {
         self.waiting.expire(now).map(|late| late.client)
     }
@@ -110,18 +110,18 @@ impl ProducerIds {
         self.waiting.hang_up(conn);
     }
 
-    /// When the first waiting producer times out.
+    /// Returns when the first waiting producer times out.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.waiting.deadline()
     }
 
     pub(super) fn check(&self) {
-        assert!(self.block.next <= self.block.end, "ids come from the block");
+        assert!(self.block.next <= self.block.end, "the next id is within the block");
         self.waiting.check();
     }
 }
 
-/// The answer to InitProducerId; a new id starts with epoch 0.
+/// Builds the InitProducerId response. A new producer id starts at epoch 0.
 pub(super) fn id_answer(id: Result<ProducerId, ErrorCode>) -> Response {
     Response::InitProducerId(match id {
         Ok(producer_id) => InitProducerIdResponse {
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn producers_wait_for_a_block_and_get_distinct_ids_in_order() {
         let (mut ids, now) = (ProducerIds::default(), Instant::ZERO);
-        assert_eq!(ids.due(), None, "no block without need");
+        assert_eq!(ids.due(), None, "no block is requested before it is needed");
         for number in 1..=3 {
             assert_eq!(ids.take(now, client(number)), None);
         }
@@ -163,20 +163,20 @@ mod tests {
         let served = ids.answered(now, &block(1000));
         let got = |number, id| (client(number), ProducerId(id));
         assert_eq!(served, [got(1, 1000), got(2, 1001)]);
-        assert_eq!(ids.due(), Some(now), "the third needs another block");
+        assert_eq!(ids.due(), Some(now), "the third producer needs another block");
         ids.asked();
         assert_eq!(ids.answered(now, &block(4000)).len(), 1);
         assert_eq!(ids.take(now, client(4)), Some(ProducerId(4001)));
     }
 
     #[test]
-    fn a_producer_that_waited_too_long_is_sent_away() {
+    fn waiting_producer_times_out() {
         let (mut ids, now) = (ProducerIds::default(), Instant::ZERO);
         ids.take(now, client(1));
         ids.asked();
         ids.failed(now);
-        assert_eq!(ids.due(), Some(now + RETRY));
-        assert_eq!(ids.expire(now + PATIENCE), Some(client(1)));
+        assert_eq!(ids.due(), Some(now + RETRY_BACKOFF));
+        assert_eq!(ids.expire(now + BLOCK_WAIT_TIMEOUT), Some(client(1)));
         assert_eq!(ids.due(), None);
     }
 }

@@ -1,8 +1,8 @@
-//! Requests that cannot be answered yet, after Kafka's `DelayedOperationPurgatory`. Each waits for
-//! one or more keys, such as partitions, to change, and no longer than until its deadline.
+//! Delayed requests, modeled on Kafka's `DelayedOperationPurgatory`. Each request waits until one
+//! or more keys, such as partitions, change or until its deadline passes.
 //!
-//! Each key has its own watch list, so that a change only costs the requests that wait for it.
-//! A request that is done stays on the lists of its other keys until these are next used.
+//! Each key has its own watch list, so a change visits only the requests that wait for that key. A
+//! completed request is removed lazily from the lists of its other keys.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,22 +16,22 @@ use crate::coordinator::Requester;
 use crate::ids::ConnId;
 use crate::time::Instant;
 
-/// What the change of a key means for one wait of a request.
+/// The effect of a key's change on one wait of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WaitResult<K> {
-    /// The request still waits.
+    /// The request keeps waiting.
     Waits,
-    /// The request still waits, and so do all that came after it.
+    /// The request keeps waiting, and so do all later requests on this key.
     AllWait,
-    /// This wait is over.
+    /// This wait is satisfied. The request completes if it has no other waits.
     Over,
-    /// The request is done, whatever else it waits for.
+    /// The request completes, regardless of its other waits.
     Enough,
     /// The request waits for another key instead.
     Instead(K),
 }
 
-/// A waiting request. For each key `K` that it waits for, `W` says what it needs.
+/// A delayed request. For each key `K` that it waits for, `W` describes the condition.
 #[derive(Clone, Debug)]
 pub(super) struct Parked<K, T, W> {
     pub client: Requester,
@@ -41,7 +41,7 @@ pub(super) struct Parked<K, T, W> {
     number: u64,
 }
 
-/// Names a request. Its place is used again, its number is not.
+/// Identifies a delayed request. Slots (`place`) are reused, but numbers are not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Ticket {
     number: u64,
@@ -54,23 +54,25 @@ impl Ticket {
     }
 }
 
-/// All waiting requests of one kind.
+/// All delayed requests of one kind.
 #[derive(Clone, Debug)]
 pub(super) struct Purgatory<K, T, W> {
     next: u64,
     parked: Vec<Option<Parked<K, T, W>>>,
-    /// The empty places in `parked`.
+    /// The empty slots in `parked`.
     free: Vec<usize>,
-    /// Sorted. A connection has one request at a time, so they are few enough to be shifted.
+    /// Sorted by deadline. Each connection has one request in progress at a time, so the queue is
+    /// short enough for insertion by shifting.
     deadlines: VecDeque<(Instant, Ticket)>,
-    /// The requests that wait for each key, in the order in which they came. An empty list stays
-    /// for a while: the next fetch waits for the same partitions.
+    /// The requests that wait for each key, in arrival order. Empty lists are kept for a while,
+    /// because the next fetch usually waits for the same partitions.
     watchers: IndexMap<K, VecDeque<Ticket>, FxBuildHasher>,
-    /// With more lists than that, those on which nobody waits are dropped.
+    /// When the number of watch lists exceeds this limit, lists without a waiting request are
+    /// dropped.
     most_lists: usize,
 }
 
-/// So many empty watch lists may stay in any case.
+/// The number of empty watch lists that may always be kept.
 const SPARE_LISTS: usize = 64;
 
 impl<K, T, W> Default for Purgatory<K, T, W> {
@@ -94,7 +96,7 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         request: T,
         waits: Vec<(K, W)>,
     ) {
-        assert!(!waits.is_empty(), "who waits does so for something");
+        assert!(!waits.is_empty(), "a delayed request waits for at least one key");
         let number = self.next;
         self.next += 1;
         let place = self.free.pop().unwrap_or_else(|| {
@@ -114,19 +116,19 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         }
     }
 
-    /// Puts a request on a key's watch list, once however often it waits for that key.
+    /// Adds a request to a key's watch list, unless it is already on the list.
     fn watch(&mut self, key: K, ticket: Ticket) {
         let watchers = match self.watchers.get_mut(&key) {
             Some(watchers) => watchers,
             None => self.watchers.entry(key).or_default(),
         };
-        // A request that was just parked can only be the last.
+        // A newly parked request can only be at the end of the list.
         let is_new = ticket.number + 1 == self.next;
         if watchers.back() == Some(&ticket) || !is_new && watchers.contains(&ticket) {
             return;
         }
         while watchers.pop_front_if(|it| !it.is_in(&self.parked)).is_some() {}
-        // Behind a request that waits for long, many may have come and gone.
+        // Completed requests can accumulate behind one that waits for a long time.
         if watchers.len() == watchers.capacity() {
             watchers.retain(|it| it.is_in(&self.parked));
             watchers.reserve(watchers.len());
@@ -134,7 +136,7 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         watchers.push_back(ticket);
     }
 
-    /// A key has changed: asks `look` about each request that waits for it. Gives the completed
+    /// Handles a change of `key` by calling `look` for each wait on it. Returns the completed
     /// requests.
     pub(super) fn happened(
         &mut self,
@@ -183,9 +185,9 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
         done
     }
 
-    /// Removes a request that waits.
+    /// Removes a delayed request.
     fn take(&mut self, ticket: Ticket) -> Parked<K, T, W> {
-        let parked = self.parked[ticket.place].take().expect("the request waits");
+        let parked = self.parked[ticket.place].take().expect("the request is parked");
         let index = self.deadlines.binary_search(&(parked.deadline, ticket));
         self.deadlines.remove(index.expect("each parked request has a deadline"));
         self.free.push(ticket.place);
@@ -193,18 +195,21 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
     }
 
     fn unwatch(&mut self, list: usize, index: usize) {
-        // `remove` takes several times as long, also for the first.
+        // `remove` is several times slower than `pop_front`, even for index 0.
         match index {
             0 => self.watchers[list].pop_front(),
             _ => self.watchers[list].remove(index),
         };
     }
 
-    /// The next request whose time is up.
+    /// Removes and returns the next request that is past its deadline.
     pub(super) fn expire(&mut self, now: Instant) -> Option<Parked<K, T, W>> {
         let (_, ticket) = *self.deadlines.front().filter(|(deadline, _)| *deadline <= now)?;
         let late = self.take(ticket);
-        assert!(self.watchers[&late.waits[0].0].contains(&ticket), "who waits is watching");
+        assert!(
+            self.watchers[&late.waits[0].0].contains(&ticket),
+            "a parked request is on its key's watch list"
+        );
         Some(late)
     }
 
@@ -251,7 +256,8 @@ mod tests {
         Instant::ZERO + Duration::from_millis(millis)
     }
 
-    /// Completes a wait once `mark` has reached what it needs, and notes that in the request.
+    /// Returns a callback that satisfies each wait whose value is at most `mark`, and records the
+    /// value in the request.
     fn reaches(mark: u8) -> impl Fn(&mut Vec<u8>, &mut u8) -> WaitResult<u8> {
         move |seen, needed| {
             if *needed > mark {
@@ -263,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_done_with_the_last_of_its_waits() {
+    fn request_completes_when_its_last_wait_is_satisfied() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![], vec![(b'a', 8), (b'b', 8), (b'b', 9)]);
         assert!(waiting.happened(b'b', reaches(8)).is_empty());
@@ -275,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn who_came_later_is_not_looked_at_where_the_first_waits() {
+    fn all_wait_skips_later_requests() {
         let mut waiting = Waiting::default();
         for needed in [3, 5, 7] {
             waiting.park(client(1), at(30), vec![], vec![(b'a', needed)]);
@@ -290,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn one_thing_may_be_enough_and_another_may_take_its_place() {
+    fn wait_can_complete_the_request_or_move_to_another_key() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'a', 0)]);
@@ -299,13 +305,13 @@ mod tests {
             _ => WaitResult::Instead(b'c'),
         });
         assert_eq!(done.len(), 1);
-        assert!(waiting.happened(b'b', |_, _| panic!("nobody waits")).is_empty());
+        assert!(waiting.happened(b'b', |_, _| panic!("no request waits for this key")).is_empty());
         assert_eq!(waiting.happened(b'c', |_, _| WaitResult::Over)[0].request, [2]);
         waiting.check();
     }
 
     #[test]
-    fn who_is_sent_to_a_key_that_it_waits_for_already_watches_it_once() {
+    fn moving_to_an_already_watched_key_adds_no_duplicate_watch() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
@@ -317,13 +323,13 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_or_a_client_that_hangs_up_ends_every_wait() {
+    fn timeout_or_disconnect_ends_all_waits() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![], vec![(b'a', 8), (b'b', 8)]);
         waiting.park(client(2), at(40), vec![], vec![(b'a', 8)]);
         waiting.happened(b'a', reaches(8));
         assert!(waiting.expire(at(29)).is_none());
-        let late = waiting.expire(at(30)).expect("it is late");
+        let late = waiting.expire(at(30)).expect("the deadline has passed");
         assert_eq!((late.request, late.waits), (vec![8], vec![(b'b', 8)]));
         waiting.park(client(2), at(40), vec![], vec![(b'a', 8)]);
         waiting.hang_up(ConnId::inbound(2));
@@ -332,19 +338,19 @@ mod tests {
     }
 
     #[test]
-    fn who_gets_the_place_of_another_does_not_wait_for_its_keys() {
+    fn reused_slot_does_not_inherit_watches() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(b'a', 0), (b'b', 0)]);
         waiting.park(client(2), at(30), vec![2], vec![(b'b', 0)]);
         waiting.happened(b'a', |_, _| WaitResult::Enough);
         waiting.park(client(3), at(30), vec![3], vec![(b'b', 0)]);
-        assert_eq!(waiting.clone().expire(at(30)).expect("it is late").request, [2]);
+        assert_eq!(waiting.clone().expire(at(30)).expect("the deadline has passed").request, [2]);
         let done = waiting.happened(b'b', |_, _| WaitResult::Over);
         assert_eq!(done.iter().map(|it| it.request[0]).collect::<Vec<_>>(), [2, 3]);
     }
 
     #[test]
-    fn requests_that_are_done_do_not_pile_up_behind_one_that_waits() {
+    fn completed_requests_do_not_accumulate_behind_a_waiting_one() {
         let mut waiting = Waiting::default();
         waiting.park(client(1), at(30), vec![1], vec![(0, 0)]);
         for key in 1..=u8::MAX {

@@ -1,4 +1,4 @@
-//! DescribeClientQuotas (KIP-546): the quotas of users, client ids and addresses.
+//! DescribeClientQuotas (KIP-546): the quotas of users, client ids and IP addresses.
 
 use alloc::format;
 use alloc::string::String;
@@ -71,7 +71,7 @@ mod tests {
     use crate::metadata::MetadataRecord;
 
     #[test]
-    fn quotas_are_found_by_whom_they_bind() {
+    fn quotas_are_filtered_by_entity() {
         let mut image = Image::default();
         let entity = |parts: &[(&str, Option<&str>)]| -> QuotaEntity {
             parts.iter().map(|(kind, name)| (Arc::from(*kind), name.map(Arc::from))).collect()

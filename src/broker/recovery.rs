@@ -1,4 +1,4 @@
-//! What the last incarnation has left on the disk.
+//! The state that the previous incarnation left on disk.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -8,13 +8,14 @@ use crate::ids::{BrokerEpoch, Offset, PartitionId};
 use crate::log::Log;
 use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
 
-/// The partitions' old logs. They wait here until the metadata says which of them are still needed.
+/// The partition logs found at startup. They are kept here until the metadata shows which are still
+/// needed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Found {
-    /// The checkpoint files, and the logs that were not taken yet.
+    /// The checkpoint files, and the logs that no replica has taken yet.
     survived: Survived,
     high_watermarks: BTreeMap<PartitionId, Offset>,
-    /// Their checkpoint covers batches that were never committed.
+    /// Whether the high watermark checkpoint covers batches that were never committed.
     pub is_checkpoint_wrong: bool,
 }
 
@@ -26,7 +27,7 @@ impl Found {
         Found { survived, high_watermarks, is_checkpoint_wrong: false }
     }
 
-    /// Whether logs of an unclean shutdown are left that were not recovered yet.
+    /// Returns whether logs from an unclean shutdown remain that have not been recovered.
     pub(super) fn is_unknown(&self) -> bool {
         !self.survived.logs.is_empty() && self.survived.file(FileKey::CleanShutdown).is_none()
     }
@@ -35,8 +36,9 @@ impl Found {
         &self.survived
     }
 
-    /// The saved one, as far as it holds for the recovered log. Revived batches were never
-    /// committed, and a compaction would remove committed records in their favour.
+    /// Returns the checkpointed high watermark, capped at the first revived batch (one that was
+    /// truncated but reappeared after a crash). Revived batches were never committed, and
+    /// compaction could otherwise remove committed records in their favor.
     pub(super) fn high_watermark(&mut self, id: PartitionId, log: &Log) -> Option<Offset> {
         let saved = *self.high_watermarks.get(&id)?;
         let revived = log.first_revived(&self.survived).filter(|first| *first < saved);
@@ -44,21 +46,24 @@ impl Found {
         Some(revived.unwrap_or(saved))
     }
 
-    /// Takes the log whose name passes `same`.
+    /// Removes and returns the first log whose name satisfies `same`.
     pub(super) fn take(&mut self, same: impl Fn(&LogName) -> bool) -> Option<SurvivedLog> {
         let index = self.survived.logs.iter().position(|log| same(&log.name))?;
         Some(self.survived.logs.remove(index))
     }
 
-    /// The logs that no partition has taken.
+    /// Returns the stray logs, which no replica has taken.
     pub(super) fn into_strays(self) -> Vec<SurvivedLog> {
         self.survived.logs
     }
 }
 
-/// The broker epoch of the last incarnation, if it was shut down cleanly (KIP-966). The file that
-/// says so is deleted, so it counts once. It does not count if a log has lost batches since: such a
-/// broker must not pass for one with all its data.
+/// Returns the broker epoch of the previous incarnation if it shut down cleanly (KIP-966), and
+/// `BrokerEpoch::NONE` otherwise.
+///
+/// Deletes the clean shutdown file, so that it is used only once. The file is ignored if a log has
+/// lost batches since the shutdown, because the controller must not assume that such a broker has
+/// all its data.
 pub(super) fn last_clean_epoch(survived: &Survived, out: &mut Effects) -> BrokerEpoch {
     let Some(file) = survived.file(FileKey::CleanShutdown) else { return BrokerEpoch::NONE };
     out.push(Effect::Delete { file: FileKey::CleanShutdown });

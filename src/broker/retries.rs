@@ -1,26 +1,27 @@
-//! Requests to other processes. Each is repeated until it has an answer or its time is up.
+//! A retry queue for requests to other processes. Each request is retried until it receives a final
+//! response or its deadline passes.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::time::{Duration, Instant};
 
-/// A request without a final answer.
+/// A request without a final response.
 #[derive(Clone, Debug)]
 struct Pending<T> {
     question: T,
-    /// When to send it (again); none while it is in flight.
+    /// When to send or retry the request. `None` while it is in flight.
     due: Option<Instant>,
-    /// When to give it up, if ever.
+    /// When the request expires, if it has a deadline.
     deadline: Option<Instant>,
 }
 
-/// All requests of one kind, by number.
+/// All requests of one kind, by sequence number.
 #[derive(Clone, Debug)]
 pub(super) struct Retries<T> {
     next: u64,
     pending: BTreeMap<u64, Pending<T>>,
-    /// How long to wait before a request is repeated.
+    /// The delay before a retry.
     rest: Duration,
     /// No request is due before this time.
     due: Option<Instant>,
@@ -37,7 +38,7 @@ impl<T> Retries<T> {
         self.due = Some(now);
     }
 
-    /// Takes the numbers of the due requests, the oldest first. They count as sent.
+    /// Marks the due requests as in flight and returns their numbers, oldest first.
     pub(super) fn take_due(&mut self, now: Instant) -> Vec<u64> {
         if self.due.is_none_or(|due| due > now) {
             return Vec::new();
@@ -53,12 +54,12 @@ impl<T> Retries<T> {
         taken
     }
 
-    /// The request with that number; none if it was answered or given up.
+    /// Returns the request with this number, or `None` if it has completed or expired.
     pub(super) fn get(&self, number: u64) -> Option<&T> {
         self.pending.get(&number).map(|pending| &pending.question)
     }
 
-    /// When the request is given up.
+    /// Returns when the request expires.
     pub(super) fn deadline_of(&self, number: u64) -> Option<Instant> {
         self.pending.get(&number)?.deadline
     }
@@ -67,7 +68,7 @@ impl<T> Retries<T> {
         self.pending.values_mut().map(|pending| &mut pending.question)
     }
 
-    /// Repeats a request after a while: it could not be sent, or has no final answer.
+    /// Schedules a retry of a request that could not be sent or received no final response.
     pub(super) fn again(&mut self, now: Instant, number: u64) {
         if let Some(pending) = self.pending.get_mut(&number) {
             let due = now + self.rest;
@@ -76,7 +77,7 @@ impl<T> Retries<T> {
         }
     }
 
-    /// A connection is open now: all requests that are resting are due at once.
+    /// Makes all requests that wait for a retry due immediately. Called when a connection opens.
     pub(super) fn look_again(&mut self) {
         let resting = self.pending.values_mut().filter_map(|pending| pending.due.as_mut());
         for due in resting {
@@ -85,39 +86,39 @@ impl<T> Retries<T> {
         }
     }
 
-    /// No other process can answer the request: lets it expire now.
+    /// Makes a request expire now. Used when no other process can handle it.
     pub(super) fn give_up(&mut self, now: Instant, number: u64) {
         if let Some(pending) = self.pending.get_mut(&number) {
             pending.deadline = Some(now);
         }
     }
 
-    /// Removes an answered request; none if it was removed before.
+    /// Removes a completed request. Returns `None` if it was already removed.
     pub(super) fn take(&mut self, number: u64) -> Option<T> {
         self.pending.remove(&number).map(|pending| pending.question)
     }
 
-    /// Removes the requests whose time is up.
+    /// Removes and returns the requests that are past their deadline.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<T> {
         let is_late = |pending: &mut Pending<T>| pending.deadline.is_some_and(|at| at <= now);
         let late = self.pending.extract_if(.., |_, pending| is_late(pending));
         late.map(|(_, pending)| pending.question).collect()
     }
 
-    /// Keeps only the requests that are still wanted.
+    /// Keeps only the requests that satisfy `is_wanted`.
     pub(super) fn retain(&mut self, is_wanted: impl Fn(&T) -> bool) {
         self.pending.retain(|_, pending| is_wanted(&pending.question));
     }
 
-    /// When the next request is due.
+    /// Returns when the next request is due.
     pub(super) fn due(&self) -> Option<Instant> {
         self.due
     }
 
-    /// When the next request is given up.
+    /// Returns when the next request expires.
     #[inline]
     pub(super) fn deadline(&self) -> Option<Instant> {
-        // It is asked after every step, and even an empty tree takes a while to walk.
+        // Fast path: this is called after every step, and iterating even an empty tree has a cost.
         if self.pending.is_empty() {
             return None;
         }
@@ -129,34 +130,34 @@ impl<T> Retries<T> {
 mod tests {
     use super::*;
 
-    const REST: Duration = Duration::from_millis(50);
+    const BACKOFF: Duration = Duration::from_millis(50);
 
     #[test]
-    fn a_question_is_asked_until_it_is_answered_or_given_up() {
-        let (mut retries, now) = (Retries::new(REST), Instant::ZERO);
+    fn request_is_retried_until_it_completes_or_expires() {
+        let (mut retries, now) = (Retries::new(BACKOFF), Instant::ZERO);
         let late = now + Duration::from_secs(1);
         retries.add(now, Some(late), "who?");
         retries.add(now, None, "what?");
         assert_eq!(retries.take_due(now), [0, 1]);
-        assert!(retries.take_due(now + REST).is_empty(), "once until it fails");
+        assert!(retries.take_due(now + BACKOFF).is_empty(), "an in-flight request is not due");
         retries.again(now, 0);
-        assert_eq!(retries.due(), Some(now + REST));
-        assert!(retries.take_due(now).is_empty(), "after a rest");
-        assert_eq!(retries.take_due(now + REST), [0]);
+        assert_eq!(retries.due(), Some(now + BACKOFF));
+        assert!(retries.take_due(now).is_empty(), "a retry waits for the backoff");
+        assert_eq!(retries.take_due(now + BACKOFF), [0]);
         assert_eq!((retries.take(1), retries.take(1)), (Some("what?"), None));
-        assert!(retries.expire(now + REST).is_empty());
+        assert!(retries.expire(now + BACKOFF).is_empty());
         assert_eq!(retries.expire(late), ["who?"]);
     }
 
     #[test]
-    fn a_new_connection_ends_every_rest() {
-        let (mut retries, now) = (Retries::new(REST), Instant::ZERO + REST);
+    fn new_connection_ends_every_backoff() {
+        let (mut retries, now) = (Retries::new(BACKOFF), Instant::ZERO + BACKOFF);
         retries.add(now, None, 'a');
         retries.add(now, None, 'b');
         retries.take_due(now);
         retries.again(now, 1);
         retries.look_again();
-        assert_eq!(retries.take_due(now), [1], "the other one is with somebody");
+        assert_eq!(retries.take_due(now), [1], "the other request is in flight");
         retries.give_up(now, 0);
         assert_eq!((retries.deadline(), retries.expire(now)), (Some(now), ['a'].into()));
     }

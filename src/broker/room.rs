@@ -1,21 +1,21 @@
-//! The functions that each part of the broker has.
+//! The interface that the components of the broker share.
 
 use crate::ids::ConnId;
 use crate::raft::Raft;
 use crate::time::Instant;
 
-/// A part of the broker with a state of its own.
+/// A part of the broker that has its own state.
 pub(super) trait Room {
-    /// When it has something to do, if no other input comes first.
+    /// Returns when the component next needs to be woken by a timer.
     fn deadline(&self) -> Option<Instant>;
 
-    /// A client has closed its connection: drops its waiting requests.
+    /// Drops the delayed requests of a closed client connection.
     fn hang_up(&mut self, _conn: ConnId) {}
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of the broker.
+    /// Panics if an invariant is violated, which indicates a bug in the broker.
     fn check(&self) {}
 }
 

@@ -1,5 +1,5 @@
-//! The controlled shutdown (KIP-631). First the controller moves this broker's leaderships to
-//! others, then all logs are flushed, and last a file marks the shutdown as clean.
+//! Controlled shutdown (KIP-631). The controller first moves this broker's leaderships to other
+//! brokers. The broker then flushes all logs and finally writes the clean shutdown file.
 
 use alloc::format;
 
@@ -11,17 +11,18 @@ use crate::ids::CallId;
 use crate::machine::{Effect, Effects, FileKey};
 use crate::op::Outcome;
 
-/// A controlled shutdown, if one is under way: the call that returns at its end, and its stage.
+/// The controlled shutdown in progress, if any: the call to return from when it ends, and its
+/// stage.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Shutdown(Option<(CallId, Stage)>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The controller moves this broker's leaderships to others (KIP-631).
+    /// The controller is moving this broker's leaderships to other brokers (KIP-631).
     Leaving,
     /// The logs are being flushed.
     Flushing,
-    /// The file that marks a clean shutdown is being written.
+    /// The clean shutdown file is being written.
     Marking,
 }
 
@@ -34,13 +35,12 @@ impl Shutdown {
         self.0.is_some()
     }
 
-    /// Whether the controller has yet to allow the shutdown.
+    /// Returns whether the shutdown is waiting for the controller's approval.
     pub(super) fn waits_for_controller(self) -> bool {
         self.0.is_some_and(|(_, stage)| stage == Stage::Leaving)
     }
 
-    /// Whether the logs are being flushed for the shutdown, or are flushed. Nothing is appended any
-    /// more.
+    /// Returns whether the final flush has started. Nothing is appended after that.
     pub(super) fn is_leaving(self) -> bool {
         self.is_under_way() && !self.waits_for_controller()
     }
@@ -57,9 +57,9 @@ impl Shutdown {
         }
     }
 
-    /// Once all logs are flushed, writes the file that marks a clean shutdown, with this broker's
-    /// epoch. Writes no file if logs are left from a crash that were not recovered since
-    /// (`LogManager.shutdown`).
+    /// Writes the clean shutdown file with this broker's epoch once all logs are flushed. Like
+    /// Kafka's `LogManager.shutdown`, skips the file if logs from an earlier crash have not been
+    /// recovered.
     pub(super) fn mark_clean(&mut self, node: &Node, partitions: &Partitions, out: &mut Effects) {
         let Some((call, stage @ Stage::Flushing)) = &mut self.0 else { return };
         let mut logs = partitions.iter().map(|(_, replica)| replica.log());

@@ -1,4 +1,4 @@
-//! DescribeAcls and DescribeUserScramCredentials: the rules and passwords in the metadata.
+//! DescribeAcls and DescribeUserScramCredentials: the ACLs and SCRAM credentials in the metadata.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -38,7 +38,7 @@ pub(in crate::broker) fn passwords(
     image: &Image,
     request: &DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    // How often each user is named.
+    // The number of times that each user occurs in the request.
     let mut users: BTreeMap<&Arc<str>, u32> = BTreeMap::new();
     match &request.users {
         Some(named) if !named.is_empty() => {

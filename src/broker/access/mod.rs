@@ -1,7 +1,8 @@
-//! Who is at the other end of the clients' connections, and what they may do.
+//! Tracks the principal of each client connection and authorizes its requests.
 //!
-//! A request is checked here, before it is served, also if that is the controller's business: a
-//! controller takes requests of nodes only, and need not know for whom one of them asks.
+//! Requests are authorized here before they are handled, including those that are forwarded to the
+//! controller. The controller accepts requests only from cluster nodes and does not need the
+//! original principal.
 
 pub(super) mod describe;
 mod needs;
@@ -28,11 +29,12 @@ use crate::time::Instant;
 
 #[derive(Clone, Debug)]
 pub(super) struct Access {
-    /// None: everybody may do everything.
+    /// If `None`, all requests are allowed.
     authorizer: Option<Authorizer>,
-    /// Those of whom the driver has said who they are. All others are the cluster's own.
+    /// The connections whose principal the driver has reported. All other connections are internal
+    /// to the cluster.
     peers: BTreeMap<ConnId, Arc<Peer>>,
-    /// Requests of which only a part is served, or whose answers may tell too much.
+    /// Requests that are only partly authorized, or whose responses must be filtered.
     partial: BTreeMap<ConnId, Partial>,
 }
 
@@ -43,25 +45,25 @@ struct Partial {
     refused: Vec<Response>,
 }
 
-/// What becomes of a request.
+/// The result of authorizing a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Serve,
-    /// Only this, which is less.
+    /// Handle only this authorized part of the request.
     ServePart(Arc<Request>),
     Refuse(Response),
-    /// There is no answer that could tell.
+    /// Close the connection, because no response can carry the error.
     HangUp,
 }
 
-/// Somebody who asks, and what there is to know of his rights.
-struct Asker<'a> {
+/// A requesting principal, with the state that is needed to check its permissions.
+struct Caller<'a> {
     authorizer: &'a Authorizer,
     image: &'a Image,
     who: &'a Peer,
 }
 
-impl Asker<'_> {
+impl Caller<'_> {
     fn may(&self, (kind, operation): Right, name: &str) -> bool {
         self.authorizer.allows(&self.image.acls, self.who, operation, (kind, name))
     }
@@ -70,11 +72,11 @@ impl Asker<'_> {
         self.authorizer.allows_on_cluster(&self.image.acls, self.who, operation)
     }
 
-    /// The first right that the whole request lacks.
+    /// Returns the resource type of the first request-level permission that the principal lacks.
     fn lacks(&self, request: &Request, needs: &Needs<'_>) -> Option<ResourceType> {
         let lacked = needs.whole.iter().flatten().find(|(right, name)| !self.may(*right, name));
         let ((kind, _), _) = lacked?;
-        // KIP-679: whoever may write to some topic may have a producer id too.
+        // KIP-679: write permission on any topic also allows requesting a producer id.
         let (acls, write) = (&self.image.acls, Operation::Write);
         let may_write =
             || self.authorizer.allows_somewhere(acls, self.who, write, ResourceType::Topic);
@@ -83,8 +85,8 @@ impl Asker<'_> {
         (!is_idempotent || !may_write()).then_some(*kind)
     }
 
-    /// Takes out of a request what `may` does not allow, and gives its refusal, and whether nothing
-    /// is left.
+    /// Removes the resources that `may` denies from a request. Returns the error response for them
+    /// and whether the request is now empty, or `None` if nothing was denied.
     fn divide(
         &self,
         request: &mut Arc<Request>,
@@ -110,13 +112,14 @@ impl Asker<'_> {
         let refusal = if let Request::OffsetDelete(ask) = &refused {
             parts::undeleted(ask, error)
         } else {
-            refuse(&refused, error).expect("what names many things can be refused")
+            refuse(&refused, error).expect("every multi-resource request has an error response")
         };
         Some((refusal, is_empty))
     }
 }
 
-/// The refusal of any request; none of those among nodes that have none.
+/// Builds the error response for any request. Returns `None` for inter-node requests that have no
+/// error response.
 fn refuse(request: &Request, error: ErrorCode) -> Option<Response> {
     let refusal = refusal::served(request, error).or_else(|| refusal::coordinated(request, error));
     refusal.or_else(|| refusal::controlled(request, error))
@@ -142,12 +145,12 @@ impl Access {
         self.peers.insert(conn, who);
     }
 
-    /// The listener by which somebody has come, if it is known.
+    /// Returns the listener that accepted the connection, if known.
     pub(super) fn listener(&self, conn: ConnId) -> Option<&str> {
         self.peers.get(&conn).map(|who| &*who.listener)
     }
 
-    /// Whether a client may have what it asks for.
+    /// Authorizes a client request.
     pub(super) fn check(
         &mut self,
         node: &Node,
@@ -158,7 +161,7 @@ impl Access {
             return Verdict::Serve;
         };
         let Some(who) = peers.get(&client.0) else { return Verdict::Serve };
-        let asker = Asker { authorizer, image: node.image(), who };
+        let asker = Caller { authorizer, image: node.image(), who };
         let needs = needs(request);
         if authorizer.is_super(who) || needs.instead.is_some_and(|it| asker.may_on_cluster(it)) {
             return Verdict::Serve;
@@ -182,7 +185,7 @@ impl Access {
         if !is_whole && is_done_whole(request) {
             return refused(request, undone(&part, refusals));
         }
-        // Metadata tells of the brokers, too.
+        // A Metadata response also lists the brokers, so it is served even with no topics left.
         if is_empty && !matches!(**request, Request::Metadata(_)) {
             return refused(request, refusals.into_iter().reduce(parts::joined));
         }
@@ -193,8 +196,9 @@ impl Access {
         if is_whole { Verdict::Serve } else { Verdict::ServePart(part) }
     }
 
-    /// Completes the answers from that effect on. Gives the connections that are closed because
-    /// their clients expect no answer that could tell of a refusal.
+    /// Post-processes the responses in `out` from index `from`: hides unauthorized resources and
+    /// adds the errors for denied ones. Returns the connections that it closed because a partly
+    /// denied request has no response (acks=0).
     pub(super) fn complete(
         &mut self,
         image: &Image,
@@ -211,7 +215,7 @@ impl Access {
                 let Some(asked) = take(&mut self.partial, client) else { continue };
                 let mut answer = Response::clone(response);
                 if let Some(who) = self.peers.get(to) {
-                    let asker = Asker { authorizer, image, who };
+                    let asker = Caller { authorizer, image, who };
                     let sees = |kind, name: &str| asker.may((kind, Operation::Describe), name);
                     parts::conceal(&mut answer, &asked.request, image, sees);
                 }
@@ -238,9 +242,9 @@ fn refused(request: &Request, refusal: Option<Response>) -> Verdict {
     refusal.filter(|_| is_answered).map_or(Verdict::HangUp, Verdict::Refuse)
 }
 
-/// Topics that Metadata would make, and that its client may not.
+/// Removes the topics that a Metadata request would auto-create but its principal may not create.
 fn uncreated(
-    asker: &Asker<'_>,
+    asker: &Caller<'_>,
     node: &Node,
     ask: &MetadataRequest,
     part: &mut Arc<Request>,
@@ -254,17 +258,17 @@ fn uncreated(
     asker.divide(part, ErrorCode::TopicAuthorizationFailed, may)
 }
 
-/// Whether nothing is done if a part of it is refused.
+/// Returns whether the whole request fails if any part of it is denied.
 const fn is_done_whole(request: &Request) -> bool {
     matches!(request, Request::AddPartitionsToTxn(_) | Request::ConsumerGroupHeartbeat(_))
 }
 
-/// The answer to a request of which nothing is done, because a part is refused.
+/// Builds the response to a request that fails as a whole because a part of it was denied.
 fn undone(rest: &Request, refusals: Vec<Response>) -> Option<Response> {
     let mut refusals = refusals.into_iter();
     let mut answer = refusals.next()?;
     if let Response::AddPartitionsToTxn(refused) = &mut answer {
-        // Each partition says what was wrong, or that another one was.
+        // Each partition reports either its own error or OPERATION_NOT_ATTEMPTED.
         refused.error = ErrorCode::None;
         let rest = refusal::coordinated(rest, ErrorCode::OperationNotAttempted);
         let Some(Response::AddPartitionsToTxn(rest)) = rest else { return Some(answer) };

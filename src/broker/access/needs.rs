@@ -1,4 +1,4 @@
-//! What each request needs, after Kafka's `KafkaApis` and `ControllerApis`.
+//! The permissions that each request requires, following Kafka's `KafkaApis` and `ControllerApis`.
 
 use crate::access::acl::CLUSTER_NAME;
 use crate::access::acl::Operation::{
@@ -8,17 +8,18 @@ use crate::access::acl::Operation::{
 use crate::access::acl::ResourceType::{self, Cluster, Group, Topic, TransactionalId};
 use crate::message::{Request, coordinated, quorum};
 
-/// To do something with one type of resource.
+/// Permission to perform an operation on one type of resource.
 pub(super) type Right = (ResourceType, Operation);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Needs<'a> {
-    /// Whoever may do this with the cluster needs nothing else.
+    /// A cluster operation that is sufficient on its own, instead of the other permissions.
     pub instead: Option<Operation>,
-    /// Needed for what the whole request is about. Without them it is refused.
+    /// Permissions required for the request as a whole. If one is missing, the request is rejected.
     pub whole: [Option<(Right, &'a str)>; 2],
-    /// Needed for each thing of that type that the request names: the others are answered. What it
-    /// does not name, because it asks for all, is left out of the answer without them.
+    /// Permissions required for each named resource of that type. Denied resources get an error,
+    /// and the rest are served. If the request is for all resources, denied ones are omitted from
+    /// the response.
     pub each: &'static [Right],
 }
 
@@ -52,7 +53,7 @@ impl<'a> Needs<'a> {
     }
 }
 
-/// The table. What only the nodes of a cluster ask each other needs [`ClusterAction`].
+/// Returns the permissions that a request requires. Inter-node requests require [`ClusterAction`].
 pub(super) fn needs(request: &Request) -> Needs<'_> {
     match request {
         Request::Fetch(ask) if ask.replica.is_some() => on_cluster(ClusterAction),
@@ -69,14 +70,14 @@ pub(super) fn needs(request: &Request) -> Needs<'_> {
         Request::CreateTopics(_) => each(&[(Topic, Create)]).or(Create),
         Request::DeleteTopics(_) => each(&[(Topic, Delete)]).or(Delete),
         Request::CreatePartitions(_) => each(&[(Topic, Alter)]),
-        // Brokers, their loggers and metrics belong to the cluster.
+        // Broker, logger and client metrics settings are authorized on the cluster resource.
         Request::DescribeConfigs(_) => {
             each(&[(Topic, DescribeConfigs), (Group, DescribeConfigs), (Cluster, DescribeConfigs)])
         }
         Request::IncrementalAlterConfigs(_) => {
             each(&[(Topic, AlterConfigs), (Group, AlterConfigs), (Cluster, AlterConfigs)])
         }
-        // Whoever is connected may know the brokers.
+        // Any connected client may list the brokers.
         Request::DescribeCluster(_) => each(&[]),
         Request::DescribeClientQuotas(_) | Request::ListConfigResources(_) => {
             on_cluster(DescribeConfigs)
@@ -104,8 +105,8 @@ pub(super) fn needs(request: &Request) -> Needs<'_> {
     }
 }
 
-/// Its part about groups and transactions.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the table above has all the others")]
+/// Returns the permissions that a group or transaction request requires.
+#[expect(clippy::wildcard_enum_match_arm, reason = "`needs` handles all other requests")]
 fn of_coordinators(request: &Request) -> Needs<'_> {
     match request {
         Request::FindCoordinator(_) => each(&[(Group, Describe), (TransactionalId, Describe)]),

@@ -1,5 +1,5 @@
-//! The single things that a request names and an answer tells, so that one can be refused and the
-//! others served.
+//! Splits requests and merges responses by resource, so that some resources can be denied while the
+//! others are served.
 
 use alloc::vec::Vec;
 
@@ -14,8 +14,8 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::message::{Request, Response};
 use crate::metadata::Image;
 
-/// Whether a thing stays, by its type and name. A topic that is named by an id that nobody has has
-/// no name.
+/// Decides from its type and name whether to keep a resource. The name is `None` for an unknown
+/// topic id.
 pub(super) type Keep<'a> = &'a mut dyn FnMut(ResourceType, Option<&str>) -> bool;
 
 fn name<'a>(topic: &'a TopicRef, image: &'a Image) -> Option<&'a str> {
@@ -25,7 +25,7 @@ fn name<'a>(topic: &'a TopicRef, image: &'a Image) -> Option<&'a str> {
     }
 }
 
-/// Leaves in a request what is to stay.
+/// Keeps only the resources of a request that `keep` accepts.
 pub(super) fn retain(request: &mut Request, image: &Image, keep: Keep<'_>) {
     let mut topic = |topic: &TopicRef| keep(ResourceType::Topic, name(topic, image));
     if let Request::Produce(ask) = request {
@@ -51,7 +51,7 @@ pub(super) fn retain(request: &mut Request, image: &Image, keep: Keep<'_>) {
     }
 }
 
-/// Of requests that name topics by their names only.
+/// Implements [`retain`] for requests that identify topics only by name.
 fn named_topics(request: &mut Request, keep: Keep<'_>) {
     let mut topic = |name: &str| keep(ResourceType::Topic, Some(name));
     if let Request::CreateTopics(ask) = request {
@@ -110,14 +110,15 @@ fn settings(resource: &ConfigResource, keep: Keep<'_>) -> bool {
     }
 }
 
-/// Refused as a whole, OffsetDelete names no partition.
+/// Builds an OffsetDelete response with an error for each partition. The generic error response for
+/// this API lists no partitions.
 pub(super) fn undeleted(ask: &OffsetDeleteRequest, error: ErrorCode) -> Response {
     let partitions = ask.partitions.iter().map(|(topic, at)| (topic.clone(), *at, error));
     let (error, partitions) = (ErrorCode::None, partitions.collect());
     Response::OffsetDelete(OffsetDeleteResponse { error, partitions })
 }
 
-/// An answer together with what was refused.
+/// Merges the errors for denied resources into a response.
 pub(super) fn joined(answer: Response, refused: Response) -> Response {
     macro_rules! join {
         ($($api:ident.$all:ident),* $(,)?) => {
@@ -126,8 +127,8 @@ pub(super) fn joined(answer: Response, refused: Response) -> Response {
                     answer.$all.extend(refused.$all);
                     Response::$api(answer)
                 })*
-                // Whatever is refused by itself is one of many.
-                (answer, refused) => panic!("{answer:?} has no place for {refused:?}"),
+                // Only responses with per-resource results can be partly denied.
+                (answer, refused) => panic!("cannot merge {refused:?} into {answer:?}"),
             }
         };
     }
@@ -157,7 +158,7 @@ pub(super) fn joined(answer: Response, refused: Response) -> Response {
     )
 }
 
-/// Whether the answer to a request may name what the request does not.
+/// Returns whether the response may contain resources that the request does not name.
 pub(super) const fn tells_more(request: &Request) -> bool {
     matches!(
         request,
@@ -171,7 +172,7 @@ pub(super) const fn tells_more(request: &Request) -> bool {
     )
 }
 
-/// Takes out of such an answer what its reader may not see.
+/// Removes the resources that the principal may not describe from a response.
 pub(super) fn conceal(
     answer: &mut Response,
     request: &Request,
@@ -211,7 +212,8 @@ pub(super) fn conceal(
     }
 }
 
-/// Leaves offsets out, or refuses them one by one where they were asked for.
+/// Hides the offsets of unauthorized topics. Partitions that the request named get an error, and
+/// others are omitted.
 fn conceal_offsets(group: &mut FetchedGroup, are_named: bool, sees: impl Fn(&TopicRef) -> bool) {
     if !are_named {
         return group.partitions.retain(|fetched| sees(&fetched.topic));

@@ -1,4 +1,5 @@
-//! FindCoordinator: which broker coordinates a key, and how the internal topics are created.
+//! FindCoordinator: finds the broker that coordinates a key, and defines how the internal topics
+//! are created.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use crate::ids::{NodeId, TopicName};
 use crate::message::admin::CreatableTopic;
 use crate::message::coordinator::{CoordinatorKind, FindCoordinatorResponse, FoundCoordinator};
 
-/// The internal topic of these coordinators, if it must be created first.
+/// Returns the internal topic to create for this kind of coordinator, if it does not exist yet.
 pub(in crate::broker) fn missing_topic(
     node: &Node,
     kind: CoordinatorKind,
@@ -50,7 +51,7 @@ pub(in crate::broker) fn find(
     FindCoordinatorResponse { coordinators: keys.iter().map(found).collect() }
 }
 
-/// The settings with which the topic is created.
+/// Returns the CreateTopics entry for an internal topic.
 fn creatable(kind: CoordinatorKind, config: &BrokerConfig) -> CreatableTopic {
     let setting = |name: &str, value: Arc<str>| (Arc::from(name), Some(value));
     let mut configs: Vec<(Arc<str>, Option<Arc<str>>)> =

@@ -1,5 +1,5 @@
-//! Requests about several groups or transactional ids. Each key's part goes to its own coordinator,
-//! and the client gets one answer with all parts.
+//! Scatter-gather for requests that name several groups or transactional ids. Each key's part goes
+//! to its own coordinator, and the client receives one merged response.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,10 +9,11 @@ use crate::ids::{ConnId, CorrelationId};
 use crate::machine::{Effect, Effects};
 use crate::message::Response;
 
-/// The connection space of the parts. No connection uses it, so every answer to it is a part.
+/// The connection id space for parts. No real connection uses it, so every response in this space
+/// is a part.
 const SPACE: u8 = 127;
 
-/// The divided requests whose parts are not all answered.
+/// Split requests that still wait for the response to some part.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Gathers {
     next: u64,
@@ -21,13 +22,13 @@ pub(super) struct Gathers {
 
 #[derive(Clone, Debug)]
 struct Gather {
-    /// None once the client has closed its connection.
+    /// `None` once the client has disconnected.
     client: Option<Requester>,
     parts: Vec<Option<Response>>,
 }
 
 impl Gathers {
-    /// Begins a request of so many parts. Gives the address to which each part is answered.
+    /// Starts a request with `parts` parts. Returns the response address for each part.
     pub(super) fn begin(
         &mut self,
         client: Requester,
@@ -37,7 +38,7 @@ impl Gathers {
         self.next += 1;
         self.pending
             .insert(number, Gather { client: Some(client), parts: alloc::vec![None; parts] });
-        let parts = u32::try_from(parts).expect("a request is bounded");
+        let parts = u32::try_from(parts).expect("the number of parts fits in u32");
         let conn = ConnId::outbound(SPACE, number);
         (0..parts).map(move |part| (conn, CorrelationId(part)))
     }
@@ -50,8 +51,8 @@ impl Gathers {
         }
     }
 
-    /// Takes the answered parts out of a step's effects, and answers the clients whose parts are
-    /// complete.
+    /// Extracts the partial responses from a step's effects, and responds to each client whose
+    /// parts are all complete.
     pub(super) fn settle(&mut self, out: &mut Effects) {
         if self.pending.is_empty() {
             return;
@@ -61,10 +62,11 @@ impl Gathers {
         for part in out.extract(is_part) {
             let Effect::Respond { to, correlation, response } = part else { continue };
             let number = to.0 & ConnId::inbound(u64::MAX).0;
-            let gather = self.pending.get_mut(&number).expect("a part belongs to a whole");
-            let index = usize::try_from(correlation.0).expect("32 bits fit");
+            let gather =
+                self.pending.get_mut(&number).expect("every part belongs to a pending request");
+            let index = usize::try_from(correlation.0).expect("u32 fits in usize");
             let old = gather.parts[index].replace(Response::clone(&response));
-            assert!(old.is_none(), "each part is answered once");
+            assert!(old.is_none(), "each part receives one response");
         }
         let whole = |_: &u64, gather: &mut Gather| gather.parts.iter().all(Option::is_some);
         let done: Vec<(u64, Gather)> = self.pending.extract_if(.., whole).collect();
@@ -77,9 +79,9 @@ impl Gathers {
     }
 }
 
-/// Joins the parts into one answer: all their lists, and the first error.
+/// Merges partial responses by concatenating their lists and keeping the first error.
 fn join(mut parts: impl Iterator<Item = Response>) -> Response {
-    let mut whole = parts.next().expect("there is a part");
+    let mut whole = parts.next().expect("a split request has at least one part");
     for part in parts {
         add(&mut whole, part);
     }
@@ -121,6 +123,8 @@ fn add(whole: &mut Response, part: Response) {
                 whole.error = part.error;
             }
         }
-        (whole, part) => panic!("{:?} is no part of {:?}", part.api(), whole.api()),
+        (whole, part) => {
+            panic!("cannot merge a {:?} response into a {:?} response", part.api(), whole.api())
+        }
     }
 }

@@ -1,8 +1,8 @@
-//! The coordinators of one internal topic on this broker: one for each partition that it leads.
+//! Hosts the coordinators of one internal topic, one for each partition that this broker leads.
 //!
-//! A new leader replays the partition's log from the disk, waits until all of it is committed, and
-//! then serves. It must not serve earlier: records above the high watermark may still be lost, and
-//! the last leader may or may not have answered the requests that wrote them.
+//! A new leader replays the partition's log from disk, waits until all of it is committed, and only
+//! then serves requests. Records above the high watermark may still be lost, and the previous
+//! leader may or may not have responded to the requests that wrote them.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -22,7 +22,7 @@ use crate::record::{BatchHeader, batches, verify};
 use crate::replica::{self, Replica};
 use crate::time::{Instant, earliest};
 
-/// How much of the log is read at once.
+/// The maximum size of one read during loading.
 const CHUNK_BYTES: u32 = 1 << 20;
 
 /// All coordinators of one kind.
@@ -31,11 +31,11 @@ pub(super) struct Host<C> {
     shards: BTreeMap<PartitionId, Hosted<C>>,
     /// The earliest deadline of all coordinators.
     due: Option<Instant>,
-    /// The coordinators that this step has called; their invariants are checked after it.
+    /// The coordinators that this step has called. Their invariants are checked after the step.
     touched: Vec<PartitionId>,
 }
 
-/// One partition's coordinator, and whether it serves yet.
+/// One partition's coordinator and its loading stage.
 #[derive(Clone, Debug)]
 struct Hosted<C> {
     epoch: LeaderEpoch,
@@ -45,22 +45,22 @@ struct Hosted<C> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Replays the log up to `end`, and has come to `next`.
+    /// Replaying the log up to `end`. `next` is the next offset to replay.
     Loading {
         next: Offset,
         end: Offset,
     },
-    /// Has replayed the log, and waits until all of it is committed.
+    /// The log is replayed. Waiting for the high watermark to reach `end`.
     Replayed {
         end: Offset,
     },
     Serving,
-    /// Only with `Defect::GroupHwAfterDemotion`: this broker no longer leads, but the coordinator
-    /// still sends the answers that wait for the high watermark.
+    /// Used only with `Defect::GroupHwAfterDemotion`. This broker is no longer the leader, but the
+    /// coordinator still sends responses that wait for the high watermark.
     Demoted,
 }
 
-/// A partition's log, as its coordinator writes to it.
+/// A coordinator's write access to its partition's log.
 pub(super) struct Writer<'a> {
     pub replica: &'a mut Replica,
     pub ctx: replica::Context<'a>,
@@ -83,18 +83,18 @@ impl<C: Coordinator> Host<C> {
         Host { shards: BTreeMap::new(), due: None, touched: Vec::new() }
     }
 
-    /// The coordinator of a partition, if it serves.
+    /// Returns the coordinator of a partition, if it is active.
     pub(super) fn served_by(&self, id: PartitionId) -> Option<&C> {
         let hosted = self.shards.get(&id).filter(|hosted| hosted.stage == Stage::Serving)?;
         Some(&hosted.coordinator)
     }
 
-    /// The leader epoch in which the coordinator of a partition was started.
+    /// Returns the leader epoch in which a partition's coordinator was started.
     pub(super) fn epoch(&self, id: PartitionId) -> Option<LeaderEpoch> {
         self.shards.get(&id).map(|hosted| hosted.epoch)
     }
 
-    /// A new step begins: forgets which coordinators the last one has called.
+    /// Starts a step by clearing the list of coordinators that were called.
     pub(super) fn begin(&mut self) {
         self.touched.clear();
     }
@@ -124,24 +124,24 @@ impl<C: Coordinator> Host<C> {
         }
     }
 
-    /// Drops the coordinator: this broker no longer leads the partition, or leads it in another
-    /// epoch.
+    /// Drops the coordinator because this broker is no longer the leader or, if `again` is true, is
+    /// the leader in a new epoch.
     fn leave(&mut self, ctx: &Context<'_>, id: PartitionId, again: bool, out: &mut Effects) {
         let Some(hosted) = self.shards.get_mut(&id) else { return };
-        // KAFKA-20634: after a demotion the high watermark counts the next leader's records. It
-        // does not say that the ones appended here are committed.
+        // KAFKA-20634: after a demotion, the high watermark covers the next leader's records. It
+        // does not show that the records appended here were committed.
         let keeps =
             ctx.defects.has(Defect::GroupHwAfterDemotion) && C::KIND == CoordinatorKind::Group;
         if keeps && !again && hosted.stage == Stage::Serving {
             hosted.stage = Stage::Demoted;
             return;
         }
-        let hosted = self.shards.remove(&id).expect("just found");
+        let hosted = self.shards.remove(&id).expect("the coordinator was found above");
         hosted.coordinator.resign(out);
         self.update_due();
     }
 
-    /// This broker no longer hosts the partition: drops its coordinator.
+    /// Drops the coordinator of a partition that this broker no longer hosts.
     pub(super) fn evict(&mut self, id: PartitionId, out: &mut Effects) {
         if let Some(hosted) = self.shards.remove(&id) {
             hosted.coordinator.resign(out);
@@ -149,13 +149,13 @@ impl<C: Coordinator> Host<C> {
         }
     }
 
-    /// Reads the next part of the log, or ends the replay if there is none.
+    /// Reads the next chunk of the log, or ends the replay if none is left.
     fn load_next(&mut self, ctx: &Context<'_>, writer: &mut Writer<'_>, out: &mut Effects) {
         let id = writer.replica.id();
-        let hosted = self.shards.get_mut(&id).expect("it loads");
+        let hosted = self.shards.get_mut(&id).expect("a loading coordinator is hosted");
         let Stage::Loading { next, end } = hosted.stage else { return };
-        // KAFKA-16030: clients were answered for all records, also for those that are not loaded
-        // yet.
+        // KAFKA-16030: the whole log must be loaded, because records that are not loaded yet were
+        // also acknowledged to clients.
         if ctx.defects.has(Defect::LoadPartial) {
             hosted.stage = Stage::Replayed { end: Offset::ZERO };
             return self.high_watermark_moved(ctx, writer, out);
@@ -174,7 +174,7 @@ impl<C: Coordinator> Host<C> {
         }
     }
 
-    /// Replays a part of the log, if it is the part that this coordinator waits for.
+    /// Replays a chunk of the log, if it is the chunk that the coordinator is waiting for.
     pub(super) fn loaded(
         &mut self,
         ctx: &Context<'_>,
@@ -190,13 +190,14 @@ impl<C: Coordinator> Host<C> {
         }
         let mut at = next;
         for split in chunks.iter().flat_map(batches) {
-            // The bytes are damaged. A coordinator that skipped them would lack records for which
-            // clients have had their answers.
+            // Halt on corrupt data. Skipping it would drop records that were acknowledged to
+            // clients.
             let Ok((header, batch)) = split else { return out.push(Effect::Halt) };
             if verify(&batch).is_err() {
                 return out.push(Effect::Halt);
             }
-            // This may answer an earlier read, of a compaction or of an earlier leader epoch.
+            // The data may come from an earlier read, issued by compaction or in an earlier leader
+            // epoch.
             if header.base_offset >= end || !writer.replica.log().still_has(&header) {
                 if at == next {
                     return;
@@ -213,8 +214,8 @@ impl<C: Coordinator> Host<C> {
         self.load_next(ctx, writer, out);
     }
 
-    /// Tells the coordinator how far the log is committed. If the log is replayed and all of it is
-    /// committed, the coordinator begins to serve.
+    /// Passes the high watermark to the coordinator. A loading coordinator becomes active once the
+    /// log is replayed and fully committed.
     pub(super) fn high_watermark_moved(
         &mut self,
         ctx: &Context<'_>,
@@ -223,8 +224,8 @@ impl<C: Coordinator> Host<C> {
     ) {
         let high_watermark = writer.replica.high_watermark();
         let Some(hosted) = self.shards.get_mut(&writer.replica.id()) else { return };
-        // A decision that was replayed and is not committed may still be lost, and the next
-        // coordinator may decide differently.
+        // A replayed commit or abort decision above the high watermark may still be lost, and the
+        // next coordinator may then decide differently.
         let waits = C::KIND != CoordinatorKind::Transaction
             || !ctx.defects.has(Defect::TcLoadUncommittedPrepare);
         match hosted.stage {
@@ -241,10 +242,11 @@ impl<C: Coordinator> Host<C> {
         self.called(writer.replica.id());
     }
 
-    /// Serves a request about a key of this partition.
+    /// Passes a request to this partition's coordinator.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
+    /// Returns `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS` if the coordinator is not
+    /// active.
     pub(super) fn request(
         &mut self,
         ctx: &Context<'_>,
@@ -259,7 +261,7 @@ impl<C: Coordinator> Host<C> {
         Ok(())
     }
 
-    /// Tells the coordinator that WriteTxnMarkers has appended a marker to its partition.
+    /// Notifies the coordinator that WriteTxnMarkers has appended a marker to its partition.
     pub(super) fn marker(
         &mut self,
         ctx: &Context<'_>,
@@ -274,21 +276,22 @@ impl<C: Coordinator> Host<C> {
         }
     }
 
-    /// Lets a coordinator do what is due.
+    /// Runs a coordinator's due timers.
     pub(super) fn wake(&mut self, ctx: &Context<'_>, writer: &mut Writer<'_>, out: &mut Effects) {
         let id = writer.replica.id();
         if let Ok(coordinator) = self.serving(id) {
             coordinator.wake(ctx, writer, out);
             let late = coordinator.deadline().is_some_and(|at| at <= ctx.now.mono);
-            assert!(!late, "a coordinator does what is due");
+            assert!(!late, "no coordinator timer is due after a wake-up");
             self.called(id);
         }
     }
 
-    /// The coordinator of a partition, if it serves.
+    /// Returns the active coordinator of a partition.
     ///
     /// # Errors
-    /// `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS`.
+    /// Returns `NOT_COORDINATOR` or `COORDINATOR_LOAD_IN_PROGRESS` if the coordinator is not
+    /// active.
     pub(super) fn serving(&mut self, id: PartitionId) -> Result<&mut C, ErrorCode> {
         let hosted = self.shards.get_mut(&id).ok_or(ErrorCode::NotCoordinator)?;
         match hosted.stage {
@@ -300,7 +303,7 @@ impl<C: Coordinator> Host<C> {
         }
     }
 
-    /// Collects something from each coordinator that this step has called.
+    /// Calls `take` on each coordinator that this step has called, and concatenates the results.
     pub(super) fn take<T>(&mut self, take: impl Fn(&mut C) -> Vec<T>) -> Vec<T> {
         let mut taken = Vec::new();
         for id in &self.touched {
@@ -311,12 +314,12 @@ impl<C: Coordinator> Host<C> {
         taken
     }
 
-    /// The partitions that have a coordinator here, whether or not it serves yet.
+    /// Returns the partitions that have a coordinator on this broker, active or not.
     pub(super) fn ids(&self) -> impl Iterator<Item = PartitionId> {
         self.shards.keys().copied()
     }
 
-    /// A partition whose coordinator has something due.
+    /// Returns a partition whose coordinator's deadline has passed.
     pub(super) fn due(&self, now: Instant) -> Option<PartitionId> {
         if self.due.is_none_or(|due| due > now) {
             return None;
@@ -325,7 +328,7 @@ impl<C: Coordinator> Host<C> {
         self.shards.iter().find(|(_, hosted)| due(hosted)).map(|(id, _)| *id)
     }
 
-    /// When the next coordinator has something due.
+    /// Returns the earliest deadline of all coordinators.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.due
     }
@@ -337,13 +340,13 @@ impl<C: Coordinator> Host<C> {
         self.update_due();
     }
 
-    /// Notes that the coordinator of a partition was called.
+    /// Records that a partition's coordinator was called.
     pub(super) fn called(&mut self, id: PartitionId) {
         self.touched.push(id);
         self.update_due();
     }
 
-    /// Deadlines may have changed: finds the earliest again.
+    /// Recomputes the earliest deadline.
     fn update_due(&mut self) {
         let deadlines = self.shards.values().map(Hosted::deadline);
         self.due = earliest(deadlines);

@@ -1,5 +1,5 @@
-//! The coordinators on this broker, one for each partition of an internal topic that it leads; and
-//! how requests reach them.
+//! Hosts one coordinator for each internal topic partition that this broker leads, and routes
+//! requests to the coordinators.
 
 mod find;
 mod gather;
@@ -44,18 +44,18 @@ impl Coordinators {
         Coordinators { groups: Host::new(), transactions: Host::new(), gathers: Gathers::default() }
     }
 
-    /// A new step begins: forgets which coordinators the last one has called.
+    /// Starts a step by clearing the list of coordinators that were called.
     pub(super) fn begin(&mut self) {
         self.groups.begin();
         self.transactions.begin();
     }
 
-    /// Takes the markers that the transaction coordinators have to write to their partitions.
+    /// Takes the markers that the transaction coordinators need written to data partitions.
     pub(super) fn take_markers(&mut self) -> Vec<PendingMarker> {
         self.transactions.take(TransactionCoordinator::take_markers)
     }
 
-    /// Joins the answers to requests that were divided among coordinators.
+    /// Merges the responses to requests that were split among coordinators.
     pub(super) fn settle(&mut self, out: &mut Effects) {
         self.gathers.settle(out);
     }
@@ -78,7 +78,7 @@ impl Room for Coordinators {
     }
 }
 
-/// What coordinators use beyond their own state: the log of their partition, and producer ids.
+/// What coordinators use besides their own state: their partition's log and producer ids.
 #[derive(Debug)]
 pub(super) struct Resources<'a> {
     pub replicas: Replicas<'a>,
@@ -86,8 +86,8 @@ pub(super) struct Resources<'a> {
 }
 
 impl Resources<'_> {
-    /// The context and the log for the coordinator of a partition; none unless it is a partition of
-    /// an internal topic that this broker hosts.
+    /// Returns the context and log writer for a partition's coordinator. Returns `None` unless the
+    /// partition belongs to an internal topic and this broker hosts it.
     fn at(&mut self, id: PartitionId) -> Option<(CoordinatorKind, Context<'_>, Writer<'_>)> {
         let Replicas { now, node, partitions } = &mut self.replicas;
         let kind = kind_of(node.image(), id)?;
@@ -98,7 +98,7 @@ impl Resources<'_> {
 }
 
 impl Coordinators {
-    /// The committed offset of a group for a partition, if this broker coordinates the group.
+    /// Returns a group's committed offset for a partition, if this broker coordinates the group.
     pub(super) fn committed(
         &self,
         image: &Image,
@@ -118,7 +118,7 @@ impl Coordinators {
         self.transactions.served_by(id)
     }
 
-    /// Serves a request to a coordinator.
+    /// Routes a request to its coordinator or coordinators.
     pub(super) fn request(
         &mut self,
         resources: &mut Resources<'_>,
@@ -212,7 +212,7 @@ impl Coordinators {
         }
     }
 
-    /// This broker has begun or stopped leading the partition: starts or drops its coordinator.
+    /// Starts or drops a partition's coordinator after this broker gained or lost leadership.
     pub(super) fn role_changed(
         &mut self,
         resources: &mut Resources<'_>,
@@ -226,7 +226,7 @@ impl Coordinators {
         }
     }
 
-    /// Tells the partition's coordinator that the high watermark has moved.
+    /// Notifies the partition's coordinator that the high watermark has advanced.
     pub(super) fn high_watermark_moved(
         &mut self,
         resources: &mut Resources<'_>,
@@ -242,8 +242,7 @@ impl Coordinators {
         }
     }
 
-    /// Passes batches that were read from the disk to the partition's coordinator, if that is
-    /// loading.
+    /// Passes batches read from disk to the partition's coordinator, if it is loading.
     pub(super) fn loaded(
         &mut self,
         resources: &mut Resources<'_>,
@@ -261,8 +260,8 @@ impl Coordinators {
         }
     }
 
-    /// Passes the outcome of a marker's delivery to the coordinator that has sent it, if that still
-    /// serves.
+    /// Passes the result of a marker write to the coordinator that requested it, if that
+    /// coordinator is still active.
     pub(super) fn delivered(
         &mut self,
         resources: &mut Resources<'_>,
@@ -280,13 +279,14 @@ impl Coordinators {
         self.transactions.called(id);
     }
 
-    /// Topics were deleted: removes their committed offsets from all groups.
+    /// Removes the committed offsets of deleted topics from all groups.
     pub(super) fn topics_deleted(&mut self, resources: &mut Resources<'_>, out: &mut Effects) {
         let hosted: Vec<PartitionId> = self.groups.ids().collect();
         for id in hosted {
             let Some((_, ctx, mut writer)) = resources.at(id) else { continue };
-            // The same metadata may have begun another leader epoch. Then this coordinator is about
-            // to be replaced, and must not write in that epoch: the next one removes the offsets.
+            // The same metadata update may have started a new leader epoch. This coordinator is
+            // then about to be replaced and must not write in that epoch. Its successor removes the
+            // offsets.
             if self.groups.epoch(id) != Some(writer.replica.leader_epoch()) {
                 continue;
             }
@@ -296,12 +296,12 @@ impl Coordinators {
         }
     }
 
-    /// Whether the group coordinator of that partition serves now.
+    /// Returns whether the partition's group coordinator is active.
     pub(super) fn serves_groups(&self, id: PartitionId) -> bool {
         self.groups.served_by(id).is_some()
     }
 
-    /// Tells a partition's coordinator that WriteTxnMarkers has appended a marker.
+    /// Notifies a partition's coordinator that WriteTxnMarkers has appended a marker.
     pub(super) fn marker(
         &mut self,
         resources: &mut Resources<'_>,
@@ -318,7 +318,8 @@ impl Coordinators {
         }
     }
 
-    /// Serves a TxnOffsetCommit, once the transaction's coordinator has answered.
+    /// Resumes a TxnOffsetCommit after the transaction coordinator has added or verified its
+    /// partition.
     pub(super) fn enrolled(
         &mut self,
         resources: &mut Resources<'_>,
@@ -336,13 +337,13 @@ impl Coordinators {
         }
     }
 
-    /// This broker no longer hosts the partition: drops its coordinator.
+    /// Drops the coordinator of a partition that this broker no longer hosts.
     pub(super) fn evict(&mut self, id: PartitionId, out: &mut Effects) {
         self.groups.evict(id, out);
         self.transactions.evict(id, out);
     }
 
-    /// Wakes the coordinators that have something due.
+    /// Wakes the coordinators whose deadline has passed.
     pub(super) fn wake(&mut self, resources: &mut Resources<'_>, out: &mut Effects) {
         let now = resources.replicas.now.mono;
         while let Some(id) = self.groups.due(now).or_else(|| self.transactions.due(now)) {
@@ -355,8 +356,8 @@ impl Coordinators {
     }
 }
 
-/// The claim of a TxnOffsetCommit, if its transaction has written nothing to the group's partition
-/// yet: the transaction's coordinator must learn of the partition first.
+/// Returns the partition to add or verify at the transaction coordinator, if the request is a
+/// TxnOffsetCommit whose transaction has not written to the group's partition yet.
 fn transaction_of(replicas: &Replicas<'_>, id: PartitionId, request: &Request) -> Option<Claim> {
     let Request::TxnOffsetCommit(commit) = request else { return None };
     let session = (commit.producer_id, commit.producer_epoch);
@@ -368,8 +369,9 @@ fn transaction_of(replicas: &Replicas<'_>, id: PartitionId, request: &Request) -
     })
 }
 
-/// The error for a request with an empty group or transactional id. A group without a name may have
-/// offsets, since old clients commit them, and can be described and deleted; but it has no members.
+/// Returns the error for a request with an empty group id or transactional id, or `None` if the
+/// request allows it. The group with the empty id cannot have members. It can have offsets, because
+/// old clients commit them, and it can be described and deleted.
 fn nameless(kind: CoordinatorKind, request: &Request) -> Option<ErrorCode> {
     let transactional = kind == CoordinatorKind::Transaction;
     if transactional || matches!(request, Request::ConsumerGroupHeartbeat(_)) {

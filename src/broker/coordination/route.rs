@@ -1,4 +1,4 @@
-//! Finds the coordinators that a request is for.
+//! Determines which coordinators a request is addressed to.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,18 +10,18 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::message::group::{DeleteGroupsRequest, DescribeGroupsRequest};
 use crate::message::transaction::{AddPartitionsToTxnRequest, DescribeTransactionsRequest};
 
-/// The coordinators that a request is for.
+/// The coordinators that a request is addressed to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     /// The coordinator of this group or transactional id.
     Key(CoordinatorKind, Arc<str>),
-    /// Several coordinators: each key, and the part of the request about it.
+    /// Several coordinators: each key with its part of the request.
     Keys(CoordinatorKind, Vec<(Arc<str>, Request)>),
-    /// Every coordinator of this broker.
+    /// Every coordinator of this kind on the broker.
     All(CoordinatorKind),
 }
 
-/// None for requests that no coordinator serves.
+/// Returns the route of a request, or `None` if no coordinator handles it.
 pub(super) fn route(request: &Request) -> Option<Route> {
     group(request).or_else(|| transaction(request))
 }

@@ -1,4 +1,4 @@
-//! The transition table of a broker's life with its controller, as the code has it.
+//! Snapshot test of the broker lifecycle's transition table, generated from the implementation.
 
 use alloc::vec::Vec;
 use std::fmt::Write as _;
@@ -22,7 +22,7 @@ fn reports(life: &mut Lifecycle) {
     }
 }
 
-/// Answers come to who has asked only.
+/// Delivers a registration response, if a registration is in flight.
 fn registered(life: &mut Lifecycle, error: ErrorCode, epoch: i64) {
     if life.in_flight && !life.is_registered() {
         let answer = BrokerRegistrationResponse { error, epoch: BrokerEpoch(epoch) };
@@ -55,7 +55,7 @@ const TRIGGERS: &[Trigger] = &[
     }),
 ];
 
-/// Each from the one before, by the real machine.
+/// Returns the start states. Each is reached from the previous one through a real transition.
 fn starts() -> Vec<(&'static str, Lifecycle)> {
     let new = Lifecycle::new(Uuid([1; 4]), Uuid([2; 4]), BrokerEpoch(5), NOW);
     let path: [Trigger; 7] = [
@@ -69,14 +69,14 @@ fn starts() -> Vec<(&'static str, Lifecycle)> {
     ];
     let mut starts = alloc::vec![("New", new)];
     for (name, step) in path {
-        let mut life = starts.last().expect("there is a first").1.clone();
+        let mut life = starts.last().expect("the list is not empty").1.clone();
         step(&mut life);
         starts.push((name, life));
     }
     starts
 }
 
-fn told(life: &Lifecycle) -> String {
+fn summary(life: &Lifecycle) -> String {
     let report = match life.deadline() {
         None => "report under way",
         Some(at) if at <= NOW => "report due",
@@ -98,13 +98,14 @@ fn told(life: &Lifecycle) -> String {
 fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, start) in starts() {
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", summary(&start)).expect("writing to a string cannot fail");
         for (what, trigger) in TRIGGERS {
             let mut life = start.clone();
             trigger(&mut life);
             life.check();
-            if told(&life) != told(&start) {
-                writeln!(table, "  {what:<30} -> {}", told(&life)).expect("text grows");
+            if summary(&life) != summary(&start) {
+                writeln!(table, "  {what:<30} -> {}", summary(&life))
+                    .expect("writing to a string cannot fail");
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::ids::{LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId, Uuid}
 use crate::message::partition::LeaderRecovery;
 use crate::metadata::{MetadataRecord, PartitionImage};
 
-/// Topics with so many partitions, all on broker 1.
+/// Builds an image with the given topics and partition counts, all on broker 1.
 fn image(topics: &[(&str, i32)]) -> Image {
     let mut image = Image::default();
     for ((name, partitions), number) in topics.iter().zip(1..) {
@@ -49,7 +49,7 @@ fn page(image: &Image, topics: &[&str], limit: i32, cursor: Option<(&str, i32)>)
 }
 
 #[test]
-fn partitions_come_in_pages_that_go_on_where_the_last_one_ended() {
+fn each_page_of_partitions_continues_at_the_cursor() {
     let image = image(&[("b", 3), ("a", 2)]);
     let good =
         |name: &str, partitions: &[i32]| (name.to_string(), ErrorCode::None, partitions.to_vec());
@@ -63,7 +63,7 @@ fn partitions_come_in_pages_that_go_on_where_the_last_one_ended() {
 }
 
 #[test]
-fn a_page_tells_of_each_topic_that_was_named() {
+fn page_has_a_result_for_each_requested_topic() {
     let image = image(&[("a", 1)]);
     let (told, next) = page(&image, &["x", "a", "b/d"], 100, None);
     let errors: Vec<ErrorCode> = told.iter().map(|topic| topic.1).collect();
@@ -77,7 +77,7 @@ fn a_page_tells_of_each_topic_that_was_named() {
 }
 
 #[test]
-fn topics_always_have_settings_and_groups_if_some_are_set() {
+fn topics_are_always_listed_and_groups_only_with_settings() {
     let mut image = image(&[("a", 1)]);
     let resource = ConfigResource::Group("g".into());
     let (name, value) = ("consumer.session.timeout.ms".into(), Some("50000".into()));

@@ -1,4 +1,4 @@
-//! The whole broker: passes each input to the part that it is for.
+//! The broker state machine, which dispatches each input to the responsible component.
 
 mod serve;
 mod settle;
@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use crate::access::{ScramCredential, ScramMechanism};
 use crate::broker::access::Access;
+use crate::broker::component::Room;
 use crate::broker::coordination::{Coordinators, Resources};
 use crate::broker::errands::Errands;
 use crate::broker::fetch::Fetches;
@@ -23,7 +24,6 @@ use crate::broker::offsets::Deletions;
 use crate::broker::partitions::{Partitions, Replicas};
 use crate::broker::produce::Produces;
 use crate::broker::recovery::{Found, last_clean_epoch};
-use crate::broker::room::Room;
 use crate::broker::shutdown::Shutdown;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
 use crate::broker::{BrokerSetup, controller_channel, lookup};
@@ -43,21 +43,21 @@ use crate::replica::Replica;
 use crate::rng::Rng;
 use crate::time::{Instant, Now, Timers, earliest};
 
-/// The id of the metadata log. The partitions' logs have higher ids.
+/// The id of the metadata log. Partition logs have higher ids.
 const METADATA_LOG: LogId = LogId(0);
 
 /// The broker's own timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Timer {
-    /// Write the checkpoint of high watermarks.
+    /// Write the high watermark checkpoint.
     Checkpoint,
-    /// Remove and compact old records.
+    /// Delete and compact old records.
     Retention,
-    /// Shut down without the controller's consent, which has not come in time.
+    /// Shut down without the controller's approval, because controlled shutdown timed out.
     Shutdown,
 }
 
-/// A broker.
+/// A Kafka broker as a deterministic state machine.
 #[derive(Clone, Debug)]
 pub struct Broker {
     turns: Turns,
@@ -78,15 +78,15 @@ pub struct Broker {
     access: Access,
 }
 
-/// Calls a function of all rooms of a broker. It names each field, so that a new one cannot be
-/// forgotten.
-macro_rules! rooms {
-    ($broker:ident, |$each:ident| $call:expr; $($room:ident),*) => {{
-        let Broker { turns: _, node: _, timers: _, shutdown: _, $($room),* } = $broker;
-        [$({ let $each = $room; $call }),*]
+/// Evaluates an expression for every component of a broker. The pattern lists all fields, so adding
+/// a field without handling it here is a compile error.
+macro_rules! components {
+    ($broker:ident, |$each:ident| $call:expr; $($component:ident),*) => {{
+        let Broker { turns: _, node: _, timers: _, shutdown: _, $($component),* } = $broker;
+        [$({ let $each = $component; $call }),*]
     }};
     ($broker:ident, |$each:ident| $call:expr) => {
-        rooms!(
+        components!(
             $broker, |$each| $call; raft, errands, partitions, fetchers, produces, fetches,
             deletions, lookups, markers, coordinators, transactions, access
         )
@@ -94,9 +94,9 @@ macro_rules! rooms {
 }
 
 impl Broker {
-    /// Starts a new incarnation over whatever a crash or a shutdown has left on the disk. `seed`
-    /// has to be new for each incarnation. [`Op::Close`](crate::op::Op::Close) shuts it down in a
-    /// controlled way.
+    /// Starts a new incarnation from the state that a crash or shutdown left on disk. `seed` must
+    /// be different for each incarnation. [`Op::Close`](crate::op::Op::Close) starts a controlled
+    /// shutdown.
     #[must_use]
     pub fn start(
         setup: &Arc<BrokerSetup>,
@@ -161,53 +161,53 @@ impl Broker {
         &self.node.setup
     }
 
-    /// Gives a new broker the codecs to open compressed batches. Without them it refuses such
-    /// batches.
+    /// Sets the codecs that decompress batches. A broker without codecs rejects compressed batches.
     #[must_use]
     pub fn with_codecs(mut self, codecs: Codecs) -> Self {
         self.node.codecs = Some(codecs);
         self
     }
 
-    /// The cluster's metadata as far as this broker has applied it.
+    /// Returns the cluster metadata that this broker has applied.
     #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         self.node.image()
     }
 
-    /// The epoch of this incarnation's registration, [`BrokerEpoch::NONE`] before it.
+    /// Returns the broker epoch of this incarnation, or [`BrokerEpoch::NONE`] before registration.
     #[must_use]
     pub fn epoch(&self) -> BrokerEpoch {
         self.node.lifecycle.epoch()
     }
 
-    /// Whether another incarnation has registered with this broker's id since this one did, which
-    /// makes it stop. Once its session has expired, the late request of a dead one can do that.
+    /// Returns whether another incarnation has since registered with this broker's id, which makes
+    /// this broker halt. A delayed registration from a dead incarnation can cause this after this
+    /// broker's session has expired.
     #[must_use]
     pub fn is_replaced(&self) -> bool {
         let registered = self.node.metadata.image().brokers.get(&self.node.id());
         self.node.lifecycle.is_registered() && registered.is_some_and(|it| it.epoch > self.epoch())
     }
 
-    /// This broker's observer of the metadata quorum.
+    /// Returns this broker's observer of the metadata quorum.
     #[must_use]
     pub fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// This broker's replica of a partition, if it hosts one.
+    /// Returns this broker's replica of a partition, if it hosts one.
     #[must_use]
     pub fn replica(&self, partition: PartitionId) -> Option<&Replica> {
         self.partitions.get(partition)
     }
 
-    /// All replicas that this broker hosts, in the order of their ids. Empty until the broker knows
-    /// its own registration from the metadata log.
+    /// Returns all replicas that this broker hosts, sorted by partition id. There are none until
+    /// the broker has applied its own registration from the metadata log.
     pub fn replicas(&self) -> impl Iterator<Item = (PartitionId, &Replica)> {
         self.partitions.iter()
     }
 
-    /// The committed offset of a group for a partition, if this broker coordinates the group.
+    /// Returns a group's committed offset for a partition, if this broker coordinates the group.
     #[must_use]
     pub fn committed_offset(
         &self,
@@ -218,19 +218,20 @@ impl Broker {
         self.coordinators.committed(self.image(), group, topic, partition)
     }
 
-    /// The coordinator of a partition of `__consumer_offsets`, if it serves here.
+    /// Returns the coordinator of a `__consumer_offsets` partition, if it is active on this broker.
     #[must_use]
     pub fn group_coordinator(&self, id: PartitionId) -> Option<&GroupCoordinator> {
         self.coordinators.of_groups(id)
     }
 
-    /// The coordinator of a partition of `__transaction_state`, if it serves here.
+    /// Returns the coordinator of a `__transaction_state` partition, if it is active on this
+    /// broker.
     #[must_use]
     pub fn transaction_coordinator(&self, id: PartitionId) -> Option<&TransactionCoordinator> {
         self.coordinators.of_transactions(id)
     }
 
-    /// What this broker knows of a user's password.
+    /// Returns a user's SCRAM credential from this broker's metadata.
     #[must_use]
     pub fn scram_credential(
         &self,
@@ -240,20 +241,20 @@ impl Broker {
         self.image().credentials.get(&(user.into(), mechanism))
     }
 
-    /// Whether a controlled shutdown is under way: this broker gives up its leaderships and its
-    /// places in ISRs, and stops.
+    /// Returns whether a controlled shutdown is in progress. During it, the broker gives up its
+    /// leaderships, leaves its ISRs and then stops.
     #[must_use]
     pub fn is_shutting_down(&self) -> bool {
         self.shutdown.is_under_way()
     }
 
-    /// Internal invariants; called by the simulator after every step.
+    /// Checks internal invariants. The simulator calls this after every step.
     ///
     /// # Panics
-    /// If one is broken: a bug of the broker.
+    /// Panics if an invariant is violated, which indicates a bug in the broker.
     pub fn check(&self) {
         self.node.lifecycle.check();
-        rooms!(self, |room| Room::check(room));
+        components!(self, |component| Room::check(component));
     }
 
     fn opened(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
@@ -279,9 +280,9 @@ impl Broker {
         }
     }
 
-    /// A client has closed its connection: drops its waiting requests.
+    /// Drops the delayed requests of a closed client connection.
     fn hang_up(&mut self, conn: ConnId) {
-        rooms!(self, |room| Room::hang_up(room, conn));
+        components!(self, |component| Room::hang_up(component, conn));
     }
 
     fn call(&mut self, now: Now, call: CallId, op: &Op, out: &mut Effects) {
@@ -310,7 +311,7 @@ impl Broker {
         }
     }
 
-    /// Starts a controlled shutdown; the call returns when it is done.
+    /// Starts a controlled shutdown. The call returns when the shutdown is complete.
     fn shut_down(&mut self, now: Now, call: CallId, out: &mut Effects) {
         if self.shutdown.is_under_way() {
             // Only the first call waits for the end of the shutdown.
@@ -327,14 +328,15 @@ impl Broker {
         }
     }
 
-    /// The controller has allowed the shutdown, or does not answer: flushes everything.
+    /// Starts the final flush, after the controller approved the shutdown or the wait for it timed
+    /// out.
     fn flush_and_leave(&mut self, out: &mut Effects) {
         if !self.shutdown.waits_for_controller() {
             return;
         }
         self.timers.clear();
         self.fetchers.stop(out);
-        // Their timers would append records behind the last flush.
+        // Stop the coordinators, whose timers could append records after the final flush.
         for id in self.partitions.ids() {
             self.coordinators.evict(id, out);
         }
@@ -344,7 +346,7 @@ impl Broker {
     }
 
     fn checkpoint(&mut self, out: &mut Effects) {
-        // Until this broker has acted on the metadata, the last incarnation's checkpoint must stay.
+        // Keep the previous incarnation's checkpoint until this broker has acted on the metadata.
         if self.node.metadata.is_published() {
             self.partitions.checkpoint(out);
         }
@@ -375,15 +377,15 @@ impl Broker {
         let ctx = self.node.for_replicas(now);
         for id in self.partitions.take_due(now.mono) {
             let replica = self.partitions.touch(id);
-            replica.expect("a replica is due only while it is here").tick(&ctx, out);
+            replica.expect("only hosted replicas have deadlines").tick(&ctx, out);
         }
         let Broker { node, partitions, errands, coordinators, .. } = self;
         let replicas = Replicas::new(now, node, partitions);
         coordinators.wake(&mut Resources { replicas, ids: &mut errands.producer_ids }, out);
     }
 
-    /// The disk has failed. It may have lost records that are still in memory, and a replica that
-    /// served them would wrongly count as in sync. So the broker stops.
+    /// Halts the broker after a disk failure. The disk may have lost records that are still in
+    /// memory, and a replica that kept serving them would wrongly count as in sync.
     fn disk_failed(&mut self, log: Option<LogId>, out: &mut Effects) {
         let lost = log.and_then(|log| self.partitions.by_log(log));
         let goes_on = lost.is_some_and(|replica| {
@@ -414,7 +416,7 @@ impl Broker {
         lookup::loaded(replicas, lookups, (log, from), batches, out);
     }
 
-    /// Takes one input to completion.
+    /// Processes one input and settles its effects.
     fn take(&mut self, now: Now, input: Input, out: &mut Effects) {
         self.partitions.begin();
         self.coordinators.begin();
@@ -454,8 +456,8 @@ impl Broker {
 
 impl Machine for Broker {
     fn listens(&self) -> bool {
-        // Kafka's `BrokerServer` opens its port once the broker was unfenced. Before that it leads
-        // nothing, and would lose the records of producers with acks=0.
+        // Kafka's `BrokerServer` opens its port only after the broker is unfenced. Before that, the
+        // broker leads no partitions and would silently drop records sent with acks=0.
         self.node.lifecycle.was_unfenced()
     }
 
@@ -472,7 +474,7 @@ impl Machine for Broker {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let rooms = earliest(rooms!(self, |room| Room::deadline(room)));
-        earliest([rooms, self.errands.next_due(&self.node), self.timers.next()])
+        let components = earliest(components!(self, |component| Room::deadline(component)));
+        earliest([components, self.errands.next_due(&self.node), self.timers.next()])
     }
 }

@@ -1,4 +1,4 @@
-//! Passes each request and each answer to the part of the broker that it is for.
+//! Dispatches each request and response to the responsible component.
 
 use alloc::sync::Arc;
 
@@ -29,7 +29,7 @@ impl Broker {
         out: &mut Effects,
     ) {
         if self.shutdown.is_leaving() {
-            // The logs are being flushed for the shutdown: nothing may be appended after that.
+            // The final flush has started, and nothing may be appended after it.
             return;
         }
         let part;
@@ -75,14 +75,19 @@ impl Broker {
                 respond(client, Response::DescribeCluster(answer), out);
             }
             operator_query!(Request) => {
-                let answer = overview::tell(node, partitions, request).expect("it is told");
+                let answer = overview::tell(node, partitions, request)
+                    .expect("every read-only admin request has a handler");
                 respond(client, answer, out);
             }
             Request::CreateAcls(_) | Request::DeleteAcls(_)
                 if node.setup.broker.authorizer().is_none() =>
             {
                 let refusal = refusal::controlled(request, ErrorCode::SecurityDisabled);
-                respond(client, refusal.expect("what is a controller's can be refused"), out);
+                respond(
+                    client,
+                    refusal.expect("every controller request has an error response"),
+                    out,
+                );
             }
             Request::CreateAcls(_)
             | Request::DeleteAcls(_)
@@ -102,7 +107,11 @@ impl Broker {
             | Request::AllocateProducerIds(_)
             | Request::AlterPartition(_) => {
                 let answer = refusal::controlled(request, ErrorCode::NotController);
-                respond(client, answer.expect("what is a controller's can be refused"), out);
+                respond(
+                    client,
+                    answer.expect("every controller request has an error response"),
+                    out,
+                );
             }
             Request::Store(_) => {
                 let refused = StoreResponse::Failed(ErrorCode::UnsupportedVersion);
@@ -113,7 +122,7 @@ impl Broker {
             }
             quorum!(Request) => {
                 let taken = self.raft.on_request(now, client.0, client.1, request, out);
-                assert!(taken, "raft answers what is the quorum's");
+                assert!(taken, "raft handles every quorum request");
             }
         }
     }
@@ -132,7 +141,7 @@ impl Broker {
         transaction::markers::write(resources, rooms, client, request, out);
     }
 
-    /// Does what a produce request still needs.
+    /// Performs the remaining step of a produce request.
     fn finish(&mut self, now: Now, client: Requester, request: &Arc<Request>, left: NextStep) {
         match left {
             NextStep::Nothing => {}
@@ -155,13 +164,13 @@ impl Broker {
         let (answer, unknown) = metadata_api::metadata(server, node.image(), request, listener);
         let create = request.allow_auto_topic_creation && config.auto_create_topics;
         if create && !unknown.is_empty() {
-            // The client asks again, and finds the topics then.
+            // The client finds the topics when it retries.
             self.errands.auto_create(now, node, &unknown, out);
         }
         respond(client, Response::Metadata(answer), out);
     }
 
-    /// Serves a request to a coordinator.
+    /// Handles FindCoordinator, or routes a request to its coordinator.
     fn coordinate(
         &mut self,
         now: Now,
@@ -186,7 +195,7 @@ impl Broker {
         respond(client, Response::FindCoordinator(found), out);
     }
 
-    /// Takes the answer of another process.
+    /// Handles a response from another process.
     pub(super) fn response(
         &mut self,
         now: Now,
@@ -217,14 +226,14 @@ impl Broker {
         }
     }
 
-    /// Goes on with clients' requests that have waited for their transaction's coordinator.
+    /// Resumes client requests that waited for verification by their transaction coordinator.
     pub(super) fn enrolled(
         &mut self,
         now: Now,
         all: impl IntoIterator<Item = Enrolled>,
         out: &mut Effects,
     ) {
-        // As for a new request: nothing may be appended behind the flush for the shutdown.
+        // As for new requests, nothing may be appended after the final flush.
         if self.shutdown.is_leaving() {
             return;
         }

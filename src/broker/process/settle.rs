@@ -1,4 +1,5 @@
-//! The end of a step: completes the requests that waited for what the step has changed.
+//! The end of a step: propagates the step's changes and completes the delayed requests that waited
+//! for them.
 
 use alloc::vec::Vec;
 
@@ -20,7 +21,7 @@ use crate::replica::Changes as Moved;
 use crate::time::Now;
 
 impl Broker {
-    /// Brings all parts of the broker in line after an input.
+    /// Propagates the effects of an input to all components, until no work remains.
     pub(super) fn settle(&mut self, now: Now, out: &mut Effects) {
         loop {
             self.fetchers.report_lost(&mut Replicas::new(now, &self.node, &mut self.partitions));
@@ -38,7 +39,8 @@ impl Broker {
         }
     }
 
-    /// Sends the markers and enrolments that are due. False if that leaves more to settle.
+    /// Sends the markers and AddPartitionsToTxn requests that are due. Returns `false` if another
+    /// round of settling is needed.
     #[inline(never)]
     fn settle_transactions(
         &mut self,
@@ -47,15 +49,15 @@ impl Broker {
         out: &mut Effects,
     ) -> bool {
         let gone = self.transactions.deliver(now.mono, &self.node, markers, out);
-        // A marker for a deleted partition is done at once. That may complete its transaction,
-        // and the followers' fetches have to hear of that record, too.
+        // A marker for a deleted partition completes immediately. That may complete its transaction
+        // and append a record, which must then wake delayed follower fetches.
         let is_settled = gone.is_empty();
         self.delivered(now, gone.into_iter().map(|it| (it, MarkerOutcome::Written)), out);
         self.transactions.enrol(now.mono, &self.node, out);
         is_settled
     }
 
-    /// Passes the outcomes of markers to the coordinators that have sent them.
+    /// Passes the results of marker writes to the coordinators that requested them.
     pub(super) fn delivered(
         &mut self,
         now: Now,
@@ -70,7 +72,7 @@ impl Broker {
         }
     }
 
-    /// Applies newly committed metadata, and acts on it.
+    /// Applies newly committed metadata and acts on it.
     fn follow_metadata(&mut self, now: Now, out: &mut Effects) {
         let defects = self.node.setup.server.defects;
         while let Some(event) = self.raft.next_event() {
@@ -79,7 +81,7 @@ impl Broker {
                 RaftEvent::Committed { last, batch, .. } => node.metadata.commit(&batch, last, out),
                 RaftEvent::LoadSnapshot { point, state } => {
                     let image = Image::decode(&state, defects)
-                        .expect("a snapshot holds what a controller wrote");
+                        .expect("a snapshot contains an image that a controller encoded");
                     node.metadata.load(point.offset, image, out);
                 }
                 RaftEvent::Following { leader, .. } => {
@@ -96,7 +98,8 @@ impl Broker {
         if !metadata.has_changes() || self.shutdown.is_leaving() {
             return;
         }
-        // Every heartbeat would be refused from now on. After a restart it registers anew.
+        // The controller would reject every further heartbeat. The broker registers again after a
+        // restart.
         if self.is_replaced() {
             return out.push(Effect::Halt);
         }
@@ -111,21 +114,22 @@ impl Broker {
             self.publish(now, &changes, out);
         }
         if first {
-            // Only the saved leader epochs show that, and the next truncation replaces them.
+            // Fix the checkpoint now. Only the saved leader epochs show that it is wrong, and the
+            // next truncation overwrites them.
             if self.partitions.found.is_checkpoint_wrong {
                 self.partitions.checkpoint(out);
             }
-            // Logs that are no longer needed are removed before the broker serves.
+            // Remove logs that are no longer needed before the broker serves clients.
             for stray in core::mem::take(&mut self.partitions.found).into_strays() {
                 remove_log(stray.log, out);
             }
-            // The controller can unfence this broker as soon as a heartbeat says that it has caught
-            // up.
+            // The controller can unfence this broker as soon as a heartbeat reports that it has
+            // caught up.
             self.node.lifecycle.heartbeat_now(now.mono);
         }
     }
 
-    /// Acts on changes of the metadata image.
+    /// Acts on changes to the metadata image.
     #[cold]
     fn publish(&mut self, now: Now, changes: &Changes, out: &mut Effects) {
         self.partitions.update_configs(&self.node, changes);
@@ -145,7 +149,7 @@ impl Broker {
         }
     }
 
-    /// Brings one partition in line with the image.
+    /// Creates, updates or removes a partition's replica to match the image.
     fn place(&mut self, now: Now, id: PartitionId, out: &mut Effects) {
         let Broker { node, partitions, .. } = self;
         let assigned = node.image().partition(id);
@@ -158,20 +162,20 @@ impl Broker {
         }
     }
 
-    /// This broker no longer hosts the partition: answers the requests that wait for it, and
-    /// removes its log.
+    /// Removes a replica that is no longer assigned to this broker: completes its delayed requests
+    /// and deletes its log.
     fn evict(&mut self, now: Now, id: PartitionId, out: &mut Effects) {
         let Some(replica) = self.partitions.touch(id) else { return };
         replica.stop(out);
         self.fetchers.follow(id, None, out);
         self.settle_partitions(now, out);
-        let replica = self.partitions.remove(id).expect("it was just here");
+        let replica = self.partitions.remove(id).expect("the replica was found above");
         self.coordinators.evict(id, out);
         remove_log(replica.log().id(), out);
     }
 
-    /// Asks the touched partitions what has changed, and completes the requests that waited for
-    /// that.
+    /// Collects the changes of the touched replicas and completes the requests that waited for
+    /// them.
     fn settle_partitions(&mut self, now: Now, out: &mut Effects) {
         while let Some((replica, changes)) = self.partitions.next_changed() {
             let id = replica.id();
@@ -222,7 +226,7 @@ impl Broker {
         }
     }
 
-    /// Answers the waiting requests whose time is up.
+    /// Completes the delayed requests that are past their deadline.
     pub(super) fn expire(&mut self, now: Now, out: &mut Effects) {
         produce::expire(&mut self.produces, now.mono, out);
         let replicas = &Replicas::new(now, &self.node, &mut self.partitions);

@@ -1,4 +1,4 @@
-//! Whole steps of a broker.
+//! Tests that drive a complete broker step by step.
 
 mod access;
 mod answers;
@@ -39,7 +39,7 @@ use crate::time::{Duration, Timestamp};
 use self::rig::*;
 
 #[test]
-fn a_blank_disk_gets_an_identity_and_keeps_it() {
+fn empty_disk_gets_an_identity_and_keeps_it() {
     let mut out = Effects::new();
     let broker = Broker::start(&setup(1), [1; 32], now(), Survived::default(), &mut out);
     let saved = |effect: &Effect| {
@@ -55,7 +55,7 @@ fn a_blank_disk_gets_an_identity_and_keeps_it() {
 }
 
 #[test]
-fn acks_1_is_answered_after_the_append() {
+fn acks_1_responds_after_the_append() {
     let mut broker = broker(image_with(1, 0, BOTH));
     let effects = step(&mut broker, now(), request(5, produce(Acks::Leader, "t")));
     let [Effect::Append { base: Offset(0), .. }, answer] = &effects[..] else {
@@ -69,17 +69,17 @@ fn acks_all_waits_for_the_follower() {
     let mut broker = broker(image_with(1, 0, BOTH));
     let effects = step(&mut broker, now(), request(1, produce(Acks::All, "t")));
     assert!(matches!(&effects[..], [Effect::Append { .. }]), "{effects:?}");
-    // The follower's first fetch gets the record; the next proves that it holds it.
+    // The follower's first fetch returns the record. Its next fetch shows that it has stored it.
     let effects = step(&mut broker, now(), request(2, fetch(FOLLOWER, 0, 0)));
     assert_eq!(effects.len(), 1);
     assert!(matches!(fetched(&effects[0]).1.records, Records::Stored(_)));
     let effects = step(&mut broker, now(), request(3, fetch(FOLLOWER, 1, 0)));
-    assert_eq!(effects.len(), 1, "the follower's own fetch waits for more: {effects:?}");
+    assert_eq!(effects.len(), 1, "the follower's fetch waits for more records: {effects:?}");
     assert_eq!(produced(&effects[0]), (CorrelationId(1), ErrorCode::None, Offset(0)));
 }
 
 #[test]
-fn acks_all_that_nobody_follows_times_out() {
+fn acks_all_times_out_if_no_follower_fetches() {
     let mut broker = broker(image_with(1, 0, BOTH));
     step(&mut broker, now(), request(1, produce(Acks::All, "t")));
     let late = later(Duration::from_secs(3));
@@ -91,7 +91,7 @@ fn acks_all_that_nobody_follows_times_out() {
 }
 
 #[test]
-fn the_port_opens_with_the_first_heartbeat_that_says_unfenced() {
+fn port_opens_when_the_broker_is_first_unfenced() {
     let mut broker = broker(image());
     assert!(!broker.listens());
     let _ = broker.node.lifecycle.report(Instant::ZERO, &broker.node.setup, Offset(10), true);
@@ -112,7 +112,7 @@ fn the_port_opens_with_the_first_heartbeat_that_says_unfenced() {
 }
 
 #[test]
-fn acks_0_has_no_answer_and_an_error_hangs_up() {
+fn acks_0_has_no_response_and_an_error_closes_the_connection() {
     let mut broker = broker(image_with(1, 0, BOTH));
     let effects = step(&mut broker, now(), request(1, produce(Acks::None, "t")));
     assert!(matches!(&effects[..], [Effect::Append { .. }, Effect::Served { .. }]), "{effects:?}");
@@ -121,7 +121,7 @@ fn acks_0_has_no_answer_and_an_error_hangs_up() {
 }
 
 #[test]
-fn a_broker_that_does_not_lead_says_who_does() {
+fn non_leader_returns_the_current_leader() {
     let mut broker = broker(image_with(2, 4, BOTH));
     let effects = step(&mut broker, now(), request(1, produce(Acks::All, "t")));
     let (_, Response::Produce(answer)) = response(&effects[0]) else { panic!("produce") };
@@ -132,13 +132,17 @@ fn a_broker_that_does_not_lead_says_who_does() {
 }
 
 #[test]
-fn a_follower_is_told_of_a_record_and_a_consumer_of_a_committed_one() {
+fn follower_fetch_completes_on_append_and_consumer_fetch_on_commit() {
     let mut broker = broker(image_with(1, 0, BOTH));
     assert_eq!(step(&mut broker, now(), request(1, fetch(FOLLOWER, 0, 0))), []);
     assert_eq!(step(&mut broker, now(), request(2, fetch(None, 0, 0))), []);
     let effects = step(&mut broker, now(), request(3, produce(Acks::All, "t")));
     let [Effect::Append { .. }, answer] = &effects[..] else { panic!("{effects:?}") };
-    assert_eq!(fetched(answer).0, CorrelationId(1), "only the follower may see it");
+    assert_eq!(
+        fetched(answer).0,
+        CorrelationId(1),
+        "only the follower can read an uncommitted record"
+    );
     let effects = step(&mut broker, now(), request(4, fetch(FOLLOWER, 1, 0)));
     let [acked, answer] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(produced(acked).0, CorrelationId(3));
@@ -147,10 +151,10 @@ fn a_follower_is_told_of_a_record_and_a_consumer_of_a_committed_one() {
 }
 
 #[test]
-fn a_parked_fetch_is_answered_empty_when_its_time_is_over() {
+fn delayed_fetch_returns_no_records_after_max_wait() {
     let mut broker = broker(image_with(1, 0, BOTH));
     assert_eq!(step(&mut broker, now(), request(1, fetch(None, 0, 0))), []);
-    let deadline = broker.deadline().expect("somebody waits");
+    let deadline = broker.deadline().expect("a fetch is delayed");
     assert!(deadline <= Instant::ZERO + Duration::from_millis(500));
     let effects = step(&mut broker, later(Duration::from_millis(500)), Input::Wake);
     let (correlation, partition) = fetched(&effects[0]);
@@ -159,7 +163,7 @@ fn a_parked_fetch_is_answered_empty_when_its_time_is_over() {
 }
 
 #[test]
-fn who_waits_hears_of_a_lost_leadership_at_once() {
+fn delayed_requests_fail_immediately_when_leadership_is_lost() {
     let mut broker = broker(image_with(1, 0, BOTH));
     step(&mut broker, now(), request(1, fetch(None, 0, 0)));
     step(&mut broker, now(), request(2, produce(Acks::All, "t")));
@@ -173,17 +177,17 @@ fn who_waits_hears_of_a_lost_leadership_at_once() {
 }
 
 #[test]
-fn a_client_that_hangs_up_is_not_answered() {
+fn disconnected_client_gets_no_response() {
     let mut broker = broker(image_with(1, 0, BOTH));
     step(&mut broker, now(), request(1, fetch(None, 0, 0)));
     assert_eq!(step(&mut broker, now(), Input::Closed { conn: CLIENT }), []);
     step(&mut broker, now(), request(3, produce(Acks::Leader, "t")));
     let effects = step(&mut broker, now(), request(4, fetch(FOLLOWER, 1, 0)));
-    assert_eq!(effects, [], "the commit completes nobody");
+    assert_eq!(effects, [], "no response goes to the closed connection");
 }
 
-/// The answer that a leader gives to a follower's fetch.
-fn leaders_answer(number: u32, conn: ConnId, records: Records, high_watermark: i64) -> Input {
+/// Builds a leader's response to a follower's fetch.
+fn leader_response(number: u32, conn: ConnId, records: Records, high_watermark: i64) -> Input {
     let partition = FetchedPartition {
         topic: TopicRef::Id(TOPIC),
         partition: 0,
@@ -202,7 +206,7 @@ fn leaders_answer(number: u32, conn: ConnId, records: Records, high_watermark: i
 }
 
 #[test]
-fn a_follower_fetches_appends_and_fetches_on() {
+fn follower_fetches_appends_and_fetches_again() {
     let mut out = Effects::new();
     let mut broker = broker(image());
     publish(&mut broker, image_with(2, 3, BOTH), &mut out);
@@ -217,19 +221,19 @@ fn a_follower_fetches_appends_and_fetches_on() {
     };
     assert_eq!(sent(&effects), (LeaderEpoch(3), Offset(0)));
     let stored = crate::record::stamp(&batch(b"x"), Offset(0), LeaderEpoch(3));
-    let answer = leaders_answer(0, conn, Records::Inline(vec![stored.clone()]), 0);
+    let answer = leader_response(0, conn, Records::Inline(vec![stored.clone()]), 0);
     let effects = step(&mut broker, now(), answer);
     let appended =
         |effect: &Effect| matches!(effect, Effect::Append { batch, .. } if *batch == stored);
     assert!(effects.iter().any(appended), "{effects:?}");
     assert_eq!(sent(&effects), (LeaderEpoch(3), Offset(1)));
-    let effects = step(&mut broker, now(), leaders_answer(1, conn, Records::EMPTY, 1));
+    let effects = step(&mut broker, now(), leader_response(1, conn, Records::EMPTY, 1));
     assert_eq!(sent(&effects), (LeaderEpoch(3), Offset(1)));
     assert_eq!(broker.replica(P0).expect("hosted").high_watermark(), Offset(1));
 }
 
 #[test]
-fn a_lost_fetch_makes_its_partitions_rest() {
+fn failed_fetch_makes_its_partitions_back_off() {
     let mut broker = broker(image_with(2, 3, BOTH));
     let conn = ConnId::outbound(fetcher::SPACE, 0);
     step(&mut broker, now(), Input::Opened { conn });
@@ -239,11 +243,11 @@ fn a_lost_fetch_makes_its_partitions_rest() {
 }
 
 #[test]
-fn a_lost_connection_is_dialled_again_after_a_backoff() {
+fn lost_connection_is_reopened_after_a_backoff() {
     let mut broker = broker(image_with(2, 3, BOTH));
     let conn = ConnId::outbound(fetcher::SPACE, 0);
     assert_eq!(step(&mut broker, now(), Input::Closed { conn }), []);
-    let at = broker.fetchers.deadline().expect("a dial is due");
+    let at = broker.fetchers.deadline().expect("a reconnect is scheduled");
     assert!(at > Instant::ZERO);
     let effects = step(&mut broker, Now { mono: at, wall: Timestamp(0) }, Input::Wake);
     let conn = ConnId::outbound(fetcher::SPACE, 1);
@@ -269,7 +273,7 @@ fn restarted(topic: TopicId, defects: Defects) -> (Broker, Vec<Effect>) {
 }
 
 #[test]
-fn a_log_that_survived_is_used_again() {
+fn log_on_disk_is_reused_after_a_restart() {
     let (broker, effects) = restarted(TOPIC, Defects::NONE);
     let log = broker.replica(P0).expect("hosted").log();
     assert_eq!((log.id(), log.end_offset()), (LogId(4), Offset(1)));
@@ -279,7 +283,7 @@ fn a_log_that_survived_is_used_again() {
 #[test]
 fn a_checkpoint_that_covers_revived_batches_is_replaced_at_once() {
     let marks = |offset| crate::broker::checkpoint::encode(&[(P0, Offset(offset))].into());
-    // The one batch on the disk is of epoch 0.
+    // The only batch on disk has leader epoch 0.
     for (saved_epoch, high_watermark) in [(0, 1), (1, 0)] {
         let mut epochs = crate::log::Epochs::default();
         epochs.assign(LeaderEpoch(saved_epoch), Offset(0));
@@ -307,13 +311,13 @@ fn the_log_of_a_topic_that_was_deleted_meanwhile_is_removed() {
 
 #[cfg(feature = "defects")]
 #[test]
-fn without_the_check_of_topic_ids_a_deleted_topic_haunts_the_new_one() {
+fn recreated_topic_reuses_the_old_log_without_the_topic_id_check() {
     let (broker, _) = restarted(Uuid([6; 4]), Defects::NONE.with(Defect::NoTopicIdCheck));
     assert_eq!(broker.replica(P0).expect("hosted").log().end_offset(), Offset(1));
 }
 
 #[test]
-fn a_partition_that_moved_away_takes_its_log_along() {
+fn log_is_removed_when_its_partition_is_unassigned() {
     let mut broker = broker(image_with(1, 0, BOTH));
     step(&mut broker, now(), request(1, fetch(None, 0, 0)));
     let mut out = Effects::new();
@@ -321,12 +325,12 @@ fn a_partition_that_moved_away_takes_its_log_along() {
     let effects: Vec<Effect> = out.drain().collect();
     assert!(effects.contains(&Effect::Remove { log: LogId(1) }), "{effects:?}");
     let answered = effects.iter().find(|effect| matches!(effect, Effect::Respond { .. }));
-    assert!(!fetched(answered.expect("who waited hears")).1.error.is_ok());
+    assert!(!fetched(answered.expect("the delayed fetch receives a response")).1.error.is_ok());
     assert!(broker.replica(P0).is_none());
 }
 
 #[test]
-fn nothing_is_hosted_before_the_image_knows_this_incarnation() {
+fn nothing_is_hosted_until_the_image_has_this_registration() {
     let mut out = Effects::new();
     let mut broker = Broker::start(&setup(1), [1; 32], now(), survived(TOPIC), &mut out);
     publish(&mut broker, image_with(1, 1, BOTH), &mut out);
@@ -335,7 +339,7 @@ fn nothing_is_hosted_before_the_image_knows_this_incarnation() {
     let mut old = image_with(1, 1, BOTH);
     old.brokers.get_mut(&NodeId(1)).expect("there").epoch = BrokerEpoch(0);
     publish(&mut broker, old, &mut out);
-    assert!(broker.replica(P0).is_none(), "the image is of the incarnation before");
+    assert!(broker.replica(P0).is_none(), "the image has the previous incarnation's registration");
     publish(&mut broker, image_with(1, 1, BOTH), &mut out);
     assert!(broker.replica(P0).is_some());
 }
@@ -347,7 +351,7 @@ fn a_failed_disk_stops_the_broker() {
 }
 
 #[test]
-fn a_broker_stops_once_another_has_registered_in_its_place() {
+fn broker_halts_when_another_incarnation_registers_with_its_id() {
     for (epoch, stops) in [(0, false), (1, false), (2, true)] {
         let (mut broker, mut next) = (broker(image()), image());
         next.brokers.get_mut(&NodeId(1)).unwrap().epoch = BrokerEpoch(epoch);
@@ -358,7 +362,7 @@ fn a_broker_stops_once_another_has_registered_in_its_place() {
 }
 
 #[test]
-fn a_shutdown_flushes_marks_and_stops() {
+fn shutdown_flushes_writes_the_clean_shutdown_file_and_halts() {
     let mut setup = (*setup(1)).clone();
     setup.broker.controlled_shutdown = false;
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
@@ -375,7 +379,7 @@ fn a_shutdown_flushes_marks_and_stops() {
     assert_eq!(effects, [Effect::Return { call, outcome: Outcome::Done }, Effect::Halt]);
 }
 
-/// Begins a shutdown that does not wait for the controller.
+/// Starts a shutdown that does not wait for the controller.
 fn leave(broker: &mut Broker) {
     Arc::make_mut(&mut broker.node.setup).broker.controlled_shutdown = false;
     step(broker, now(), Input::Call { call: CallId(8), op: Arc::new(Op::Close) });
@@ -384,7 +388,7 @@ fn leave(broker: &mut Broker) {
 #[test]
 fn coordinators_stop_before_the_last_flush() {
     let (mut image, name) = (image_with(1, 0, &[NodeId(1)]), "__consumer_offsets");
-    image.topics.get_mut(&TOPIC).expect("it has that topic").name = name.into();
+    image.topics.get_mut(&TOPIC).expect("the topic exists").name = name.into();
     image.names.clear();
     image.names.insert(name.into(), TOPIC);
     let mut broker = broker(image);
@@ -394,7 +398,7 @@ fn coordinators_stop_before_the_last_flush() {
 }
 
 #[test]
-fn a_batch_that_has_waited_for_its_coordinator_is_not_appended_behind_the_last_flush() {
+fn verified_batch_is_not_appended_after_the_final_flush() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     leave(&mut broker);
     let enrolled = transaction::Enrolled {
@@ -408,7 +412,7 @@ fn a_batch_that_has_waited_for_its_coordinator_is_not_appended_behind_the_last_f
 }
 
 #[test]
-fn garbage_instead_of_a_batch_is_refused() {
+fn invalid_batches_are_rejected() {
     let mut broker = broker(image_with(1, 0, BOTH));
     for records in [
         Records::EMPTY,
@@ -425,13 +429,13 @@ fn garbage_instead_of_a_batch_is_refused() {
 }
 
 #[test]
-fn metadata_names_a_live_broker_and_what_is_unknown() {
+fn metadata_reports_a_live_broker_as_controller_and_unknown_topics() {
     let mut broker = broker(image_with(1, 0, BOTH));
     let topics = Some(["t", "other", "an other"].map(|name| TopicRef::Name(name.into())).to_vec());
     let ask = MetadataRequest { topics, allow_auto_topic_creation: false };
     let effects = step(&mut broker, now(), request(1, Request::Metadata(ask)));
     let (_, Response::Metadata(answer)) = response(&effects[0]) else { panic!("metadata") };
-    assert_eq!(answer.controller, NodeId(1), "this broker forwards");
+    assert_eq!(answer.controller, NodeId(1), "this broker forwards controller requests");
     let errors: Vec<_> = answer.topics.iter().map(|topic| topic.error).collect();
     use ErrorCode::{InvalidTopicException, UnknownTopicOrPartition};
     assert_eq!(errors, [ErrorCode::None, UnknownTopicOrPartition, InvalidTopicException]);
@@ -439,7 +443,7 @@ fn metadata_names_a_live_broker_and_what_is_unknown() {
 }
 
 #[test]
-fn logs_that_a_crash_has_left_are_not_clean_before_somebody_has_looked_into_them() {
+fn unrecovered_logs_prevent_the_clean_shutdown_file() {
     for (mark, is_left) in [(None, false), (Some(Bytes::from_static(b"1")), true)] {
         let name = LogName::Partition { topic: "t".into(), id: P0 };
         let log = SurvivedLog {

@@ -1,4 +1,4 @@
-//! What a broker with an authorizer refuses, and how.
+//! Tests of how a broker with an authorizer rejects requests.
 
 use super::rig::*;
 use super::*;
@@ -31,7 +31,7 @@ fn acl(kind: ResourceType, name: &str, operation: Operation) -> Acl {
     }
 }
 
-/// A broker that leads `t-0` and goes by these rules, and to which ann has connected.
+/// Returns a broker that leads `t-0`, enforces these ACLs and has a connection from user `ann`.
 fn guarded(rules: &[Acl]) -> Broker {
     let mut image = image_with(1, 0, BOTH);
     rules.iter().for_each(|acl| image.acls.insert(acl.clone()));
@@ -51,7 +51,8 @@ fn named(name: &str) -> TopicRef {
     TopicRef::Name(name.into())
 }
 
-/// A request of each way of refusal, with the right that it needs, and the error without that.
+/// Returns one request for each form of rejection, with its required permission and the error for
+/// lacking it.
 fn requests() -> [(Request, (ResourceType, &'static str, Operation), ErrorCode); 12] {
     use ErrorCode::{
         ClusterAuthorizationFailed as Cluster, GroupAuthorizationFailed as Group,
@@ -122,7 +123,10 @@ fn init(id: Option<&str>) -> Request {
     })
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects, and no more")]
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the test matches only the variants that it expects"
+)]
 fn error_of(response: &Response) -> ErrorCode {
     match response {
         Response::Produce(answer) => answer.partitions[0].error,
@@ -140,7 +144,7 @@ fn error_of(response: &Response) -> ErrorCode {
 }
 
 #[test]
-fn each_request_is_refused_without_its_right_and_served_with_it() {
+fn each_request_is_rejected_without_its_permission_and_served_with_it() {
     for (ask, (kind, name, operation), error) in requests() {
         let mut broker = guarded(&[]);
         let effects = step(&mut broker, now(), on(ANN, 1, ask.clone()));
@@ -153,7 +157,7 @@ fn each_request_is_refused_without_its_right_and_served_with_it() {
         let refused = answers.map(|answer| error_of(response(answer).1)).find(|it| *it == error);
         assert_eq!(refused, None, "{ask:?}");
 
-        // Super users, and the cluster itself, need no rule.
+        // Super users and internal connections need no ACL.
         for free in ["root", ""] {
             let mut broker = guarded(&[]);
             let conn = if free.is_empty() { ConnId::inbound(2) } else { ANN };
@@ -170,26 +174,26 @@ fn two_topics(acks: Acks) -> Request {
     let (Request::Produce(mut ask), Request::Produce(other)) =
         (produce(acks, "t"), produce(acks, "u"))
     else {
-        panic!("it makes them")
+        panic!("expected Produce requests")
     };
     ask.partitions.extend(other.partitions);
     Request::Produce(ask)
 }
 
 #[test]
-fn what_is_allowed_is_done_though_the_rest_is_refused() {
+fn authorized_part_is_served_when_the_rest_is_denied() {
     let rules = [acl(ResourceType::Topic, "t", Operation::Write)];
     let mut broker = guarded(&rules);
     let effects = step(&mut broker, now(), on(ANN, 1, two_topics(Acks::Leader)));
     let answer = effects.iter().find(|effect| matches!(effect, Effect::Respond { .. }));
-    let (_, Response::Produce(answer)) = response(answer.expect("it is answered")) else {
+    let (_, Response::Produce(answer)) = response(answer.expect("a response is sent")) else {
         panic!("produce")
     };
     let errors: Vec<_> = answer.partitions.iter().map(|it| (it.topic.clone(), it.error)).collect();
     let refused = ErrorCode::TopicAuthorizationFailed;
     assert_eq!(errors, [(named("t"), ErrorCode::None), (named("u"), refused)]);
 
-    // Who expects no answer learns it by a lost connection.
+    // With acks=0, the error is reported by closing the connection.
     let effects = step(&mut broker, now(), on(ANN, 2, two_topics(Acks::None)));
     assert!(effects.iter().any(|effect| matches!(effect, Effect::Append { .. })), "{effects:?}");
     assert_eq!(effects.last(), Some(&Effect::Close { conn: ANN }));
@@ -218,14 +222,14 @@ fn a_transaction_gets_all_partitions_or_none() {
 }
 
 #[test]
-fn a_list_of_all_topics_has_those_that_one_may_see() {
+fn listing_all_topics_returns_only_authorized_ones() {
     let mut broker = guarded(&[]);
     let all = |topics| MetadataRequest { topics, allow_auto_topic_creation: true };
     let mut topics = |user, asked: Option<Vec<TopicRef>>| {
         step(&mut broker, now(), identified(user));
         let effects = step(&mut broker, now(), on(ANN, 1, Request::Metadata(all(asked))));
         let (_, Response::Metadata(answer)) = response(&effects[0]) else { panic!("metadata") };
-        assert_eq!(answer.brokers.len(), 2, "whoever connects may know the brokers");
+        assert_eq!(answer.brokers.len(), 2, "any connected client may list the brokers");
         answer.topics.iter().map(|it| (it.name.clone(), it.id, it.error)).collect::<Vec<_>>()
     };
     let refused = ErrorCode::TopicAuthorizationFailed;
@@ -246,7 +250,7 @@ fn a_list_of_all_topics_has_those_that_one_may_see() {
 }
 
 #[test]
-fn what_nothing_is_left_of_waits_for_nobody() {
+fn fully_denied_request_gets_an_immediate_response() {
     let topics = ["t", "u"].map(|name| CreatableTopic {
         name: name.into(),
         num_partitions: 1,
@@ -266,7 +270,7 @@ fn what_nothing_is_left_of_waits_for_nobody() {
 }
 
 #[test]
-fn without_an_authorizer_there_are_no_rules_to_change() {
+fn acl_requests_fail_without_an_authorizer() {
     let mut broker = broker(image());
     let ask = Request::CreateAcls(CreateAclsRequest { acls: vec![None] });
     let effects = step(&mut broker, now(), request(1, ask));
