@@ -1,4 +1,4 @@
-//! Settings of who may do what.
+//! Authorization settings.
 
 use alloc::string::{String, ToString as _};
 use alloc::sync::Arc;
@@ -10,7 +10,7 @@ use crate::access::{Authorizer, Principal};
 /// `authorizer.class.name`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AuthorizerClass {
-    /// Everybody may do everything.
+    /// No authorizer: all operations are allowed.
     None,
     Standard,
 }
@@ -34,13 +34,13 @@ impl Setting for AuthorizerClass {
     }
 }
 
-/// `super.users`: they may do everything.
+/// `super.users`: principals that are allowed all operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SuperUsers(pub Arc<[Principal]>);
 
 impl Setting for SuperUsers {
     fn parse(text: &str) -> Result<Self, &'static str> {
-        // Not by commas: the names in certificates have some.
+        // The separator is a semicolon, because distinguished names contain commas.
         let all = text.split(';').map(str::trim).filter(|one| !one.is_empty());
         let users = all.map(|one| {
             let name = one.strip_prefix(Principal::TYPE)?.strip_prefix(':')?;
@@ -61,7 +61,7 @@ fn authorizer(class: AuthorizerClass, users: &SuperUsers, everyone: bool) -> Opt
 }
 
 impl BrokerConfig {
-    /// Who decides who may do what; none if everybody may do everything.
+    /// Returns the configured authorizer, or `None` if all operations are allowed.
     #[must_use]
     pub fn authorizer(&self) -> Option<Authorizer> {
         authorizer(self.authorizer_class, &self.super_users, self.allow_everyone_if_no_acl)
@@ -69,7 +69,7 @@ impl BrokerConfig {
 }
 
 impl ControllerConfig {
-    /// Who decides who may do what; none if everybody may do everything.
+    /// Returns the configured authorizer, or `None` if all operations are allowed.
     #[must_use]
     pub fn authorizer(&self) -> Option<Authorizer> {
         authorizer(self.authorizer_class, &self.super_users, self.allow_everyone_if_no_acl)

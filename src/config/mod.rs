@@ -1,6 +1,7 @@
-//! Settings under Kafka's names, with Kafka's defaults unless a line says otherwise.
+//! Settings. Names and defaults are Kafka's unless documented otherwise.
 //!
-//! Units are part of a name only here, at the edge (`.ms`, `.bytes`); inside they are types.
+//! Units appear only in the external names (`.ms`, `.bytes`). The fields use types such as
+//! `Duration` instead.
 
 #[macro_use]
 mod setting;

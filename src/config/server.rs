@@ -9,8 +9,8 @@ use crate::defect::Defects;
 use crate::time::Duration;
 
 setting_enum!(
-    /// `group.consumer.migration.policy`: which way a group may change its protocol while it has
-    /// members.
+    /// `group.consumer.migration.policy`: the directions in which a non-empty group may change its
+    /// protocol.
     MigrationPolicy {
         Disabled = "disabled",
         Upgrade = "upgrade",
@@ -20,13 +20,13 @@ setting_enum!(
 );
 
 impl MigrationPolicy {
-    /// Whether a classic group may become one of KIP-848.
+    /// Returns whether a classic group may become a KIP-848 group.
     #[must_use]
     pub const fn upgrades(self) -> bool {
         matches!(self, MigrationPolicy::Upgrade | MigrationPolicy::Bidirectional)
     }
 
-    /// Whether a group of KIP-848 may become a classic one.
+    /// Returns whether a KIP-848 group may become a classic group.
     #[must_use]
     pub const fn downgrades(self) -> bool {
         matches!(self, MigrationPolicy::Downgrade | MigrationPolicy::Bidirectional)
@@ -44,7 +44,7 @@ settings! {
         controlled_shutdown: bool = true, "controlled.shutdown.enable";
         log_retention_check_interval: Duration = Duration::from_secs(300),
             "log.retention.check.interval.ms", 1;
-        /// How often HW and log start checkpoints are written.
+        /// How often the high watermark and log start offset checkpoints are written.
         high_watermark_checkpoint_interval: Duration = Duration::from_secs(5),
             "replica.high.watermark.checkpoint.interval.ms", 1;
         replica_lag_time_max: Duration = Duration::from_secs(30), "replica.lag.time.max.ms", 1;
@@ -52,13 +52,14 @@ settings! {
         replica_fetch_backoff: Duration = Duration::from_millis(1_000), "replica.fetch.backoff.ms";
         replica_fetch_max_bytes: u32 = 1 << 20, "replica.fetch.max.bytes";
         replica_fetch_response_max_bytes: u32 = 10 << 20, "replica.fetch.response.max.bytes";
-        /// Not Kafka's, which loses acknowledged records where min.insync.replicas was raised and a
-        /// leader does not know it yet: whether a leader commits nothing under an ISR that it has
-        /// from the controller's answer alone, until the metadata tells of it too.
+        /// seedlog extension. If enabled, a leader commits nothing under an ISR from an
+        /// AlterPartition response until the metadata log confirms that ISR. Without this, Kafka
+        /// can lose acknowledged records when `min.insync.replicas` was raised and the leader has
+        /// not yet seen the change.
         replica_commit_awaits_metadata: bool = false, "replica.commit.awaits.metadata.enable";
-        /// Not Kafka's, where a producer's batch may be appended twice after its records were
-        /// deleted: whether a follower that begins in the middle of its leader's log also fetches
-        /// what the leader remembers of producers.
+        /// seedlog extension. If enabled, a follower that starts in the middle of the leader's log
+        /// also fetches the leader's producer state. Without this, Kafka can append a batch twice
+        /// after its records were deleted.
         replica_fetch_producer_state: bool = false, "replica.fetch.producer.state.enable";
         request_timeout: Duration = Duration::from_secs(30), "request.timeout.ms", 1;
         producer_id_expiration: Duration = Duration::from_secs(86_400),
@@ -78,9 +79,11 @@ settings! {
             "transaction.remove.expired.transaction.cleanup.interval.ms", 1;
         transactional_id_expiration: Duration = Duration::from_secs(7 * 86_400),
             "transactional.id.expiration.ms", 1;
-        /// Not Kafka's: where a producer id's epochs end, to reach that in a short run.
+        /// seedlog extension: the maximum producer epoch. Lower it to reach epoch exhaustion in a
+        /// short run.
         producer_epoch_max: i16 = i16::MAX, "producer.epoch.max", 3;
-        /// Not Kafka's: where sequence numbers wrap, to reach the wrap in a short run.
+        /// seedlog extension: the sequence number at which sequences wrap. Lower it to reach the
+        /// wrap in a short run.
         sequence_max: i32 = i32::MAX, "producer.sequence.max", 1;
         group_initial_rebalance_delay: Duration = Duration::from_secs(3),
             "group.initial.rebalance.delay.ms";
@@ -88,21 +91,21 @@ settings! {
             "group.min.session.timeout.ms", 1;
         group_max_session_timeout: Duration = Duration::from_secs(1_800),
             "group.max.session.timeout.ms", 1;
-        /// Members of a classic group.
+        /// The maximum number of members in a classic group.
         group_max_size: u32 = 2_147_483_647, "group.max.size", 1;
-        /// Of members of the KIP-848 protocol, who do not say.
+        /// The session timeout of KIP-848 members, which do not specify their own.
         group_consumer_session_timeout: Duration = Duration::from_secs(45),
             "group.consumer.session.timeout.ms", 1;
         group_consumer_heartbeat_interval: Duration = Duration::from_secs(5),
             "group.consumer.heartbeat.interval.ms", 1;
         group_consumer_max_size: u32 = 2_147_483_647, "group.consumer.max.size", 1;
-        /// How long a target assignment stands at least (KIP-1263).
+        /// The minimum time between two target assignments (KIP-1263).
         group_consumer_assignment_interval: Duration = Duration::from_millis(1_000),
             "group.consumer.assignment.interval.ms";
         group_consumer_migration_policy: MigrationPolicy = MigrationPolicy::Bidirectional,
             "group.consumer.migration.policy";
         offset_metadata_max_bytes: u32 = 4_096, "offset.metadata.max.bytes";
-        /// Partitions in a page of DescribeTopicPartitions.
+        /// The maximum number of partitions in a DescribeTopicPartitions page.
         max_described_partitions: usize = 2_000, "max.request.partition.size.limit", 1;
         offsets_commit_timeout: Duration = Duration::from_secs(5), "offsets.commit.timeout.ms", 1;
         offsets_retention_minutes: u32 = 10_080, "offsets.retention.minutes", 1;
@@ -110,16 +113,17 @@ settings! {
             "offsets.retention.check.interval.ms", 1;
         authorizer_class: AuthorizerClass = AuthorizerClass::None, "authorizer.class.name";
         super_users: SuperUsers = SuperUsers::default(), "super.users";
-        /// Whether everybody may do everything with what no access rule is about.
+        /// Whether all operations are allowed on a resource that has no ACL.
         allow_everyone_if_no_acl: bool = false, "allow.everyone.if.no.acl.found";
     }
 }
 
 impl BrokerConfig {
-    /// Refuses more replicas than so many brokers can hold: who needs them would wait for ever.
+    /// Checks that the replication settings can be satisfied by this number of brokers. Otherwise
+    /// clients would wait forever.
     ///
     /// # Errors
-    /// One line for the user.
+    /// Returns a one-line message for the user.
     pub fn check_replicas(&self, brokers: u16) -> Result<(), String> {
         let (all, log) = (i64::from(brokers), i64::from(self.transaction_log_replication_factor));
         let limits = [
@@ -147,39 +151,41 @@ settings! {
         leader_imbalance_check_interval: Duration = Duration::from_secs(300),
             "leader.imbalance.check.interval.ms", 1;
         auto_leader_rebalance: bool = true, "auto.leader.rebalance.enable";
-        /// How often leaders are elected where nobody leads and the topic allows unclean elections.
+        /// How often unclean elections are attempted for leaderless partitions that allow them.
         unclean_election_interval: Duration = Duration::from_secs(300),
             "unclean.leader.election.interval.ms", 1;
-        /// Not Kafka's, which leaves this to tools such as Cruise Control: whether, as often as
-        /// leaders are, replicas are evened out too when brokers have joined or were unregistered.
+        /// seedlog extension. If enabled, each leader imbalance check also rebalances replicas
+        /// after brokers have joined or were unregistered. Kafka leaves this to tools such as
+        /// Cruise Control.
         auto_replica_rebalance: bool = false, "auto.replica.rebalance.enable";
         default_replication_factor: i16 = 1, "default.replication.factor", 1;
         delete_topics: bool = true, "delete.topic.enable";
         num_partitions: i32 = 1, "num.partitions", 1;
-        /// Ids in a block that a broker takes (KIP-730).
+        /// The number of producer ids in a block allocated to a broker (KIP-730).
         producer_id_block: i32 = 1_000, "producer.id.block.size", 1;
         no_op_interval: Duration = Duration::from_millis(500), "metadata.max.idle.interval.ms", 1;
         request_timeout: Duration = Duration::from_secs(30), "request.timeout.ms", 1;
         authorizer_class: AuthorizerClass = AuthorizerClass::None, "authorizer.class.name";
         super_users: SuperUsers = SuperUsers::default(), "super.users";
-        /// Whether everybody may do everything with what no access rule is about.
+        /// Whether all operations are allowed on a resource that has no ACL.
         allow_everyone_if_no_acl: bool = false, "allow.everyone.if.no.acl.found";
     }
 }
 
-/// Where brokers and controllers are set together: what a controller goes by.
+/// Passes each broker setting that has no `BrokerConfig` field to `take`. Used when brokers and
+/// controllers are configured together.
 fn take_over(
     broker: &BrokerConfig,
     mut take: impl FnMut(&'static str, &str) -> Result<(), String>,
 ) {
     for (name, value) in &broker.others {
-        // A setting of brokers alone is none of a controller's.
+        // Broker-only settings are rejected by `take`, and ignored.
         take(name, value).ok();
     }
 }
 
 impl ControllerConfig {
-    /// Goes by what its brokers are set to, where it has no setting of its own.
+    /// Inherits from the broker config each setting that is still at its default.
     pub fn follow(&mut self, broker: &BrokerConfig) {
         let (default, own) = (ControllerConfig::default(), self.clone());
         take_over(broker, |name, value| {
@@ -194,7 +200,7 @@ impl ControllerConfig {
 }
 
 impl QuorumConfig {
-    /// Goes by what the brokers are set to, where it has no setting of its own.
+    /// Inherits from the broker config each setting that is still at its default.
     pub fn follow(&mut self, broker: &BrokerConfig) {
         let (default, own) = (QuorumConfig::default(), self.clone());
         take_over(broker, |name, value| {
@@ -219,13 +225,13 @@ settings! {
         fetch_max_wait: Duration = Duration::from_millis(500),
             "controller.quorum.fetch.max.wait.ms";
         fetch_max_bytes: u32 = 1 << 20, "controller.quorum.fetch.snapshot.max.bytes";
-        /// Bytes of committed metadata after which a node takes its next snapshot (KIP-630).
-        /// Kafka's default is 20 MiB, which no short run reaches.
+        /// The bytes of committed metadata between two snapshots (KIP-630). The default is lower
+        /// than Kafka's 20 MiB, which a short run would never reach.
         snapshot_bytes: u64 = 8 << 10, "metadata.log.max.record.bytes.between.snapshots", 1;
     }
 }
 
-/// What every server of a cluster agrees on, and what one server is.
+/// The identity of one server, and the configuration that all servers of a cluster share.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ServerConfig {
     pub node: crate::ids::NodeId,
@@ -233,7 +239,7 @@ pub struct ServerConfig {
     pub endpoint: crate::ids::Endpoint,
     pub listeners: crate::ids::Listeners,
     pub rack: Option<Arc<str>>,
-    /// The controllers that vote, with where they listen.
+    /// The voting controllers and their endpoints.
     pub voters: Arc<[Voter]>,
     pub quorum: QuorumConfig,
     pub defects: Defects,

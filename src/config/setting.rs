@@ -1,4 +1,4 @@
-//! What a setting is: a name, a type that reads from text and prints to it, and a default.
+//! Macros and helpers that define settings: each has a name, a parseable type and a default.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -9,10 +9,10 @@ use alloc::vec::Vec;
 use super::known::{Known, broker_settings};
 use crate::time::{Duration, millis};
 
-/// A setting's type: how it reads from and prints to text.
+/// A setting value that can be parsed from text and printed.
 pub trait Setting: Sized {
     /// # Errors
-    /// What was expected, for the user.
+    /// Returns a description of the expected value.
     fn parse(text: &str) -> Result<Self, &'static str>;
     fn print(&self) -> String;
 }
@@ -41,7 +41,7 @@ impl Setting for bool {
     }
 }
 
-/// Milliseconds, as every `.ms` setting of Kafka counts.
+/// In milliseconds, like all of Kafka's `.ms` settings.
 impl Setting for Duration {
     fn parse(text: &str) -> Result<Self, &'static str> {
         text.trim().parse().map(Duration::from_millis).map_err(|_| "milliseconds (a whole number)")
@@ -51,7 +51,7 @@ impl Setting for Duration {
     }
 }
 
-/// A limit that -1 lifts.
+/// An optional limit. -1 means unlimited.
 impl<T: Setting> Setting for Option<T> {
     fn parse(text: &str) -> Result<Self, &'static str> {
         if text.trim() == "-1" { Ok(None) } else { T::parse(text).map(Some) }
@@ -61,8 +61,8 @@ impl<T: Setting> Setting for Option<T> {
     }
 }
 
-/// A setting that takes one of some words. They are literals because the error lists them: one text
-/// that is known when this is compiled, which no derive makes of names.
+/// Defines a setting with a fixed set of values. The values are literals because the error message
+/// lists them in one compile-time string, which a derive macro cannot build.
 macro_rules! setting_enum {
     ($(#[$doc:meta])* $name:ident { $($variant:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -83,7 +83,7 @@ macro_rules! setting_enum {
     };
 }
 
-/// A number whose range is no plain minimum.
+/// Defines a numeric setting whose valid range is more than a minimum.
 macro_rules! level_setting {
     ($(#[$doc:meta])* $name:ident: $range:pat, $expected:literal) => {
         $(#[$doc])*
@@ -104,7 +104,7 @@ macro_rules! level_setting {
     };
 }
 
-/// Refuses a number below what a setting takes; what is no number is refused when it is parsed.
+/// Rejects a number below `low`. A non-numeric value passes here and fails when it is parsed.
 pub(super) fn at_least(low: i64, name: &str, value: &str) -> Result<(), String> {
     match value.trim().parse::<i128>() {
         Ok(number) if number < i128::from(low) => {
@@ -132,10 +132,10 @@ pub(super) fn pair(
     Ok((name.to_string(), value.to_string()))
 }
 
-/// Settings of Kafka's that were given and have no field of their own, by name.
+/// The Kafka settings that were specified but have no dedicated field, by name.
 pub type Given = BTreeMap<&'static str, Arc<str>>;
 
-/// Takes a setting that has no field.
+/// Validates and stores a setting that has no dedicated field.
 pub(super) fn give(
     others: &mut Given,
     known: Option<&'static Known>,
@@ -148,9 +148,9 @@ pub(super) fn give(
     Ok(())
 }
 
-/// Makes a struct of settings that can be listed, set and printed by name. A number behind the name
-/// is the least that the setting takes: Kafka's, or 1 where less would keep a process busy for
-/// ever. With a list of Kafka's settings, those without a field are taken too.
+/// Defines a struct of settings that can be listed, set and printed by name. A number after the
+/// name is the minimum value: Kafka's minimum, or 1 where a lower value would cause a busy loop.
+/// With `others`, the struct also accepts the listed Kafka settings that have no field.
 macro_rules! settings {
     ($(#[$meta:meta])* $name:ident $(, others: $others:ty = $known:path, $all:path)? {
         $(
@@ -163,7 +163,7 @@ macro_rules! settings {
         pub struct $name {
             $($(#[$doc])* pub $field: $type,)*
             $(
-                /// Settings of Kafka's that were given and have no field here.
+                /// The Kafka settings that were specified but have no dedicated field.
                 pub others: $others,
             )?
         }
@@ -175,14 +175,14 @@ macro_rules! settings {
         }
 
         impl $name {
-            /// The names of the fields.
+            /// The names of the settings that have a field.
             pub const NAMES: &'static [&'static str] = &[$($key,)*];
 
-            /// Sets one value by its name.
+            /// Sets a value by name.
             ///
             /// # Errors
-            /// One line for the user: what the value has to be.
-            #[allow(unreachable_code, reason = "where all of Kafka's settings are taken")]
+            /// Returns a one-line message if the name is unknown or the value is invalid.
+            #[allow(unreachable_code, reason = "unreachable when the struct has `others`")]
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
                 match name {
                     $($key => {
@@ -204,16 +204,16 @@ macro_rules! settings {
                 Ok(())
             }
 
-            /// Reads `name=value` of one of these settings.
+            /// Parses and validates `name=value`.
             ///
             /// # Errors
-            /// One line for the user: what is wrong with it, and how to mend that.
+            /// Returns a one-line message that describes the problem and suggests a fix.
             pub fn pair(text: &str) -> Result<$crate::config::Pair, String> {
                 let set = |name: &str, value: &str| Self::default().set(name, value);
                 $crate::config::setting::pair(text, &Self::all_names(), set)
             }
 
-            /// The names that [`Self::set`] takes.
+            /// Returns the names that [`Self::set`] accepts.
             #[must_use]
             pub fn all_names() -> alloc::vec::Vec<&'static str> {
                 let names = Self::NAMES.iter().copied();
@@ -222,15 +222,15 @@ macro_rules! settings {
                 names.into_iter().collect()
             }
 
-            /// Sets what [`Self::pair`] has read.
+            /// Applies pairs returned by [`Self::pair`].
             ///
             /// # Errors
-            /// One line for the user, where it was not that function.
+            /// Returns a one-line message if a pair from another source is invalid.
             pub fn set_pairs(&mut self, pairs: &[$crate::config::Pair]) -> Result<(), String> {
                 pairs.iter().try_for_each(|(name, value)| self.set(name, value))
             }
 
-            /// One value by its name, as text.
+            /// Returns a value by name, as text.
             #[must_use]
             pub fn get(&self, name: &str) -> Option<String> {
                 match name {
@@ -245,10 +245,11 @@ macro_rules! settings {
     };
 }
 
-/// A list of more names would hide what is wrong.
-const MOST_NAMED: usize = 100;
+/// The maximum number of names in a suggestion. A longer list would obscure the error.
+const MAX_SUGGESTIONS: usize = 100;
 
-/// How to mend an unknown name: the nearest known one, those that contain it, or all of them.
+/// Suggests a fix for an unknown name: the closest known name, the names that contain it, or all
+/// names.
 #[must_use]
 pub fn suggestion(unknown: &str, known: &[&str]) -> String {
     let nearest = known.iter().min_by_key(|name| (distance(unknown, name), **name));
@@ -265,12 +266,12 @@ pub fn suggestion(unknown: &str, known: &[&str]) -> String {
     }
     match alike.len() {
         0 => "take it out".into(),
-        1..=MOST_NAMED => format!("one of: {}", alike.join(", ")),
+        1..=MAX_SUGGESTIONS => format!("one of: {}", alike.join(", ")),
         many => format!("none of the {many} that there are is like it"),
     }
 }
 
-/// Edits between two names (Levenshtein).
+/// Returns the Levenshtein distance between two names.
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.bytes().enumerate() {

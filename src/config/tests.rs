@@ -1,21 +1,21 @@
-//! What a user writes wrong is told with its cure.
+//! Tests of setting validation and its error messages.
 
 use alloc::format;
 
 use super::*;
 
 #[test]
-fn every_setting_survives_its_own_text() {
+fn every_setting_round_trips() {
     let mut config = TopicConfig::default();
     for name in TopicConfig::NAMES {
         let text = config.get(name).expect("a listed name is known");
-        config.set(name, &text).expect("what is printed can be parsed");
+        config.set(name, &text).expect("a printed value can be parsed");
     }
     assert_eq!(config, TopicConfig::default());
 }
 
 #[test]
-fn a_wrong_value_says_what_was_expected() {
+fn an_invalid_value_reports_what_was_expected() {
     let mut config = TopicConfig::default();
     assert_eq!(
         config.set("min.insync.replicas", "two"),
@@ -31,10 +31,10 @@ fn a_wrong_value_says_what_was_expected() {
 }
 
 #[test]
-fn what_brokers_cannot_hold_is_refused() {
+fn more_replicas_than_brokers_are_rejected() {
     let checked = |name: &str, value: &str, brokers| {
         let mut config = BrokerConfig::default();
-        config.set(name, value).expect("a legal value");
+        config.set(name, value).expect("a valid value");
         config.check_replicas(brokers)
     };
     let most = |what: &str, most: u16| Err(format!("{what}: there are {most} replicas at most"));
@@ -54,20 +54,20 @@ fn what_brokers_cannot_hold_is_refused() {
 }
 
 #[test]
-fn a_pair_that_is_no_setting_says_how_to_mend_it() {
+fn an_invalid_pair_suggests_a_fix() {
     let pair = |text: &str| BrokerConfig::pair(text).map(|(name, _)| name);
-    let wrong = |text: &str| pair(text).expect_err("it is none");
+    let wrong = |text: &str| pair(text).expect_err("the pair is invalid");
     assert_eq!(pair("num.partitions = 3"), Ok("num.partitions".into()));
     assert_eq!(wrong("num.partitions"), "expected NAME=VALUE");
     assert_eq!(wrong("num.partitions=0"), "num.partitions = \"0\": expected at least 1");
     assert_eq!(wrong("num.partition=3"), "unknown setting; did you mean \"num.partitions\"?");
-    // What is a topic's has another name where it is the default of all topics.
+    // A topic setting has a different name as a broker-wide default.
     assert_eq!(wrong("retention.ms=2"), "topics have that one, brokers have \"log.retention.ms\"");
     assert_eq!(pair("log.retention.ms=2"), Ok("log.retention.ms".into()));
 }
 
 #[test]
-fn every_setting_of_kafkas_is_taken_with_its_own_default() {
+fn every_kafka_setting_accepts_its_default() {
     let mut broker = BrokerConfig::default();
     let mut topic = TopicConfig::default();
     for known in known::of_brokers() {
@@ -75,14 +75,14 @@ fn every_setting_of_kafkas_is_taken_with_its_own_default() {
         assert_eq!(set, Ok(()), "{}", known.name);
     }
     for known in known::of_topics() {
-        let value = known.default.expect("a topic has no setting without a value");
+        let value = known.default.expect("every topic setting has a default");
         assert_eq!(topic.set(known.name, value), Ok(()), "{}", known.name);
     }
     assert_eq!(TopicConfig { others: Given::new(), ..topic }, TopicConfig::default());
 }
 
 #[test]
-fn what_has_no_field_is_checked_all_the_same() {
+fn settings_without_a_field_are_validated() {
     let table = [
         ("min.cleanable.dirty.ratio", "0.5", true),
         ("min.cleanable.dirty.ratio", "1.5", false),
@@ -100,7 +100,7 @@ fn what_has_no_field_is_checked_all_the_same() {
 }
 
 #[test]
-fn a_list_of_policies_is_taken_in_any_order() {
+fn cleanup_policies_are_accepted_in_any_order() {
     let policy = |text: &str| CleanupPolicy::parse(text);
     for text in ["compact,delete", "delete,compact", " delete , compact "] {
         assert_eq!(policy(text), Ok(CleanupPolicy::CompactDelete));
@@ -110,14 +110,14 @@ fn a_list_of_policies_is_taken_in_any_order() {
 }
 
 #[test]
-fn controllers_go_by_what_brokers_are_set_to_unless_they_have_their_own() {
+fn controllers_inherit_broker_settings_unless_overridden() {
     let mut broker = BrokerConfig::default();
     for (name, value) in [
         ("broker.session.timeout.ms", "5000"),
         ("delete.topic.enable", "false"),
         ("leader.imbalance.check.interval.seconds", "7"),
     ] {
-        broker.set(name, value).expect("it is one of Kafka's");
+        broker.set(name, value).expect("a known Kafka setting");
     }
     let second = crate::time::Duration::from_secs(1);
     let mut controller =

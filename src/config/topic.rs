@@ -13,7 +13,7 @@ pub enum CleanupPolicy {
     Delete,
     Compact,
     CompactDelete,
-    /// An empty list: everything stays.
+    /// An empty list: no record is ever removed.
     Keep,
 }
 
@@ -46,14 +46,14 @@ setting_enum!(
     TimestampType { CreateTime = "CreateTime", LogAppendTime = "LogAppendTime", }
 );
 setting_enum!(
-    /// `compression.type`: how batches are stored, whatever their producers do.
+    /// `compression.type`: the codec for stored batches. `producer` keeps the producer's codec.
     BrokerCompression {
         Producer = "producer", Uncompressed = "uncompressed",
         Gzip = "gzip", Snappy = "snappy", Lz4 = "lz4", Zstd = "zstd",
     }
 );
 level_setting!(
-    /// `compression.gzip.level`; -1 leaves it to the codec.
+    /// `compression.gzip.level`. -1 uses the codec's default.
     GzipLevel: 1..=9 | -1, "1 to 9, or -1"
 );
 level_setting!(
@@ -83,7 +83,8 @@ settings! {
         retention_bytes: Option<u64> = None, "retention.bytes";
         segment_bytes: u32 = 1 << 30, "segment.bytes", 14;
         segment_age: Duration = Duration::from_secs(7 * 86_400), "segment.ms", 1;
-        /// Not Kafka's: rolls a segment after so many records, to make small logs interesting.
+        /// seedlog extension: rolls a segment after this many records, so that small logs have
+        /// several segments.
         segment_records: u32 = u32::MAX, "segment.records", 1;
         unclean_leader_election: bool = false, "unclean.leader.election.enable";
     }

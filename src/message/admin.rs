@@ -1,4 +1,4 @@
-//! Topics, configs, reassignment and leader election: requests that the active controller decides.
+//! Admin APIs for topics, configs, partition reassignment and leader election.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -19,10 +19,10 @@ pub struct CreateTopicsRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CreatableTopic {
     pub name: TopicName,
-    /// -1: the broker's default, or what `assignments` says.
+    /// -1 uses the broker default, or the number of `assignments`.
     pub num_partitions: i32,
     pub replication_factor: i16,
-    /// Replicas by partition index; empty: the controller places them.
+    /// Replicas by partition index. If empty, the controller places the replicas.
     pub assignments: Vec<(i32, Vec<NodeId>)>,
     pub configs: Vec<(Arc<str>, Option<Arc<str>>)>,
 }
@@ -56,15 +56,15 @@ pub struct DeleteTopicsResponse {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DeletedTopic {
-    /// None if an unknown id was given.
+    /// `None` if the request used an unknown id.
     pub name: Option<TopicName>,
-    /// [`TopicId::ZERO`] if an unknown name was given.
+    /// [`TopicId::ZERO`] if the request used an unknown name.
     pub id: TopicId,
     pub error: ErrorCode,
 }
 
 impl DeletedTopic {
-    /// A topic that is not deleted is named as the request names it.
+    /// Returns an error result that identifies the topic as the request did.
     #[must_use]
     pub fn refused(topic: &TopicRef, error: ErrorCode) -> Self {
         match topic {
@@ -86,9 +86,9 @@ pub struct CreatePartitionsRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CreatePartitionsTopic {
     pub name: TopicName,
-    /// The new total.
+    /// The new total number of partitions.
     pub count: i32,
-    /// Replicas of each new partition; none: the controller places them.
+    /// The replicas of each new partition. If `None`, the controller places them.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 
@@ -97,19 +97,19 @@ pub struct CreatePartitionsResponse {
     pub topics: Vec<(TopicName, ErrorCode, Option<String>)>,
 }
 
-/// What a config belongs to.
+/// The resource that a config belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigResource {
     Topic(TopicName),
-    /// None: the default of all brokers.
+    /// One broker, or the cluster-wide default if `None`.
     Broker(Option<NodeId>),
-    /// A group, whatever its protocol (KIP-848, KIP-932, KIP-1071).
+    /// A group of any protocol (KIP-848, KIP-932, KIP-1071).
     Group(Arc<str>),
-    /// A subscription to clients' metrics (KIP-714).
+    /// A client metrics subscription (KIP-714).
     ClientMetrics(Arc<str>),
-    /// The loggers of the broker of that name (KIP-412).
+    /// The loggers of the named broker (KIP-412).
     Logger(Arc<str>),
-    /// A resource of an unknown kind, or a broker whose name is no number.
+    /// A resource of an unknown type, or a broker whose name is not a number.
     Other(i8, Arc<str>),
 }
 
@@ -119,11 +119,11 @@ impl ConfigResource {
     pub const LOGGER: i8 = 8;
     pub const CLIENT_METRICS: i8 = 16;
     pub const GROUP: i8 = 32;
-    /// Kafka's numbers of what has settings.
+    /// Kafka's ids of all known resource types.
     pub const KINDS: [i8; 5] =
         [Self::TOPIC, Self::BROKER, Self::LOGGER, Self::CLIENT_METRICS, Self::GROUP];
 
-    /// Kafka's number of what it is.
+    /// Returns Kafka's id of the resource type.
     #[must_use]
     pub const fn kind(&self) -> i8 {
         match self {
@@ -163,16 +163,16 @@ pub struct ConfigEntry {
     pub detail: ConfigDetail,
 }
 
-/// What DescribeConfigs says of a setting beside its value.
+/// The attributes of a config that DescribeConfigs returns in addition to its value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ConfigDetail {
-    /// Nothing is set, or it is not shown.
+    /// The value is unset or hidden.
     pub is_null: bool,
     pub read_only: bool,
     pub sensitive: bool,
-    /// None: unknown.
+    /// The value type, if known.
     pub kind: Option<Kind>,
-    /// All values that are set for it, the one in force first.
+    /// All values that are set for this config, in order of precedence.
     pub synonyms: Vec<ConfigSynonym>,
     pub documentation: Option<Arc<str>>,
 }
@@ -192,28 +192,28 @@ impl ConfigSynonym {
     }
 }
 
-/// Where a config's value comes from; the numbers are Kafka's.
+/// The source of a config value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConfigSource {
-    /// 1
+    /// `DYNAMIC_TOPIC_CONFIG` (1).
     Topic,
-    /// 2
+    /// `DYNAMIC_BROKER_CONFIG` (2).
     Broker,
-    /// 3: of all brokers.
+    /// `DYNAMIC_DEFAULT_BROKER_CONFIG` (3), which applies to all brokers.
     Brokers,
-    /// 4
+    /// `STATIC_BROKER_CONFIG` (4).
     Static,
-    /// 5
+    /// `DEFAULT_CONFIG` (5).
     Default,
-    /// 6
+    /// `DYNAMIC_BROKER_LOGGER_CONFIG` (6).
     Logger,
-    /// 7
+    /// `DYNAMIC_CLIENT_METRICS_CONFIG` (7).
     ClientMetrics,
-    /// 8
+    /// `DYNAMIC_GROUP_CONFIG` (8).
     Group,
 }
 
-/// IncrementalAlterConfigs (44), and AlterConfigs (33) put in its terms by [`replacing`].
+/// IncrementalAlterConfigs (44). [`replacing`] converts AlterConfigs (33) to this form.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterConfigsRequest {
     pub validate_only: bool,
@@ -232,15 +232,16 @@ pub enum ConfigChange {
     Delete,
     /// Adds to a list.
     Append(Arc<str>),
-    /// Takes from a list.
+    /// Removes from a list.
     Subtract(Arc<str>),
     /// Removes all settings that the request does not name.
     DeleteOthers,
-    /// No change: an unknown operation, or one without the value that it needs.
+    /// An unknown operation, or one that lacks its required value.
     Invalid,
 }
 
-/// AlterConfigs (33): sets the named settings, and resets all others to their defaults.
+/// Builds the changes for AlterConfigs (33), which sets the named settings and resets all others to
+/// their defaults.
 #[must_use]
 pub fn replacing(
     resource: ConfigResource,
@@ -260,9 +261,9 @@ pub struct AlterConfigsResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterReassignmentsRequest {
     pub timeout: Duration,
-    /// Whether there may be more or fewer replicas than before (KIP-860).
+    /// Whether the reassignment may change the replication factor (KIP-860).
     pub allow_factor_change: bool,
-    /// New replicas, or none to cancel what is under way.
+    /// The target replicas of each partition. `None` cancels an ongoing reassignment.
     pub partitions: Vec<(TopicName, i32, Option<Vec<NodeId>>)>,
 }
 
@@ -275,7 +276,7 @@ pub struct AlterReassignmentsResponse {
 /// ListPartitionReassignments (46).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListReassignmentsRequest {
-    /// None: all that are under way.
+    /// `None` lists all ongoing reassignments.
     pub partitions: Option<Vec<(TopicName, i32)>>,
 }
 
@@ -298,7 +299,7 @@ pub struct OngoingReassignment {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ElectLeadersRequest {
     pub election: Election,
-    /// None: all partitions.
+    /// `None` selects all partitions.
     pub partitions: Option<Vec<(TopicName, i32)>>,
     pub timeout: Duration,
 }

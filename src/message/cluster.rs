@@ -1,4 +1,4 @@
-//! Between a broker and the active controller: registration, heartbeats, producer-id blocks
+//! Broker requests to the active controller: registration, heartbeats and producer id blocks
 //! (KIP-631, KIP-730).
 
 use alloc::sync::Arc;
@@ -10,14 +10,14 @@ use crate::ids::{BrokerEpoch, Endpoint, Listeners, NodeId, Offset, ProducerId, U
 pub struct BrokerRegistrationRequest {
     pub node: NodeId,
     pub cluster_id: Arc<str>,
-    /// New at each start of the process.
+    /// Changes each time the process starts.
     pub incarnation: Uuid,
-    /// The identity of its disk.
+    /// The id of the broker's log directory.
     pub directory: Uuid,
     pub endpoint: Endpoint,
     pub listeners: Listeners,
     pub rack: Option<Arc<str>>,
-    /// The epoch of the last incarnation, if it was shut down cleanly (KIP-966).
+    /// The epoch of the previous incarnation, if it shut down cleanly (KIP-966).
     pub previous_epoch: BrokerEpoch,
 }
 
@@ -61,7 +61,7 @@ pub struct AllocateProducerIdsRequest {
     pub epoch: BrokerEpoch,
 }
 
-/// A block of producer ids for this broker alone: `first .. first + count`.
+/// A block of producer ids reserved for this broker: `first .. first + count`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AllocateProducerIdsResponse {
     pub error: ErrorCode,

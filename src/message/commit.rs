@@ -1,4 +1,4 @@
-//! A group's offsets: OffsetCommit (8), OffsetFetch (9), OffsetDelete (47) and TxnOffsetCommit
+//! Group offset APIs: OffsetCommit (8), OffsetFetch (9), OffsetDelete (47) and TxnOffsetCommit
 //! (28).
 
 use alloc::sync::Arc;
@@ -8,14 +8,14 @@ use crate::error::ErrorCode;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use crate::message::transaction::TransactionVersion;
 
-/// The committer. Without a membership it has an empty member id and generation -1.
+/// The client that commits. A non-member uses an empty member id and generation -1.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Committer {
     pub group: Arc<str>,
-    /// Empty for none.
+    /// Empty for a non-member.
     pub member: Arc<str>,
     pub instance: Option<Arc<str>>,
-    /// The generation of a classic group, the member epoch of a KIP-848 one.
+    /// The generation in a classic group, or the member epoch in a KIP-848 group.
     pub generation: i32,
 }
 
@@ -29,39 +29,38 @@ pub struct OffsetCommitRequest {
 pub struct CommittedPartition {
     pub topic: TopicRef,
     pub partition: i32,
-    /// The next record to read.
+    /// The offset of the next record to read.
     pub offset: Offset,
-    /// Of the last record read (KIP-320), [`LeaderEpoch::NONE`] if unknown.
+    /// The leader epoch of the last record read (KIP-320), or [`LeaderEpoch::NONE`] if unknown.
     pub leader_epoch: LeaderEpoch,
     pub metadata: Option<Arc<str>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetCommitResponse {
-    /// In the order of the request.
+    /// In request order.
     pub partitions: Vec<(TopicRef, i32, ErrorCode)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetFetchRequest {
     pub groups: Vec<OffsetFetchGroup>,
-    /// Whether the client wants an error for offsets that an open transaction may still change
-    /// (KIP-447).
+    /// Whether to return an error for offsets that an open transaction may still change (KIP-447).
     pub require_stable: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetFetchGroup {
     pub group: Arc<str>,
-    /// A KIP-848 member and its epoch; none: not checked.
+    /// A KIP-848 member id and epoch to validate, if any.
     pub member: Option<(Arc<str>, i32)>,
-    /// None: all partitions that have an offset.
+    /// `None` selects all partitions with a committed offset.
     pub partitions: Option<Vec<(TopicRef, i32)>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetFetchResponse {
-    /// In the order of the request.
+    /// In request order.
     pub groups: Vec<FetchedGroup>,
 }
 
@@ -76,7 +75,7 @@ pub struct FetchedGroup {
 pub struct FetchedOffset {
     pub topic: TopicRef,
     pub partition: i32,
-    /// UNSTABLE_OFFSET_COMMIT while a transaction's outcome is open.
+    /// UNSTABLE_OFFSET_COMMIT while a transactional commit is pending.
     pub error: ErrorCode,
     /// [`Offset::NONE`] if none is committed.
     pub offset: Offset,
@@ -101,16 +100,16 @@ pub struct TxnOffsetCommitRequest {
     pub transactional_id: Arc<str>,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// With KIP-447 the consumer's member and generation, which fence a zombie.
+    /// The consumer's member id and generation, used to fence zombies (KIP-447).
     pub committer: Committer,
     pub partitions: Vec<CommittedPartition>,
-    /// With [`TransactionVersion::V2`] the group's coordinator adds its partition to the
+    /// With [`TransactionVersion::V2`], the group coordinator adds its offsets partition to the
     /// transaction.
     pub version: TransactionVersion,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TxnOffsetCommitResponse {
-    /// In the order of the request.
+    /// In request order.
     pub partitions: Vec<(TopicRef, i32, ErrorCode)>,
 }

@@ -9,14 +9,14 @@ use crate::ids::{Endpoint, NodeId};
 /// The kinds of coordinators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CoordinatorKind {
-    /// A partition of `__consumer_offsets` keeps the group.
+    /// The group is stored in a partition of `__consumer_offsets`.
     Group,
-    /// A partition of `__transaction_state` keeps the transactional id.
+    /// The transactional id is stored in a partition of `__transaction_state`.
     Transaction,
 }
 
 impl CoordinatorKind {
-    /// Kafka's name of the internal topic.
+    /// Returns the name of the coordinator's internal topic.
     #[must_use]
     pub const fn topic(self) -> &'static str {
         match self {
@@ -25,7 +25,7 @@ impl CoordinatorKind {
         }
     }
 
-    /// Whether a topic is a coordinator's own.
+    /// Returns whether `topic` is the internal topic of a coordinator.
     #[must_use]
     pub fn owns(topic: &str) -> bool {
         [CoordinatorKind::Group, CoordinatorKind::Transaction]
@@ -36,7 +36,7 @@ impl CoordinatorKind {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FindCoordinatorRequest {
-    /// None if there is no such kind: KIP-932 has one more, for share groups.
+    /// `None` for an unsupported key type, such as share groups (KIP-932).
     pub kind: Option<CoordinatorKind>,
     /// Group ids or transactional ids (KIP-699).
     pub keys: Vec<Arc<str>>,
@@ -44,7 +44,7 @@ pub struct FindCoordinatorRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FindCoordinatorResponse {
-    /// In the order of the request.
+    /// In request order.
     pub coordinators: Vec<FoundCoordinator>,
 }
 
@@ -53,8 +53,8 @@ pub struct FoundCoordinator {
     pub key: Arc<str>,
     /// COORDINATOR_NOT_AVAILABLE while the key's partition has no leader.
     pub error: ErrorCode,
-    /// [`NodeId::NONE`] with an error.
+    /// [`NodeId::NONE`] on error.
     pub node: NodeId,
-    /// None with an error.
+    /// `None` on error.
     pub endpoint: Option<Endpoint>,
 }

@@ -17,7 +17,7 @@ pub enum Isolation {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FetchRequest {
-    /// The fetching replica and its incarnation (KIP-903), or none for a consumer.
+    /// The fetching replica and its broker epoch (KIP-903), or `None` for a consumer.
     pub replica: Option<(NodeId, BrokerEpoch)>,
     pub max_wait: Duration,
     pub min_bytes: u32,
@@ -30,10 +30,9 @@ pub struct FetchRequest {
 pub struct FetchPartition {
     pub topic: TopicRef,
     pub partition: i32,
-    /// The epoch in which the fetcher believes that the asked broker leads (KIP-320);
-    /// [`LeaderEpoch::NONE`]: not checked.
+    /// The leader epoch known to the fetcher (KIP-320). [`LeaderEpoch::NONE`] skips the check.
     pub current_leader_epoch: LeaderEpoch,
-    /// A follower's LEO, a consumer's position.
+    /// A follower's log end offset, or a consumer's position.
     pub fetch_offset: Offset,
     /// The epoch of the last batch before `fetch_offset` (KIP-595), [`LeaderEpoch::NONE`] if
     /// unknown.
@@ -46,7 +45,7 @@ pub struct FetchPartition {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FetchResponse {
     pub error: ErrorCode,
-    /// In the order of the request.
+    /// In request order.
     pub partitions: Vec<FetchedPartition>,
 }
 
@@ -58,18 +57,19 @@ pub struct FetchedPartition {
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     pub log_start_offset: Offset,
-    /// The fetcher's log diverges from the leader's at this point, and must be truncated (KIP-595).
-    /// Then there are no records.
+    /// The point at which the fetcher's log diverges from the leader's and must be truncated
+    /// (KIP-595). If set, there are no records.
     pub diverging: Option<LogPoint>,
-    /// With NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH: who leads (KIP-951), if known.
+    /// The current leader, if known. Set with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH
+    /// (KIP-951).
     pub current_leader: Option<(NodeId, LeaderEpoch)>,
-    /// Aborted transactions in the records, for read_committed.
+    /// The aborted transactions that overlap the records, for `read_committed`.
     pub aborted: Vec<AbortedTransaction>,
     pub records: Records,
 }
 
 impl FetchedPartition {
-    /// An answer that says nothing yet.
+    /// Returns an empty result without an error.
     pub(crate) fn blank(asked: &FetchPartition) -> Self {
         Self::refused(asked, ErrorCode::None)
     }

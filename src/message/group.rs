@@ -1,6 +1,5 @@
-//! The classic group protocol: JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14), and
-//! what an admin asks of groups of either protocol: DescribeGroups (15), ListGroups (16),
-//! DeleteGroups (42).
+//! The classic group protocol: JoinGroup (11), Heartbeat (12), LeaveGroup (13) and SyncGroup (14).
+//! Also the group admin APIs: DescribeGroups (15), ListGroups (16) and DeleteGroups (42).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,11 +14,11 @@ pub struct JoinGroupRequest {
     pub group: Arc<str>,
     /// Empty for a member that has no id yet.
     pub member: Arc<str>,
-    /// A static member's name (KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance: Option<Arc<str>>,
-    /// `client.id`, for people to read.
+    /// The `client.id`. Informational only.
     pub client_id: Arc<str>,
-    /// The client's address, for people to read; empty if the driver does not know it.
+    /// The client's address, or empty if the driver does not provide it. Informational only.
     pub client_host: Arc<str>,
     pub session_timeout: Duration,
     pub rebalance_timeout: Duration,
@@ -27,26 +26,26 @@ pub struct JoinGroupRequest {
     pub protocol_type: Arc<str>,
     /// Names of assignors with the member's subscription for each, in order of preference.
     pub protocols: Vec<(Arc<str>, Bytes)>,
-    /// Whether a new member gets its id first, and joins with that in a second request (KIP-394,
-    /// `MEMBER_ID_REQUIRED`). Clients before version 4 of the API do not know this error.
+    /// Whether the client supports `MEMBER_ID_REQUIRED` (KIP-394, API version 4 and later). If so,
+    /// a new member first receives its id and then joins with it in a second request.
     pub knows_member_id_required: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct JoinGroupResponse {
     pub error: ErrorCode,
-    /// -1 with an error.
+    /// -1 on error.
     pub generation: i32,
     pub protocol_type: Option<Arc<str>>,
-    /// The assignor that all members have.
+    /// The selected assignor, which all members support.
     pub protocol: Option<Arc<str>>,
-    /// The member that assigns.
+    /// The id of the member that computes the assignment.
     pub leader: Arc<str>,
-    /// KIP-814: the old assignment stands, and the leader must not assign.
+    /// Whether the previous assignment remains valid, so the leader must not compute one (KIP-814).
     pub skip_assignment: bool,
-    /// The asking member's id; with `MEMBER_ID_REQUIRED` the one to join with.
+    /// The requesting member's id. With `MEMBER_ID_REQUIRED`, the id to rejoin with.
     pub member: Arc<str>,
-    /// All members, for the leader only.
+    /// All members. Only the leader receives them.
     pub members: Vec<JoinedMember>,
 }
 
@@ -54,7 +53,7 @@ pub struct JoinGroupResponse {
 pub struct JoinedMember {
     pub member: Arc<str>,
     pub instance: Option<Arc<str>>,
-    /// Its subscription for the chosen assignor.
+    /// The member's subscription for the selected assignor.
     pub subscription: Bytes,
 }
 
@@ -64,10 +63,10 @@ pub struct SyncGroupRequest {
     pub generation: i32,
     pub member: Arc<str>,
     pub instance: Option<Arc<str>>,
-    /// None from clients older than version 5 of the API.
+    /// `None` before version 5 of the API.
     pub protocol_type: Option<Arc<str>>,
     pub protocol: Option<Arc<str>>,
-    /// Of all members, from the leader; otherwise empty.
+    /// The assignments of all members. Empty unless the leader sends the request.
     pub assignments: Vec<(Arc<str>, Bytes)>,
 }
 
@@ -76,7 +75,7 @@ pub struct SyncGroupResponse {
     pub error: ErrorCode,
     pub protocol_type: Option<Arc<str>>,
     pub protocol: Option<Arc<str>>,
-    /// The asking member's; empty with an error.
+    /// The requesting member's assignment. Empty on error.
     pub assignment: Bytes,
 }
 
@@ -109,7 +108,7 @@ pub struct LeavingMember {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LeaveGroupResponse {
     pub error: ErrorCode,
-    /// In the order of the request.
+    /// In request order.
     pub members: Vec<(LeavingMember, ErrorCode)>,
 }
 
@@ -126,13 +125,13 @@ pub struct DescribeGroupsResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribedGroup {
     pub group: Arc<str>,
-    /// GROUP_ID_NOT_FOUND for an unknown group and for one of the KIP-848 protocol.
+    /// GROUP_ID_NOT_FOUND for an unknown or KIP-848 group.
     pub error: ErrorCode,
     /// Kafka's name of the state: `Empty`, `PreparingRebalance`, `CompletingRebalance`, `Stable`,
     /// `Dead`.
     pub state: Arc<str>,
     pub protocol_type: Arc<str>,
-    /// The assignor, if one is chosen.
+    /// The selected assignor, if any.
     pub protocol: Arc<str>,
     pub members: Vec<DescribedMember>,
 }
@@ -149,9 +148,9 @@ pub struct DescribedMember {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListGroupsRequest {
-    /// Kafka's names of states; empty for all.
+    /// The states to list, by Kafka's names. Empty selects all.
     pub states: Vec<Arc<str>>,
-    /// `classic`, `consumer`; empty for both.
+    /// The group types to list: `classic` or `consumer`. Empty selects both.
     pub types: Vec<Arc<str>>,
 }
 

@@ -8,7 +8,7 @@ use crate::ids::{Endpoint, LeaderEpoch, NodeId, TopicId, TopicName, TopicRef};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MetadataRequest {
-    /// None: all topics.
+    /// `None` selects all topics.
     pub topics: Option<Vec<TopicRef>>,
     pub allow_auto_topic_creation: bool,
 }
@@ -16,8 +16,7 @@ pub struct MetadataRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MetadataResponse {
     pub cluster_id: Arc<str>,
-    /// Some live broker; it forwards what only the controller can do. [`NodeId::NONE`] if none is
-    /// known.
+    /// A live broker, which forwards requests to the controller. [`NodeId::NONE`] if none is known.
     pub controller: NodeId,
     pub brokers: Vec<BrokerInfo>,
     pub topics: Vec<TopicInfo>,
@@ -34,7 +33,7 @@ pub struct BrokerInfo {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TopicInfo {
     pub error: ErrorCode,
-    /// None if asked by an unknown id.
+    /// `None` if the request used an unknown id.
     pub name: Option<TopicName>,
     pub id: TopicId,
     pub partitions: Vec<PartitionInfo>,

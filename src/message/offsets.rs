@@ -7,20 +7,20 @@ use crate::ids::{LeaderEpoch, NodeId, Offset, TopicRef};
 use crate::message::fetch::Isolation;
 use crate::time::{Duration, Timestamp};
 
-/// Which offset is asked for.
+/// The offset to look up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OffsetSpec {
-    /// -1: the high watermark, or the LSO for read_committed.
+    /// -1: the high watermark, or the last stable offset for `read_committed`.
     Latest,
-    /// -2: the log start offset. -4 is the same, without a remote tier (KIP-405).
+    /// -2: the log start offset. -4 is equivalent, because there is no tiered storage (KIP-405).
     Earliest,
     /// -3: the record with the greatest timestamp (KIP-734).
     MaxTimestamp,
-    /// -5, -6: offsets in a remote tier (KIP-1005, KIP-1023), which no broker has here.
+    /// -5 and -6: offsets in tiered storage (KIP-1005, KIP-1023), which seedlog does not have.
     Tiered,
     /// The first record with this timestamp or a later one.
     At(Timestamp),
-    /// A special value that does not exist, or not in this version of the request.
+    /// A special value that is undefined, or undefined in this request version.
     Unknown,
 }
 
@@ -48,7 +48,7 @@ pub struct ListedOffset {
     pub topic: TopicRef,
     pub partition: i32,
     pub error: ErrorCode,
-    /// [`Timestamp::NONE`] unless asked by time.
+    /// [`Timestamp::NONE`] unless the lookup was by timestamp.
     pub timestamp: Timestamp,
     /// [`Offset::NONE`] if there is no such record.
     pub offset: Offset,
@@ -71,7 +71,7 @@ impl ListedOffset {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetForLeaderEpochRequest {
-    /// The asking replica, or none for a consumer.
+    /// The requesting replica, or `None` for a consumer.
     pub replica: Option<NodeId>,
     pub partitions: Vec<EpochPartition>,
 }
@@ -81,7 +81,7 @@ pub struct EpochPartition {
     pub topic: TopicRef,
     pub partition: i32,
     pub current_leader_epoch: LeaderEpoch,
-    /// The epoch whose end is asked for.
+    /// The epoch whose end offset is requested.
     pub leader_epoch: LeaderEpoch,
 }
 
@@ -98,7 +98,7 @@ pub struct EpochEnd {
     /// The largest epoch at or below the requested one (KIP-279), [`LeaderEpoch::NONE`] if none is
     /// known.
     pub leader_epoch: LeaderEpoch,
-    /// Where that epoch ends, [`Offset::NONE`] if none is known.
+    /// The end offset of that epoch, or [`Offset::NONE`] if unknown.
     pub end_offset: Offset,
 }
 
@@ -125,7 +125,7 @@ pub struct DeleteRecordsRequest {
 pub struct DeleteRecordsPartition {
     pub topic: TopicRef,
     pub partition: i32,
-    /// The first offset to keep; [`Offset::NONE`] (-1): the high watermark.
+    /// The first offset to keep. [`Offset::NONE`] (-1) means the high watermark.
     pub before: Offset,
 }
 

@@ -1,4 +1,4 @@
-//! What operators' tools look at: DescribeLogDirs (35), DescribeQuorum (55), ListConfigResources
+//! Read-only APIs for admin tools: DescribeLogDirs (35), DescribeQuorum (55), ListConfigResources
 //! (74) and DescribeTopicPartitions (75).
 
 use alloc::sync::Arc;
@@ -13,32 +13,32 @@ use crate::time::Timestamp;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeLogDirsRequest {
-    /// None: all that the broker hosts.
+    /// `None` selects all partitions on the broker.
     pub partitions: Option<Vec<(TopicName, i32)>>,
 }
 
-/// A broker has one directory; where that is, its driver knows.
+/// Describes the broker's single log directory. Only the driver has its path.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeLogDirsResponse {
     pub error: ErrorCode,
-    /// Partitions with the bytes of their logs.
+    /// Each partition with the size of its log in bytes.
     pub logs: Vec<(TopicName, i32, u64)>,
 }
 
-/// Of the metadata quorum, the only one that there is.
+/// Describes the metadata quorum, which is the only quorum.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeQuorumRequest;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeQuorumResponse {
     pub error: ErrorCode,
-    /// [`NodeId::NONE`] with an error.
+    /// [`NodeId::NONE`] on error.
     pub leader: NodeId,
     pub epoch: QuorumEpoch,
     pub high_watermark: Offset,
     pub voters: Vec<QuorumReplica>,
     pub observers: Vec<QuorumReplica>,
-    /// Where the voters listen.
+    /// The endpoints of the voters.
     pub nodes: Vec<(NodeId, Endpoint)>,
 }
 
@@ -60,17 +60,17 @@ impl DescribeQuorumResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct QuorumReplica {
     pub key: ReplicaKey,
-    /// [`Offset::NONE`] if this leader has not heard of it.
+    /// The log end offset, or [`Offset::NONE`] if the replica has not fetched from this leader.
     pub end: Offset,
-    /// When it last fetched.
+    /// The time of the replica's last fetch.
     pub fetched: Timestamp,
-    /// When it last had everything that the leader had.
+    /// The last time that the replica was caught up with the leader.
     pub caught_up: Timestamp,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListConfigResourcesRequest {
-    /// Kafka's numbers of the kinds; empty for all.
+    /// Kafka's ids of the resource types to list. Empty selects all.
     pub kinds: Vec<i8>,
 }
 
@@ -80,22 +80,22 @@ pub struct ListConfigResourcesResponse {
     pub resources: Vec<ConfigResource>,
 }
 
-/// KIP-966.
+/// A paginated description of partitions (KIP-966).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeTopicPartitionsRequest {
-    /// Empty: all topics.
+    /// Empty selects all topics.
     pub topics: Vec<TopicName>,
-    /// The most partitions to answer.
+    /// The maximum number of partitions in the response.
     pub limit: i32,
-    /// Where to go on: a topic, and one of its partitions.
+    /// The topic and partition at which the page starts.
     pub cursor: Option<(TopicName, i32)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeTopicPartitionsResponse {
-    /// By name.
+    /// Sorted by name.
     pub topics: Vec<PagedTopic>,
-    /// Where the next page begins; none after the last.
+    /// The cursor for the next page, or `None` on the last page.
     pub next: Option<(TopicName, i32)>,
 }
 

@@ -1,11 +1,11 @@
-//! AlterPartition (56): a leader proposes an ISR, the controller decides (KIP-497, KIP-903).
+//! AlterPartition (56): a leader proposes a new ISR to the controller (KIP-497, KIP-903).
 
 use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 use crate::ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId};
 
-/// Whether a partition lost records in an unclean election and has not settled since (KIP-704).
+/// Whether a partition's leader is still recovering from an unclean election (KIP-704).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaderRecovery {
     #[default]
@@ -25,15 +25,15 @@ pub struct AlterPartition {
     pub partition: PartitionId,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// The proposed ISR; each member with the broker epoch in which it last fetched
-    /// ([`BrokerEpoch::NONE`]: not checked).
+    /// The proposed ISR, with the broker epoch of each member's last fetch. [`BrokerEpoch::NONE`]
+    /// skips the epoch check.
     pub new_isr: Vec<(NodeId, BrokerEpoch)>,
     pub recovery: LeaderRecovery,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterPartitionResponse {
-    /// Of the whole request: STALE_BROKER_EPOCH, NOT_CONTROLLER, ..
+    /// The top-level error, such as STALE_BROKER_EPOCH or NOT_CONTROLLER.
     pub error: ErrorCode,
     pub partitions: Vec<AlteredPartition>,
 }

@@ -9,16 +9,16 @@ use crate::message::Records;
 use crate::message::transaction::TransactionVersion;
 use crate::time::{Duration, Timestamp};
 
-/// How many replicas must have a record before the producer gets an answer.
+/// How many replicas must have a record before the broker responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Acks {
-    /// 0: no response at all.
+    /// 0: the broker sends no response.
     None,
-    /// 1: the leader has appended.
+    /// 1: the leader has appended the record.
     Leader,
-    /// -1: the whole ISR holds it.
+    /// -1: all in-sync replicas have the record.
     All,
-    /// Any other number, which is refused.
+    /// Any other value. The request is rejected.
     Invalid,
 }
 
@@ -43,7 +43,7 @@ pub struct ProducePartition {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ProduceResponse {
-    /// In the order of the request.
+    /// In request order.
     pub partitions: Vec<ProducedPartition>,
 }
 
@@ -53,15 +53,15 @@ pub struct ProducedPartition {
     pub partition: i32,
     pub error: ErrorCode,
     pub base_offset: Offset,
-    /// [`Timestamp::NONE`] unless the topic stamps records itself (LogAppendTime).
+    /// [`Timestamp::NONE`] unless the topic uses `LogAppendTime`.
     pub log_append_time: Timestamp,
     pub log_start_offset: Offset,
-    /// With NOT_LEADER_OR_FOLLOWER: who leads instead (KIP-951), if the broker knows.
+    /// The current leader, if known. Set with NOT_LEADER_OR_FOLLOWER (KIP-951).
     pub current_leader: Option<(NodeId, LeaderEpoch)>,
 }
 
 impl ProducedPartition {
-    /// The answer for a partition to which nothing is appended.
+    /// Returns the result for a partition to which nothing was appended.
     #[must_use]
     pub fn refused(asked: &ProducePartition, error: ErrorCode) -> Self {
         ProducedPartition {
@@ -80,7 +80,7 @@ impl ProducedPartition {
 pub struct InitProducerIdRequest {
     pub transactional_id: Option<Arc<str>>,
     pub transaction_timeout: Duration,
-    /// KIP-360: the id and epoch to bump, or none.
+    /// The producer id and epoch to bump (KIP-360), or `NONE`.
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
 }

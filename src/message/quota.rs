@@ -1,4 +1,4 @@
-//! Quotas of clients (KIP-546): DescribeClientQuotas (48) and AlterClientQuotas (49).
+//! Client quotas (KIP-546): DescribeClientQuotas (48) and AlterClientQuotas (49).
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 
-/// The clients that a quota is for: for each kind (`user`, `client-id`, `ip`) a name, or none for
-/// all clients without a quota of their own.
+/// The clients that a quota applies to. Maps each entity type (`user`, `client-id`, `ip`) to a
+/// name, or to `None` for the default entity.
 pub type QuotaEntity = BTreeMap<Arc<str>, Option<Arc<str>>>;
 
 /// Names of quotas with their values.
@@ -28,7 +28,7 @@ pub struct AlterClientQuotasRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct QuotaChange {
     pub name: Arc<str>,
-    /// A decimal number; none takes the quota away.
+    /// A decimal number. `None` removes the quota.
     pub value: Option<Arc<str>>,
 }
 
@@ -40,7 +40,7 @@ pub struct AlterClientQuotasResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DescribeClientQuotasRequest {
     pub filters: Vec<QuotaFilter>,
-    /// Whether entities with other kinds than those of the filters are left out.
+    /// Whether to exclude entities that have types other than those in the filters.
     pub strict: bool,
 }
 
@@ -53,10 +53,10 @@ pub struct QuotaFilter {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum QuotaNames {
     One(Arc<str>),
-    /// Only default quotas, for clients without one of their own.
+    /// Matches only the default entity.
     Default,
     Any,
-    /// An unknown filter, or one whose name is missing or too much.
+    /// An unknown match type, or a filter with a missing or unexpected name.
     Invalid,
 }
 

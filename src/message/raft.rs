@@ -1,4 +1,4 @@
-//! The metadata quorum's own RPCs (KIP-595, KIP-630, KIP-853, KIP-996).
+//! The Raft APIs of the metadata quorum (KIP-595, KIP-630, KIP-853, KIP-996).
 
 use alloc::vec::Vec;
 
@@ -7,7 +7,8 @@ use bytes::Bytes;
 use crate::error::ErrorCode;
 use crate::ids::{LogPoint, NodeId, Offset, QuorumEpoch, Uuid};
 
-/// A voter is a node with a certain disk (KIP-853): with a new disk it is a different replica.
+/// Identifies a replica by node id and directory id (KIP-853). A node with a new disk is a
+/// different replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaKey {
     pub node: NodeId,
@@ -18,11 +19,11 @@ pub struct ReplicaKey {
 pub struct VoteRequest {
     pub epoch: QuorumEpoch,
     pub candidate: ReplicaKey,
-    /// The voter that is asked.
+    /// The recipient of the request.
     pub voter: ReplicaKey,
-    /// Epoch of the candidate's last record, and its end offset.
+    /// The epoch of the candidate's last record, and its log end offset.
     pub last: LogPoint,
-    /// KIP-996: only asks whether the voter would give its vote, and changes nothing there.
+    /// Whether this is a pre-vote, which does not change the voter's state (KIP-996).
     pub pre_vote: bool,
 }
 
@@ -65,14 +66,14 @@ pub struct EndQuorumEpochResponse {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct QuorumFetchRequest {
-    /// The fetcher: a voter, or an observer (a broker, a wiped controller).
+    /// The fetching voter or observer. Brokers and controllers with a wiped disk are observers.
     pub replica: ReplicaKey,
     pub epoch: QuorumEpoch,
-    /// The fetcher's log end: everything below is durable there.
+    /// The fetcher's log end offset. All records below it are durable on the fetcher.
     pub fetch_offset: Offset,
     pub last_fetched_epoch: QuorumEpoch,
-    /// The high watermark that the fetcher knows (KIP-1166): the leader answers at once when it can
-    /// raise it.
+    /// The fetcher's high watermark (KIP-1166). The leader responds immediately if its own is
+    /// higher.
     pub high_watermark: Offset,
     pub max_wait: crate::time::Duration,
 }
@@ -83,9 +84,10 @@ pub struct QuorumFetchResponse {
     pub epoch: QuorumEpoch,
     pub leader: Option<NodeId>,
     pub high_watermark: Offset,
-    /// Truncate: the largest epoch at or below the asked one, and its end.
+    /// If set, the fetcher must truncate. Holds the largest epoch at or below the requested one,
+    /// and its end offset.
     pub diverging: Option<LogPoint>,
-    /// The asked records are gone: fetch this snapshot first.
+    /// If set, the requested records were deleted and the fetcher must first fetch this snapshot.
     pub snapshot: Option<LogPoint>,
     /// Whole batches, in order.
     pub batches: Vec<Bytes>,

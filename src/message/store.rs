@@ -1,34 +1,35 @@
-//! An external store of numbers, which applications use beside Kafka, such as Redis with a script.
-//! This is no API of Kafka: brokers and controllers refuse it, and it has no wire format.
+//! The API of an external key-value store of integers, comparable to Redis with a script.
+//! Applications use it alongside Kafka. It is not a Kafka API: brokers and controllers reject it,
+//! and it has no wire format.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::error::ErrorCode;
 
-/// What an application asks the store for.
+/// A request from an application to the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StoreRequest {
     Get {
         key: Arc<str>,
     },
-    /// Sets a number, whatever it was.
+    /// Overwrites a value.
     Put {
-        /// The application's request behind this one, for checkers only.
+        /// The application request that caused this write. Used only by invariant checks.
         request: Arc<str>,
-        /// The process that asks, for checkers only.
+        /// The requesting process. Used only by invariant checks.
         by: Arc<str>,
         key: Arc<str>,
         value: i64,
         fence: Option<Fence>,
     },
-    /// Checks and changes several numbers in one step.
+    /// Checks and changes several values atomically.
     Apply(Apply),
-    /// Asks for the newest token of each of these scopes.
+    /// Reads the newest fencing token of each scope.
     Tokens {
         scopes: Vec<Arc<str>>,
     },
-    /// Claims tokens, each the next one of its scope.
+    /// Claims fencing tokens. Each must be the next token of its scope.
     Claim {
         fences: Vec<Fence>,
     },
@@ -37,53 +38,53 @@ pub enum StoreRequest {
 /// An atomic check-and-apply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Apply {
-    /// The application's request behind this one, for checkers only.
+    /// The application request that caused this write. Used only by invariant checks.
     pub request: Arc<str>,
-    /// The process that asks, for checkers only.
+    /// The requesting process. Used only by invariant checks.
     pub by: Arc<str>,
-    /// The store remembers this id and what became of it: a second request with it is a duplicate,
-    /// or refused as the first was. None: remembers nothing.
+    /// An optional idempotency key. The store records it with the outcome. A repeated request
+    /// returns `Duplicate`, or `Refused` if the first one did.
     pub once: Option<Arc<str>>,
     pub changes: Vec<Change>,
     pub fence: Option<Fence>,
 }
 
-/// The change of one number.
+/// A change to one value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     pub key: Arc<str>,
     pub delta: i64,
-    /// The number may not fall below this. None: no limit.
+    /// The lower limit for the value, if any.
     pub floor: Option<i64>,
 }
 
-/// The right to write. The store gives out each token of a scope once, and accepts writes only with
-/// the newest one.
+/// A fencing token. The store issues each token of a scope once, and accepts writes only with the
+/// newest one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Fence {
     pub scope: Arc<str>,
     pub token: i64,
 }
 
-/// The store's answer.
+/// The store's response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StoreResponse {
-    /// To `Get`.
+    /// The result of `Get`.
     Value(Option<i64>),
-    /// To `Put`.
+    /// The result of `Put`.
     Done,
-    /// All changes are made: the numbers after them, in the order of the request.
+    /// All changes were applied. Holds the new values in request order.
     Applied(Vec<i64>),
-    /// It was applied before; nothing is changed.
+    /// The request was applied earlier. Nothing changed.
     Duplicate,
-    /// A number would fall below its floor; nothing is changed.
+    /// A value would fall below its floor. Nothing changed.
     Refused,
-    /// The token is not the newest one; nothing is changed.
+    /// The fencing token is stale. Nothing changed.
     Fenced,
-    /// To `Tokens`, in the order of the request; 0 if there is none.
+    /// The result of `Tokens`, in request order. A scope without a token has 0.
     Tokens(Vec<i64>),
-    /// To `Claim`, in the order of the request: whether it was given out.
+    /// The result of `Claim`: whether each token was granted, in request order.
     Claimed(Vec<bool>),
-    /// The other end is no store.
+    /// The recipient is not a store.
     Failed(ErrorCode),
 }

@@ -1,6 +1,6 @@
-//! Transactions: AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26), WriteTxnMarkers (27),
-//! and what an admin asks: DescribeProducers (61), DescribeTransactions (65), ListTransactions
-//! (66). InitProducerId is in [`super::produce`], TxnOffsetCommit in [`super::commit`].
+//! Transaction APIs: AddPartitionsToTxn (24), AddOffsetsToTxn (25), EndTxn (26) and WriteTxnMarkers
+//! (27). Also the admin APIs DescribeProducers (61), DescribeTransactions (65) and ListTransactions
+//! (66). InitProducerId is in [`super::produce`], and TxnOffsetCommit is in [`super::commit`].
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,11 +10,11 @@ use crate::event::TransactionState;
 use crate::ids::{Offset, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use crate::time::{Duration, Timestamp};
 
-/// The transaction protocol that a client speaks.
+/// The transaction protocol version that a client uses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionVersion {
-    /// The producer adds partitions and groups to its transaction, and many transactions have the
-    /// same epoch. KAFKA-17754 is part of it.
+    /// The producer adds partitions and groups to its transaction, and many transactions share an
+    /// epoch. This version is subject to KAFKA-17754.
     V1,
     /// KIP-890 part 2: brokers add the partitions and groups, and each transaction ends with a new
     /// epoch.
@@ -32,7 +32,7 @@ pub struct AddedTransaction {
     pub transactional_id: Arc<str>,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// From a broker (KIP-890 part 1): only asks whether the partitions are in the transaction.
+    /// Only verifies that the partitions are in the transaction. Set by brokers (KIP-890 part 1).
     pub verify_only: bool,
     /// The request comes from a client, which must not add internal topics.
     pub by_client: bool,
@@ -44,7 +44,7 @@ pub type PartitionOutcome = (TopicName, i32, ErrorCode);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AddPartitionsToTxnResponse {
-    /// The error of the whole request. Without one, those of the partitions count.
+    /// The top-level error. If there is none, the per-partition errors apply.
     pub error: ErrorCode,
     /// Each transactional id, with the requested partitions and their errors.
     pub transactions: Vec<(Arc<str>, Vec<PartitionOutcome>)>,
@@ -75,8 +75,8 @@ pub struct EndTxnRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EndTxnResponse {
     pub error: ErrorCode,
-    /// With [`TransactionVersion::V2`] and without an error: the producer id and epoch of the next
-    /// transaction.
+    /// The producer id and epoch for the next transaction. Set on success with
+    /// [`TransactionVersion::V2`].
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
 }
@@ -86,7 +86,7 @@ pub struct WriteTxnMarkersRequest {
     pub markers: Vec<TxnMarker>,
 }
 
-/// The end of one producer's transaction in some partitions.
+/// A commit or abort marker to write for one producer to several partitions.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TxnMarker {
     pub producer_id: ProducerId,
@@ -95,13 +95,13 @@ pub struct TxnMarker {
     /// The leader epoch of the coordinator's own partition.
     pub coordinator_epoch: i32,
     pub partitions: Vec<(TopicRef, i32)>,
-    /// KIP-1228: how strictly a partition compares producer epochs.
+    /// Determines how strictly a partition validates the producer epoch (KIP-1228).
     pub version: TransactionVersion,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WriteTxnMarkersResponse {
-    /// In the order of the request.
+    /// In request order.
     pub markers: Vec<WrittenMarker>,
 }
 
@@ -125,7 +125,7 @@ pub struct DescribeProducersResponse {
 pub struct ActiveProducer {
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// -1 if it wrote none.
+    /// -1 if the producer has written no batch.
     pub last_sequence: i32,
     pub last_timestamp: Timestamp,
     /// -1 before the first marker.
@@ -152,7 +152,8 @@ pub struct DescribedTransaction {
     /// `CompleteAbort`, `Dead`, `PrepareEpochFence`.
     pub state: Arc<str>,
     pub timeout: Duration,
-    /// When the last one began; [`Timestamp::NONE`] if there was none since the session did.
+    /// When the latest transaction started, or [`Timestamp::NONE`] if there was none in this
+    /// producer session.
     pub start: Timestamp,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
@@ -161,18 +162,19 @@ pub struct DescribedTransaction {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListTransactionsRequest {
-    /// Kafka's names; empty for all.
+    /// The states to list, by Kafka's names. Empty selects all.
     pub states: Vec<Arc<str>>,
-    /// Empty for all.
+    /// The producer ids to list. Empty selects all.
     pub producer_ids: Vec<ProducerId>,
-    /// Only transactions that began longer ago, over or not; and ids that never had one.
+    /// Selects only transactions that started more than this long ago, whether or not they have
+    /// completed, and ids that never had a transaction.
     pub longer_than: Option<Duration>,
-    /// Which ids, in RE2's syntax; empty for all (KIP-1152).
+    /// A regular expression in RE2 syntax for the transactional ids. Empty selects all (KIP-1152).
     pub pattern: Option<Arc<str>>,
 }
 
 impl ListTransactionsRequest {
-    /// Filters that no transaction can ever pass.
+    /// Returns the state filters that are not valid state names.
     #[must_use]
     pub fn unknown_states(&self) -> Vec<Arc<str>> {
         let known = |name: &str| TransactionState::ALL.iter().any(|state| state.name() == name);
@@ -183,7 +185,7 @@ impl ListTransactionsRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ListTransactionsResponse {
     pub error: ErrorCode,
-    /// States of the request that are none.
+    /// The state filters of the request that are not valid state names.
     pub unknown_states: Vec<Arc<str>>,
     /// Transactional id, producer id, state.
     pub transactions: Vec<(Arc<str>, ProducerId, Arc<str>)>,

@@ -1,4 +1,4 @@
-//! Settings of brokers: groups, transactions and their topics.
+//! Broker settings for groups, transactions and their internal topics.
 
 known! { COORDINATION:
     "add.partitions.to.txn.retry.backoff.max.ms" Int("100") From(0), ReadOnly,

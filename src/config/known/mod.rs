@@ -1,7 +1,8 @@
-//! Every setting that Apache Kafka 4.3 knows: of topics, brokers and groups.
+//! All topic, broker and group settings of Apache Kafka 4.3.
 //!
-//! What is in force here has a field in [`TopicConfig`] or [`BrokerConfig`]. The rest is taken,
-//! checked, kept and shown as Kafka does, and has no effect: tools set whatever Kafka has.
+//! A setting that seedlog implements has a field in [`TopicConfig`] or [`BrokerConfig`]. The others
+//! are validated, stored and described as in Kafka, but have no effect. They exist because tools
+//! may set any Kafka setting.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -10,7 +11,8 @@ use alloc::vec::Vec;
 
 use super::{BrokerConfig, ControllerConfig, QuorumConfig, Setting, TopicConfig};
 
-/// A list of [`Known`] settings: name, type with its default, rule, reach, what it is for.
+/// Defines a list of [`Known`] settings. Each entry has a name, a type with its default, a
+/// validation rule, an update mode and a description.
 macro_rules! known {
     ($list:ident: $(
         $name:literal $kind:ident($($default:literal)?)
@@ -38,20 +40,20 @@ mod topic;
 
 pub use synonym::{Unit, broker_settings, topic_setting};
 
-/// A setting of Kafka's.
+/// The definition of a Kafka setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
     pub name: &'static str,
     pub kind: Kind,
-    /// None: nothing is set.
+    /// `None` if the setting has no default.
     pub default: Option<&'static str>,
     pub rule: Rule,
     pub reach: Reach,
-    /// What it is for.
+    /// The documentation that DescribeConfigs returns.
     pub about: &'static str,
 }
 
-/// What a value is written as.
+/// The type of a setting's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
     Boolean,
@@ -62,30 +64,30 @@ pub enum Kind {
     Double,
     List,
     Class,
-    /// Never shown.
+    /// A secret, which is never displayed.
     Password,
 }
 
-/// Which values are taken.
+/// The valid values of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     Any,
     From(i64),
     Within(i64, i64),
-    /// For a list: each of its items.
+    /// One of these values. For a list, applies to each item.
     OneOf(&'static [&'static str]),
 }
 
-/// How a broker's setting changes while it runs (KIP-226).
+/// The update mode: how a setting can change while the broker runs (KIP-226).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Not at all.
+    /// Cannot be changed.
     ReadOnly,
-    /// For one broker only.
+    /// Can be changed for an individual broker.
     PerBroker,
-    /// For one or for all.
+    /// Can be changed for an individual broker or cluster-wide.
     Dynamic,
-    /// Not at all, and it is not shown: Kafka's own tests use it.
+    /// Cannot be changed and is not listed. Kafka's own tests use it.
     Internal,
 }
 
@@ -97,17 +99,17 @@ const BROKER: [&[Known]; 5] = [
     process::THROTTLES,
 ];
 
-/// The settings of topics.
+/// Returns the topic settings, except internal ones.
 pub fn of_topics() -> impl Iterator<Item = &'static Known> {
     topic::TOPIC.iter().filter(|known| known.reach != Reach::Internal)
 }
 
-/// The settings of brokers.
+/// Returns the broker settings, except internal ones and replication throttles.
 pub fn of_brokers() -> impl Iterator<Item = &'static Known> {
     BROKER[..4].iter().copied().flatten().filter(|known| known.reach != Reach::Internal)
 }
 
-/// The settings of groups.
+/// Returns the group settings.
 pub fn of_groups() -> impl Iterator<Item = &'static Known> {
     group::GROUP.iter()
 }
@@ -131,55 +133,57 @@ pub fn of_group(name: &str) -> Option<&'static Known> {
     find(&[group::GROUP], name)
 }
 
-/// A quota of clients, or of addresses.
+/// Looks up a client quota, or an IP address quota if `by_address` is set.
 #[must_use]
 pub fn of_quota(by_address: bool, name: &str) -> Option<&'static Known> {
     find(&[if by_address { quota::OF_ADDRESSES } else { quota::OF_CLIENTS }], name)
 }
 
-/// Whether a topic's setting does anything here.
+/// Returns whether seedlog implements a topic setting.
 #[must_use]
 pub fn topic_applies(name: &str) -> bool {
     TopicConfig::NAMES.contains(&name)
 }
 
-/// The one setting of brokers that changes while they run and is no default for topics.
+/// The only implemented dynamic broker setting that is not a topic default.
 pub const PRODUCER_ID_EXPIRATION: &str = "producer.id.expiration.ms";
 
-/// Whether a setting that a running broker is given does anything here.
+/// Returns whether changing a setting on a running broker has any effect.
 #[must_use]
 pub fn running_broker_heeds(name: &str) -> bool {
     name == PRODUCER_ID_EXPIRATION || topic_setting(name).is_some_and(topic_applies)
 }
 
-/// Whether a broker's setting does anything here, if the broker is started with it.
+/// Returns whether a broker setting has any effect when it is given at startup.
 #[must_use]
 pub fn broker_applies(name: &str) -> bool {
     let own = [BrokerConfig::NAMES, ControllerConfig::NAMES, QuorumConfig::NAMES];
     own.iter().any(|names| names.contains(&name)) || topic_setting(name).is_some_and(topic_applies)
 }
 
-/// Whether whoever opens a broker's listeners goes by a setting.
+/// Returns whether the driver uses a setting when it opens a broker's listeners.
 #[must_use]
 pub fn listeners_heed(name: &str) -> bool {
     security::OF_LISTENERS.contains(&name)
 }
 
 impl Known {
-    /// Whether only who sets it may know it.
+    /// Returns whether the value must be hidden.
     #[must_use]
     pub fn is_secret(&self) -> bool {
         self.kind == Kind::Password
     }
 
-    /// Whether it stays as it was when the broker started.
+    /// Returns whether the setting cannot change while the broker runs.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         matches!(self.reach, Reach::ReadOnly | Reach::Internal)
     }
 
+    /// Validates a value.
+    ///
     /// # Errors
-    /// What was expected, for the user.
+    /// Returns a description of the expected value.
     pub fn check(&self, value: &str) -> Result<(), String> {
         let value = value.trim();
         let number = |low: i64, high: i64| {
@@ -218,7 +222,7 @@ impl Known {
         }
     }
 
-    /// A value as it is shown: read, and written again.
+    /// Returns the normalized form of a value, for display.
     #[must_use]
     pub fn shown(&self, value: &str) -> String {
         match self.kind {
@@ -235,13 +239,13 @@ impl Known {
     }
 }
 
-/// The items of a list, as they are written.
+/// Splits a comma-separated list into its trimmed, non-empty items.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// The whole part of a decimal number, and whether there is a part behind the point. A number with
-/// an exponent counts as what stands before that.
+/// Returns the integer part of a decimal number, and whether its fraction is non-zero. An exponent
+/// is validated but ignored.
 fn decimal(text: &str) -> Option<(i64, bool)> {
     let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, part) = number.split_once('.').unwrap_or((number, ""));

@@ -1,4 +1,4 @@
-//! Settings of brokers: the process, its connections, the quorum, replication.
+//! Broker settings for the process, connections, the quorum and replication.
 
 known! { PROCESS:
     "advertised.listeners" List() Any, ReadOnly, "Where clients are told that the broker listens.";
@@ -180,7 +180,7 @@ known! { PROCESS:
         "Whether feature levels can be set that may still change.";
 }
 
-// Only while a broker runs, and shown only if they are set.
+// These can be set only on a running broker, and are listed only if set.
 known! { THROTTLES:
     "follower.replication.throttled.rate" Long("9223372036854775807") From(0), Dynamic,
         "Bytes in a second that throttled replicas fetch while they follow.";

@@ -1,6 +1,6 @@
-//! Settings of brokers: who may connect, and how.
+//! Broker settings for authentication, authorization and TLS.
 
-/// What a driver goes by that opens listeners: the core has no connections of its own.
+/// The settings that the driver uses to open listeners. The core has no sockets.
 pub(super) const OF_LISTENERS: [&str; 33] = [
     "advertised.listeners",
     "connection.failed.authentication.delay.ms",

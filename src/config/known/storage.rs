@@ -1,4 +1,4 @@
-//! Settings of brokers: logs, the remote tier, and the defaults of topics.
+//! Broker settings for logs, tiered storage and topic defaults.
 
 known! { STORAGE:
     "compression.gzip.level" Int("-1") Within(-1, 9), Dynamic,

@@ -1,4 +1,4 @@
-//! Refusals of requests that only the active controller serves.
+//! Error responses to requests that only the active controller serves.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -23,7 +23,7 @@ use crate::message::partition::AlterPartitionResponse;
 use crate::message::quota::AlterClientQuotasResponse;
 use crate::message::{Request, Response, coordinated, operator_query, quorum};
 
-/// The refusal of a request to the active controller; none for other requests.
+/// Builds the error response to a controller request. Returns `None` for other requests.
 #[must_use]
 pub fn controlled(request: &Request, error: ErrorCode) -> Option<Response> {
     let refusal = topics(request, error).or_else(|| replicas(request, error));
@@ -125,8 +125,8 @@ fn brokers(request: &Request, error: ErrorCode) -> Option<Response> {
         .then_some(Response::AllocateProducerIds(answer))
 }
 
-/// The error in a controller's answer. Some APIs have one for the whole answer, others only one for
-/// each item; then the first counts.
+/// Returns the error of a controller response. For an API without a top-level error, returns the
+/// error of the first item.
 #[must_use]
 pub fn error_of(response: &Response) -> ErrorCode {
     match response {
@@ -182,7 +182,7 @@ mod tests {
     use crate::time::Duration;
 
     #[test]
-    fn a_refusal_tells_its_error_and_only_a_controllers_requests_are_refused_as_such() {
+    fn only_controller_requests_get_an_error_response_and_it_carries_the_error() {
         let node = NodeId(1);
         let refused = [
             Request::DeleteTopics(DeleteTopicsRequest {
@@ -200,7 +200,8 @@ mod tests {
             }),
         ];
         for request in refused {
-            let answer = controlled(&request, ErrorCode::NotController).expect("a controller's");
+            let answer = controlled(&request, ErrorCode::NotController)
+                .expect("the request is a controller request");
             assert_eq!(error_of(&answer), ErrorCode::NotController, "{request:?}");
         }
         let other =

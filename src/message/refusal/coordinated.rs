@@ -1,4 +1,4 @@
-//! Refusals of requests to coordinators of groups and transactions.
+//! Error responses to group and transaction coordinator requests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ use crate::message::transaction::{
 use crate::message::{Request, Response};
 use crate::time::{Duration, Timestamp};
 
-/// The refusal of a request to a group or transaction coordinator; none for other requests.
+/// Builds the error response to a coordinator request. Returns `None` for other requests.
 #[must_use]
 pub fn coordinated(request: &Request, error: ErrorCode) -> Option<Response> {
     group(request, error).or_else(|| transaction(request, error))
@@ -100,7 +100,7 @@ fn offsets(request: &Request, error: ErrorCode) -> Option<Response> {
         return Some(Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions }));
     }
     if let Request::OffsetFetch(request) = request {
-        // The oldest clients only know errors of single partitions.
+        // The oldest clients support only per-partition errors.
         let one = |(topic, partition): &(TopicRef, i32)| FetchedOffset {
             topic: topic.clone(),
             partition: *partition,
@@ -231,7 +231,7 @@ mod tests {
     use crate::message::commit::{OffsetFetchGroup, OffsetFetchRequest};
 
     #[test]
-    fn a_refused_fetch_of_offsets_names_each_partition_that_was_asked_for() {
+    fn an_offset_fetch_error_lists_each_requested_partition() {
         let topic = TopicRef::Name("orders".into());
         let some = Some(alloc::vec![(topic.clone(), 1), (topic, 2)]);
         for (partitions, named) in [(some, alloc::vec![1, 2]), (None, Vec::new())] {
@@ -240,7 +240,7 @@ mod tests {
             let asked = Request::OffsetFetch(OffsetFetchRequest { groups, require_stable: false });
             let error = ErrorCode::NotCoordinator;
             let Some(Response::OffsetFetch(refused)) = coordinated(&asked, error) else {
-                panic!("it is a coordinator's")
+                panic!("expected an OffsetFetch response")
             };
             let group = &refused.groups[0];
             assert!(group.partitions.iter().all(|each| each.error == error));

@@ -1,4 +1,5 @@
-//! The answer to a request that is refused as a whole: each API has its own place for the error.
+//! Builds the error response for a request that is rejected as a whole. Each API carries the error
+//! in different fields.
 
 mod controlled;
 mod coordinated;

@@ -1,4 +1,4 @@
-//! Refusals of what a broker answers by itself: requests about records, and about the metadata.
+//! Error responses to the record and metadata requests that a broker serves locally.
 
 use alloc::vec::Vec;
 
@@ -20,7 +20,8 @@ use crate::message::produce::{ProduceResponse, ProducedPartition};
 use crate::message::quota::DescribeClientQuotasResponse;
 use crate::message::{Request, Response};
 
-/// The refusal of a request that a broker answers by itself; none for other requests.
+/// Builds the error response to a request that a broker serves locally. Returns `None` for other
+/// requests.
 #[must_use]
 pub fn served(request: &Request, error: ErrorCode) -> Option<Response> {
     records(request, error).or_else(|| metadata(request, error))
