@@ -1,6 +1,6 @@
-//! Compression, for the drivers of clients: they compress the batches that a producer sends, and
-//! open those that a consumer fetches. The producer and the consumer themselves see plain batches
-//! only.
+//! Compression for the code that drives a client. The driver compresses the batches that a producer
+//! sends and decompresses those that a consumer fetches. The producer and the consumer only see
+//! uncompressed batches.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -15,7 +15,7 @@ use crate::record::{
     self, BatchHeader, Codecs, Compression, HEADER_BYTES, MAX_OPENED, repack, verify,
 };
 
-/// A fetched batch that cannot be opened.
+/// A fetched batch that cannot be decompressed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unreadable {
     pub partition: i32,
@@ -32,10 +32,10 @@ impl fmt::Display for Unreadable {
     }
 }
 
-/// Compresses what a producer sends.
+/// Compresses the batches of a Produce request. Other requests are returned unchanged.
 ///
 /// # Panics
-/// If the batches are not from the core's producer.
+/// Panics if a batch is malformed. This crate's producer never sends such a batch.
 #[must_use]
 pub fn compress_produced(
     mut request: Arc<Request>,
@@ -49,7 +49,8 @@ pub fn compress_produced(
     for partition in &mut produce.partitions {
         let chunks = partition.records.chunks().iter();
         let chunks = chunks.map(|batch| {
-            let header = BatchHeader::parse(batch).expect("the core's producer sends good batches");
+            let header =
+                BatchHeader::parse(batch).expect("the producer sends only well-formed batches");
             let packed = (codecs.compress)(compression, None, &batch[HEADER_BYTES..]);
             repack(&header, compression, &packed)
         });
@@ -58,8 +59,8 @@ pub fn compress_produced(
     request
 }
 
-/// Opens fetched batches. One that cannot be opened stays compressed, and the consumer stops before
-/// it. Gives the first such batch.
+/// Decompresses the batches of a Fetch response. A batch that cannot be decompressed is left as it
+/// is, and the consumer stops before it. Returns the first such batch.
 pub fn open_fetched(response: &mut Arc<Response>, codecs: Codecs) -> Option<Unreadable> {
     let packed = |chunk: &Bytes| {
         record::batches(chunk)
@@ -87,7 +88,8 @@ pub fn open_fetched(response: &mut Arc<Response>, codecs: Codecs) -> Option<Unre
     trouble
 }
 
-/// Adds the opened batches of a chunk to `opened`, up to one that stays compressed.
+/// Appends the decompressed batches of `chunk` to `opened`. At the first batch that cannot be
+/// decompressed, appends the rest unchanged and returns that batch's header and the error.
 fn open_chunk(
     chunk: &Bytes,
     codecs: Codecs,
@@ -95,10 +97,10 @@ fn open_chunk(
 ) -> Option<(BatchHeader, String)> {
     let mut done = 0;
     for batch in record::batches(chunk) {
-        // A cut or damaged batch: the consumer deals with it.
+        // The consumer handles truncated and corrupt batches.
         let Ok((header, batch)) = batch else { break };
-        // Opening a batch gives it a new CRC. A damaged batch must keep the old one, or nobody
-        // would notice.
+        // Decompression computes a new CRC. A corrupt batch must keep its old CRC, or the
+        // corruption would go undetected.
         if header.compression() == Compression::None || verify(&batch).is_err() {
             done += batch.len();
             opened.push(batch);

@@ -1,5 +1,4 @@
-//! Finds the coordinator of a client's group or transactional id, and remembers it until it
-//! changes.
+//! Finds the coordinator of a group or transactional id, and caches it until it changes.
 
 use alloc::sync::Arc;
 
@@ -16,19 +15,19 @@ use crate::message::{Request, Response};
 use crate::rng::Rng;
 use crate::time::Instant;
 
-/// The coordinator of one key, after Kafka's `lookupCoordinator` and `markCoordinatorUnknown`.
+/// The coordinator of one key. Modeled on Kafka's `lookupCoordinator` and `markCoordinatorUnknown`.
 #[derive(Clone, Debug)]
 pub(crate) struct Coordinator {
     kind: CoordinatorKind,
     key: Arc<str>,
     retry: Backoff,
-    /// Whether the client keeps a second connection for the coordinator.
+    /// Whether the client uses a dedicated connection for the coordinator.
     apart: bool,
     state: State,
-    /// Failed lookups in a row.
+    /// The number of consecutive failed lookups.
     failures: u32,
-    /// The last coordinator. If it is cut off from the cluster, it may still believe that it
-    /// coordinates.
+    /// The previous coordinator. If it is isolated from the cluster, it may still report itself as
+    /// the coordinator.
     former: Option<NodeId>,
 }
 
@@ -38,16 +37,16 @@ enum State {
         not_before: Instant,
     },
     Asked,
-    /// The broker, or the node id that stands for the second connection to it.
+    /// The broker's node id, or the synthetic node id of the dedicated connection to it.
     Known(NodeId),
 }
 
-/// Whether a request can go to the coordinator.
+/// Whether a request can be sent to the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// It can be sent to that broker now.
+    /// The request can be sent to this broker now.
     Ready(NodeId),
-    /// Not yet. Try again at that instant; without one, an answer or a new connection comes first.
+    /// Retry at this instant or, with `None`, after the next response or new connection.
     Wait(Option<Instant>),
 }
 
@@ -57,14 +56,14 @@ impl Coordinator {
         Coordinator { kind, key, retry, apart: false, state, failures: 0, former: None }
     }
 
-    /// For a group's member: with a second connection, neither fetches nor rebalances hold the
-    /// other up.
+    /// Uses a dedicated connection, so that a group member's fetches and rebalances do not block
+    /// each other.
     pub fn apart(self) -> Self {
         Coordinator { apart: true, ..self }
     }
 
-    /// Whether a request can go to the coordinator. If not, looks the coordinator up or connects to
-    /// it. The answer to the lookup comes back with `tag`.
+    /// Returns whether a request can be sent to the coordinator. If not, looks up the coordinator
+    /// or connects to it. The FindCoordinator response carries `tag`.
     pub fn reach<T>(
         &mut self,
         now: Instant,
@@ -77,8 +76,7 @@ impl Coordinator {
             if network.ready(now, node, out) {
                 return Reach::Ready(node);
             }
-            // The broker does not accept connections, or is no longer in the metadata: it may be
-            // gone.
+            // The broker refuses connections or is no longer in the metadata, so it may be down.
             let reachable = network.knows(node);
             if reachable && network.blocked_until(node).is_none() {
                 return Reach::Wait(None);
@@ -93,7 +91,8 @@ impl Coordinator {
                     return Reach::Wait(None);
                 }
                 let Some(node) = network.any_broker(now, self.former, rng, out) else {
-                    // The metadata refresh looks for a broker, too, and sets the next wake-up.
+                    // The metadata refresh also connects to a broker, and it schedules the next
+                    // wake-up.
                     network.request_refresh();
                     return Reach::Wait(None);
                 };
@@ -109,10 +108,10 @@ impl Coordinator {
         }
     }
 
-    /// Takes the answer to the lookup.
+    /// Handles the FindCoordinator response.
     ///
     /// # Errors
-    /// An error that no retry can solve, such as a failed authorization.
+    /// Returns non-retriable errors, such as an authorization failure.
     pub fn found<T>(
         &mut self,
         now: Instant,
@@ -148,7 +147,7 @@ impl Coordinator {
         }
     }
 
-    /// The lookup had no answer: asks again later.
+    /// Schedules a retry after a lookup that received no response.
     pub fn unanswered(&mut self, now: Instant, rng: &mut Rng) {
         if self.state == State::Asked {
             self.failed(now, rng);
@@ -160,8 +159,8 @@ impl Coordinator {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// That broker is not the coordinator, or cannot be reached: looks the coordinator up again,
-    /// unless another one was found meanwhile.
+    /// Marks the coordinator as unknown because `node` is unreachable or is no longer the
+    /// coordinator. Does nothing if a different coordinator has been found since.
     pub fn forget(&mut self, node: NodeId) {
         if self.state == State::Known(node) {
             self.former = Some(if self.apart { apart(node) } else { node });
@@ -169,18 +168,18 @@ impl Coordinator {
         }
     }
 
-    /// That broker has accepted a write for the group, so it coordinates now, or did so more
-    /// recently than the one that was found.
+    /// Switches to `node`, which accepted a write for the group. It is therefore the coordinator,
+    /// or was more recently than the cached one.
     pub fn turn_to(&mut self, node: NodeId) {
         self.state = State::Known(if self.apart { apart(node) } else { node });
     }
 
-    /// The group or transactional id.
+    /// Returns the group id or transactional id.
     pub fn key(&self) -> &str {
         &self.key
     }
 
-    /// The coordinator, if it is known.
+    /// Returns the coordinator, if it is known.
     pub fn node(&self) -> Option<NodeId> {
         match self.state {
             State::Known(node) => Some(node),
@@ -189,7 +188,7 @@ impl Coordinator {
     }
 }
 
-/// Whether the error says that another broker is the coordinator, or none at present.
+/// Returns whether the error means that the coordinator has moved or is unavailable.
 #[must_use]
 pub(crate) const fn is_elsewhere(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)
@@ -206,15 +205,15 @@ mod tests {
 
     const BACKOFF: Backoff = Backoff { base: ms(100), max: ms(1_000) };
 
-    struct Rig {
+    struct Fixture {
         network: Network<()>,
         coordinator: Coordinator,
         rng: Rng,
         out: Effects,
     }
 
-    impl Rig {
-        /// Connected to broker 1.
+    impl Fixture {
+        /// Creates a fixture that is connected to broker 1.
         fn new() -> Self {
             let config = NetworkConfig {
                 space: 3,
@@ -228,10 +227,10 @@ mod tests {
             network.metadata.update(&metadata(&[(1, 3)]));
             let coordinator = Coordinator::new(CoordinatorKind::Group, "g".into(), BACKOFF);
             let (rng, out) = (Rng::from_number(1), Effects::new());
-            let mut rig = Rig { network, coordinator, rng, out };
-            rig.network.ready(Instant::ZERO, NodeId(1), &mut rig.out);
-            rig.opens(0);
-            rig
+            let mut fixture = Fixture { network, coordinator, rng, out };
+            fixture.network.ready(Instant::ZERO, NodeId(1), &mut fixture.out);
+            fixture.opens(0);
+            fixture
         }
 
         fn opens(&mut self, number: u64) {
@@ -241,11 +240,11 @@ mod tests {
         }
 
         fn reach(&mut self, now: Instant) -> Reach {
-            let Rig { network, coordinator, rng, out } = self;
+            let Fixture { network, coordinator, rng, out } = self;
             coordinator.reach(now, network, (), rng, out)
         }
 
-        /// Answers the lookup of that number.
+        /// Responds to the lookup with correlation id `lookup`.
         fn found(&mut self, now: Instant, lookup: u32, error: ErrorCode, node: i32) {
             let endpoint = error.is_ok().then(|| endpoint(node));
             let found = FoundCoordinator { key: "g".into(), error, node: NodeId(node), endpoint };
@@ -255,9 +254,9 @@ mod tests {
             let (conn, correlation) = (ConnId::outbound(3, 0), CorrelationId(lookup));
             let input = Input::Response { conn, correlation, response };
             let news = self.network.take(now, input, &mut self.rng, &mut self.out);
-            let News::Answer(_, (), response) = news else { panic!("nobody has asked") };
-            let Rig { network, coordinator, rng, .. } = self;
-            coordinator.found(now, &response, network, rng).expect("worth another try");
+            let News::Answer(_, (), response) = news else { panic!("no lookup is in flight") };
+            let Fixture { network, coordinator, rng, .. } = self;
+            coordinator.found(now, &response, network, rng).expect("the error is retriable");
         }
 
         fn lookups(&self) -> usize {
@@ -267,44 +266,52 @@ mod tests {
     }
 
     #[test]
-    fn who_was_found_is_kept_until_it_says_no() {
-        let (mut rig, now) = (Rig::new(), Instant::ZERO);
-        assert_eq!(rig.reach(now), Reach::Wait(None));
-        assert_eq!((rig.reach(now), rig.lookups()), (Reach::Wait(None), 1), "asked once");
-        rig.found(now, 0, ErrorCode::None, 2);
-        assert_eq!(rig.coordinator.node(), Some(NodeId(2)));
-        assert_eq!(rig.reach(now), Reach::Wait(None), "it is dialled");
-        rig.opens(1);
-        assert_eq!(rig.reach(now), Reach::Ready(NodeId(2)));
-        rig.coordinator.forget(NodeId(1));
-        assert_eq!(rig.coordinator.node(), Some(NodeId(2)), "another one's word does not count");
-        rig.coordinator.forget(NodeId(2));
-        assert_eq!((rig.reach(now), rig.lookups()), (Reach::Wait(None), 1));
+    fn coordinator_is_cached_until_it_returns_an_error() {
+        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        assert_eq!(fixture.reach(now), Reach::Wait(None));
+        assert_eq!(
+            (fixture.reach(now), fixture.lookups()),
+            (Reach::Wait(None), 1),
+            "only one lookup is sent"
+        );
+        fixture.found(now, 0, ErrorCode::None, 2);
+        assert_eq!(fixture.coordinator.node(), Some(NodeId(2)));
+        assert_eq!(fixture.reach(now), Reach::Wait(None), "the connection is still opening");
+        fixture.opens(1);
+        assert_eq!(fixture.reach(now), Reach::Ready(NodeId(2)));
+        fixture.coordinator.forget(NodeId(1));
+        assert_eq!(
+            fixture.coordinator.node(),
+            Some(NodeId(2)),
+            "an error from another broker is ignored"
+        );
+        fixture.coordinator.forget(NodeId(2));
+        assert_eq!((fixture.reach(now), fixture.lookups()), (Reach::Wait(None), 1));
     }
 
     #[test]
-    fn a_lookup_without_a_result_is_made_again_later() {
-        let (mut rig, now) = (Rig::new(), Instant::ZERO);
-        rig.reach(now);
-        rig.found(now, 0, ErrorCode::CoordinatorNotAvailable, -1);
-        let Reach::Wait(Some(at)) = rig.reach(now) else { panic!("it waits") };
+    fn failed_lookup_is_retried_with_backoff() {
+        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        fixture.reach(now);
+        fixture.found(now, 0, ErrorCode::CoordinatorNotAvailable, -1);
+        let Reach::Wait(Some(at)) = fixture.reach(now) else { panic!("expected a backoff") };
         assert!(at >= now + ms(80) && at <= now + ms(120), "{at:?}");
-        assert_eq!(rig.reach(at), Reach::Wait(None));
-        assert_eq!(rig.lookups(), 2);
-        rig.coordinator.unanswered(at, &mut rig.rng);
-        let Reach::Wait(Some(next)) = rig.reach(at) else { panic!("it waits") };
-        assert!(next >= at + ms(160), "longer than before");
+        assert_eq!(fixture.reach(at), Reach::Wait(None));
+        assert_eq!(fixture.lookups(), 2);
+        fixture.coordinator.unanswered(at, &mut fixture.rng);
+        let Reach::Wait(Some(next)) = fixture.reach(at) else { panic!("expected a backoff") };
+        assert!(next >= at + ms(160), "the backoff grows");
     }
 
     #[test]
-    fn one_that_cannot_be_reached_is_asked_for_again() {
-        let (mut rig, now) = (Rig::new(), Instant::ZERO);
-        rig.reach(now);
-        rig.found(now, 0, ErrorCode::None, 2);
-        rig.reach(now);
+    fn unreachable_coordinator_is_looked_up_again() {
+        let (mut fixture, now) = (Fixture::new(), Instant::ZERO);
+        fixture.reach(now);
+        fixture.found(now, 0, ErrorCode::None, 2);
+        fixture.reach(now);
         let refused = Input::Closed { conn: ConnId::outbound(3, 1) };
-        rig.network.take(now, refused, &mut rig.rng, &mut rig.out);
-        assert!(matches!(rig.reach(now), Reach::Wait(Some(_))));
-        assert_eq!(rig.coordinator.node(), None);
+        fixture.network.take(now, refused, &mut fixture.rng, &mut fixture.out);
+        assert!(matches!(fixture.reach(now), Reach::Wait(Some(_))));
+        assert_eq!(fixture.coordinator.node(), None);
     }
 }

@@ -1,9 +1,9 @@
-//! What an error code means for a client: to try again, to refresh its metadata, or to give up.
+//! Classifies error codes for clients: retry, refresh the metadata, or fail.
 
 use crate::error::ErrorCode;
 use crate::message::produce::Acks;
 
-/// Whether the same request may succeed later: Kafka's `RetriableException`.
+/// Returns whether the same request may succeed later (Kafka's `RetriableException`).
 #[must_use]
 pub(crate) const fn is_retriable(error: ErrorCode) -> bool {
     is_stale_metadata(error)
@@ -31,8 +31,8 @@ pub(crate) const fn is_retriable(error: ErrorCode) -> bool {
         )
 }
 
-/// Whether the error says that the client's metadata is out of date: Kafka's
-/// `InvalidMetadataException`.
+/// Returns whether the error means that the client's metadata is stale (Kafka's
+/// `InvalidMetadataException`).
 #[must_use]
 pub(crate) const fn is_stale_metadata(error: ErrorCode) -> bool {
     matches!(
@@ -49,11 +49,11 @@ pub(crate) const fn is_stale_metadata(error: ErrorCode) -> bool {
     )
 }
 
-/// Whether this error in the answer to a produce request says for sure that the batch was not
-/// appended.
+/// Returns whether this error in a Produce response guarantees that the batch was not appended.
 ///
-/// With acks=all a broker appends first and then waits for replicas. If it loses its leadership or
-/// the topic meanwhile, it answers with codes that also occur before an append: these do not say.
+/// With `acks=all`, a broker appends first and then waits for the replicas. If it loses the
+/// leadership or the topic is deleted while it waits, it returns codes that also occur before an
+/// append. Those codes are ambiguous.
 #[must_use]
 pub(crate) const fn refuses(error: ErrorCode, acks: Acks) -> bool {
     let before_append = matches!(
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn losing_the_leadership_leaves_it_open_only_where_the_broker_waits() {
+    fn lost_leadership_is_ambiguous_only_with_acks_all() {
         assert!(refuses(ErrorCode::NotLeaderOrFollower, Acks::Leader));
         assert!(!refuses(ErrorCode::NotLeaderOrFollower, Acks::All));
         assert!(refuses(ErrorCode::NotEnoughReplicas, Acks::All));
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn stale_metadata_is_worth_another_try() {
+    fn stale_metadata_errors_are_retriable() {
         assert!(is_retriable(ErrorCode::NotLeaderOrFollower));
         assert!(is_retriable(ErrorCode::NotEnoughReplicas));
         assert!(!is_retriable(ErrorCode::MessageTooLarge));

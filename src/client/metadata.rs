@@ -1,30 +1,29 @@
-//! What a client knows of the cluster: brokers, and who leads which partition.
+//! A client's view of the cluster: the brokers and the leader of each partition.
 //!
-//! # Whom to believe
+//! # Fencing stale responses
 //!
-//! A leader or coordinator that was replaced may go on answering. If it is cut off from the other
-//! brokers, it does not know that it was replaced, while clients may still reach it. So each answer
-//! that a client acts on is fenced in some way:
+//! A leader or coordinator that is isolated from the other brokers does not detect that it was
+//! replaced, and keeps responding to clients that can reach it. Every response that a client acts
+//! on is therefore fenced:
 //!
-//! - **who leads**, from any broker: by the leader epoch, which only grows. A client takes over
-//!   every epoch that it hears of with a committed, listed or fetched offset
-//!   ([`Metadata::note_epoch`]). After that a leader of an older epoch no longer counts
-//!   ([`Metadata::leader`]; KIP-320). And whoever commits a position adds the epoch that the next
-//!   reader must know, if it is known.
-//! - **records, ends of logs and of epochs, look-ups by time**, from a leader: by the leader epoch
-//!   that the client knows, which it sends with the request.
-//! - **what is committed**, from a coordinator: a member asks only a coordinator that has confirmed
-//!   its partitions (`consumer::group`). If a transaction may have moved the offsets, the
-//!   application asks the coordinator that has taken them (`app::clients`).
-//! - **whatever is written** (commits, transactions, producer ids of transactional ids,
-//!   generations): by the log, since a leader that is cut off from its replicas cannot commit an
-//!   append.
-//! - **state that is read again** (`app::restore`): by the changelog's leader epoch, which is
-//!   committed together with the position.
+//! - **Partition leaders**, from any broker, are fenced by the leader epoch, which only increases.
+//!   A client records the epoch of every committed, listed or fetched offset
+//!   ([`Metadata::note_epoch`]) and then ignores leaders with an older epoch ([`Metadata::leader`],
+//!   KIP-320). An offset commit includes the epoch that the next consumer needs, if it is known.
+//! - **Records, log end offsets, epoch end offsets and lookups by timestamp**, from a leader, are
+//!   fenced by the leader epoch that the client sends in the request.
+//! - **Committed offsets**, from a coordinator, are fetched only from a coordinator that has
+//!   confirmed the member's assignment (`consumer::group`). If a transaction may have changed the
+//!   offsets, the application fetches them from the coordinator that accepted them
+//!   (`app::clients`).
+//! - **Writes** (offset commits, transactions, producer ids of transactional ids, generations) are
+//!   fenced by the log: a leader that is isolated from its replicas cannot commit an append.
+//! - **Restored state** (`app::restore`) is fenced by the changelog's leader epoch, which is
+//!   committed together with the offset.
 //!
-//! An answer without such a fence is only a hint: the addresses of brokers, who coordinates, who
-//! forwards to the controller. A wrong hint costs time and nothing else. Topic ids have no order:
-//! of two topics with one name the last answer counts, as with Kafka's clients.
+//! Other responses are only hints: broker addresses, the location of a coordinator, and the broker
+//! that forwards to the controller. A wrong hint only costs time. Topic ids are not ordered, so if
+//! two topics have the same name, the latest response wins, as in Kafka's clients.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -33,38 +32,39 @@ use crate::error::ErrorCode;
 use crate::ids::{Endpoint, LeaderEpoch, NodeId, TopicId, TopicName, TopicRef};
 use crate::message::metadata::{MetadataResponse, PartitionInfo, TopicInfo};
 
-/// The newest answers, merged so that no leader epoch ever goes back (KIP-320).
+/// The latest Metadata responses, merged so that a leader epoch never decreases (KIP-320).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Metadata {
     /// A broker that forwards requests to the controller.
     pub controller: NodeId,
-    /// Clients change it only through the methods, or their cached leaders would not follow.
+    /// Modify this only through the methods. Otherwise cached leaders are not invalidated.
     pub brokers: BTreeMap<NodeId, Endpoint>,
     topics: BTreeMap<TopicName, TopicMetadata>,
-    /// Topics that the last broker did not know. They are kept, because that broker may be behind.
+    /// Topics that the latest response reported as unknown. They are kept because that broker may
+    /// be lagging.
     gone: BTreeMap<TopicName, TopicMetadata>,
-    /// Leader epochs of partitions that the metadata lacks so far.
+    /// Observed leader epochs of partitions that are not in the metadata yet.
     heard: BTreeMap<(TopicName, i32), Heard>,
-    /// Topics that a broker has refused for good: it takes no such name, or not from this client.
+    /// Topics with a permanent error: an invalid name or an authorization failure.
     refused: BTreeMap<TopicName, ErrorCode>,
     version: Version,
 }
 
-/// Grows whenever topics, leaders or brokers may have changed.
+/// A counter that increases whenever topics, leaders or brokers may have changed.
 #[derive(Clone, Copy, Debug, Eq)]
 struct Version(u64);
 
-/// Clients that know the same have equal metadata, however they have come to it.
+/// Always equal, so that [`Metadata`] compares by content and not by update history.
 impl PartialEq for Version {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-/// What every step would look up in its client's [`Metadata`], kept until that changes.
+/// A value derived from [`Metadata`], cached until the metadata changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Cached<T> {
-    /// No metadata has version 0.
+    /// The metadata version that `value` belongs to. Versions start at 1, so 0 means empty.
     version: u64,
     value: T,
 }
@@ -80,31 +80,32 @@ impl<T: Copy> Cached<T> {
     }
 }
 
-/// A topic that exists.
+/// The metadata of an existing topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicMetadata {
     pub id: TopicId,
-    /// By partition index.
+    /// The leaders, indexed by partition.
     pub partitions: Vec<Leader>,
 }
 
-/// The leader of a partition; [`NodeId::NONE`] if none is known.
+/// The leader of a partition. `node` is [`NodeId::NONE`] if the leader is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
     pub node: NodeId,
     pub epoch: LeaderEpoch,
 }
 
-/// A leader epoch that a client has heard of.
+/// A leader epoch that a client has observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heard {
-    /// The topic's id; zero if it is not known.
+    /// The topic id, or zero if it is unknown.
     pub topic: TopicId,
     pub epoch: LeaderEpoch,
 }
 
 impl Heard {
-    /// The newer of two epochs; this one if they belong to different topics.
+    /// Returns the newer of two epochs. If they belong to different topics, returns `self` unless
+    /// it has no epoch.
     #[must_use]
     pub fn or_newer(self, other: Heard) -> Heard {
         let is_newer = self.topic == other.topic && self.epoch < other.epoch;
@@ -141,8 +142,8 @@ impl Default for Metadata {
 }
 
 impl TopicMetadata {
-    /// How a request names the topic: by its id (KIP-516), or by its name if the broker has given
-    /// no id.
+    /// Returns the reference to use in requests: the topic id (KIP-516), or the name if the broker
+    /// reported no id.
     #[must_use]
     pub fn reference(&self, name: &TopicName) -> TopicRef {
         reference(self.id, name)
@@ -160,19 +161,20 @@ impl Metadata {
         self.topics.get(name)
     }
 
-    /// Whether all of these topics are known. Their names are sorted, and each is there once.
+    /// Returns whether all of these topics are known. `names` must be sorted and free of
+    /// duplicates.
     pub(crate) fn has_all(&self, names: &[TopicName]) -> bool {
         let mut known = self.topics.keys();
         names.iter().all(|name| known.any(|known| known == name))
     }
 
-    /// Why a broker has refused the topic for good, so that it is of no use to wait for it.
+    /// Returns the topic's permanent error, if any. Waiting for such a topic is pointless.
     #[must_use]
     pub fn refusal(&self, name: &str) -> Option<ErrorCode> {
         self.refused.get(name).copied()
     }
 
-    /// The leader of a partition, if there is one and its address is known.
+    /// Returns the leader of a partition, or `None` if the leader or its address is unknown.
     #[must_use]
     pub fn leader(&self, topic: &str, partition: i32) -> Option<Leader> {
         let topic = self.topics.get(topic)?;
@@ -180,7 +182,7 @@ impl Metadata {
         self.brokers.contains_key(&leader.node).then_some(leader)
     }
 
-    /// The newest leader epoch of a partition that the client has heard of.
+    /// Returns the newest leader epoch that the client has observed for a partition.
     #[must_use]
     pub fn epoch(&self, topic: &TopicName, partition: i32) -> Heard {
         let index = usize::try_from(partition).ok();
@@ -191,13 +193,14 @@ impl Metadata {
         known.or_else(heard).unwrap_or(LeaderEpoch::NONE.into())
     }
 
-    /// Merges an answer; true if it has changed anything.
+    /// Merges a Metadata response. Returns whether anything changed.
     pub fn update(&mut self, response: &MetadataResponse) -> bool {
         let mut next = Metadata { controller: response.controller, ..Metadata::default() };
         next.brokers =
             response.brokers.iter().map(|broker| (broker.node, broker.endpoint.clone())).collect();
         if next.brokers.is_empty() {
-            // This broker does not know its cluster yet, so another one must be asked.
+            // This broker has not loaded the cluster metadata yet, so the client must try another
+            // one.
             return false;
         }
         core::mem::swap(&mut next.topics, &mut self.topics);
@@ -235,8 +238,7 @@ impl Metadata {
         let mut partitions = Vec::with_capacity(info.partitions.len());
         for partition in &info.partitions {
             let Ok(index) = usize::try_from(partition.partition) else { continue };
-            // The answer may be damaged: a partition that it leaves out counts as one without a
-            // leader.
+            // The response may be corrupt. A partition that it omits is treated as leaderless.
             if index > partitions.len() + info.partitions.len() {
                 continue;
             }
@@ -261,7 +263,7 @@ impl Metadata {
         true
     }
 
-    /// Adds a broker that another answer has named, unless it is known.
+    /// Adds a broker that was named in another kind of response, unless it is already known.
     pub(crate) fn add_broker(&mut self, node: NodeId, endpoint: &Endpoint) {
         self.brokers.entry(node).or_insert_with(|| {
             self.version.0 += 1;
@@ -269,8 +271,8 @@ impl Metadata {
         });
     }
 
-    /// Takes over a leader epoch that came with an offset. A leader of an older epoch no longer
-    /// counts (KIP-320). True if that leaves the partition without a known leader.
+    /// Records a leader epoch that came with an offset. Leaders with an older epoch are ignored
+    /// from then on (KIP-320). Returns `true` if this leaves the partition without a known leader.
     pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, new: Heard) -> bool {
         let index = usize::try_from(partition).ok();
         let known = self.topics.get_mut(topic);
@@ -297,8 +299,8 @@ impl Metadata {
         }
     }
 
-    /// Takes over the new leader that a former one has named (KIP-951); true if it is newer than
-    /// the known one.
+    /// Applies a leader hint from a former leader (KIP-951). Returns `true` if the hint was
+    /// applied, which requires a newer epoch and a known broker.
     pub fn hint(&mut self, topic: &str, partition: i32, node: NodeId, epoch: LeaderEpoch) -> bool {
         let Ok(index) = usize::try_from(partition) else { return false };
         let known = self.topics.get_mut(topic).and_then(|topic| topic.partitions.get_mut(index));
@@ -313,7 +315,8 @@ impl Metadata {
     }
 }
 
-/// KIP-320: a lagging broker must not send a client back to a leader that was deposed.
+/// Returns the leader with the newer epoch, so that a lagging broker cannot send the client back to
+/// a former leader (KIP-320).
 fn newer(old: Option<Leader>, info: &PartitionInfo) -> Leader {
     match old {
         Some(old) if info.leader_epoch < old.epoch && info.leader_epoch != LeaderEpoch::NONE => old,
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lagging_answer_does_not_bring_an_old_leader_back() {
+    fn stale_response_does_not_restore_an_old_leader() {
         let mut known = Metadata::default();
         assert!(known.update(&metadata(&[(1, 5)])));
         assert!(!known.update(&metadata(&[(2, 4)])));
@@ -342,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_made_again_starts_with_new_epochs() {
+    fn recreated_topic_starts_with_new_epochs() {
         let mut known = Metadata::default();
         known.update(&metadata(&[(1, 5)]));
         assert!(known.update(&with_topic(metadata(&[(2, 0)]), 8)));
@@ -350,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_counts_only_if_it_is_newer_and_reachable() {
+    fn hint_applies_only_if_newer_and_reachable() {
         let mut known = Metadata::default();
         known.update(&metadata(&[(1, 5)]));
         assert!(!known.hint("orders", 0, NodeId(2), LeaderEpoch(5)));
@@ -361,11 +364,11 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_of_an_older_epoch_than_one_that_was_heard_of_is_none() {
+    fn leader_older_than_the_observed_epoch_is_ignored() {
         let (orders, mut known) = (TopicName::from("orders"), Metadata::default());
         assert!(
             known.note_epoch(&orders, 0, LeaderEpoch(6).into()),
-            "before anything else is known"
+            "the epoch is recorded before any metadata arrives"
         );
         known.update(&metadata(&[(1, 5)]));
         assert_eq!(leader(&known), None);
@@ -380,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_of_another_incarnation_means_nothing() {
+    fn epoch_of_another_topic_id_is_ignored() {
         let (orders, mut known) = (TopicName::from("orders"), Metadata::default());
         let old = Heard { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
         known.note_epoch(&orders, 0, old);
@@ -391,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_does_not_know_a_topic_does_not_bring_an_old_leader_back() {
+    fn unknown_topic_error_does_not_restore_an_old_leader() {
         let mut known = Metadata::default();
         known.update(&metadata(&[(1, 5)]));
         let mut gone = metadata(&[]);
@@ -401,7 +404,7 @@ mod tests {
         assert_eq!(leader(&known), Some((1, 5)));
         known.update(&gone);
         known.update(&with_topic(metadata(&[(2, 0)]), 8));
-        assert_eq!(leader(&known), Some((2, 0)), "of another incarnation");
+        assert_eq!(leader(&known), Some((2, 0)), "the topic was recreated");
     }
 
     #[test]
@@ -426,7 +429,7 @@ mod tests {
         known.note_epoch(&"orders".into(), 0, LeaderEpoch(7).into());
         assert_eq!(look(&known), None);
         known.update(&metadata(&[(77, 7)]));
-        assert_eq!(look(&known), None, "its address is unknown");
+        assert_eq!(look(&known), None, "the leader's address is unknown");
         let endpoint = known.brokers[&NodeId(1)].clone();
         known.add_broker(NodeId(77), &endpoint);
         assert_eq!(look(&known), Some((77, 7)));

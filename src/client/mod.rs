@@ -1,10 +1,9 @@
-//! The clients of brokers: producer, consumer and admin. Each is a machine that an application
-//! calls by [`Op`](crate::op::Op).
+//! Kafka clients: producer, consumer and admin. Each is a state machine that an application calls
+//! with an [`Op`](crate::op::Op).
 //!
-//! [`metadata`] is what a client knows of the cluster, `network` has its connections, and
-//! `coordinator` finds the coordinator of its group or transactions. Each kind of client has a
-//! module of its own. Outcomes are exact: a call that `Failed` has surely had no effect; with
-//! `Unknown` it may have had one.
+//! [`metadata`] caches the cluster metadata, `network` manages the connections, and `coordinator`
+//! finds the group or transaction coordinator. Outcomes are exact: a call that returns `Failed` had
+//! no effect, and a call that returns `Unknown` may have had one.
 
 pub mod admin;
 pub mod app;
@@ -23,5 +22,5 @@ pub use app::{App, AppSetup};
 pub use consumer::{Consumer, ConsumerSetup, GroupSetup};
 pub use producer::{Producer, ProducerSetup};
 
-/// The connection space of a client that has its process to itself.
+/// The connection space of a client that is the only client in its process.
 pub const SPACE: u8 = 1;

@@ -1,4 +1,4 @@
-//! A client's connections, and the metadata that says where to connect.
+//! A client's connections to brokers, and its metadata refresh.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,7 +15,7 @@ use crate::time::{Duration, Instant, earliest};
 /// Settings that all clients share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NetworkConfig {
-    /// The connection space: it separates the clients of one process (see [`ConnId::outbound`]).
+    /// The connection space, which separates the clients of one process (see [`ConnId::outbound`]).
     pub space: u8,
     pub request_timeout: Duration,
     pub metadata_max_age: Duration,
@@ -24,29 +24,29 @@ pub(crate) struct NetworkConfig {
     pub auto_create_topics: bool,
 }
 
-/// The node id that stands for a second connection to the same broker. Java's consumers number the
-/// connection to their coordinator in the same way. A broker serves one request of a connection at
-/// a time, and a fetch may wait for long.
+/// Returns the synthetic node id of a second connection to the same broker. The Java consumer
+/// numbers its coordinator connection the same way. It is needed because a broker handles one
+/// request per connection at a time, and a fetch can wait for a long time.
 pub(crate) const fn apart(node: NodeId) -> NodeId {
     NodeId(i32::MAX - node.0)
 }
 
-/// The address of a broker, also for the node id of its second connection.
+/// Returns the address of a broker. Also accepts the synthetic node id of a second connection.
 fn endpoint_of(metadata: &Metadata, node: NodeId) -> Option<&Endpoint> {
     metadata.brokers.get(&node).or_else(|| metadata.brokers.get(&apart(node)))
 }
 
-/// Connections to brokers. The client gives a `T` with each request, and gets it back with the
-/// answer.
+/// Connections to brokers. The client tags each request with a `T`, which is returned with the
+/// response.
 #[derive(Clone, Debug)]
 pub(crate) struct Network<T> {
     config: NetworkConfig,
     bootstrap: Arc<[Endpoint]>,
     pub metadata: Metadata,
     channels: Channels<NodeId, Tag<T>>,
-    /// The topics that the client wants metadata of, sorted.
+    /// The topics to include in Metadata requests, sorted.
     topics: Vec<TopicName>,
-    /// How many topics were ever added: until now, and until the last answered metadata request was
+    /// The total number of topics added: so far, and when the last completed Metadata request was
     /// sent.
     wants: (u64, u64),
     refresh: Refresh,
@@ -54,7 +54,7 @@ pub(crate) struct Network<T> {
 
 #[derive(Clone, Debug)]
 enum Tag<T> {
-    /// A metadata request, with the number of topics that were ever added before it was sent.
+    /// A Metadata request, with the total number of topics added before it was sent.
     Metadata(u64),
     Owner(T),
 }
@@ -64,31 +64,30 @@ struct Refresh {
     wanted: bool,
     in_flight: bool,
     not_before: Instant,
-    /// Answers in a row that have changed nothing.
+    /// The number of consecutive responses that changed nothing.
     fruitless: u32,
-    /// When the metadata is too old (`metadata.max.age.ms`).
+    /// When the metadata expires (`metadata.max.age.ms`).
     due: Instant,
     /// The broker to which a connection is being opened for a metadata request.
     dialled: Option<NodeId>,
-    /// A broker whose answers have changed nothing several times. It may be cut off from the
-    /// cluster, so others are asked first.
+    /// A broker whose responses repeatedly changed nothing. It may be isolated from the cluster, so
+    /// other brokers are preferred.
     stale: Option<NodeId>,
 }
 
-/// What an input means for the client.
+/// The result of an input that the client must handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum News<T> {
-    /// Nothing: it was about connections or metadata.
+    /// The input only affected connections or metadata.
     Nothing,
-    /// These requests will have no answer: their connection broke, or their time is up. Oldest
-    /// first.
+    /// These requests timed out or lost their connection. The oldest is first.
     Failed(Vec<T>),
     Answer(NodeId, T, Arc<Response>),
 }
 
 impl<T> Network<T> {
     pub fn new(bootstrap: Arc<[Endpoint]>, config: NetworkConfig) -> Self {
-        assert!(!bootstrap.is_empty(), "a client has somebody to ask");
+        assert!(!bootstrap.is_empty(), "the bootstrap list must not be empty");
         Network {
             config,
             bootstrap,
@@ -119,24 +118,24 @@ impl<T> Network<T> {
         }
     }
 
-    /// Drops all other topics from the metadata requests.
+    /// Removes the topics for which `keep` returns `false` from future Metadata requests.
     pub fn retain(&mut self, keep: impl Fn(&TopicName) -> bool) {
         self.topics.retain(keep);
     }
 
-    /// Whether a broker has answered for all wanted topics. If so, a topic that the metadata lacks
-    /// does not exist.
+    /// Returns whether a Metadata response has covered all requested topics. If so, a topic that is
+    /// missing from the metadata does not exist.
     pub fn has_all_topics(&self) -> bool {
         self.wants.0 == self.wants.1
     }
 
-    /// Asks for metadata as soon as the backoff allows.
+    /// Requests a metadata refresh as soon as the backoff allows.
     pub fn request_refresh(&mut self) {
         self.refresh.wanted = true;
     }
 
-    /// Takes over a leader epoch that came with an offset ([`Metadata::note_epoch`]), and refreshes
-    /// the metadata if the epoch is new.
+    /// Records a leader epoch that came with an offset ([`Metadata::note_epoch`]), and requests a
+    /// metadata refresh if the epoch is new.
     pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
         if self.metadata.note_epoch(topic, partition, heard) {
             self.request_refresh();
@@ -164,9 +163,9 @@ impl<T> Network<T> {
         self.refresh.dialled = None;
     }
 
-    /// The connected broker with the fewest requests in flight. If there is none, opens a
-    /// connection to a known broker, or else to one of the bootstrap list (KIP-1102). `but`, and a
-    /// broker that seems cut off, are used only until another one is connected.
+    /// Returns the connected broker with the fewest requests in flight. If there is none, connects
+    /// to a known broker, or else to a bootstrap server (KIP-1102). `but` and a broker that seems
+    /// isolated are used only until another broker is connected.
     pub fn any_broker(
         &mut self,
         now: Instant,
@@ -184,7 +183,7 @@ impl<T> Network<T> {
         best
     }
 
-    /// Opens a connection to another broker, unless one is being opened for this already.
+    /// Connects to another broker, unless such a connection attempt is already in progress.
     fn dial_any(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) {
         if self.refresh.dialled.is_some_and(|node| self.channels.is_dialling(&node)) {
             return;
@@ -206,19 +205,19 @@ impl<T> Network<T> {
         }
     }
 
-    /// Known brokers first, then the bootstrap list.
+    /// Returns the known brokers, followed by the bootstrap servers.
     fn candidates(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
         let known = self.metadata.brokers.iter().map(|(node, endpoint)| (*node, endpoint));
         let bootstrap = self.bootstrap.iter().enumerate().map(|(index, endpoint)| {
-            let index = i32::try_from(index).expect("a bootstrap list is short");
+            let index = i32::try_from(index).expect("the bootstrap list length fits in an i32");
             // -1 is `NodeId::NONE`.
             (NodeId(-2 - index), endpoint)
         });
         known.chain(bootstrap)
     }
 
-    /// Whether a request can be sent to that broker now. If not, connects to it, unless it must
-    /// back off.
+    /// Returns whether a request can be sent to `node` now. If not, connects to it unless the
+    /// reconnect backoff is active.
     pub fn ready(&mut self, now: Instant, node: NodeId, out: &mut Effects) -> bool {
         match endpoint_of(&self.metadata, node) {
             Some(endpoint) => self.channels.ready(now, &node, endpoint, out),
@@ -226,17 +225,17 @@ impl<T> Network<T> {
         }
     }
 
-    /// Whether the broker's address is known.
+    /// Returns whether the broker's address is known.
     pub fn knows(&self, node: NodeId) -> bool {
         endpoint_of(&self.metadata, node).is_some()
     }
 
-    /// When [`Self::ready`] may connect again, if it must back off.
+    /// Returns when [`Self::ready`] may connect again, if a reconnect backoff applies.
     pub fn blocked_until(&self, node: NodeId) -> Option<Instant> {
         self.channels.blocked_until(&node)
     }
 
-    /// How many requests to the broker have no answer yet.
+    /// Returns the number of requests in flight to the broker.
     pub fn in_flight(&self, node: NodeId) -> usize {
         self.channels.in_flight(&node)
     }
@@ -253,7 +252,7 @@ impl<T> Network<T> {
         self.send_within(now + self.config.request_timeout, node, request, tag, out);
     }
 
-    /// As [`Self::send`], but the answer must come by that time.
+    /// Like [`Self::send`], but with an explicit deadline for the response.
     pub fn send_within(
         &mut self,
         deadline: Instant,
@@ -265,12 +264,12 @@ impl<T> Network<T> {
         self.channels.send(&node, Arc::new(request), deadline, Tag::Owner(tag), out);
     }
 
-    /// Sends a request that has no answer.
+    /// Sends a request that has no response.
     pub fn send_one_way(&mut self, node: NodeId, request: Request, out: &mut Effects) {
         self.channels.send_one_way(&node, Arc::new(request), out);
     }
 
-    /// Takes any input but a call. Gives what it means for the client.
+    /// Handles any input except a call, and returns what the client must act on.
     pub fn take(
         &mut self,
         now: Instant,
@@ -291,7 +290,7 @@ impl<T> Network<T> {
             Input::Response { conn, correlation, response } => {
                 self.answered(now, conn, correlation, response, rng)
             }
-            // A client serves nobody and has no disk.
+            // A client accepts no requests and has no disk.
             Input::Call { .. }
             | Input::Request { .. }
             | Input::Flushed { .. }
@@ -303,8 +302,8 @@ impl<T> Network<T> {
         }
     }
 
-    /// Closes connections with overdue requests. Gives the client's requests among those that have
-    /// failed.
+    /// Closes connections that have a timed-out request. Returns the tags of the client's failed
+    /// requests.
     fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) -> Vec<T> {
         let mut failed = Vec::new();
         for (_, tags) in self.channels.expire(now, rng, out) {
@@ -313,8 +312,8 @@ impl<T> Network<T> {
         failed
     }
 
-    /// A connection broke. Its broker may be gone, and its partitions may have new leaders, so the
-    /// metadata is refreshed.
+    /// Handles a lost connection and returns the tags of the client's failed requests. Refreshes
+    /// the metadata, because the broker may be down and its partitions may have new leaders.
     fn failed(&mut self, now: Instant, tags: Vec<Tag<T>>, rng: &mut Rng) -> Vec<T> {
         self.refresh.wanted = true;
         let mut owners = Vec::new();
@@ -358,8 +357,7 @@ impl<T> Network<T> {
                 } else if self.refresh.fruitless > 1 {
                     self.refresh.stale = Some(node);
                 }
-                // The next request waits a little even if this answer was news: other brokers may
-                // not know it yet.
+                // Back off even if the metadata changed: other brokers may not have the change yet.
                 self.back_off(now, rng);
                 self.refresh.wanted |= self.metadata.brokers.is_empty();
                 News::Nothing
@@ -374,7 +372,7 @@ impl<T> Network<T> {
         self.refresh.due = Instant::FAR;
     }
 
-    /// When the network needs a wake-up, for a timeout or for [`Self::pump`].
+    /// Returns the time of the next wake-up, for a request timeout or for [`Self::pump`].
     pub fn deadline(&self) -> Option<Instant> {
         let timeouts = self.channels.deadline();
         if self.refresh.in_flight {
@@ -387,7 +385,7 @@ impl<T> Network<T> {
         earliest([timeouts, self.refresh_at()])
     }
 
-    /// When a wanted refresh can go on; none while a connection for it is being opened.
+    /// Returns when a requested refresh can proceed, or `None` while its connection is opening.
     fn refresh_at(&self) -> Option<Instant> {
         if self.candidates().any(|(node, _)| self.channels.is_open(&node)) {
             return Some(self.refresh.not_before);

@@ -1,4 +1,4 @@
-//! What the tests of clients share: a cluster of two brokers with one topic, as metadata tells it.
+//! Shared helpers for client tests: a scripted cluster with two brokers and one topic.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::time::{Duration, Instant, Now, Timestamp};
 pub fn endpoint(node: i32) -> Endpoint {
     Endpoint {
         host: alloc::format!("b{node}").into(),
-        port: u16::try_from(9090 + node).expect("a small number"),
+        port: u16::try_from(9090 + node).expect("the port fits in a u16"),
     }
 }
 
@@ -31,7 +31,8 @@ pub fn topic_ref() -> TopicRef {
     TopicRef::Id(topic_id())
 }
 
-/// Two brokers, 1 and 2, and topic `orders` with these leaders and epochs by partition.
+/// Returns metadata with brokers 1 and 2 and the topic `orders`. `leaders` holds the leader and
+/// epoch of each partition.
 pub fn metadata(leaders: &[(i32, i32)]) -> MetadataResponse {
     let broker = |node| BrokerInfo {
         node: NodeId(node),
@@ -67,14 +68,14 @@ pub fn metadata(leaders: &[(i32, i32)]) -> MetadataResponse {
     }
 }
 
-/// The same, as another incarnation of the topic.
+/// Changes the topic id, as if the topic had been recreated.
 pub fn with_topic(mut response: MetadataResponse, id: u32) -> MetadataResponse {
     response.topics[0].id = Uuid([id; 4]);
     response
 }
 
-/// A client on a scripted cluster: dials succeed, metadata and producer ids are answered; the rest
-/// is the test's to answer.
+/// A client on a scripted cluster. Connections succeed, and Metadata and non-transactional
+/// InitProducerId requests get automatic responses. The test responds to all other requests.
 #[derive(Clone)]
 pub struct Script<M> {
     pub machine: M,
@@ -85,12 +86,12 @@ pub struct Script<M> {
     ports: BTreeMap<ConnId, u16>,
 }
 
-/// A request that the script has not answered.
+/// A request that the test must respond to.
 #[derive(Clone, Debug)]
 pub struct Asked {
     pub conn: ConnId,
     pub correlation: CorrelationId,
-    /// The asked broker.
+    /// The broker that received the request.
     pub node: i32,
     pub request: Arc<Request>,
 }
@@ -112,7 +113,7 @@ impl<M: Machine> Script<M> {
         script
     }
 
-    /// One input, and whatever follows from the scripted answers.
+    /// Delivers one input and all automatic responses that follow from it.
     pub fn step(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -156,11 +157,14 @@ impl<M: Machine> Script<M> {
         self.step(Input::Call { call: CallId(call), op: Arc::new(op) });
     }
 
-    /// Lets time pass, with a wake at each deadline on the way.
+    /// Advances time and wakes the client at each deadline.
     pub fn pass(&mut self, time: Duration) {
         let end = self.now.mono + time;
         while let Some(at) = self.machine.deadline().filter(|at| *at <= end) {
-            assert!(at > self.now.mono || self.now.mono == end, "no wake without progress");
+            assert!(
+                at > self.now.mono || self.now.mono == end,
+                "the deadline must advance after a wake-up"
+            );
             self.set_now(at);
             self.step(Input::Wake);
             if at == end {
@@ -175,9 +179,9 @@ impl<M: Machine> Script<M> {
         self.now = Now { mono: at, wall: self.now.wall.saturating_add(passed) };
     }
 
-    /// The oldest request without an answer.
+    /// Removes and returns the oldest pending request.
     pub fn asked(&mut self) -> Asked {
-        self.unanswered.pop_front().expect("a request waits for its answer")
+        self.unanswered.pop_front().expect("a request is pending")
     }
 
     pub fn answer(&mut self, asked: &Asked, response: Response) {
@@ -185,13 +189,13 @@ impl<M: Machine> Script<M> {
         self.step(Input::Response { conn, correlation, response: Arc::new(response) });
     }
 
-    /// A connection breaks; its unanswered requests are gone.
+    /// Closes a connection and drops its pending requests.
     pub fn hang_up(&mut self, conn: ConnId) {
         self.unanswered.retain(|asked| asked.conn != conn);
         self.step(Input::Closed { conn });
     }
 
-    /// Takes what the calls have returned since the last time.
+    /// Removes and returns the outcomes collected so far.
     pub fn take_returned(&mut self) -> Vec<(u64, Outcome)> {
         core::mem::take(&mut self.returned)
     }

@@ -1,11 +1,12 @@
-//! The admin client. Each call is one request; the client finds the broker that can answer it, and
-//! retries.
+//! The admin client. Each call carries one request, which the client routes and retries.
 //!
-//! A request to the controller goes to any broker, which forwards it. A request about partitions is
-//! divided among their leaders. One about a group or a transactional id goes to its coordinator. To
-//! list groups or transactions, it asks every broker. If a connection breaks, the request is sent
-//! again. Then an answer such as TOPIC_ALREADY_EXISTS may be due to the first attempt, as with
-//! Kafka's own client.
+//! - Controller requests go to any broker, which forwards them.
+//! - Partition requests are split among the partition leaders.
+//! - Requests about a group or a transactional id go to its coordinator.
+//! - ListGroups and ListTransactions go to every broker.
+//!
+//! A request is retried if its connection is lost. An error such as TOPIC_ALREADY_EXISTS may then
+//! be caused by the first attempt, as with Kafka's admin client.
 
 mod route;
 #[cfg(test)]
@@ -31,29 +32,29 @@ use crate::op::{Op, Outcome};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, earliest};
 
-/// What an admin client is started with.
+/// The parameters for starting an admin client.
 #[derive(Clone, Debug)]
 pub struct AdminSetup {
     pub client_id: Arc<str>,
-    /// Where to ask for the cluster's brokers first; any one that lives is enough.
+    /// The bootstrap servers. One reachable server is enough.
     pub bootstrap: Arc<[Endpoint]>,
     pub config: AdminConfig,
     pub defects: Defects,
 }
 
-/// An admin process.
+/// An admin client.
 #[derive(Clone, Debug)]
 pub struct Admin {
     setup: Arc<AdminSetup>,
     rng: Rng,
-    network: Network<Asked>,
+    network: Network<InFlight>,
     tasks: BTreeMap<u64, Task>,
     next_task: u64,
     closed: bool,
     wake: Option<Instant>,
 }
 
-/// A call without an outcome yet.
+/// A pending call.
 #[derive(Clone, Debug)]
 struct Task {
     call: CallId,
@@ -61,54 +62,55 @@ struct Task {
     until: Instant,
     not_before: Instant,
     failures: u32,
-    /// An attempt may have had its effect without an answer.
+    /// Whether an attempt received no response and so may have taken effect.
     doubt: bool,
     in_flight: u32,
-    /// If several brokers must answer: the parts of the request, each with its broker and its
-    /// answer.
+    /// The parts of a request that goes to several brokers, each with its destination and response.
     parts: Vec<Part>,
-    /// If the coordinator of a group or a transactional id must answer.
+    /// Set if the request goes to a group or transaction coordinator.
     coordinator: Option<Coordinator>,
 }
 
 #[derive(Clone, Debug)]
 struct Part {
-    place: Place,
+    place: Destination,
     asked: bool,
     answer: Option<Response>,
 }
 
 impl Part {
-    fn at(place: Place) -> Self {
+    fn at(place: Destination) -> Self {
         Part { place, asked: false, answer: None }
     }
 }
 
-/// Who can answer a part of a request.
+/// The broker that a part of a request is sent to.
 #[derive(Clone, Debug)]
-enum Place {
+enum Destination {
     Leader(TopicName, i32),
     Broker(NodeId),
 }
 
-/// A request in flight: its task, and the parts that it is about.
+/// An in-flight request: its task and the parts that it covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Asked {
+struct InFlight {
     task: u64,
     parts: Vec<usize>,
-    /// It is a FindCoordinator for the task.
+    /// Whether this is the task's FindCoordinator request.
     lookup: bool,
 }
 
 impl Task {
     fn request(&self) -> &Request {
-        let Op::Admin(request) = &*self.request else { panic!("only admin requests are tasks") };
+        let Op::Admin(request) = &*self.request else {
+            panic!("a task must hold an admin request")
+        };
         request
     }
 }
 
 impl Admin {
-    /// Starts without a connection; the first step dials.
+    /// Creates the client. It connects in its first step.
     #[must_use]
     pub fn start(setup: &Arc<AdminSetup>, seed: [u8; 32], now: Now, _out: &mut Effects) -> Self {
         let config = &setup.config;
@@ -151,7 +153,8 @@ impl Admin {
         for (topic, _) in &led {
             self.network.want(topic);
         }
-        let parts = led.into_iter().map(|(topic, index)| Part::at(Place::Leader(topic, index)));
+        let parts =
+            led.into_iter().map(|(topic, index)| Part::at(Destination::Leader(topic, index)));
         let config = &self.setup.config;
         let retry = Backoff { base: config.retry_backoff, max: config.retry_backoff_max };
         let coordinator =
@@ -171,15 +174,16 @@ impl Admin {
         self.next_task += 1;
     }
 
-    /// Sends the requests that are due. Gives the time of the next one, if no answer comes first.
+    /// Sends the requests that are due. Returns when the next one is due, unless a response arrives
+    /// first.
     fn ask(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let mut next = None;
         let tasks: Vec<u64> = self.tasks.keys().copied().collect();
         for id in tasks {
-            let task = self.tasks.get_mut(&id).expect("it was just listed");
+            let task = self.tasks.get_mut(&id).expect("the task id was just read from the map");
             if task.parts.is_empty() && route::is_for_all_brokers(task.request()) {
                 let brokers = self.network.metadata.brokers.keys();
-                task.parts = brokers.map(|node| Part::at(Place::Broker(*node))).collect();
+                task.parts = brokers.map(|node| Part::at(Destination::Broker(*node))).collect();
             }
             let at = if task.not_before > now {
                 Some(task.not_before)
@@ -207,25 +211,26 @@ impl Admin {
             None => match self.network.any_broker(now, None, &mut self.rng, out) {
                 Some(node) => node,
                 None => {
-                    // The metadata refresh looks for a broker, too, and sets the next wake-up.
+                    // The metadata refresh also connects to a broker, and it schedules the next
+                    // wake-up.
                     self.network.request_refresh();
                     return None;
                 }
             },
         };
-        let task = self.tasks.get_mut(&id).expect("the caller listed it");
+        let task = self.tasks.get_mut(&id).expect("the caller passes an existing task");
         task.in_flight = 1;
         let request = task.request().clone();
-        let asked = Asked { task: id, parts: Vec::new(), lookup: false };
+        let asked = InFlight { task: id, parts: Vec::new(), lookup: false };
         self.network.send(now, node, request, asked, out);
         None
     }
 
     fn ask_coordinator(&mut self, now: Instant, id: u64, out: &mut Effects) -> Option<Instant> {
         let Admin { tasks, network, rng, .. } = self;
-        let task = tasks.get_mut(&id).expect("the caller listed it");
+        let task = tasks.get_mut(&id).expect("the caller passes an existing task");
         let coordinator = task.coordinator.as_mut().filter(|_| task.in_flight == 0)?;
-        let asked = |lookup| Asked { task: id, parts: Vec::new(), lookup };
+        let asked = |lookup| InFlight { task: id, parts: Vec::new(), lookup };
         match coordinator.reach(now, network, asked(true), rng, out) {
             Reach::Ready(node) => {
                 task.in_flight = 1;
@@ -246,11 +251,11 @@ impl Admin {
             }
             let known = &self.network.metadata;
             let node = match &part.place {
-                Place::Leader(topic, index) => known.leader(topic, *index).map(|it| it.node),
-                Place::Broker(node) if known.brokers.contains_key(node) => Some(*node),
-                // This broker is gone, and others coordinate its groups and transactions by now. So
-                // any broker is asked: a group that is listed twice does no harm.
-                Place::Broker(_) => known.brokers.keys().next().copied(),
+                Destination::Leader(topic, index) => known.leader(topic, *index).map(|it| it.node),
+                Destination::Broker(node) if known.brokers.contains_key(node) => Some(*node),
+                // This broker is gone, and its groups and transactions have new coordinators. Use
+                // any broker: listing a group twice is harmless.
+                Destination::Broker(_) => known.brokers.keys().next().copied(),
             };
             match node {
                 Some(node) => by_node.entry(node).or_default().push(index),
@@ -262,20 +267,20 @@ impl Admin {
                 next = earliest([next, self.network.blocked_until(node)]);
                 continue;
             }
-            let task = self.tasks.get_mut(&id).expect("the caller listed it");
+            let task = self.tasks.get_mut(&id).expect("the caller passes an existing task");
             for index in &parts {
                 task.parts[*index].asked = true;
             }
             task.in_flight += 1;
             let mut request = route::part(task.request(), &parts);
             route::fence(&mut request, &self.network.metadata);
-            let asked = Asked { task: id, parts, lookup: false };
+            let asked = InFlight { task: id, parts, lookup: false };
             self.network.send(now, node, request, asked, out);
         }
         next
     }
 
-    /// Takes the answer to FindCoordinator. Gives its error, if no retry can help.
+    /// Handles a FindCoordinator response. Returns its error if it is not retriable.
     fn looked_up(&mut self, now: Instant, task: u64, response: &Response) -> Option<ErrorCode> {
         let Admin { tasks, network, rng, .. } = self;
         let coordinator = tasks.get_mut(&task)?.coordinator.as_mut()?;
@@ -286,7 +291,7 @@ impl Admin {
         &mut self,
         now: Instant,
         node: NodeId,
-        asked: &Asked,
+        asked: &InFlight,
         response: &Arc<Response>,
     ) -> Option<Done> {
         let task = self.tasks.get_mut(&asked.task)?;
@@ -332,12 +337,12 @@ impl Admin {
         self.network.request_refresh();
         let config = &self.setup.config;
         let backoff = Backoff { base: config.retry_backoff, max: config.retry_backoff_max };
-        let task = self.tasks.get_mut(&task).expect("the caller found it");
+        let task = self.tasks.get_mut(&task).expect("the caller passes an existing task");
         task.not_before = now + backoff.after(task.failures, &mut self.rng);
         task.failures = task.failures.saturating_add(1);
     }
 
-    fn unanswered(&mut self, now: Instant, requests: Vec<Asked>) {
+    fn unanswered(&mut self, now: Instant, requests: Vec<InFlight>) {
         for asked in requests {
             let Some(task) = self.tasks.get_mut(&asked.task) else { continue };
             if let Some(coordinator) = task.coordinator.as_mut().filter(|_| asked.lookup) {
@@ -358,7 +363,7 @@ impl Admin {
         let overdue: Vec<u64> =
             self.tasks.iter().filter(|(_, task)| late(task)).map(|(id, _)| *id).collect();
         for id in overdue {
-            let task = self.tasks.remove(&id).expect("it was just listed");
+            let task = self.tasks.remove(&id).expect("the task id was just read from the map");
             give_up(&task, ErrorCode::RequestTimedOut, out);
         }
         let next = self.ask(now.mono, out);
@@ -368,14 +373,14 @@ impl Admin {
         self.wake = own.filter(|_| !self.closed);
     }
 
-    /// Takes over a leader epoch that another client has heard of. Leaders of older epochs no
-    /// longer count.
+    /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
+    /// from then on.
     pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
         self.network.note_epoch(topic, partition, heard);
     }
 
-    /// Takes over the leader that another client knows, if it is newer. That spares a request for
-    /// metadata, which might go to the old leader and get no answer.
+    /// Copies a partition's leader from another client's metadata, if it is newer. This avoids a
+    /// Metadata request, which might go to the old leader and time out.
     pub(crate) fn follow(&mut self, other: &Metadata, topic: &TopicName, partition: i32) {
         let (own, heard) = (&mut self.network.metadata, other.epoch(topic, partition));
         if let Some(leader) = other.leader(topic, partition)
@@ -386,47 +391,48 @@ impl Admin {
         self.note_epoch(topic, partition, heard);
     }
 
-    /// Asks for metadata at the next step, as a leader may have been replaced.
+    /// Requests a metadata refresh in the next step, because a leader may have changed.
     pub(crate) fn doubt_leaders(&mut self) {
         self.network.request_refresh();
     }
 
-    /// The newest leader epoch of a partition that this client has heard of.
+    /// Returns the newest leader epoch that this client has observed for a partition.
     pub(crate) fn leader_epoch(&self, topic: &TopicName, partition: i32) -> Heard {
         self.network.metadata.epoch(topic, partition)
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of ours.
+    /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
         for task in self.tasks.values() {
             let asked = task.parts.iter().any(|part| part.asked);
             assert!(
                 task.parts.is_empty() || asked == (task.in_flight > 0),
-                "who is asked is known"
+                "a task has requests in flight exactly when one of its parts is marked as sent"
             );
         }
     }
 }
 
-/// A task with its whole answer.
+/// A completed task with its full response.
 struct Done {
     task: u64,
     response: Arc<Response>,
 }
 
-/// Whether a retry may get an answer without this error.
+/// Returns whether a retry may succeed after this error.
 fn is_temporary(error: ErrorCode) -> bool {
     is_stale_metadata(error)
         || is_elsewhere(error)
         || try_elsewhere(error)
-        // A new leader, until its high watermark is that of the last one (KIP-207).
+        // A new leader returns this until its high watermark catches up with the previous leader's
+        // (KIP-207).
         || error == ErrorCode::OffsetNotAvailable
 }
 
-/// Whether another broker, or the same one later, may answer without this error.
+/// Returns whether the request may succeed on another broker, or later on the same one.
 fn try_elsewhere(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -439,7 +445,7 @@ fn try_elsewhere(error: ErrorCode) -> bool {
     )
 }
 
-/// The broker that must answer, if the request is about a broker's own settings.
+/// Returns the target broker if the request describes that broker's own configuration.
 fn broker_asked(request: &Request) -> Option<NodeId> {
     let Request::DescribeConfigs(request) = request else { return None };
     request.resources.iter().find_map(|(resource, _)| match resource {
@@ -472,13 +478,19 @@ impl Machine for Admin {
                 News::Failed(requests) => self.unanswered(now.mono, requests),
                 News::Answer(_, asked, response) if asked.lookup => {
                     if let Some(error) = self.looked_up(now.mono, asked.task, &response) {
-                        let task = self.tasks.remove(&asked.task).expect("it was just looked up");
+                        let task = self
+                            .tasks
+                            .remove(&asked.task)
+                            .expect("the lookup belongs to an existing task");
                         give_up(&task, error, out);
                     }
                 }
                 News::Answer(node, asked, response) => {
                     if let Some(done) = self.answered(now.mono, node, &asked, &response) {
-                        let task = self.tasks.remove(&done.task).expect("it was just answered");
+                        let task = self
+                            .tasks
+                            .remove(&done.task)
+                            .expect("the response belongs to an existing task");
                         let outcome = Outcome::Answered(done.response);
                         out.push(Effect::Return { call: task.call, outcome });
                     }

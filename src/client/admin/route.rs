@@ -1,5 +1,4 @@
-//! Who answers a request. One that several brokers must answer is divided, and their answers are
-//! joined.
+//! Routes admin requests. Splits a request that goes to several brokers and merges the responses.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -16,8 +15,8 @@ use crate::message::transaction::{
 };
 use crate::message::{Request, Response};
 
-/// The group or transactional id whose coordinator must answer; none if no coordinator must. Only
-/// the first id in the request counts.
+/// Returns the group or transactional id whose coordinator handles the request, or `None` if it
+/// needs no coordinator. Only the first id in the request is used.
 pub(super) fn coordinated(request: &Request) -> Option<(CoordinatorKind, Arc<str>)> {
     let group = if let Request::DescribeGroups(request) = request {
         request.groups.first()
@@ -38,13 +37,13 @@ pub(super) fn coordinated(request: &Request) -> Option<(CoordinatorKind, Arc<str
     Some((CoordinatorKind::Group, Arc::clone(group?)))
 }
 
-/// Whether every broker must answer, because each lists only the groups or transactions that it
-/// coordinates.
+/// Returns whether the request goes to every broker. Each broker lists only the groups or
+/// transactions that it coordinates.
 pub(super) fn is_for_all_brokers(request: &Request) -> bool {
     matches!(request, Request::ListGroups(_) | Request::ListTransactions(_))
 }
 
-/// The partitions of a request that their leaders must answer.
+/// Returns the partitions of a request that is routed to partition leaders.
 pub(super) fn led_partitions(request: &Request) -> Option<Vec<(TopicName, i32)>> {
     let named = |topic: &TopicRef, partition: i32| match topic {
         TopicRef::Name(name) => Some((name.clone(), partition)),
@@ -66,7 +65,7 @@ pub(super) fn led_partitions(request: &Request) -> Option<Vec<(TopicName, i32)>>
     }
 }
 
-/// The same request about some of its partitions.
+/// Returns a copy of the request with only the partitions at `indexes`.
 pub(super) fn part(request: &Request, indexes: &[usize]) -> Request {
     fn pick<T: Clone>(all: &[T], indexes: &[usize]) -> Vec<T> {
         indexes.iter().map(|index| all[*index].clone()).collect()
@@ -88,8 +87,8 @@ pub(super) fn part(request: &Request, indexes: &[usize]) -> Request {
     request
 }
 
-/// Adds the leader epochs that the client knows to ListOffsets. Otherwise a former leader might
-/// answer, if it does not know that it was replaced.
+/// Adds the known leader epochs to a ListOffsets request. Otherwise a former leader that has not
+/// detected its replacement could respond.
 pub(super) fn fence(request: &mut Request, known: &Metadata) {
     let Request::ListOffsets(request) = request else { return };
     for asked in &mut request.partitions {
@@ -101,8 +100,8 @@ pub(super) fn fence(request: &mut Request, known: &Metadata) {
     }
 }
 
-/// Splits an answer by partition. A broker's list of its groups or transactions stays whole. Gives
-/// the error and the answer of each part.
+/// Splits a response by partition, and returns the error and the response of each part. ListGroups
+/// and ListTransactions responses are a single part.
 pub(super) fn split(response: &Response) -> Vec<(ErrorCode, Response)> {
     if let Response::ListOffsets(response) = response {
         let one =
@@ -141,7 +140,7 @@ pub(super) fn split(response: &Response) -> Vec<(ErrorCode, Response)> {
     }
 }
 
-/// Joins the answers about single parts.
+/// Merges the responses of the parts into one.
 pub(super) fn join(parts: Vec<Response>) -> Option<Response> {
     let mut parts = parts.into_iter();
     let mut whole = parts.next()?;
@@ -179,8 +178,8 @@ pub(super) fn join(parts: Vec<Response>) -> Option<Response> {
     Some(whole)
 }
 
-/// The errors in an answer that came from a coordinator, or from the controller through another
-/// broker.
+/// Returns the error codes in a response from a coordinator, or in one forwarded from the
+/// controller.
 pub(super) fn errors(response: &Response) -> Vec<ErrorCode> {
     if let Response::DescribeGroups(response) = response {
         response.groups.iter().map(|group| group.error).collect()

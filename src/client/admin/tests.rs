@@ -1,4 +1,4 @@
-//! The admin client on a scripted cluster.
+//! Tests of the admin client on a scripted cluster.
 
 use alloc::vec;
 
@@ -37,7 +37,7 @@ fn deleted(error: ErrorCode) -> Response {
 }
 
 #[test]
-fn not_controller_is_asked_again() {
+fn not_controller_is_retried() {
     let mut script = admin(&[(1, 1)]);
     script.call(1, delete());
     let asked = script.asked();
@@ -52,7 +52,7 @@ fn not_controller_is_asked_again() {
 }
 
 #[test]
-fn what_broke_off_is_unknown_at_the_timeout() {
+fn request_without_response_times_out_as_unknown() {
     let mut script = admin(&[(1, 1)]);
     script.call(1, delete());
     script.pass(secs(61));
@@ -74,7 +74,7 @@ fn listed(asked: &Sent, errors: &[ErrorCode]) -> Response {
 }
 
 #[test]
-fn a_question_to_leaders_is_split_and_its_answers_are_joined() {
+fn partition_request_is_split_by_leader_and_merged() {
     let mut script = admin(&[(1, 1), (2, 1), (1, 1)]);
     let partitions = (0..3)
         .map(|partition| ListOffsetsPartition {
@@ -108,7 +108,7 @@ fn a_question_to_leaders_is_split_and_its_answers_are_joined() {
     script.machine.check();
 }
 
-/// Answers a lookup: that broker coordinates the group.
+/// Responds to FindCoordinator with `node` as the group's coordinator.
 fn coordinates(script: &mut Script<Admin>, node: i32) {
     let asked = script.asked();
     assert!(matches!(&*asked.request, Request::FindCoordinator(_)), "{asked:?}");
@@ -119,7 +119,7 @@ fn coordinates(script: &mut Script<Admin>, node: i32) {
 }
 
 #[test]
-fn a_group_is_deleted_by_its_coordinator_wherever_that_goes() {
+fn delete_groups_follows_the_coordinator() {
     let mut script = admin(&[(1, 1)]);
     let groups = vec!["g".into()];
     script.call(1, Op::Admin(Request::DeleteGroups(DeleteGroupsRequest { groups })));

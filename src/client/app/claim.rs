@@ -1,24 +1,23 @@
-//! Claims the right to write to the external store for a partition: a token that the store gives
-//! out.
+//! Acquires the fencing token that allows a process to write to the external store for a partition.
 //!
-//! The group's generation cannot be the token. It starts at 1 again after the group was deleted or
-//! has expired, and then the store would refuse every new owner as a zombie. So the store numbers
-//! the owners itself. A new owner gets its number in three steps, before it processes any record of
-//! the partition:
+//! The group generation cannot serve as the token. It restarts at 1 after the group is deleted or
+//! expires, and the store would then reject every new owner as a zombie. The store therefore issues
+//! the tokens. Before a new owner processes any record of the partition, it takes three steps:
 //!
-//! 1. it asks the store for the newest token;
-//! 2. it commits its position in the partition, which the coordinator accepts only from the present
-//!    generation (KIP-447's fencing);
-//! 3. it claims the token after the one of step 1, which the store gives out only once.
+//! 1. It reads the latest token from the store.
+//! 2. It commits its offset for the partition. The coordinator accepts the commit only from the
+//!    current generation (the fencing of KIP-447).
+//! 3. It claims the token that follows the one from step 1. The store issues each token only once.
 //!
-//! So no zombie can take the token from the owner. Say the owner has token n. It saw n - 1 in step
-//! 1, and its commit in step 2 proves that all earlier owners had lost the partition by then. An
-//! earlier owner that saw less than n in its own step 1 cannot claim more than n, and n is taken.
-//! One that saw n must still commit, and the coordinator refuses that. Whatever earlier owners have
-//! written to the store, they wrote before n was given out, and so before the owner began.
+//! A zombie cannot take the token from the owner. Suppose that the owner holds token n. It read n -
+//! 1 in step 1, and its commit in step 2 proves that all earlier owners had lost the partition by
+//! then. An earlier owner that read less than n cannot claim more than n, and n is taken. An
+//! earlier owner that read n still has to commit, which the coordinator rejects. All writes of
+//! earlier owners therefore happened before n was issued, and so before the owner started
+//! processing.
 //!
-//! With exactly-once, step 2 is a transaction of its own. A plain commit that arrives late would
-//! not be fenced, and could move the group back behind a later transaction.
+//! With exactly-once delivery, step 2 is a separate transaction. A delayed non-transactional commit
+//! would not be fenced, and could overwrite the offset of a later transaction.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -58,9 +57,10 @@ enum Stage {
     Idle {
         not_before: Instant,
     },
-    /// Step 1: waits for the newest tokens.
+    /// Step 1: waiting for the latest tokens.
     Asking,
-    /// Has the newest tokens, and waits until no other commit is in flight, or for a transaction.
+    /// The latest tokens have arrived. Waiting until no other commit is in flight, or for a
+    /// transaction.
     Seen,
     Committing,
     Claiming,
@@ -73,7 +73,7 @@ impl Default for Stage {
 }
 
 impl Claims {
-    /// Whether step 2 is due.
+    /// Returns whether step 2 is due.
     pub fn is_seen(&self) -> bool {
         self.stage == Stage::Seen
     }
@@ -83,16 +83,16 @@ impl Claims {
     }
 }
 
-/// The name under which the store counts a partition's tokens.
+/// Returns the name under which the store tracks a partition's tokens.
 fn scope(setup: &AppSetup, (topic, partition): &Partition) -> Arc<str> {
     format!("{}/{topic}-{partition}", setup.group).into()
 }
 
-/// The token that goes with each write, so that the store refuses a process that has lost the
+/// Returns the token to attach to each write, so that the store rejects a process that has lost the
 /// partition.
 pub(super) fn fence(setup: &AppSetup, partition: &Partition, right: Right) -> Option<Fence> {
-    // A member that has lost its partitions may not know it yet, and must not write (as KIP-447 has
-    // it for commits).
+    // A member may not have detected yet that it lost its partitions, and must not write. KIP-447
+    // applies the same rule to commits.
     if setup.defects.has(Defect::ZombieConsumerEffect) {
         return None;
     }
@@ -102,7 +102,7 @@ pub(super) fn fence(setup: &AppSetup, partition: &Partition, right: Right) -> Op
     }
 }
 
-/// The token that came with a request.
+/// Returns the token attached to a request.
 fn token(request: &StoreRequest) -> Option<i64> {
     match request {
         StoreRequest::Put { fence, .. } | StoreRequest::Apply(Apply { fence, .. }) => {
@@ -112,7 +112,7 @@ fn token(request: &StoreRequest) -> Option<i64> {
     }
 }
 
-/// The store's answer; none if the call has failed.
+/// Returns the store's response, or `None` if the call failed.
 pub(super) fn store_response(outcome: &Outcome) -> Option<&StoreResponse> {
     let Outcome::Answered(response) = outcome else { return None };
     let Response::Store(response) = &**response else { return None };
@@ -120,7 +120,7 @@ pub(super) fn store_response(outcome: &Outcome) -> Option<&StoreResponse> {
 }
 
 impl<P: Processor> Engine<P> {
-    /// Takes the next step for partitions that need a token.
+    /// Advances the claim for partitions that need a token.
     pub(super) fn claim_lanes(&mut self, now: Instant, todo: &mut Todo) {
         match self.claims.stage {
             Stage::Idle { not_before } => {
@@ -143,8 +143,9 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Partitions whose records wait for a token. Their state comes first: the commit of step 2
-    /// replaces what the last owner has noted of the changelog, so that must have been read.
+    /// Returns the partitions whose records are waiting for a token. The state must be restored
+    /// first, because the commit in step 2 overwrites the changelog epoch that the previous owner
+    /// committed.
     fn claimable(&self) -> Vec<Target> {
         let waits = |(partition, lane): &(&Partition, &Lane)| {
             let wants = lane.right == Right::Wanted && lane.restored && !lane.entries.is_empty();
@@ -164,7 +165,7 @@ impl<P: Processor> Engine<P> {
         self.claims = Claims { stage: Stage::Idle { not_before }, targets: Vec::new() };
     }
 
-    /// Step 1 is answered: takes the newest tokens.
+    /// Handles the result of step 1: the latest tokens.
     pub(super) fn tokens_received(&mut self, now: Instant, outcome: &Outcome) {
         let Some(StoreResponse::Tokens(newest)) = store_response(outcome) else {
             return self.claim_again(now);
@@ -175,7 +176,8 @@ impl<P: Processor> Engine<P> {
         self.claims.stage = Stage::Seen;
     }
 
-    /// The positions to commit in step 2; empty if this process has lost all these partitions.
+    /// Returns the offsets to commit in step 2. The result is empty if this process has lost all of
+    /// the partitions.
     pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Reached> {
         let (first, lanes) = (self.commits_first(), &self.lanes);
         let stands = |lane: &Lane| {
@@ -204,12 +206,12 @@ impl<P: Processor> Engine<P> {
             return;
         }
         let op = Op::Commit(Some(carried(&positions)));
-        // No other commit may be in flight at the same time, or one could overtake the other.
+        // No other commit may be in flight at the same time, or the two could be reordered.
         self.commit.in_flight = Some(positions);
         todo.asks.push(Ask::Consumer(Purpose::CommitClaimed, op));
     }
 
-    /// Step 2 is answered: claims the tokens, or starts over.
+    /// Handles the result of step 2: claims the tokens, or starts over if the commit failed.
     pub(super) fn claimed_committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
         let positions = self.commit.in_flight.take().unwrap_or_default();
         if *outcome == Outcome::Done {
@@ -221,8 +223,8 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// A transaction has ended. If it was step 2 of a claim: goes on with step 3, or starts over if
-    /// the transaction was aborted.
+    /// Handles the end of a transaction. If it was step 2 of a claim, continues with step 3, or
+    /// starts over if it was aborted.
     pub(super) fn claim_transacted(&mut self, now: Instant, is_committed: bool, todo: &mut Todo) {
         match (self.claims.is_committing(), is_committed) {
             (true, true) => self.claim(todo),
@@ -241,8 +243,8 @@ impl<P: Processor> Engine<P> {
         todo.asks.push(Ask::Store(Purpose::Claim, StoreRequest::Claim { fences }));
     }
 
-    /// Drops partitions that this process must give up anyway: there is no time for another try,
-    /// and the next owner processes the rest.
+    /// Drops the unclaimed partitions that are being given up anyway. There is no time for a retry,
+    /// and the next owner processes the remaining records.
     fn leave_unclaimed(&mut self) {
         for target in take(&mut self.claims.targets) {
             let is_it = |lane: &Lane| lane.right == Right::Wanted;
@@ -255,11 +257,11 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Step 3 is answered: this process may write for the partitions whose tokens it has got.
+    /// Handles the result of step 3: enables writes for the partitions whose tokens were granted.
     pub(super) fn claimed(&mut self, now: Instant, outcome: &Outcome) {
         let Some(StoreResponse::Claimed(given)) = store_response(outcome) else {
-            // The store may have given the tokens out. Then the next try claims the ones after
-            // them.
+            // The store may have issued the tokens. In that case the retry claims the following
+            // ones.
             return self.claim_again(now);
         };
         for (target, given) in take(&mut self.claims.targets).into_iter().zip(given) {
@@ -274,13 +276,16 @@ impl<P: Processor> Engine<P> {
         self.claims.stage = Stage::Idle { not_before };
     }
 
-    /// The store has refused a request because of its token, and has done nothing. The record goes
-    /// back to waiting, and a new token is claimed.
+    /// Handles a request that the store rejected because of its token. The request had no effect,
+    /// so the record is queued again and a new token is claimed.
     pub(super) fn fenced(&mut self, task: &TaskRef, request: &StoreRequest) {
         let Some(entry) = self.entry(task) else { return };
         entry.work = Work::Waiting { not_before: Instant::ZERO };
-        let lane = self.lanes.get_mut(&task.partition).expect("its entry was just found");
-        // This process may have a newer token by now.
+        let lane = self
+            .lanes
+            .get_mut(&task.partition)
+            .expect("the partition holds the entry that was just found");
+        // This process may already have a newer token.
         if token(request).map(Right::Held) == Some(lane.right) {
             lane.right = Right::Wanted;
         }

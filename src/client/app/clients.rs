@@ -1,4 +1,4 @@
-//! The clients inside an application, each with its own connections.
+//! The clients embedded in an application. Each has its own connections.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -34,38 +34,39 @@ const ADMIN_SPACE: u8 = crate::client::SPACE;
 const CONSUMER_SPACE: u8 = 2;
 const RESTORER_SPACE: u8 = 3;
 const STORE_SPACE: u8 = 4;
-/// Each new producer gets the next space, so that no answer to the last one reaches it.
+/// Each new producer uses the next connection space, so that it never receives a response meant for
+/// its predecessor.
 const FIRST_PRODUCER_SPACE: u8 = 16;
 const PRODUCER_SPACES: u8 = 100;
 
-/// The clients, and the calls that have no outcome yet.
+/// The embedded clients and their pending calls.
 #[derive(Clone, Debug)]
 pub(super) struct Clients {
     setup: Arc<AppSetup>,
     consumer: Consumer,
     producer: Producer,
-    /// Only if the state has a changelog.
+    /// Set only if the state has a changelog.
     changelog: Option<Changelog>,
     store: Option<StoreClient>,
     producer_setup: Arc<ProducerSetup>,
     next_call: u64,
-    asked: IndexMap<CallId, Asked, FxBuildHasher>,
-    /// The producer's connections, open or being opened.
+    asked: IndexMap<CallId, PendingCall, FxBuildHasher>,
+    /// The producer's open and opening connections.
     producer_conns: Vec<ConnId>,
     sought: Sought,
-    /// An empty list for the effects of the next client that steps.
+    /// A reusable empty buffer for the effects of a client's step.
     spare: Effects,
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct PendingCall {
     purpose: Purpose,
     of_producer: bool,
-    /// The call that adds positions to the transaction, if it waits for this one (`written`).
+    /// The `SendOffsets` call to make once this call returns (see `changelog_writes`).
     then: Option<Box<Op>>,
 }
 
-/// A consumer that reads the changelog, and an admin client that finds its ends.
+/// A consumer that reads the changelog, and an admin client that lists its end offsets.
 #[derive(Clone, Debug)]
 struct Changelog {
     restorer: Consumer,
@@ -81,7 +82,7 @@ enum Client {
     Admin,
 }
 
-/// Outcomes for the engine, in the order in which they came.
+/// Outcomes for the engine, in arrival order.
 pub(super) type Inbox = VecDeque<(Purpose, Outcome)>;
 
 impl Clients {
@@ -126,7 +127,10 @@ impl Clients {
             Ask::Restorer(purpose, op) => (Client::Restorer, purpose, op),
             Ask::Admin(purpose, op) => (Client::Admin, purpose, op),
             Ask::Store(purpose, request) => {
-                let store = self.store.as_mut().expect("a processor that calls a store has one");
+                let store = self.store.as_mut().expect(
+                    "the processor called the external store, but the application has no store \
+                     configured",
+                );
                 return store.ask(now.mono, purpose, request, out);
             }
             Ask::RenewProducer => return self.renew_producer(now, rng, out),
@@ -136,12 +140,12 @@ impl Clients {
             }
         };
         let of_producer = client == Client::Producer;
-        let call = self.call(Asked { purpose, of_producer, then: None }, op);
+        let call = self.call(PendingCall { purpose, of_producer, then: None }, op);
         self.step_client(client, now, call, inbox, out);
     }
 
-    /// The input for a client, whose outcome is waited for from now on.
-    fn call(&mut self, asked: Asked, mut op: Op) -> Input {
+    /// Registers a pending call and returns the input to pass to the client.
+    fn call(&mut self, asked: PendingCall, mut op: Op) -> Input {
         if let Op::SendOffsets { positions, .. } = &mut op {
             self.add_input_epochs(positions);
             self.add_changelog_epochs(positions);
@@ -154,8 +158,8 @@ impl Clients {
         Input::Call { call, op: Arc::new(op) }
     }
 
-    /// Adds positions to the transaction; if that has written to the changelog, only once its
-    /// leaders have told their epochs.
+    /// Adds offsets to the transaction. If the transaction wrote to the changelog, first requests
+    /// the leader epochs of those partitions.
     fn send_offsets(
         &mut self,
         now: Now,
@@ -168,11 +172,13 @@ impl Clients {
             Some(question) => (Client::Admin, question, Some(op)),
             None => (Client::Producer, op, None),
         };
-        let call = self.call(Asked { purpose, of_producer: true, then: then.map(Box::new) }, op);
+        let call =
+            self.call(PendingCall { purpose, of_producer: true, then: then.map(Box::new) }, op);
         self.step_client(client, now, call, inbox, out);
     }
 
-    /// None if the transaction has not written to the changelog.
+    /// Returns the request for the changelog's leader epochs, or `None` if the transaction has not
+    /// written to the changelog.
     fn ask_for_epochs(&mut self) -> Option<Op> {
         let (changelog, topic) = self.changelog.as_mut().zip(self.setup.changelog.as_ref())?;
         let partitions = changelog.written.partitions();
@@ -182,12 +188,12 @@ impl Clients {
         (!partitions.is_empty()).then(|| ask_for_ends(topic, partitions.into_iter()))
     }
 
-    /// Takes the answer to [`Self::ask_for_epochs`].
+    /// Handles the response to [`Self::ask_for_epochs`].
     fn epochs_told(&mut self, ends: &Outcome) -> Result<(), ErrorCode> {
         let both = self.changelog.as_mut().zip(self.setup.changelog.as_ref());
-        let (changelog, topic) = both.expect("it was written to");
+        let (changelog, topic) = both.expect("epochs are requested only if there is a changelog");
         let epochs = take(&mut changelog.written).epochs(ends);
-        // The next transaction should not ask the same replaced leader.
+        // On an error, refresh the metadata so that the next transaction avoids the stale leader.
         for (partition, epoch) in epochs.inspect_err(|_| changelog.admin.doubt_leaders())? {
             changelog.admin.note_epoch(topic, partition, epoch.into());
         }
@@ -209,14 +215,15 @@ impl Clients {
         }
     }
 
-    /// Adds leader epochs to positions that are about to be committed, so that the next owner
-    /// ignores older leaders (KIP-320).
+    /// Adds leader epochs to offsets that are about to be committed, so that the next owner ignores
+    /// older leaders (KIP-320).
     fn add_input_epochs(&self, positions: &mut [Position]) {
         self.consumer.add_epochs(positions);
         self.sought.add_epochs(positions);
     }
 
-    /// The same for the changelog, whose epochs go into the positions' metadata.
+    /// Stores the changelog's leader epochs in the metadata of offsets that are about to be
+    /// committed.
     fn add_changelog_epochs(&mut self, positions: &mut [Position]) {
         let (Some(changelog), Some(topic)) = (&mut self.changelog, self.setup.changelog.clone())
         else {
@@ -224,7 +231,8 @@ impl Clients {
         };
         for position in positions {
             let partition = position.partition;
-            // The admin client has heard the last owner, and the leaders that have the records.
+            // The admin client has the epochs from the previous owner's commit and from the leaders
+            // that hold the records.
             let told = changelog.admin.leader_epoch(&topic, partition);
             let heard = self.producer.metadata().epoch(&topic, partition).or_newer(told);
             position.metadata = note(heard);
@@ -234,7 +242,7 @@ impl Clients {
         }
     }
 
-    /// Makes the clients ignore leaders of the changelog from older epochs.
+    /// Makes the clients ignore changelog leaders with an older epoch.
     fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
         self.producer.note_epoch(topic, partition, heard);
         if let Some(changelog) = &mut self.changelog {
@@ -248,8 +256,8 @@ impl Clients {
             out.push(Effect::Close { conn });
         }
         self.asked.retain(|_, asked| !asked.of_producer);
-        // Only the coordinator that has taken the last transaction's offsets surely knows whether
-        // they are committed.
+        // Only the coordinator that accepted the last transaction's offsets reliably reports
+        // whether they are committed.
         if let Some(node) = self.producer.group_coordinator() {
             self.consumer.turn_to(node);
         }
@@ -260,7 +268,7 @@ impl Clients {
         self.producer = Producer::start(&self.producer_setup, seed(rng), now, out);
     }
 
-    /// Takes any input but a call.
+    /// Handles any input except a call.
     pub fn step(
         &mut self,
         now: Now,
@@ -296,7 +304,7 @@ impl Clients {
                 }
                 self.step_client(Client::Producer, now, input, inbox, out);
             }
-            // An answer to a former producer.
+            // The input is for a producer that has been replaced.
             _ => {}
         }
     }
@@ -345,7 +353,7 @@ impl Clients {
 
     fn pass_on(&mut self, now: Now, effect: Effect, inbox: &mut Inbox, out: &mut Effects) {
         let Effect::Return { call, outcome } = effect else { return out.push(effect) };
-        let Some(Asked { purpose, then, .. }) = self.asked.swap_remove(&call) else { return };
+        let Some(PendingCall { purpose, then, .. }) = self.asked.swap_remove(&call) else { return };
         if let Some(op) = then {
             return match self.epochs_told(&outcome) {
                 Ok(()) => self.send_offsets(now, purpose, *op, inbox, out),
@@ -363,18 +371,19 @@ impl Clients {
         inbox.push_back((purpose, outcome));
     }
 
-    /// Where the log of each input partition ended when it was last fetched.
+    /// Returns the log end offset of each input partition as of its last fetch.
     pub fn ends(&self) -> impl Iterator<Item = (&TopicName, i32, Offset)> {
         self.consumer.ends()
     }
 
-    /// The position of the changelog's consumer in each partition.
+    /// Returns the changelog consumer's position in each partition.
     pub fn restored(&self) -> Vec<(i32, Offset)> {
         let Some(changelog) = &self.changelog else { return Vec::new() };
         changelog.restorer.positions().map(|(_, partition, offset)| (partition, offset)).collect()
     }
 
-    /// Closes the clients that need not tell a broker that they leave.
+    /// Closes the clients that need no shutdown request: the changelog clients and the store
+    /// client.
     pub fn close(&mut self, now: Now, out: &mut Effects) {
         for client in [Client::Restorer, Client::Admin] {
             let close = Input::Call { call: CallId(0), op: Arc::new(Op::Close) };
@@ -397,7 +406,10 @@ impl Clients {
     pub fn check(&self) {
         self.consumer.check();
         self.producer.check();
-        assert_eq!(self.setup.client_id, self.producer_setup.client_id, "one process, one name");
+        assert_eq!(
+            self.setup.client_id, self.producer_setup.client_id,
+            "all clients of a process use the same client id"
+        );
     }
 }
 
@@ -429,7 +441,7 @@ fn admin_setup(setup: &AppSetup) -> AdminSetup {
             // As in Kafka Streams, all clients of an application have the same
             // `request.timeout.ms`.
             request_timeout: setup.consumer.request_timeout,
-            // A transaction waits for it, as for a call to the producer.
+            // A transaction waits for this client, so use the timeout of a producer call.
             api_timeout: setup.producer.max_block,
             ..AdminConfig::default()
         },
@@ -439,7 +451,7 @@ fn admin_setup(setup: &AppSetup) -> AdminSetup {
 
 fn restorer_setup(setup: &AppSetup) -> ConsumerSetup {
     let mut config = setup.consumer.clone();
-    // The records of aborted transactions do not count (KIP-98).
+    // Records of aborted transactions must not be restored (KIP-98).
     config.isolation_level = if setup.defects.has(Defect::ReadUncommittedLedger) {
         IsolationLevel::ReadUncommitted
     } else {
@@ -458,7 +470,7 @@ fn restorer_setup(setup: &AppSetup) -> ConsumerSetup {
 
 fn consumer_setup(setup: &AppSetup) -> ConsumerSetup {
     let mut config = setup.consumer.clone();
-    // The application commits by itself, after it has processed the records.
+    // The application commits offsets explicitly.
     config.enable_auto_commit = false;
     if setup.config.delivery == Delivery::ExactlyOnce {
         config.isolation_level = IsolationLevel::ReadCommitted;
@@ -490,8 +502,8 @@ fn producer_setup(setup: &AppSetup, rng: &mut Rng) -> ProducerSetup {
     }
 }
 
-/// The same after each restart of the process, so that the new producer fences the old one and ends
-/// its open transaction (KIP-98).
+/// Returns a transactional id that is stable across restarts, so that the new producer fences the
+/// old one and ends its open transaction (KIP-98).
 fn transactional_id(setup: &AppSetup, rng: &mut Rng) -> Arc<str> {
     let AppSetup { group, client_id, .. } = setup;
     if setup.defects.has(Defect::RandomTransactionalId) {
@@ -510,7 +522,7 @@ mod tests {
     use crate::time::Duration;
 
     #[test]
-    fn a_transactional_id_outlives_the_process_unless_it_is_drawn_at_random() {
+    fn transactional_id_is_stable_unless_the_defect_is_enabled() {
         let mut setup = setup(Delivery::ExactlyOnce);
         let ids = |setup: &AppSetup| {
             [1, 2].map(|life| transactional_id(setup, &mut Rng::from_number(life)))
@@ -524,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn state_is_restored_from_what_is_committed_unless_the_switch_is_on() {
+    fn restore_reads_committed_unless_the_defect_is_enabled() {
         let mut setup = setup(Delivery::ExactlyOnce);
         let level = |setup: &AppSetup| restorer_setup(setup).config.isolation_level;
         assert_eq!(level(&setup), IsolationLevel::ReadCommitted);
@@ -533,9 +545,9 @@ mod tests {
         assert_eq!(reads_all, cfg!(feature = "defects"));
     }
 
-    /// A broker that does not answer must not hold up a restore for longer than any other request.
+    /// An unresponsive broker must not delay a restore for longer than it delays any other request.
     #[test]
-    fn all_clients_of_an_application_wait_as_long_as_its_consumer() {
+    fn all_clients_use_the_request_timeout_of_the_consumer() {
         let mut setup = setup(Delivery::ExactlyOnce);
         setup.consumer.request_timeout = secs(3);
         setup.bootstrap = [endpoint(1)].into();
@@ -548,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_once_reads_what_is_committed_and_commits_itself() {
+    fn exactly_once_uses_read_committed_without_auto_commit() {
         let exact = consumer_setup(&setup(Delivery::ExactlyOnce)).config;
         assert_eq!(exact.isolation_level, IsolationLevel::ReadCommitted);
         assert!(!exact.enable_auto_commit);
@@ -557,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn the_producer_has_the_settings_that_the_application_was_given() {
+    fn producer_uses_the_application_config() {
         let mut setup = setup(Delivery::AtLeastOnce);
         setup.producer.linger = Duration::from_millis(77);
         let config = producer_setup(&setup, &mut Rng::from_number(1)).config;

@@ -1,10 +1,10 @@
-//! Commits positions without transactions, before or after the records are processed; and rewinds
-//! to the committed positions.
+//! Commits offsets without transactions, before or after processing, and rewinds to the committed
+//! offsets.
 //!
-//! The coordinator accepts any commit of the present generation. So a commit that timed out may
-//! still arrive, after a newer one, and move the group back. With at least once that means double
-//! work. With at most once it means that records may be processed twice, which only transactions
-//! prevent.
+//! The coordinator accepts any commit from the current generation. A commit that timed out can
+//! therefore arrive after a newer one and move the group's offset back. With at-least-once delivery
+//! this causes reprocessing. With at-most-once delivery it also means that records may be processed
+//! twice, which only transactions prevent.
 
 use alloc::vec::Vec;
 
@@ -14,7 +14,7 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::op::{Op, Outcome, Position, SeekTo};
 use crate::time::Instant;
 
-/// An offset of a partition, in one of its ownerships.
+/// A partition, its ownership number, and an offset.
 pub(super) type Reached = (Partition, u64, Offset);
 
 #[derive(Clone, Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Commit {
     rewind: Rewind,
 }
 
-/// The steps of a rewind to the committed positions.
+/// The stages of a rewind to the committed offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Rewind {
     #[default]
@@ -32,8 +32,8 @@ enum Rewind {
     Wanted {
         not_before: Instant,
     },
-    /// Waits for the committed positions. With `is_stale` another rewind was wanted meanwhile, so
-    /// they are asked for again.
+    /// Waiting for the committed offsets. `is_stale` means that another rewind was requested in the
+    /// meantime, so the offsets must be fetched again.
     Asked {
         is_stale: bool,
     },
@@ -57,7 +57,7 @@ impl Commit {
     }
 }
 
-/// The position as a commit carries it.
+/// Builds the [`Position`] to commit for an offset.
 pub(super) fn position(partition: &Partition, offset: Offset) -> Position {
     Position {
         topic: partition.0.clone(),
@@ -68,14 +68,14 @@ pub(super) fn position(partition: &Partition, offset: Offset) -> Position {
     }
 }
 
-/// All of them, as a commit carries them.
+/// Builds the [`Position`]s to commit for these offsets.
 pub(super) fn carried(reached: &[Reached]) -> Vec<Position> {
     reached.iter().map(|(partition, _, offset)| position(partition, *offset)).collect()
 }
 
 impl<P: Processor> Engine<P> {
-    /// Commits the positions that have moved. Only one commit is in flight at a time, so that none
-    /// overtakes another.
+    /// Commits the offsets that have advanced. Only one commit is in flight at a time, so commits
+    /// are not reordered.
     pub(super) fn commit_positions(&mut self, now: Instant, todo: &mut Todo) {
         if self.commit.in_flight.is_some() || self.commit.is_rewinding() {
             return;
@@ -91,8 +91,8 @@ impl<P: Processor> Engine<P> {
         self.ask_commit(now, positions, todo);
     }
 
-    /// Positions ahead of the committed ones: after the processed records or, if the commit comes
-    /// first, after the polled ones.
+    /// Returns the offsets that are ahead of the committed ones. They follow the last processed
+    /// record or, when committing before processing, the last polled record.
     pub(super) fn uncommitted(&self, closing: bool) -> Vec<Reached> {
         let first = self.commits_first();
         let mut found = Vec::new();
@@ -118,7 +118,8 @@ impl<P: Processor> Engine<P> {
         todo.asks.push(Ask::Consumer(Purpose::Commit(positions), op));
     }
 
-    /// Commits the processed records of revoked partitions; true if nothing is left to commit.
+    /// Commits the processed records of revoked partitions. Returns `true` if nothing is left to
+    /// commit.
     pub(super) fn commit_before_leaving(
         &mut self,
         now: Instant,
@@ -143,8 +144,7 @@ impl<P: Processor> Engine<P> {
             return self.commit_accepted(positions);
         }
         if self.commits_first() {
-            // None of these records was processed, so the application goes on from the committed
-            // positions.
+            // None of these records has been processed, so resume from the committed offsets.
             self.commit.request_rewind();
             return;
         }
@@ -152,14 +152,14 @@ impl<P: Processor> Engine<P> {
             let revoked = self.membership.is_revoked(partition);
             let Some(lane) = self.lanes.get_mut(partition) else { continue };
             if lane.ownership == *ownership && (revoked || self.closing == Closing::Draining) {
-                // There is no time for another try: the next owner processes these records again.
+                // There is no time for a retry. The next owner reprocesses these records.
                 lane.done = lane.committed;
             }
         }
         self.commit.not_before = now + self.setup.config.retry_backoff;
     }
 
-    /// These positions are committed. That says nothing of a partition that was lost meanwhile.
+    /// Records a successful commit. Skips partitions whose ownership has changed since.
     pub(super) fn commit_accepted(&mut self, positions: &[Reached]) {
         for (partition, ownership, offset) in positions {
             if let Some(lane) = self.lanes.get_mut(partition)
@@ -170,10 +170,11 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Begins a rewind, if one is wanted.
+    /// Starts a rewind if one was requested.
     pub(super) fn rewind(&mut self, now: Instant, todo: &mut Todo) {
         let Rewind::Wanted { not_before } = self.commit.rewind else { return };
-        // Until the last transaction is decided, its positions may or may not be committed.
+        // Until the outcome of the last transaction is known, its offsets may or may not be
+        // committed.
         if self.is_transactional() && !self.transaction.is_known() {
             return;
         }
@@ -208,7 +209,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Takes the committed positions, and seeks to them.
+    /// Handles the fetched committed offsets and seeks to them.
     pub(super) fn committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
         let Rewind::Asked { is_stale } = self.commit.rewind else { return };
         let Outcome::Committed(positions) = outcome else {
@@ -225,20 +226,18 @@ impl<P: Processor> Engine<P> {
             let partition = (found.topic.clone(), found.partition);
             let Some(lane) = self.lanes.get_mut(&partition) else { continue };
             let mut committed = (found.offset != Offset::NONE).then_some(found.offset);
-            // A coordinator that was replaced may still answer, without the last transaction's
-            // positions.
+            // A former coordinator may still respond, without the offsets of the last transaction.
             if transactional && committed.is_some() {
                 committed = committed.max(lane.committed);
             }
             lane.committed = committed;
-            // An aborted transaction must not change the state either (KIP-98). One with an unknown
-            // outcome may be committed, and then its changes stay.
+            // An aborted transaction must not change the state either (KIP-98). A transaction with
+            // an unknown outcome may have committed, in which case its changes are kept.
             lane.undo_from(committed);
-            // If the commit comes first, records that were committed before are still being
-            // processed.
+            // When committing before processing, committed records may still be in progress.
             let held = lane.entries.front().map(|entry| entry.record.offset);
             lane.done = committed.min(held.or(committed));
-            // Without a committed position, the first polled record is where the application began.
+            // Without a committed offset, rewind to the first polled record.
             let Some(to) = committed.or(lane.start) else { continue };
             let (topic, partition) = partition;
             let seek = Op::Seek { topic, partition, to: SeekTo::Offset(to) };
@@ -249,8 +248,8 @@ impl<P: Processor> Engine<P> {
             if unanswered == 0 { Rewind::No } else { Rewind::Seeking { unanswered } };
     }
 
-    /// A seek has returned. It fails only for a partition that is gone, and then it does not
-    /// matter.
+    /// Handles the result of a seek. A seek fails only for a partition that is no longer assigned,
+    /// so errors are ignored.
     pub(super) fn sought(&mut self, now: Instant, _outcome: &Outcome) {
         if let Rewind::Seeking { unanswered } = self.commit.rewind {
             self.commit.rewind = match unanswered - 1 {

@@ -1,4 +1,4 @@
-//! Copies each record to another topic, with a header that says where it came from.
+//! A processor that copies each record to another topic and adds a header with its source.
 
 use alloc::format;
 
@@ -14,7 +14,7 @@ pub struct Copy {
     pub output: TopicName,
 }
 
-/// The header that names the input: `topic-partition@offset`.
+/// The header that identifies the input record, as `topic-partition@offset`.
 pub const SOURCE: &str = "source";
 
 impl Processor for Copy {

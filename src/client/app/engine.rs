@@ -1,5 +1,5 @@
-//! Decides what an application does next. It asks the clients inside the application by [`Ask`],
-//! and gets their outcomes back.
+//! Decides an application's next action. The engine sends [`Ask`]s to the embedded clients and
+//! handles their outcomes.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -25,17 +25,17 @@ use crate::op::{Op, Outcome, SendRecord};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
 
-/// A partition by its topic's name.
+/// A topic name and a partition index.
 pub(super) type Partition = (TopicName, i32);
 
-/// Why a client was called: it comes back with the outcome.
+/// The reason for a client call. It is returned with the outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Subscribe,
     Poll,
-    /// The committed positions, each with its partition and ownership.
+    /// Commits these offsets, each with its partition and ownership number.
     Commit(Vec<(Partition, u64, Offset)>),
-    /// Asks for the committed positions, to go back to them.
+    /// Fetches the committed offsets for a rewind.
     Committed,
     Seek,
     Send(TaskRef, SendRecord),
@@ -44,60 +44,61 @@ pub enum Purpose {
     Offsets,
     EndCommit,
     EndAbort,
-    /// A question to the external store.
+    /// A processor's request to the external store.
     Store(TaskRef, StoreRequest),
-    /// Asks the store for its newest tokens.
+    /// Reads the latest fencing tokens from the store.
     Tokens,
-    /// Commits the positions, which the group allows only to the owner.
+    /// Commits offsets to prove ownership of the partitions before their tokens are claimed.
     CommitClaimed,
     Claim,
-    /// Asks which leader epochs of the changelog were committed with the positions.
+    /// Fetches the changelog leader epochs that were committed with the offsets.
     Epochs,
-    /// Asks where the changelogs end.
+    /// Lists the end offsets of the changelog.
     Ends,
-    /// Calls to the consumer of changelogs.
+    /// This and the next two variants are calls to the changelog consumer.
     RestoreAssign,
     RestoreSeek,
     RestorePoll,
-    /// [`Ask::ReadAgain`].
+    /// The seek that [`Ask::ReadAgain`] causes.
     Reread,
     CloseConsumer,
     CloseProducer,
 }
 
-/// What the engine asks of the clients.
+/// A command from the engine to the embedded clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
     Consumer(Purpose, Op),
     Producer(Purpose, Op),
-    /// The consumer of changelogs.
+    /// A call to the changelog consumer.
     Restorer(Purpose, Op),
     Admin(Purpose, Op),
     Store(Purpose, StoreRequest),
-    /// Replaces the producer by a new one. Open calls to the old one get no outcome.
+    /// Replaces the producer. Pending calls to the old producer never return.
     RenewProducer,
-    /// Fetches a batch again that could not be read.
+    /// Refetches a batch that could not be read.
     ReadAgain,
-    /// Makes the clients ignore leaders of older epochs for that partition (`client::metadata`).
+    /// Makes the clients ignore leaders of this partition with an older epoch (see
+    /// `client::metadata`).
     NoteEpoch(TopicName, i32, Heard),
 }
 
-/// What the engine wants done after a turn.
+/// The commands and notes that the engine produces in one turn.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Todo {
     pub asks: Vec<Ask>,
     pub notes: Vec<ApplicationNote>,
-    /// The process must end: another one may have its `group.instance.id`.
+    /// Whether the process must exit because another one may have taken its `group.instance.id`.
     pub ends: bool,
 }
 
-/// The steps of a graceful stop.
+/// The stages of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Closing {
     No,
-    /// Finishes the records that are being processed.
+    /// Finishing the records that are in progress.
     Draining,
-    /// Waits for the clients to close.
+    /// Waiting for the clients to close.
     Clients {
         open: usize,
     },
@@ -116,10 +117,10 @@ pub(super) struct Engine<P> {
     pub claims: Claims,
     pub transaction: Transaction,
     pub restore: Restore,
-    /// Failed sends and store requests, to be tried again.
+    /// Failed sends and store requests that are waiting for a retry.
     pub resend: Vec<Resend>,
     pub closing: Closing,
-    /// What was counted since the last note.
+    /// The counts since the last `Counters` note.
     pub counters: Counters,
     pub wake: Option<Instant>,
 }
@@ -148,17 +149,17 @@ impl<P: Processor> Engine<P> {
         self.setup.config.delivery == Delivery::ExactlyOnce
     }
 
-    /// Whether the state is kept in a changelog.
+    /// Returns whether the state is backed by a changelog.
     pub fn has_changelog(&self) -> bool {
         self.is_transactional() && self.setup.changelog.is_some()
     }
 
-    /// Whether positions are committed before their records are processed.
+    /// Returns whether offsets are committed before their records are processed.
     pub fn commits_first(&self) -> bool {
         match self.setup.config.delivery {
             Delivery::AtMostOnce => true,
-            // At least once means: first process the record, then commit its position (Kafka's
-            // documentation).
+            // At-least-once delivery must process a record before it commits the offset (see the
+            // Kafka documentation).
             Delivery::AtLeastOnce => self.setup.defects.has(Defect::CommitThenProcess),
             Delivery::ExactlyOnce => false,
         }
@@ -172,14 +173,14 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Begins a graceful stop.
+    /// Starts a graceful shutdown.
     pub fn close(&mut self) {
         if self.closing == Closing::No {
             self.closing = Closing::Draining;
         }
     }
 
-    /// Takes the outcome of a call.
+    /// Handles the outcome of a call.
     pub fn returned(&mut self, now: Now, purpose: Purpose, outcome: &Outcome, todo: &mut Todo) {
         match purpose {
             Purpose::Subscribe => self.subscribed(now.mono, outcome),
@@ -214,7 +215,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Does everything that is possible now, and sets the next wake-up.
+    /// Performs all work that is possible now and schedules the next wake-up.
     pub fn work(&mut self, now: Now, todo: &mut Todo) {
         self.wake = None;
         if !matches!(self.closing, Closing::No | Closing::Draining) {
@@ -236,8 +237,8 @@ impl<P: Processor> Engine<P> {
         self.shut_down(todo);
     }
 
-    /// What was counted since the last call, if anything. Crashes come between steps only, so a
-    /// note after each step misses nothing.
+    /// Returns and resets the counters, or returns `None` if all are zero. Crashes happen only
+    /// between steps, so one note per step loses no counts.
     pub fn counted(&mut self) -> Option<ApplicationNote> {
         let counters = take(&mut self.counters);
         let group = Arc::clone(&self.setup.group);
@@ -259,7 +260,7 @@ impl<P: Processor> Engine<P> {
         self.closing = Closing::Clients { open: 2 };
     }
 
-    /// Whether every record that was begun is finished and committed.
+    /// Returns whether every started record is finished and committed.
     fn is_settled(&self) -> bool {
         if self.is_transactional() {
             return self.transaction.is_between();
@@ -270,27 +271,30 @@ impl<P: Processor> Engine<P> {
             && self.uncommitted(true).is_empty()
     }
 
-    /// Whether the partition is about to go to another member.
+    /// Returns whether the partition is about to move to another member.
     pub(super) fn leaves(&self, partition: &Partition) -> bool {
         self.closing == Closing::Draining || self.membership.is_revoked(partition)
     }
 
-    /// Whether the lane holds records whose position is committed already: no other member will get
-    /// them.
+    /// Returns whether the partition holds records whose offsets are already committed. No other
+    /// member will receive them.
     pub(super) fn has_unfinished(&self, lane: &Lane) -> bool {
         self.commits_first()
             && lane.entries.iter().any(|entry| Some(entry.record.offset) < lane.committed)
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     pub fn check(&self) {
         let order = self.order();
         let (mut held, mut busy) = (0, 0);
         for lane in self.lanes.values() {
             lane.check();
-            assert!(lane.ownership <= self.ownerships, "ownerships are counted");
+            assert!(
+                lane.ownership <= self.ownerships,
+                "an ownership number must not exceed the counter"
+            );
             held += lane.entries.len();
-            // Counted anew, since `Lane::busy` is what bounds the number of workers.
+            // Count independently of `Lane::busy`, which is what enforces the worker limit.
             let at_work = |entry: &Entry| !matches!(entry.work, Work::Waiting { .. } | Work::Done);
             for (index, entry) in lane.entries.iter().enumerate().filter(|(_, e)| at_work(e)) {
                 busy += 1;
@@ -299,12 +303,15 @@ impl<P: Processor> Engine<P> {
                     first.work != Work::Done && key.is_some() && first.record.key == *key
                 };
                 let overtakes = order == Order::Key && lane.entries.range(..index).any(follows);
-                assert!(!overtakes, "a record waits for those before it with its key");
+                assert!(!overtakes, "a record must wait for earlier records with the same key");
             }
         }
         let AppConfig { workers, buffered_records, .. } = self.setup.config;
-        assert!(held <= buffered_records, "no more is held than there is room for");
-        assert!(order == Order::Transaction || busy <= workers, "a worker has one record");
+        assert!(held <= buffered_records, "the buffer must not exceed its capacity");
+        assert!(
+            order == Order::Transaction || busy <= workers,
+            "records in progress must not outnumber the workers"
+        );
         self.processor.check();
     }
 }

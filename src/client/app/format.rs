@@ -1,4 +1,4 @@
-//! Formats: how applications write values as bytes and read them again.
+//! Serialization formats for record values.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -9,30 +9,34 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// The bytes are no value of the format; says why.
+/// A decoding error, with the reason.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Malformed(pub String);
 
-/// Writes and reads the values of one type.
+/// Encodes and decodes the values of one type.
 pub trait Codec<T>: Send + Sync {
+    /// Encodes a value.
+    ///
     /// # Panics
-    /// If the value cannot be written in this format: a bug in its type.
+    /// Panics if the format cannot represent the value, which is a bug in the value's type.
     fn encode(&self, value: &T) -> Bytes;
 
+    /// Decodes a value. The bytes may come from any producer.
+    ///
     /// # Errors
-    /// If the bytes are no such value. They may come from any producer.
+    /// Returns an error if the bytes are not a valid encoding.
     fn decode(&self, bytes: &[u8]) -> Result<T, Malformed>;
 }
 
-/// The format of a type's values, for instance JSON.
+/// The serialization format of a type, for example JSON.
 pub struct Format<T> {
     name: &'static str,
     codec: Arc<dyn Codec<T>>,
 }
 
 impl<T> Format<T> {
-    /// A format with a codec of the user's own.
+    /// Creates a format with a custom codec.
     #[must_use]
     pub fn new(name: &'static str, codec: impl Codec<T> + 'static) -> Self {
         Format { name, codec: Arc::new(codec) }
@@ -43,17 +47,19 @@ impl<T> Format<T> {
         self.name
     }
 
+    /// Encodes a value.
+    ///
     /// # Panics
-    /// As [`Codec::encode`].
+    /// See [`Codec::encode`].
     #[must_use]
     pub fn encode(&self, value: &T) -> Bytes {
         self.codec.encode(value)
     }
 
-    /// The value of a record.
+    /// Decodes the value of a record.
     ///
     /// # Errors
-    /// If the record has no value, or one of another format.
+    /// Returns an error if the value is null or is not valid in this format.
     pub fn decode(&self, value: Option<&Bytes>) -> Result<T, Malformed> {
         let Some(bytes) = value else { return Err(Malformed("there is no value".into())) };
         self.codec.decode(bytes)
@@ -61,7 +67,7 @@ impl<T> Format<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> Format<T> {
-    /// Values as JSON text.
+    /// Returns the JSON format.
     #[must_use]
     pub fn json() -> Self {
         Format::new("json", Json)
@@ -84,7 +90,7 @@ struct Json;
 
 impl<T: Serialize + DeserializeOwned> Codec<T> for Json {
     fn encode(&self, value: &T) -> Bytes {
-        Bytes::from(serde_json::to_vec(value).expect("plain types have a JSON form"))
+        Bytes::from(serde_json::to_vec(value).expect("the value must be serializable as JSON"))
     }
 
     fn decode(&self, bytes: &[u8]) -> Result<T, Malformed> {
@@ -97,14 +103,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_is_written_and_read_and_what_is_none_has_a_reason() {
+    fn json_round_trips_and_errors_have_a_reason() {
         let format: Format<(u8, String)> = Format::json();
         let text = format.encode(&(1, "a".into()));
         assert_eq!((&*text, format.name()), (&b"[1,\"a\"]"[..], "json"));
         assert_eq!(format.decode(Some(&text)), Ok((1, "a".into())));
         let reason = |value: Option<&'static [u8]>| {
             let value = value.map(Bytes::from_static);
-            format.decode(value.as_ref()).expect_err("it is malformed").to_string()
+            format.decode(value.as_ref()).expect_err("the value is malformed").to_string()
         };
         assert_eq!(reason(None), "there is no value");
         assert_eq!(reason(Some(b"[1")), "EOF while parsing a list at line 1 column 2");

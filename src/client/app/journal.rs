@@ -1,5 +1,5 @@
-//! What has passed between an application and the clients inside it, for checkers. These calls
-//! never leave the process, so no effect shows them.
+//! A log of the calls between an application and its embedded clients, for checkers. These calls
+//! stay inside the process, so they do not appear as effects.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ use crate::ids::Offset;
 use crate::op::Outcome;
 use crate::time::Instant;
 
-/// What an application has done for one cause.
+/// The actions that an application took for one cause.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub cause: Cause,
@@ -19,16 +19,16 @@ pub struct Entry {
     pub notes: Vec<ApplicationNote>,
 }
 
-/// Why an application has done something.
+/// The cause of an application's actions.
 #[derive(Clone, Debug)]
 pub enum Cause {
-    /// A call has ended.
+    /// A call returned.
     Outcome(Purpose, Outcome),
-    /// It has taken all outcomes, and does what is possible now.
+    /// The engine handled all outcomes and then did the work that was possible.
     Work {
-        /// How far each partition of the changelog is read.
+        /// The restore position in each changelog partition.
         restored: Vec<(i32, Offset)>,
-        /// When it wants to go on, if no outcome comes first.
+        /// The next wake-up, unless an outcome arrives first.
         wake: Option<Instant>,
     },
 }
@@ -36,9 +36,9 @@ pub enum Cause {
 /// The entries of the last step.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journal {
-    /// None unless the journal is kept.
+    /// `None` if the journal is disabled.
     pub entries: Option<Vec<Entry>>,
-    /// How many asks and notes of the present turn have their entries.
+    /// How many commands and notes of the current turn are already in the journal.
     written: (usize, usize),
 }
 
@@ -47,12 +47,12 @@ impl Journal {
         Journal { entries: Some(Vec::new()), written: (0, 0) }
     }
 
-    /// Spares the copy of an outcome that nobody will read.
+    /// Builds the cause only if the journal is enabled, to avoid copying the outcome.
     pub fn cause(&self, cause: impl FnOnce() -> Cause) -> Option<Cause> {
         self.entries.is_some().then(cause)
     }
 
-    /// Writes down what that cause has added to the turn.
+    /// Records the commands and notes that `cause` added to the turn.
     pub fn write(&mut self, cause: Option<Cause>, todo: &Todo) {
         let (Some(cause), Some(entries)) = (cause, &mut self.entries) else { return };
         let (asks, notes) = self.written;

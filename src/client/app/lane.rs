@@ -1,4 +1,4 @@
-//! One assigned partition: the records that were polled, and how far each of them is.
+//! The polled records of one assigned partition, and their progress.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -10,24 +10,24 @@ use crate::ids::Offset;
 use crate::op::ConsumedRecord;
 use crate::time::{Instant, earliest};
 
-/// A partition, from its assignment until the application gives it up or loses it.
+/// The state of a partition from its assignment until it is revoked or lost.
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     /// A number that changes with each assignment and rewind. Outcomes with an older number are
     /// ignored.
     pub ownership: u64,
-    /// The polled records from the first that is not done, in offset order. With exactly-once,
-    /// records that are done stay until their transaction is committed.
+    /// The polled records in offset order, starting at the first unfinished one. With exactly-once
+    /// delivery, finished records stay until their transaction commits.
     pub entries: VecDeque<Entry>,
     /// The offset of the first polled record.
     pub start: Option<Offset>,
     /// All records below this offset are done.
     pub done: Option<Offset>,
-    /// The group's committed offset, as far as this application has committed or read it.
+    /// The group's committed offset, as last committed or fetched by this application.
     pub committed: Option<Offset>,
     pub state: State,
-    /// For a state without a changelog: what the open transaction has changed. Each change has the
-    /// record's offset, the key and its old value.
+    /// The open transaction's changes to a state that has no changelog. Each change holds the
+    /// record's offset, the key and the old value.
     pub undo: Vec<(Offset, Bytes, Option<Bytes>)>,
     /// Whether the state is restored from the changelog.
     pub restored: bool,
@@ -41,7 +41,7 @@ pub(super) enum Right {
     Free,
     /// A token must be claimed before any record is processed.
     Wanted,
-    /// Allowed, with this token of the store.
+    /// Writes are allowed with this fencing token.
     Held(i64),
 }
 
@@ -53,29 +53,30 @@ pub(super) struct Entry {
     pub work: Work,
 }
 
-/// How far a record is.
+/// The processing status of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Work {
     Waiting {
         not_before: Instant,
     },
-    /// Waits for an answer of the external store.
+    /// Waiting for a response from the external store.
     Calling,
-    /// Processed. So many of the records that it has emitted are not acknowledged yet.
+    /// Processed, but `unanswered` emitted records are not acknowledged yet.
     Sending {
         unanswered: usize,
     },
     Done,
 }
 
-/// Which earlier records of a lane a record has to wait for.
+/// Which earlier records of the partition a record must wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
-    /// None.
+    /// Records do not wait for each other.
     Free,
-    /// Those with the same key, if it has one, until they are done.
+    /// A record with a key waits until earlier records with that key are done.
     Key,
-    /// All, until they are processed: one transaction takes them in order.
+    /// A record waits until all earlier records are processed, so that a transaction handles them
+    /// in order.
     Transaction,
 }
 
@@ -111,7 +112,7 @@ impl Lane {
         self.entries.get_mut(index)
     }
 
-    /// The offset after the last record that was polled.
+    /// Returns the offset after the last polled record.
     pub fn end(&self) -> Option<Offset> {
         self.entries.back().map(|entry| entry.record.offset.next()).or(self.done)
     }
@@ -120,12 +121,13 @@ impl Lane {
     pub fn settle(&mut self) {
         self.undo.clear();
         while self.entries.front().is_some_and(|entry| entry.work == Work::Done) {
-            let entry = self.entries.pop_front().expect("the front was just seen");
+            let entry = self.entries.pop_front().expect("the queue is not empty");
             self.done = Some(entry.record.offset.next());
         }
     }
 
-    /// Undoes the state changes of the records from `committed` on; with `None`, of all records.
+    /// Undoes the state changes of the records at or after `committed`, or of all records if it is
+    /// `None`.
     pub fn undo_from(&mut self, committed: Option<Offset>) {
         while let Some((_, key, before)) =
             self.undo.pop_if(|(offset, _, _)| committed.is_none_or(|at| *offset >= at))
@@ -138,24 +140,25 @@ impl Lane {
         self.undo.clear();
     }
 
-    /// How many records are being processed.
+    /// Returns the number of records in progress.
     pub fn busy(&self) -> usize {
         let is_busy = |work| matches!(work, Work::Sending { .. } | Work::Calling);
         self.entries.iter().filter(|entry| is_busy(entry.work)).count()
     }
 
-    /// Whether a record waits to be started.
+    /// Returns whether any record is waiting to be processed.
     pub fn has_waiting(&self) -> bool {
         self.entries.iter().any(|entry| matches!(entry.work, Work::Waiting { .. }))
     }
 
-    /// The offset after the last record that was begun; none if all records still wait.
+    /// Returns the offset after the last started record, or `None` if all records are waiting.
     pub fn begun(&self) -> Option<Offset> {
         let is_begun = |entry: &&Entry| !matches!(entry.work, Work::Waiting { .. });
         self.entries.iter().rev().find(is_begun).map(|entry| entry.record.offset.next())
     }
 
-    /// The offsets of the records that can be processed now, at most `room`, and when more can be.
+    /// Returns the offsets of up to `room` records that can be processed now, and the time at which
+    /// the next delayed record becomes ready.
     pub fn startable(
         &self,
         now: Instant,
@@ -197,12 +200,15 @@ impl Lane {
         (found, later)
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     pub fn check(&self) {
         let offsets = || self.entries.iter().map(|entry| entry.record.offset);
-        assert!(offsets().is_sorted_by(|a, b| a < b), "records are held in order, each once");
+        assert!(
+            offsets().is_sorted_by(|a, b| a < b),
+            "buffered offsets must be strictly increasing"
+        );
         if let (Some(done), Some(first)) = (self.done, offsets().next()) {
-            assert!(done <= first, "what is done is not held any longer");
+            assert!(done <= first, "records below `done` must not be buffered");
         }
     }
 }

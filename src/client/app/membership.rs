@@ -1,5 +1,5 @@
-//! The application as a member of its group: it polls, takes over assigned partitions, and gives
-//! revoked ones up.
+//! Group membership of an application: polling and handling of assigned, revoked and lost
+//! partitions.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,21 +13,21 @@ use crate::event::ApplicationNote;
 use crate::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Rebalance};
 use crate::time::{Duration, Instant};
 
-/// How long a poll waits for records. An application whose buffer is full polls this often, too,
-/// without taking records. Otherwise it would miss `max.poll.interval.ms` and lose its partitions
-/// (KIP-62), and would never learn of that.
+/// How long a poll waits for records. An application with a full buffer also polls at this
+/// interval, for zero records. Otherwise it would exceed `max.poll.interval.ms` and lose its
+/// partitions (KIP-62) without detecting it.
 const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Membership {
-    /// The membership that commits name, so that the coordinator can fence them.
+    /// The group metadata that is sent with commits, so that the coordinator can fence them.
     pub metadata: Option<GroupMetadata>,
     subscription: Subscription,
     polling: bool,
-    /// Whether polls take no records, because the buffer is full.
+    /// Whether polls request zero records because the buffer is full.
     paused: bool,
     poll_not_before: Instant,
-    /// When the last poll was answered.
+    /// When the last poll returned.
     heard: Instant,
     /// Partitions to give up before the next poll.
     revoked: Option<Vec<Partition>>,
@@ -72,7 +72,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Polls for as many records as the buffer has room for, unless revoked partitions come first.
+    /// Polls for as many records as fit in the buffer. Does not poll while a revocation is pending.
     pub(super) fn poll(&mut self, now: Instant, todo: &mut Todo) {
         let Membership { subscription, polling, poll_not_before, heard, ref revoked, .. } =
             self.membership;
@@ -111,7 +111,7 @@ impl<P: Processor> Engine<P> {
             Outcome::Failed(error) => {
                 self.membership.poll_not_before = now + self.setup.config.retry_backoff;
                 todo.asks.push(Ask::ReadAgain);
-                // The consumer has left the group for good, so the application subscribes again.
+                // After these errors the consumer does not rejoin on its own, so subscribe again.
                 if matches!(error, ErrorCode::UnreleasedInstanceId | ErrorCode::GroupIdNotFound) {
                     self.membership.subscription = Subscription::Wanted;
                 }
@@ -132,8 +132,8 @@ impl<P: Processor> Engine<P> {
             return;
         }
         if self.commit.is_rewinding() {
-            // These records were polled before the rewind, and will come again. But a partition
-            // without a committed position begins at the first of them.
+            // These records were polled before the rewind and will be polled again. A partition
+            // without a committed offset rewinds to the first of them, so remember that offset.
             self.membership.poll_not_before = now + self.setup.config.retry_backoff;
             for record in records {
                 let partition = (record.topic.clone(), record.partition);
@@ -166,8 +166,8 @@ impl<P: Processor> Engine<P> {
             }
             Rebalance::Assigned(partitions, metadata) => {
                 self.membership.metadata = Some(metadata.clone());
-                // Records that are polled during a rewind are dropped, also those of the new
-                // partitions, so the rewind must include these.
+                // Records polled during a rewind are dropped, including those of the new
+                // partitions. The rewind must therefore cover the new partitions.
                 if self.commit.is_rewinding() {
                     self.commit.request_rewind();
                 }
@@ -183,15 +183,15 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Gives up the revoked partitions, once the records that were begun are finished and
-    /// committed.
+    /// Releases the revoked partitions once their started records are finished and committed.
     pub(super) fn give_up(&mut self, now: Instant, todo: &mut Todo) {
         let Some(revoked) = self.membership.revoked.take() else { return };
         let (transactional, first) = (self.is_transactional(), self.commits_first());
         let mut ready = if transactional {
             self.transaction.is_between()
         } else {
-            // If the commit comes first, the records of a commit in flight must still be processed.
+            // When committing before processing, the records of an in-flight commit must still be
+            // processed.
             !first || self.commit.in_flight.is_none()
         };
         for partition in &revoked {
@@ -199,8 +199,8 @@ impl<P: Processor> Engine<P> {
             if !transactional && ready {
                 let committed = lane.committed;
                 let stays = |offset| first && Some(offset) < committed;
-                // If the commit comes last, waiting records stay in the lane: without them a commit
-                // could pass over them.
+                // When committing after processing, keep the waiting records. Otherwise a commit
+                // could skip them.
                 lane.entries.retain(|entry| {
                     let waits = matches!(entry.work, Work::Waiting { .. });
                     !(first && waits) || stays(entry.record.offset)

@@ -1,23 +1,30 @@
-//! Applications: processes that consume, process and produce records, each record at most once, at
-//! least once or exactly once.
+//! Applications that consume, process and produce records with at-most-once, at-least-once or
+//! exactly-once delivery.
 //!
-//! An [`App`] is a machine around a user's [`Processor`]. It has a consumer and a producer inside,
-//! and calls them by [`Op`] as any application would. The rest is here:
+//! An [`App`] is a state machine that runs a user's [`Processor`]. It embeds a consumer and a
+//! producer and calls them with [`Op`]s, like any other application.
 //!
-//! - `engine`: decides what to do next; `membership`: polls and rebalances; `lane`: one assigned
-//!   partition with its records; `task`: processing of single records; `commit` and `transaction`:
-//!   committing what is done, and going back to what is committed.
-//! - `claim`: the token that lets a process write to the external store.
-//! - `restore`: reads the state back from its changelog; `written`: finds out which leaders of the
-//!   changelog have what a transaction has written.
-//! - `clients`: the clients inside; `store_client`: the connection to the external store.
+//! Public modules:
+//!
+//! - [`format`](mod@format): serialization. A processor has a [`Format`](format::Format) for each
+//!   type that it reads ([`Context::read`]) or emits. JSON is built in. Other formats implement
+//!   [`Codec`](format::Codec).
 //! - [`store`]: an external store.
-//! - [`format`](mod@format): how values are written and read. A processor has a
-//!   [`Format`](format::Format) for each type that it reads ([`Context::read`]) or emits. JSON is
-//!   built in; other formats implement [`Codec`](format::Codec).
-//! - [`journal`]: the calls to the clients inside, for checkers.
-//! - [`trial`]: runs a processor without a cluster, for its unit tests.
-//! - [`copy`], [`ledger`], [`tickets`], [`retry`]: ready-made processors.
+//! - [`journal`]: a log of the calls to the embedded clients, for checkers.
+//! - [`test_driver`]: runs a processor without a cluster, for unit tests.
+//! - [`copy`], [`ledger`], [`tickets`], [`retry`]: built-in processors.
+//!
+//! Internal modules:
+//!
+//! - `engine` decides the next action.
+//! - `membership` polls and handles rebalances.
+//! - `partition_state` holds the records and progress of one assigned partition.
+//! - `task` processes individual records.
+//! - `commit` and `transaction` commit offsets and rewind to the committed offsets.
+//! - `claim` acquires the fencing token for writes to the external store.
+//! - `restore` restores state from the changelog.
+//! - `changelog_writes` finds the changelog leader epochs that contain a transaction's writes.
+//! - `clients` holds the embedded clients, and `store_client` the connection to the store.
 
 mod claim;
 mod clients;
@@ -62,31 +69,31 @@ use crate::op::{Op, Outcome};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
 
-/// What an application process is started with.
+/// The parameters for starting an application process.
 #[derive(Clone, Debug)]
 pub struct AppSetup {
-    /// The process's name, the same in each of its lives.
+    /// The name of the process. It stays the same across restarts.
     pub client_id: Arc<str>,
-    /// Where to ask for the cluster's brokers first; any one that lives is enough.
+    /// The bootstrap servers. One reachable server is enough.
     pub bootstrap: Arc<[Endpoint]>,
     pub consumer: ConsumerConfig,
     pub producer: ProducerConfig,
     pub config: AppConfig,
     pub defects: Defects,
     pub group: Arc<str>,
-    /// A static member's name (`group.instance.id`, KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance: Option<Arc<str>>,
     pub inputs: Vec<TopicName>,
-    /// With exactly-once: the topic that keeps the state. It has the same partitions as the only
-    /// input, and should be compacted.
+    /// The topic that stores the state under exactly-once delivery. It has as many partitions as
+    /// the single input topic, and should be compacted.
     pub changelog: Option<TopicName>,
-    /// An external store, for processors that call one.
+    /// The address of the external store, for processors that use one.
     pub store: Option<Endpoint>,
 }
 
-/// If the engine and its clients take more turns than this in one step, they are in an endless
-/// loop.
-const TURNS: u32 = 100_000;
+/// The maximum number of exchanges between the engine and its clients in one step. More indicates
+/// an infinite loop.
+const MAX_TURNS: u32 = 100_000;
 
 /// An application process.
 #[derive(Clone, Debug)]
@@ -95,17 +102,17 @@ pub struct App<P> {
     clients: Clients,
     engine: Engine<P>,
     journal: Journal,
-    /// The call to close, until the application has stopped.
+    /// The pending close call, until the application has stopped.
     closing: Option<CallId>,
     closed: bool,
     wake: Option<Instant>,
 }
 
 impl<P: Processor> App<P> {
-    /// Starts without a connection; the first step joins the group.
+    /// Creates the application. It connects and starts to join the group in its first step.
     ///
     /// # Panics
-    /// If it has a changelog and more than one input.
+    /// Panics if the application has a changelog and does not have exactly one input topic.
     #[must_use]
     pub fn start(
         setup: &Arc<AppSetup>,
@@ -118,42 +125,44 @@ impl<P: Processor> App<P> {
         let clients = Clients::start(setup, &mut rng, now, out);
         let own = Rng::from_number(rng.next_u64());
         let copartitioned = setup.changelog.is_none() || setup.inputs.len() == 1;
-        assert!(copartitioned, "a changelog follows the partitions of one input");
+        assert!(copartitioned, "a changelog requires exactly one input topic");
         let engine = Engine::new(setup, processor, own);
         let (journal, wake) = (Journal::default(), Some(now.mono));
         App { rng, clients, engine, journal, closing: None, closed: false, wake }
     }
 
-    /// Makes it keep a [journal](Self::journal).
+    /// Enables the [journal](Self::journal).
     pub fn keep_journal(&mut self) {
         self.journal = Journal::kept();
     }
 
-    /// What its last step has asked of the clients inside, and why; none unless it keeps that.
+    /// Returns the calls that the last step made to the embedded clients, with their causes.
+    /// Returns `None` if the journal is disabled.
     #[must_use]
     pub fn journal(&self) -> Option<&[Entry]> {
         self.journal.entries.as_deref()
     }
 
-    /// The user's processor.
+    /// Returns the user's processor.
     #[must_use]
     pub fn processor(&self) -> &P {
         &self.engine.processor
     }
 
-    /// Whether the process has found its group, and has a place in it.
+    /// Returns whether the process has joined its group.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.engine.membership.metadata.is_some()
     }
 
-    /// How many offsets of each of its partitions are not done yet, by topic and partition; of a
-    /// partition that was not read yet nothing is known.
+    /// Returns the topic, partition and lag (the number of unprocessed offsets) of each assigned
+    /// partition. Omits partitions that have not been fetched yet.
     pub fn lags(&self) -> impl Iterator<Item = (&TopicName, i32, i64)> {
         self.places().map(|(topic, partition, done, end)| (topic, partition, (end - done).max(0)))
     }
 
-    /// How far it is in each of its partitions, and where their logs ended when it last read them.
+    /// Returns the topic, partition, next unprocessed offset and last fetched log end offset of
+    /// each assigned partition.
     pub fn places(&self) -> impl Iterator<Item = (&TopicName, i32, Offset, Offset)> {
         self.clients.ends().filter_map(|(topic, partition, end)| {
             let lane = self.engine.lanes.get(&(topic.clone(), partition))?;
@@ -161,10 +170,10 @@ impl<P: Processor> App<P> {
         })
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of ours.
+    /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
         self.clients.check();
         self.engine.check();
@@ -179,17 +188,20 @@ impl<P: Processor> App<P> {
         self.engine.close();
     }
 
-    /// Each step ends with this, also the last one: nothing that was counted is lost.
+    /// Emits the counters. Runs at the end of every step, including the last, so no count is lost.
     fn note_counters(&mut self, out: &mut Effects) {
         if let Some(note) = self.engine.counted() {
             out.note(Event::Application(Arc::new(note)));
         }
     }
 
-    /// Passes calls and outcomes between the engine and its clients, until neither has more.
+    /// Exchanges calls and outcomes between the engine and its clients until none are left.
     fn settle(&mut self, now: Now, mut inbox: Inbox, out: &mut Effects) {
         for turn in 0.. {
-            assert!(turn < TURNS, "an answer that comes at once does not ask the same again");
+            assert!(
+                turn < MAX_TURNS,
+                "infinite loop: a call that returns immediately is being repeated"
+            );
             let mut todo = Todo::default();
             while let Some((purpose, outcome)) = inbox.pop_front() {
                 let cause = self.journal.cause(|| Cause::Outcome(purpose.clone(), outcome.clone()));

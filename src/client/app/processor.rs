@@ -1,4 +1,4 @@
-//! The interface for users: they write a [`Processor`], which acts through its [`Context`].
+//! The user-facing API: implement [`Processor`] and act through its [`Context`].
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -17,20 +17,21 @@ use crate::op::{ConsumedRecord, SendRecord};
 use crate::rng::Rng;
 use crate::time::{Duration, Now};
 
-/// The shortest delay before a record comes again. It is not zero, or time would stand still.
+/// The minimum delay before a record is redelivered. With zero, simulated time could stop
+/// advancing.
 pub const LEAST_DELAY: Duration = Duration::from_millis(1);
 
 /// The state of one input partition.
 pub type State = BTreeMap<Bytes, Bytes>;
 
-/// A hash of a state, the same on every machine. It is the sum of the [`entry_digest`]s, so it can
-/// be updated entry by entry.
+/// Returns a platform-independent hash of a state. It is the sum of the [`entry_digest`]s, so it
+/// can be updated incrementally.
 #[must_use]
 pub fn digest(state: &State) -> u64 {
     state.iter().fold(0, |sum, (key, value)| sum.wrapping_add(entry_digest(key, value)))
 }
 
-/// A hash of one entry of a state.
+/// Returns the hash of one state entry.
 #[must_use]
 pub fn entry_digest(key: &Bytes, value: &Bytes) -> u64 {
     let mut hasher = FxHasher::default();
@@ -38,15 +39,16 @@ pub fn entry_digest(key: &Bytes, value: &Bytes) -> u64 {
     hasher.finish()
 }
 
-/// What an application does with each record.
+/// The logic that an application applies to each record.
 ///
-/// A processor never waits: it asks the context for what it wants done, and returns. How often a
-/// record comes depends on the application's delivery mode. Fields of the processor are lost when
-/// the process dies. The state in the context belongs to the record's partition, and moves with it.
+/// A processor never blocks. It requests actions through the context and returns. How many times a
+/// record is delivered depends on the application's delivery mode. The processor's fields are lost
+/// when the process crashes. The state in the context belongs to the record's partition and moves
+/// with it.
 pub trait Processor: Clone {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>);
 
-    /// The external store has answered what [`Context::call`] asked for this record.
+    /// Called with the external store's response to the [`Context::call`] made for this record.
     fn answered(
         &mut self,
         record: &ConsumedRecord,
@@ -58,29 +60,29 @@ pub trait Processor: Clone {
         context.ack();
     }
 
-    /// This process has got these partitions. With a changelog, their state is restored before
-    /// their first record comes.
+    /// Called when partitions are assigned to this process. With a changelog, their state is
+    /// restored before their first record is delivered.
     fn assigned(&mut self, partitions: &[(TopicName, i32)]) {
         let _ = partitions;
     }
 
-    /// This process no longer has these partitions. Either it has finished their records and given
-    /// them up, or it has lost them to another member. After a crash this is not called.
+    /// Called when this process no longer owns these partitions. It has either finished their
+    /// records and released them, or lost them to another member. Not called after a crash.
     fn revoked(&mut self, partitions: &[(TopicName, i32)]) {
         let _ = partitions;
     }
 
-    /// The process stops. All records that it had begun are finished.
+    /// Called when the process shuts down, after all started records are finished.
     fn closing(&mut self) {}
 
     /// Checks the processor's own invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of the processor's.
+    /// Panics if an invariant is violated, which is a bug in the processor.
     fn check(&self) {}
 }
 
-/// What a processor can see and do while it processes one record.
+/// The state and actions available to a processor while it processes one record.
 #[derive(Debug)]
 pub struct Context<'a> {
     pub(super) now: Now,
@@ -93,13 +95,13 @@ pub struct Context<'a> {
     pub(super) wishes: Wishes,
 }
 
-/// What the processor has asked for.
+/// The actions that the processor requested for one record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Wishes {
     pub emitted: Vec<SendRecord>,
-    /// The changes of the state, in order: each key with its old value.
+    /// The state changes in order, each as a key and its old value.
     pub changed: Vec<(Bytes, Option<Bytes>)>,
-    /// None: the record is done.
+    /// The redelivery delay, or `None` if the record is done.
     pub again_after: Option<Duration>,
     pub call: Option<StoreRequest>,
     pub notes: Vec<ApplicationNote>,
@@ -116,37 +118,39 @@ impl Context<'_> {
         self.rng
     }
 
-    /// How often this process has got this record before without acknowledging it.
+    /// Returns how many times this process has already received this record without acknowledging
+    /// it.
     #[must_use]
     pub fn attempt(&self) -> u32 {
         self.attempt
     }
 
-    /// The name of the process, which stays the same after a restart.
+    /// Returns the name of the process, which stays the same across restarts.
     #[must_use]
     pub fn client(&self) -> &Arc<str> {
         self.client
     }
 
-    /// The group that the application consumes in.
+    /// Returns the application's consumer group.
     #[must_use]
     pub fn group(&self) -> &Arc<str> {
         self.group
     }
 
-    /// Sends a record. The input record is done only once this one is accepted. With exactly-once
-    /// both are part of one transaction.
+    /// Sends a record. The input record is done only after this one is acknowledged. With
+    /// exactly-once delivery, both belong to the same transaction.
     pub fn emit(&mut self, record: SendRecord) {
         self.wishes.emitted.push(record);
     }
 
-    /// What has been emitted for the record so far.
+    /// Returns the records emitted so far for the current input record.
     #[must_use]
     pub fn emitted(&self) -> &[SendRecord] {
         &self.wishes.emitted
     }
 
-    /// The value of a record, in that format. None if the value is malformed: then a note says so.
+    /// Decodes the value of a record. If the value is malformed, adds a `Malformed` note and
+    /// returns `None`.
     #[must_use]
     pub fn read<T>(&mut self, record: &ConsumedRecord, format: &Format<T>) -> Option<T> {
         match format.decode(record.value.as_ref()) {
@@ -165,18 +169,18 @@ impl Context<'_> {
         }
     }
 
-    /// A value from the state of the record's partition.
+    /// Returns a value from the state of the record's partition.
     #[must_use]
     pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
         self.state.get(key)
     }
 
-    /// Sets a value of the state of the record's partition; `None` removes it.
+    /// Sets a value in the state of the record's partition. `None` removes the key.
     ///
-    /// With exactly-once the change is part of the transaction, and is undone if that is aborted.
-    /// If there is a changelog, too, the next owner of the partition restores the state from it.
-    /// Without a changelog the state is lost after a crash or a rebalance, even if the same process
-    /// gets the partition back.
+    /// With exactly-once delivery, the change is part of the transaction and is undone if the
+    /// transaction aborts. If there is also a changelog, the next owner of the partition restores
+    /// the state from it. Without a changelog, the state is lost after a crash or a rebalance, even
+    /// if the same process gets the partition back.
     pub fn set(&mut self, key: Bytes, value: Option<Bytes>) {
         let before = match value {
             Some(value) => self.state.insert(key.clone(), value),
@@ -185,39 +189,41 @@ impl Context<'_> {
         self.wishes.changed.push((key, before));
     }
 
-    /// Sends a request to the external store, and repeats it until an answer comes. Then
-    /// [`Processor::answered`] goes on with the record. Everything that was emitted or set before
-    /// this call is undone.
+    /// Sends a request to the external store and retries until it receives a response. Processing
+    /// of the record then continues in [`Processor::answered`]. All records emitted and state
+    /// changes made in the current invocation are discarded.
     ///
-    /// The store takes part in no transaction. If one is aborted, its records come again, also with
-    /// exactly-once, and ask the store again.
+    /// The store is not transactional. If a transaction aborts, its records are redelivered and
+    /// call the store again, even with exactly-once delivery.
     ///
-    /// The application must have a store: [`AppSetup::store`](crate::client::app::AppSetup::store),
-    /// which a scenario gives it by `store = true` in its `[[app]]`.
+    /// The application must have a store
+    /// ([`AppSetup::store`](crate::client::app::AppSetup::store)). In a scenario, set `store =
+    /// true` in the `[[app]]` table.
     pub fn call(&mut self, request: StoreRequest) {
         self.wishes.call = Some(request);
     }
 
-    /// The token to send with each write to the external store. The store refuses it once the
-    /// partition has another owner.
+    /// Returns the fencing token to send with each write to the external store. The store rejects
+    /// it once the partition has a new owner.
     #[must_use]
     pub fn fence(&self) -> Option<Fence> {
         self.fence.clone()
     }
 
-    /// The record is done. That is also so if the processor calls neither this nor [`Self::nack`].
+    /// Marks the record as done. This is the default if the processor calls neither this method nor
+    /// [`Self::nack`].
     pub fn ack(&mut self) {
         self.wishes.again_after = None;
     }
 
-    /// The record is not done, and comes again after that delay, which is at least [`LEAST_DELAY`].
-    /// Records that must wait for this one come after it. Everything that was emitted or set for it
-    /// is undone.
+    /// Redelivers the record after `delay`, or after [`LEAST_DELAY`] if that is longer. Records
+    /// that are ordered after this one keep waiting. All records emitted and state changes made for
+    /// it are discarded.
     pub fn nack(&mut self, delay: Duration) {
         self.wishes.again_after = Some(delay.max(LEAST_DELAY));
     }
 
-    /// Ends the processor's turn, and gives what it has asked for.
+    /// Ends the processor's invocation and returns the requested actions.
     pub(super) fn conclude(self) -> Wishes {
         let Context { state, mut wishes, .. } = self;
         if wishes.again_after.is_some() {
@@ -235,24 +241,24 @@ impl Context<'_> {
         wishes
     }
 
-    /// The request to the external store, if the processor has made one.
+    /// Returns the processor's request to the external store, if it made one.
     #[must_use]
     pub fn called(&self) -> Option<&StoreRequest> {
         self.wishes.call.as_ref()
     }
 
-    /// The delay after which the record comes again, if the processor has asked for that.
+    /// Returns the redelivery delay, if the processor called [`Self::nack`].
     #[must_use]
     pub fn postponed(&self) -> Option<Duration> {
         self.wishes.again_after
     }
 
-    /// The state of the record's partition, in the order of its keys.
+    /// Returns the state of the record's partition, in key order.
     pub fn entries(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         self.state.iter()
     }
 
-    /// The entries of the state whose keys begin with `prefix`, in the order of the keys.
+    /// Returns the state entries whose keys start with `prefix`, in key order.
     pub fn starting_with<'s>(
         &'s self,
         prefix: &'s [u8],

@@ -1,9 +1,9 @@
-//! Restores a partition's state from its changelog. Before the partition's records are processed,
-//! the whole changelog is read, up to where it ended when this process got the partition.
+//! Restores a partition's state from its changelog. Before any record of the partition is
+//! processed, the changelog is read up to the end offset that it had at assignment.
 //!
-//! Only the changelog's leader knows where that is, and a leader that was replaced may still
-//! answer. So each committed position carries a leader epoch of the changelog that has all that was
-//! written (`written`), and the next owner ignores leaders of older epochs.
+//! Only the changelog's leader has that end offset, and a former leader may still respond. Each
+//! committed offset therefore carries a changelog leader epoch whose log contains all committed
+//! writes (see `changelog_writes`). The next owner ignores leaders with an older epoch.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -30,9 +30,9 @@ const POLL_RECORDS: usize = 500;
 pub(super) struct Restore {
     stage: Stage,
     targets: Vec<Target>,
-    /// Whether a poll is open: there is one at a time, whichever partitions it was for.
+    /// Whether a poll is pending. Only one is pending at a time, even if the partitions change.
     polling: bool,
-    /// No poll before this time, after one has failed.
+    /// The end of the backoff after a failed poll.
     poll_not_before: Instant,
 }
 
@@ -40,9 +40,9 @@ pub(super) struct Restore {
 struct Target {
     lane: Partition,
     ownership: u64,
-    /// Where its changelog ends.
+    /// The end offset of the changelog partition.
     end: Offset,
-    /// How far the changelog is read.
+    /// The restore position in the changelog partition.
     reached: Option<Offset>,
 }
 
@@ -66,21 +66,23 @@ impl Default for Restore {
     }
 }
 
-/// A position's metadata begins with this. Then come the changelog's topic id and leader epoch.
-const NOTE: &str = "changelog=";
+/// The prefix of the committed offset's metadata. The changelog's topic id and leader epoch follow
+/// it.
+const METADATA_PREFIX: &str = "changelog=";
 
 pub(super) fn note(heard: Heard) -> Option<Arc<str>> {
     let Heard { topic, epoch } = heard;
-    (epoch != LeaderEpoch::NONE).then(|| format!("{NOTE}{topic}/{}", epoch.0).into())
+    (epoch != LeaderEpoch::NONE).then(|| format!("{METADATA_PREFIX}{topic}/{}", epoch.0).into())
 }
 
 fn noted(position: &Position) -> Option<Heard> {
-    let (topic, epoch) = position.metadata.as_deref()?.strip_prefix(NOTE)?.split_once('/')?;
+    let (topic, epoch) =
+        position.metadata.as_deref()?.strip_prefix(METADATA_PREFIX)?.split_once('/')?;
     Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
-/// Asks where partitions of the changelog end, including open transactions: these must be decided
-/// before the state is complete.
+/// Builds a request for the end offsets of changelog partitions. The offsets include open
+/// transactions, which must commit or abort before the state is complete.
 pub(super) fn ask_for_ends(changelog: &TopicName, partitions: impl Iterator<Item = i32>) -> Op {
     let asked = |partition| ListOffsetsPartition {
         topic: TopicRef::Name(changelog.clone()),
@@ -92,7 +94,7 @@ pub(super) fn ask_for_ends(changelog: &TopicName, partitions: impl Iterator<Item
     Op::Admin(Request::ListOffsets(ListOffsetsRequest { isolation, partitions }))
 }
 
-/// The ends that leaders have told.
+/// Returns the end offsets that were listed without an error.
 pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> {
     let answers = if let Outcome::Answered(response) = outcome
         && let Response::ListOffsets(answer) = &**response
@@ -105,7 +107,7 @@ pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> 
 }
 
 impl<P: Processor> Engine<P> {
-    /// Takes the next step for partitions whose state is not restored.
+    /// Advances the restore of partitions whose state is not restored yet.
     pub(super) fn restore_lanes(&mut self, now: Instant, todo: &mut Todo) {
         if self.setup.changelog.is_none() {
             return;
@@ -113,7 +115,7 @@ impl<P: Processor> Engine<P> {
         match self.restore.stage {
             Stage::Idle { not_before } => {
                 let due = self.lanes.values().any(|lane| !lane.restored);
-                // The changelog is complete only once the last transaction is decided.
+                // The changelog is complete only once the outcome of the last transaction is known.
                 if !due || !self.transaction.is_known() {
                     return;
                 }
@@ -140,7 +142,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Asks for the committed positions, which carry the changelog's leader epochs.
+    /// Fetches the committed offsets, which carry the changelog's leader epochs.
     fn ask_epochs(&mut self, todo: &mut Todo) {
         let mut targets = Vec::new();
         for (partition, lane) in self.lanes.iter_mut().filter(|(_, lane)| !lane.restored) {
@@ -229,7 +231,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Takes note of how far each partition of the changelog was read.
+    /// Records the restore position of each changelog partition.
     pub(super) fn restored_to(&mut self, positions: &[(i32, Offset)]) {
         if self.restore.stage != Stage::Reading {
             return;
@@ -241,7 +243,7 @@ impl<P: Processor> Engine<P> {
     }
 
     fn restored(&mut self, now: Instant, todo: &mut Todo) {
-        let changelog = self.setup.changelog.as_ref().expect("it was read");
+        let changelog = self.setup.changelog.as_ref().expect("a restore requires a changelog");
         for target in core::mem::take(&mut self.restore.targets) {
             if let Some(lane) = self.lanes.get_mut(&target.lane)
                 && lane.ownership == target.ownership
@@ -260,7 +262,7 @@ impl<P: Processor> Engine<P> {
         self.wake_at(now);
     }
 
-    /// The records for the changelog: the last value of each changed key.
+    /// Returns the changelog records to write: the latest value of each changed key.
     pub(super) fn changelog(
         &self,
         partition: &Partition,

@@ -1,9 +1,10 @@
-//! A pipeline with retries. A message that fails goes to a retry topic, with a longer delay each
-//! time, and in the end to a dead-letter topic. The store knows which ids were handled: what that
-//! changes is changed once, however often a message comes, and the output has each that came.
+//! A pipeline with retry topics. A failed message moves to the next retry topic, with a longer
+//! delay each time, and finally to a dead-letter topic. The store deduplicates by message id, so
+//! its changes are applied once per message. The output topic receives every delivery, including
+//! duplicates.
 //!
-//! It consumes the topics NAME, NAME-retry-1, NAME-retry-2 and NAME-retry-3. The dead letters go to
-//! NAME-dlt.
+//! By default the pipeline consumes the topics NAME, NAME-retry-1, NAME-retry-2 and NAME-retry-3.
+//! Dead letters go to NAME-dlt.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -21,19 +22,19 @@ use crate::message::store::{Apply, Change, StoreRequest, StoreResponse};
 use crate::op::{ConsumedRecord, SendRecord};
 use crate::time::{Duration, Timestamp};
 
-/// The header with the number of the attempt. Without it, this is attempt 0, the first.
+/// The header that holds the attempt number. A record without it is attempt 0, the first.
 pub const ATTEMPT: &str = "attempt";
-/// The header with the earliest time for this attempt, in milliseconds since 1970.
+/// The header that holds the earliest time for this attempt, in milliseconds since the Unix epoch.
 pub const NOT_BEFORE: &str = "not-before";
 
-/// How often a failed message is tried again, and after which pauses.
+/// The number of retries for a failed message, and the backoff between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// Attempts after the first one; a retry pipeline has a topic for each.
+    /// The number of attempts after the first. A retry pipeline has one topic for each.
     pub retries: u32,
-    /// The pause before the first of them. Each pause is twice as long as the one before.
+    /// The backoff before the first retry. It doubles with each retry.
     pub first: Duration,
-    /// No pause is longer.
+    /// The maximum backoff.
     pub longest: Duration,
 }
 
@@ -45,18 +46,18 @@ impl Default for Schedule {
 }
 
 impl Schedule {
-    /// The pause after an attempt that failed; the first one is 0.
+    /// Returns the backoff after a failed attempt. Attempts are numbered from 0.
     #[must_use]
     pub fn backoff(&self, attempt: u32) -> Duration {
         self.first.saturating_mul(1 << attempt.min(31)).min(self.longest)
     }
 
-    /// Decides what to do with a message of which the first `fails` attempts fail.
+    /// Decides what to do with a message whose first `fails` attempts fail.
     fn decide(&self, fails: u32, attempt: u32, not_before: Timestamp, now: Timestamp) -> Decision {
         if let Ok(early) = u64::try_from(not_before.0.saturating_sub(now.0))
             && early > 0
         {
-            // The sender's clock may be ahead, so no wait is longer than the longest pause.
+            // The sender's clock may be ahead, so cap the wait at the maximum backoff.
             return Decision::TooEarly(Duration::from_millis(early).min(self.longest));
         }
         match attempt {
@@ -70,10 +71,10 @@ impl Schedule {
 /// A message of the pipeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// The same in every topic of the pipeline.
+    /// The message id, which is the same in every topic of the pipeline.
     pub id: String,
     pub body: String,
-    /// How many attempts to handle it fail.
+    /// The number of attempts that fail before one succeeds.
     #[serde(default)]
     pub fails: u32,
 }
@@ -81,7 +82,7 @@ pub struct Message {
 /// The pipeline's processor.
 #[derive(Clone, Debug)]
 pub struct Retry {
-    /// NAME.
+    /// The main input topic (NAME in the module documentation).
     pub name: TopicName,
     /// The topic for handled messages.
     pub output: TopicName,
@@ -94,24 +95,24 @@ pub struct Retry {
 enum Decision {
     TooEarly(Duration),
     Handle,
-    /// Send it to a retry topic, for this attempt.
+    /// Send it to the retry topic for this attempt number.
     Again(u32),
     GiveUp,
 }
 
-/// A number in a header.
+/// Parses a header value as a number.
 fn header<T: core::str::FromStr>(record: &ConsumedRecord, name: &str) -> Option<T> {
     let (_, value) = record.headers.iter().find(|(key, _)| &**key == name)?;
     core::str::from_utf8(value.as_ref()?).ok()?.parse().ok()
 }
 
-/// Whether the pipeline itself has added this header.
+/// Returns whether this is one of the pipeline's own headers.
 fn is_own(name: &str) -> bool {
     [ATTEMPT, NOT_BEFORE].contains(&name)
 }
 
 impl Retry {
-    /// The topics to consume: NAME and the retry topics.
+    /// Returns the topics to consume: the main topic and the retry topics.
     #[must_use]
     pub fn inputs(&self) -> Vec<TopicName> {
         let retries = (1..=self.schedule.retries).map(|number| self.retry_topic(number));
@@ -127,8 +128,8 @@ impl Retry {
         format!("{}-dlt", self.name).into()
     }
 
-    /// The message for another topic. It keeps its sender's headers, but not the pipeline's own,
-    /// and gets the time of this attempt.
+    /// Copies the message for another topic. The copy keeps the sender's headers, drops the
+    /// pipeline's own, and has the time of this attempt as its timestamp.
     fn pass_on(record: &ConsumedRecord, topic: TopicName, context: &Context<'_>) -> SendRecord {
         SendRecord {
             topic,
@@ -170,7 +171,7 @@ impl Retry {
 impl Processor for Retry {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let Some(message) = context.read(record, &self.format) else {
-            // The record is no message, and no retry changes that.
+            // The record is malformed, so a retry cannot succeed.
             return self.give_up(record, "", context);
         };
         let attempt = header(record, ATTEMPT).unwrap_or(0);
@@ -209,11 +210,10 @@ impl Processor for Retry {
                 let group = Arc::clone(context.group());
                 let id = message.id.as_str().into();
                 context.note(ApplicationNote::Duplicate { group, id });
-                // The process that has handled it may have died before it could pass the message
-                // on.
+                // The process that handled it may have crashed before it forwarded the message.
                 context.emit(Self::pass_on(record, self.output.clone(), context));
             }
-            // The store has not done what was asked, as far as is known.
+            // The store has not confirmed the request, so retry the record.
             StoreResponse::Fenced
             | StoreResponse::Tokens(_)
             | StoreResponse::Claimed(_)
@@ -228,12 +228,12 @@ impl Processor for Retry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::app::trial::Trial;
+    use crate::client::app::driver::Trial;
     use crate::ids::Offset;
     use Decision::{Again, GiveUp, Handle, TooEarly};
 
     #[test]
-    fn a_message_keeps_its_senders_headers_on_all_its_ways() {
+    fn sender_headers_are_kept_on_every_route() {
         let (name, output) = ("mail".into(), "handled".into());
         let schedule = Schedule::default();
         let pipeline = Retry { name, output, format: Format::json(), schedule };
@@ -244,8 +244,8 @@ mod tests {
         let passed = |attempt: &str, fails: u32| {
             let message = Message { id: "m".into(), body: "hello".into(), fails };
             let own = [header(NOT_BEFORE, "0"), header(ATTEMPT, attempt)];
-            let mut trial = Trial::new(pipeline.clone());
-            let done = trial.take(ConsumedRecord {
+            let mut driver = Trial::new(pipeline.clone());
+            let done = driver.take(ConsumedRecord {
                 topic: "mail".into(),
                 partition: 0,
                 offset: Offset::ZERO,
@@ -255,10 +255,10 @@ mod tests {
                 headers: [own.to_vec(), trace.to_vec()].concat(),
             });
             let done = match done.call {
-                Some(_) => trial.answer(&StoreResponse::Duplicate),
+                Some(_) => driver.answer(&StoreResponse::Duplicate),
                 None => done,
             };
-            let sent = done.emitted.into_iter().next().expect("it is passed on");
+            let sent = done.emitted.into_iter().next().expect("the message is forwarded");
             (String::from(&*sent.topic), sent.headers)
         };
         assert_eq!(passed("0", 0), ("handled".into(), trace.to_vec()));
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_goes_round_three_times_and_then_to_the_dead_letters() {
+    fn message_is_dead_lettered_after_three_retries() {
         let table = [
             // fails, attempt, not before, now
             ((0, 0, 0, 1_000), Handle),
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backoff_doubles_up_to_the_longest() {
+    fn backoff_doubles_up_to_the_maximum() {
         let millis = |schedule: Schedule| {
             [0, 1, 2, 3, 4, 5, 6, 7, 60].map(|attempt| schedule.backoff(attempt).as_millis())
         };
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_retry_topics_as_retries() {
+    fn each_retry_has_its_own_topic() {
         let inputs = |retries| {
             let schedule = Schedule { retries, ..Schedule::default() };
             let (name, output) = ("mail".into(), "handled".into());

@@ -1,8 +1,8 @@
-//! The committed positions that an application goes on from after a failed commit.
+//! Remembers the leader epochs of the committed offsets that an application rewinds to.
 //!
-//! Another member may have read up to them, and a seek carries no leader epoch. So the consumer
-//! knows none until it has delivered the next record. If a claim commits such a position again
-//! before that, the group must not lose the epoch that it had (KIP-320).
+//! Another member may have read up to these offsets, and a seek carries no leader epoch. The
+//! consumer therefore has no epoch until it delivers the next record. If a claim commits the same
+//! offset again before then, the commit must keep the original epoch (KIP-320).
 
 use alloc::collections::BTreeMap;
 
@@ -15,20 +15,20 @@ use crate::op::Position;
 pub(super) struct Sought(BTreeMap<Partition, (Offset, LeaderEpoch)>);
 
 impl Sought {
-    /// Takes what the coordinator has told.
+    /// Records the committed offsets that the coordinator returned.
     pub fn add(&mut self, committed: &[Position], delivery: Delivery) {
         for at in committed {
             let told = (at.offset, at.leader_epoch);
             let known = self.0.entry((at.topic.clone(), at.partition)).or_insert(told);
-            // With transactions, a lower position is taken for that of a replaced coordinator. If
-            // the group has really gone back, it is committed again without an epoch.
+            // With transactions, a lower offset is assumed to come from a former coordinator. If
+            // the group's offset really moved back, it is committed again without an epoch.
             if delivery != Delivery::ExactlyOnce || at.offset >= known.0 {
                 *known = told;
             }
         }
     }
 
-    /// Gives those of the positions that have no epoch the one that they were committed with.
+    /// Fills in missing leader epochs for positions that equal a recorded committed offset.
     pub fn add_epochs(&self, positions: &mut [Position]) {
         for at in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
             if let Some(&(offset, epoch)) = self.0.get(&(at.topic.clone(), at.partition))
@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_very_position_gets_its_epoch_back_and_only_if_it_has_none() {
+    fn epoch_is_added_only_to_the_same_offset_without_one() {
         let mut sought = Sought::default();
         sought.add(&[at(0, 13, 2)], Delivery::AtLeastOnce);
         let positions = [at(0, 13, -1), at(0, 13, 3), at(0, 12, -1), at(0, 14, -1), at(1, 13, -1)];

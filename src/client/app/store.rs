@@ -1,7 +1,7 @@
-//! The external store: serves [`StoreRequest`]s one at a time, so that each is atomic.
+//! The external store. It handles one [`StoreRequest`] at a time, so each is atomic.
 //!
-//! It keeps everything in memory and never crashes halfway: the applications are tested, not the
-//! store.
+//! It keeps all data in memory and never crashes in the middle of a request, because the
+//! applications are under test and the store is not.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -14,7 +14,7 @@ use crate::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
 use crate::message::{Request, Response};
 use crate::time::{Duration, Instant, Now};
 
-/// What a store is started with.
+/// The parameters for starting a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreSetup {
     /// How long the store remembers the ids of applied requests.
@@ -23,23 +23,23 @@ pub struct StoreSetup {
 }
 
 impl Default for StoreSetup {
-    /// A day, which is far longer than any client repeats a request.
+    /// Keeps ids for one day, which is far longer than any client retries a request.
     fn default() -> Self {
         StoreSetup { processed_ttl: Duration::from_secs(86_400), defects: Defects::NONE }
     }
 }
 
-/// How long an id is remembered with `Defect::DedupeKeyExpiry`: too short.
-const TOO_SHORT: Duration = Duration::from_secs(2);
+/// The id retention with `Defect::DedupeKeyExpiry`. It is deliberately too short.
+const DEFECTIVE_TTL: Duration = Duration::from_secs(2);
 
 /// A store process.
 #[derive(Clone, Debug)]
 pub struct Store {
     setup: Arc<StoreSetup>,
     numbers: BTreeMap<Arc<str>, i64>,
-    /// When each id was decided, and whether its changes were made.
+    /// For each request id: when it was processed, and whether it was applied.
     processed: BTreeMap<Arc<str>, (Instant, bool)>,
-    /// The newest token that was given out for each scope.
+    /// The latest token issued for each scope.
     fences: BTreeMap<Arc<str>, i64>,
 }
 
@@ -83,7 +83,7 @@ impl Store {
         }
         match apply.once.as_ref().and_then(|id| self.decided(now, id)) {
             Some(true) => return StoreResponse::Duplicate,
-            // Whoever was told so must not be charged once there is enough.
+            // A rejected request must stay rejected, even if the balance is now sufficient.
             Some(false) => return StoreResponse::Refused,
             None => {}
         }
@@ -101,12 +101,13 @@ impl Store {
         StoreResponse::Applied(self.change(origin, &apply.changes, out))
     }
 
-    /// Whether a request with this id was applied or refused, as far as the store remembers.
+    /// Returns whether the request with this id was applied (`true`) or rejected (`false`). Returns
+    /// `None` if the id is unknown or has expired.
     fn decided(&self, now: Instant, id: &Arc<str>) -> Option<bool> {
-        // An id must be kept for longer than its request can be repeated, after any retry and any
-        // delivery timeout (as KIP-854 has it for producer ids).
+        // An id must be kept for longer than its request can be retried, including all delivery
+        // timeouts. KIP-854 applies the same rule to producer ids.
         let ttl = if self.setup.defects.has(Defect::DedupeKeyExpiry) {
-            TOO_SHORT
+            DEFECTIVE_TTL
         } else {
             self.setup.processed_ttl
         };
@@ -114,7 +115,7 @@ impl Store {
         (now.since(*at) < ttl).then_some(*is_applied)
     }
 
-    /// Gives a token out if it is the next one of its scope.
+    /// Issues the token if it is the next one in its scope. Returns whether it did.
     fn claim(&mut self, Fence { scope, token }: &Fence) -> bool {
         let newest = self.fences.get(scope).copied().unwrap_or(0);
         let is_next = *token == newest + 1;
@@ -124,7 +125,7 @@ impl Store {
         is_next
     }
 
-    /// Whether a request may write: its token must be the newest one.
+    /// Returns whether a request may write. If it has a token, that must be the latest one.
     fn admits(&self, fence: Option<&Fence>) -> bool {
         fence.is_none_or(|Fence { scope, token }| self.fences.get(scope) == Some(token))
     }
@@ -133,8 +134,8 @@ impl Store {
         self.numbers.get(key).copied().unwrap_or(0)
     }
 
-    /// Changes the numbers, and notes which client has asked for that. `overwrites`: the client has
-    /// set a value without regard to the old one.
+    /// Applies the changes, emits a note that names the requesting client, and returns the new
+    /// values. `overwrites` means that the client set a value regardless of the old one.
     fn change(
         &mut self,
         (request, by, overwrites): (&Arc<str>, &Arc<str>, bool),
@@ -154,19 +155,19 @@ impl Store {
         numbers
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of ours.
+    /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
-        assert!(self.fences.values().all(|token| *token >= 0), "tokens are counted");
+        assert!(self.fences.values().all(|token| *token >= 0), "tokens must not be negative");
     }
 }
 
 impl Machine for Store {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         let Input::Request { from, correlation, request } = input else { return };
-        // The store serves no other request.
+        // The store supports no other API.
         let Request::Store(request) = &*request else {
             return out.push(Effect::Close { conn: from });
         };
@@ -199,7 +200,7 @@ mod tests {
         })
     }
 
-    /// The store's answers to these requests, each so many seconds after its start.
+    /// Returns the store's responses to these requests. Each request has a time in seconds.
     fn answers(defects: Defects, requests: &[(u64, StoreRequest)]) -> Vec<StoreResponse> {
         let mut store = Store::start(&Arc::new(StoreSetup { defects, ..StoreSetup::default() }));
         let serve = |(at, request): &(u64, StoreRequest)| {
@@ -226,14 +227,14 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_id_stays_refused() {
+    fn rejected_id_stays_rejected() {
         let spend = || apply("spend", &[("a", -5)], None);
         let requests = [(0, spend()), (1, apply("fund", &[("a", 9)], None)), (2, spend())];
         assert_eq!(answers(Defects::NONE, &requests), [Refused, Applied([9].into()), Refused]);
     }
 
     #[test]
-    fn an_id_counts_once_unless_it_is_forgotten_too_early() {
+    fn id_is_applied_once_unless_it_expires_too_early() {
         let requests = [(0, apply("x", &[("a", 5)], None)), (60, apply("x", &[("a", 5)], None))];
         assert_eq!(answers(Defects::NONE, &requests)[1], Duplicate);
         let forgetful = answers(Defects::NONE.with(Defect::DedupeKeyExpiry), &requests);
@@ -242,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_newest_token_writes_and_each_is_given_out_once() {
+    fn only_the_latest_token_can_write_and_each_is_issued_once() {
         let fence = |token| Fence { scope: "in-0".into(), token };
         let claim = |token| StoreRequest::Claim { fences: [fence(token)].into() };
         let put = |token| StoreRequest::Put {

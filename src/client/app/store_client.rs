@@ -15,13 +15,13 @@ use crate::op::Outcome;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-/// Sends requests to the store. One without an answer has an unknown outcome.
+/// Sends requests to the store. A request without a response has an unknown outcome.
 #[derive(Clone, Debug)]
 pub(super) struct StoreClient {
     endpoint: Endpoint,
     timeout: Duration,
     channels: Channels<(), Purpose>,
-    /// Requests that wait for the connection.
+    /// Requests that are waiting for the connection.
     waiting: Vec<(Purpose, StoreRequest)>,
 }
 
@@ -52,7 +52,7 @@ impl StoreClient {
         }
     }
 
-    /// Takes a wake-up, or an input about the store's connection.
+    /// Handles a wake-up or an input for the store's connection.
     pub fn step(
         &mut self,
         now: Instant,

@@ -1,4 +1,4 @@
-//! Processes single records, and handles the answers to their sends and store requests.
+//! Processes individual records and handles the outcomes of their sends and store requests.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::message::store::{Apply, StoreRequest, StoreResponse};
 use crate::op::{Op, Outcome, SendRecord};
 use crate::time::{Instant, Now};
 
-/// A record that is being worked on.
+/// Identifies a record that is being processed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskRef {
     pub partition: Partition,
@@ -27,7 +27,7 @@ pub struct TaskRef {
     pub offset: Offset,
 }
 
-/// A failed send or store request, to be tried again.
+/// A failed send or store request that is waiting for a retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Resend {
     pub at: Instant,
@@ -36,9 +36,9 @@ pub(super) struct Resend {
 }
 
 impl<P: Processor> Engine<P> {
-    /// Begins to process as many records as there are free workers.
+    /// Starts processing one record per free worker.
     pub(super) fn start_tasks(&mut self, now: Now, todo: &mut Todo) {
-        // Most steps come with answers only.
+        // Fast path: most steps only deliver responses.
         if !self.lanes.values().any(Lane::has_waiting) {
             return;
         }
@@ -47,11 +47,12 @@ impl<P: Processor> Engine<P> {
         let mut busy = self.busy();
         let partitions: Vec<Partition> = self.lanes.keys().cloned().collect();
         for partition in partitions {
-            let lane = self.lanes.get(&partition).expect("a partition of the table");
+            let lane =
+                self.lanes.get(&partition).expect("the partition was just read from the map");
             if !lane.has_waiting() {
                 continue;
             }
-            // A transaction has a limit of its own for its records.
+            // A transaction has its own record limit.
             let room = match order {
                 Order::Transaction => self.room_in_transaction(),
                 Order::Key | Order::Free => self.setup.config.workers.saturating_sub(busy),
@@ -78,25 +79,25 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// How many records are being processed, in all partitions.
+    /// Returns the number of records in progress across all partitions.
     fn busy(&self) -> usize {
         self.lanes.values().map(Lane::busy).sum()
     }
 
-    /// The offset below which records of the partition may be started.
+    /// Returns the offset below which records of the partition may be started.
     fn startable_below(&self, partition: &Partition) -> Offset {
         let lane = &self.lanes[partition];
         if self.commits_first() {
             return lane.committed.unwrap_or(Offset::ZERO);
         }
-        // In a revoked partition no new records are started. If an earlier one has to be retried,
-        // its position could not move past it, and the next owner would process the later ones
-        // again.
+        // In a partition that is being given up, start no records beyond those already started. If
+        // an earlier record needed a retry, the committed offset could not pass it, and the next
+        // owner would reprocess the later ones.
         if self.leaves(partition) { lane.begun().unwrap_or(Offset::ZERO) } else { Offset::MAX }
     }
 
-    /// Processes one record, or goes on with it after the store's answer; false if the record is
-    /// not done.
+    /// Runs the processor on a record, or resumes it with the store's response. Returns `false` if
+    /// the processor postponed the record or called the store.
     fn run(
         &mut self,
         now: Now,
@@ -104,9 +105,10 @@ impl<P: Processor> Engine<P> {
         answer: Option<(&StoreRequest, &StoreResponse)>,
         todo: &mut Todo,
     ) -> bool {
-        let lane = self.lanes.get_mut(&task.partition).expect("only what is held is run");
+        let lane =
+            self.lanes.get_mut(&task.partition).expect("only buffered records are processed");
         let index = lane.entries.binary_search_by_key(&task.offset, |entry| entry.record.offset);
-        let entry = &mut lane.entries[index.expect("only what is held is run")];
+        let entry = &mut lane.entries[index.expect("only buffered records are processed")];
         let fence = fence(&self.setup, &task.partition, lane.right);
         let mut context = Context {
             now,
@@ -131,7 +133,7 @@ impl<P: Processor> Engine<P> {
         self.carry_out(now.mono, task, wishes, todo)
     }
 
-    /// Takes the store's answer. Without one, repeats the request.
+    /// Handles the outcome of a store request. Schedules a retry if the request failed.
     pub(super) fn store_answered(
         &mut self,
         now: Now,
@@ -144,17 +146,17 @@ impl<P: Processor> Engine<P> {
             return;
         }
         match store_response(outcome) {
-            // The store has done nothing: the processor starts over with the record.
+            // The request had no effect, so the record is processed again from the start.
             Some(StoreResponse::Fenced) => return self.fenced(&task, &request),
-            // There is no answer, or an error: the request is repeated below.
+            // No response or an error: retry below.
             Some(StoreResponse::Failed(_)) | None => {}
             Some(response) => {
                 self.run(now, &task, Some((&request, response)), todo);
                 return;
             }
         }
-        // The store may or may not have applied the request, so it is repeated with the same id
-        // (Jepsen: indeterminate).
+        // The store may or may not have applied the request ("indeterminate" in Jepsen's terms), so
+        // the retry must use the same id.
         let request = if self.setup.defects.has(Defect::RetryFreshId) {
             with_fresh_id(request, self.rng.next_u64())
         } else {
@@ -197,13 +199,15 @@ impl<P: Processor> Engine<P> {
         is_done
     }
 
-    /// Remembers the changes of a state without a changelog, to undo them if the transaction is
-    /// aborted.
+    /// Records the changes to a state that has no changelog, so that an abort can undo them.
     fn remember(&mut self, task: &TaskRef, changed: Vec<(Bytes, Option<Bytes>)>) {
         if !self.is_transactional() || self.has_changelog() {
             return;
         }
-        let lane = self.lanes.get_mut(&task.partition).expect("its record was just processed");
+        let lane = self
+            .lanes
+            .get_mut(&task.partition)
+            .expect("the partition holds the record that was just processed");
         let undo = changed.into_iter().map(|(key, before)| (task.offset, key, before));
         lane.undo.extend(undo);
     }
@@ -216,19 +220,22 @@ impl<P: Processor> Engine<P> {
         lane.find(task.offset)
     }
 
-    /// Marks a record as done, if all its sends are acknowledged.
+    /// Marks a record as done if all of its sends are acknowledged.
     fn finish(&mut self, task: &TaskRef, todo: &mut Todo) {
         let Some(entry) = self.entry(task) else { return };
         if entry.work != (Work::Sending { unanswered: 0 }) {
             return;
         }
         entry.work = Work::Done;
-        // With exactly-once the notes come when the transaction is committed.
+        // With exactly-once delivery, the notes are emitted when the transaction commits.
         if !self.is_transactional() {
             self.counters.processed += 1;
             todo.notes.push(self.processed(&task.partition, task.offset));
         }
-        let lane = self.lanes.get_mut(&task.partition).expect("its entry was just found");
+        let lane = self
+            .lanes
+            .get_mut(&task.partition)
+            .expect("the partition holds the entry that was just found");
         if !matches!(self.setup.config.delivery, Delivery::ExactlyOnce) {
             lane.settle();
         }
@@ -243,7 +250,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Takes the outcome of a send.
+    /// Handles the outcome of a send.
     pub(super) fn sent(
         &mut self,
         now: Instant,
@@ -272,17 +279,17 @@ impl<P: Processor> Engine<P> {
             Delivery::ExactlyOnce if !accepted => {
                 return self.transaction_broke(now, outcome, todo);
             }
-            // With at most once a failed send is not repeated.
+            // With at-most-once delivery, a failed send is not retried.
             Delivery::AtMostOnce | Delivery::AtLeastOnce | Delivery::ExactlyOnce => {}
         }
-        let entry = self.entry(&task).expect("it was there a moment ago");
+        let entry = self.entry(&task).expect("the entry was checked above");
         if let Work::Sending { unanswered } = &mut entry.work {
             *unanswered -= 1;
         }
         self.finish(&task, todo);
     }
 
-    /// Repeats failed sends and store requests, unless the partition is gone.
+    /// Retries failed sends and store requests, unless their record is no longer buffered.
     pub(super) fn send_again(&mut self, now: Instant, todo: &mut Todo) {
         for resend in take(&mut self.resend) {
             if self.entry(&resend.task).is_none() {
@@ -331,7 +338,7 @@ fn unsent(task: &TaskRef, record: &SendRecord, outcome: &Outcome) -> Application
     })
 }
 
-/// The same request under a new id, so that the store cannot recognise the repetition.
+/// Returns the request with a new id, so that the store cannot detect the duplicate.
 fn with_fresh_id(request: StoreRequest, fresh: u64) -> StoreRequest {
     match request {
         StoreRequest::Apply(apply) => {

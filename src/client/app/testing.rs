@@ -1,4 +1,4 @@
-//! What the tests of applications share.
+//! Shared helpers for application tests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,14 +36,14 @@ pub fn setup(delivery: Delivery) -> AppSetup {
     }
 }
 
-/// An engine whose clients are the test.
+/// An engine for which the test plays the role of the embedded clients.
 #[derive(Clone)]
 pub struct Rig<P> {
     pub engine: Engine<P>,
     pub now: Now,
-    /// What it asked for and has no answer yet, oldest first.
+    /// The engine's pending commands, oldest first.
     pub asks: Vec<Ask>,
-    /// What it noted of its work.
+    /// The notes that the engine emitted.
     pub notes: Vec<ApplicationNote>,
 }
 
@@ -68,7 +68,7 @@ pub fn record(partition: i32, offset: i64, key: &str, value: &str) -> ConsumedRe
 }
 
 impl Ask {
-    /// What an answer to it is about; a new producer is no question.
+    /// Returns the purpose of a call, or `None` for a command that has no outcome.
     pub fn purpose(&self) -> Option<&Purpose> {
         match self {
             Ask::Consumer(purpose, _)
@@ -81,13 +81,13 @@ impl Ask {
     }
 }
 
-/// What the store says.
+/// Wraps a store response in an outcome.
 pub fn answered(response: StoreResponse) -> Outcome {
     Outcome::Answered(Arc::new(Response::Store(response)))
 }
 
 impl<P: Processor> Rig<P> {
-    /// Subscribed, and polling.
+    /// Creates an engine that is subscribed and polling.
     pub fn new(setup: AppSetup, processor: P) -> Self {
         let engine = Engine::new(&Arc::new(setup), processor, Rng::from_number(1));
         let now = Now { mono: Instant::ZERO + Duration::from_secs(1), wall: Timestamp(1_000) };
@@ -106,12 +106,12 @@ impl<P: Processor> Rig<P> {
         self.notes.extend(todo.notes.into_iter().filter(|note| !note.is_aside()));
     }
 
-    /// Answers the oldest question of that kind.
+    /// Completes the oldest pending call that matches `which`.
     pub fn answer(&mut self, which: impl Fn(&Purpose) -> bool, outcome: Outcome) {
         let index = self.asks.iter().position(|ask| ask.purpose().is_some_and(&which));
-        let index = index.unwrap_or_else(|| panic!("not asked: {:?}", self.asks));
+        let index = index.unwrap_or_else(|| panic!("no matching call is pending: {:?}", self.asks));
         let asked = self.asks.remove(index);
-        let purpose = asked.purpose().expect("a question was looked for").clone();
+        let purpose = asked.purpose().expect("the matched call has a purpose").clone();
         self.turn(|engine, now, todo| engine.returned(now, purpose, &outcome, todo));
     }
 
@@ -135,7 +135,7 @@ impl<P: Processor> Rig<P> {
         self.answer(|purpose| matches!(purpose, Purpose::Send(..)), outcome);
     }
 
-    /// Gets the token after that one for what it claims.
+    /// Completes a claim, granting the token that follows `newest`.
     pub fn claims(&mut self, newest: i64) {
         let told = answered(StoreResponse::Tokens([newest].into()));
         self.answer(|asked| *asked == Purpose::Tokens, told);
@@ -157,7 +157,7 @@ impl<P: Processor> Rig<P> {
         self.turn(|engine, _, _| engine.close());
     }
 
-    /// The calls that wait for an answer, but for polls, by name and what matters of them.
+    /// Describes the pending calls, except polls.
     pub fn calls(&self) -> Vec<alloc::string::String> {
         let mut calls = Vec::new();
         for ask in &self.asks {
@@ -210,6 +210,6 @@ fn describe(op: &Op) -> alloc::string::String {
         | Op::Pause { .. }
         | Op::Resume { .. }
         | Op::Unsubscribe
-        | Op::Admin(_) => panic!("no application asks for this: {op:?}"),
+        | Op::Admin(_) => panic!("an application never makes this call: {op:?}"),
     }
 }

@@ -21,7 +21,7 @@ use crate::time::{Duration, Timestamp};
 const COMMIT: Duration = Duration::from_millis(100);
 
 #[test]
-fn at_least_once_commits_what_is_sent_on() {
+fn at_least_once_commits_after_the_output_is_acknowledged() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
@@ -30,7 +30,7 @@ fn at_least_once_commits_what_is_sent_on() {
         |purpose| matches!(purpose, Purpose::Send(task, _) if task.offset.0 == 6),
         Outcome::Sent { partition: 0, offset: Offset(0), timestamp: Timestamp(0) },
     );
-    assert_eq!(rig.calls(), ["send out a=1"], "a hole is not committed over");
+    assert_eq!(rig.calls(), ["send out a=1"], "a commit must not skip an unfinished record");
     rig.sent();
     assert_eq!(rig.calls(), ["commit 0@7"]);
     assert_eq!(rig.notes.len(), 2);
@@ -48,7 +48,7 @@ fn exactly_once_commits_outputs_and_positions_together() {
     rig.done(&Purpose::Begin);
     assert_eq!(rig.calls(), ["send out a=1"]);
     rig.pass(COMMIT);
-    assert_eq!(rig.calls(), ["send out a=1"], "nothing ends before its sends are answered");
+    assert_eq!(rig.calls(), ["send out a=1"], "the transaction waits for its sends");
     rig.sent();
     assert_eq!(rig.calls(), ["offsets 0@6 of \"m\" 1"]);
     rig.done(&Purpose::Offsets);
@@ -58,7 +58,7 @@ fn exactly_once_commits_outputs_and_positions_together() {
 }
 
 #[test]
-fn what_was_revoked_is_committed_and_then_given_up() {
+fn revoked_partition_is_committed_and_then_released() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1")].into());
@@ -75,11 +75,15 @@ fn what_was_revoked_is_committed_and_then_given_up() {
 }
 
 #[test]
-fn what_was_not_begun_is_not_committed_over_when_it_is_given_up() {
+fn commit_on_revocation_does_not_skip_unstarted_records() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "a", "2"), record(0, 7, "b", "3")].into());
-    assert_eq!(rig.calls(), ["send out a=1", "send out b=3"], "a key waits for its record before");
+    assert_eq!(
+        rig.calls(),
+        ["send out a=1", "send out b=3"],
+        "offset 6 waits for the earlier record with its key"
+    );
     rig.rebalanced(Rebalance::Revoked([("in".into(), 0)].into()));
     rig.sent();
     rig.sent();
@@ -90,7 +94,7 @@ fn what_was_not_begun_is_not_committed_over_when_it_is_given_up() {
 }
 
 #[test]
-fn what_a_log_has_lost_makes_room_for_what_comes_in_its_place() {
+fn truncated_records_are_replaced_by_new_ones() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
@@ -99,7 +103,7 @@ fn what_a_log_has_lost_makes_room_for_what_comes_in_its_place() {
 }
 
 #[test]
-fn a_graceful_stop_finishes_what_is_on_its_way_and_starts_nothing() {
+fn graceful_stop_finishes_started_records_only() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.workers = 1;
     let mut rig = Rig::new(setup, copy());
@@ -114,10 +118,10 @@ fn a_graceful_stop_finishes_what_is_on_its_way_and_starts_nothing() {
 }
 
 #[test]
-fn a_graceful_stop_finishes_what_holds_back_the_position_of_what_is_done() {
+fn graceful_stop_finishes_records_that_block_the_commit() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
-    // The second one waits for the first, the third for nobody, the fourth for the second.
+    // The second record waits for the first, and the fourth for the second. The third is free.
     let [first, second] = [record(0, 5, "a", "1"), record(0, 6, "a", "2")];
     rig.polled([first, second, record(0, 7, "b", "3"), record(0, 8, "a", "4")].into());
     assert_eq!(rig.calls(), ["send out a=1", "send out b=3"]);
@@ -128,13 +132,13 @@ fn a_graceful_stop_finishes_what_holds_back_the_position_of_what_is_done() {
     rig.answer(|purpose| matches!(purpose, Purpose::Commit(_)), Outcome::Done);
     assert_eq!(rig.calls(), ["send out a=2"]);
     rig.sent();
-    assert_eq!(rig.calls(), ["commit 0@8"], "what comes after all that was begun stays");
+    assert_eq!(rig.calls(), ["commit 0@8"], "records after the last started one are not processed");
     rig.answer(|purpose| matches!(purpose, Purpose::Commit(_)), Outcome::Done);
     assert_eq!(rig.calls(), ["close", "close"]);
 }
 
 #[test]
-fn a_restorer_that_cannot_poll_yet_waits_before_it_tries_again() {
+fn failed_restore_poll_is_retried_after_a_backoff() {
     let mut setup = setup(Delivery::ExactlyOnce);
     setup.changelog = Some("log".into());
     let mut rig = Rig::new(setup, copy());

@@ -1,5 +1,5 @@
-//! Handles tickets in order for each key. A ticket that cannot be handled yet holds up the later
-//! ones of its key, and no others.
+//! A processor that handles tickets in order per key. A failing ticket blocks only the later
+//! tickets with the same key.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -13,21 +13,21 @@ use crate::event::ApplicationNote;
 use crate::ids::TopicName;
 use crate::op::{ConsumedRecord, SendRecord};
 
-/// A ticket, in the input and in the output.
+/// The record value in both the input and the output topic.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ticket {
     pub id: String,
-    /// Grows with each ticket of a key.
+    /// A sequence number that increases with each ticket of a key.
     pub order_id: i64,
     pub data: String,
-    /// How many attempts to handle it fail.
+    /// The number of attempts that fail before one succeeds.
     #[serde(default)]
     pub fails: u32,
     #[serde(default)]
     pub handled: bool,
 }
 
-/// Handles tickets and passes them on.
+/// Handles tickets and forwards them to the output topic.
 #[derive(Clone, Debug)]
 pub struct Tickets {
     pub output: TopicName,
@@ -36,7 +36,7 @@ pub struct Tickets {
 
 impl Processor for Tickets {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
-        // A record that is no ticket holds up nothing.
+        // A malformed record is skipped and blocks nothing.
         let Some(ticket) = context.read(record, &self.format) else { return };
         let attempt = context.attempt();
         if attempt < ticket.fails {
@@ -65,11 +65,11 @@ mod tests {
 
     fn ticket(order_id: i64, fails: u32) -> String {
         let ticket = Ticket { id: "t".into(), order_id, data: "d".into(), fails, handled: false };
-        String::from_utf8(Format::json().encode(&ticket).to_vec()).expect("JSON is text")
+        String::from_utf8(Format::json().encode(&ticket).to_vec()).expect("JSON is valid UTF-8")
     }
 
     #[test]
-    fn a_ticket_that_fails_holds_up_its_key_and_no_other() {
+    fn failing_ticket_blocks_only_its_key() {
         let tickets = Tickets { output: "out".into(), format: Format::json() };
         let mut rig = Rig::new(setup(Delivery::AtLeastOnce), tickets);
         rig.assigned(&[0]);
@@ -85,9 +85,9 @@ mod tests {
         let retried = ApplicationNote::Retried { group: "g".into(), id: "t".into(), attempt: 1 };
         assert_eq!(rig.notes, [retried]);
         rig.sent();
-        assert_eq!(rig.calls(), [""; 0], "the commit waits for what comes first");
+        assert_eq!(rig.calls(), [""; 0], "the commit waits for the earlier records");
         rig.pass(Duration::from_millis(100));
-        assert_eq!(keys(&rig), ["send out a"], "the second one waits for the first");
+        assert_eq!(keys(&rig), ["send out a"], "the second ticket waits for the first");
         rig.sent();
         assert_eq!(keys(&rig), ["send out a", "commit 0@2"]);
     }

@@ -1,5 +1,5 @@
-//! Exactly-once: the emitted records and the positions of the input are committed in one
-//! transaction (KIP-98, KIP-447).
+//! Exactly-once delivery: the output records and the input offsets are committed in one transaction
+//! (KIP-98, KIP-447).
 
 use alloc::vec::Vec;
 use core::mem::take;
@@ -17,15 +17,15 @@ use crate::time::{Instant, Now};
 #[derive(Clone, Debug)]
 pub(super) struct Transaction {
     stage: Stage,
-    /// How many records were processed in it.
+    /// The number of records processed in this transaction.
     pub records: usize,
-    /// The positions that it commits, each with its partition and ownership.
+    /// The offsets that it commits, each with its partition and ownership number.
     offsets: Vec<(Partition, u64, Offset)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// A new producer must take the transactional id, which fences the old one.
+    /// A new producer must initialize the transactional id, which fences the old producer.
     Fresh {
         not_before: Instant,
     },
@@ -39,7 +39,7 @@ enum Stage {
     /// The transaction must be aborted.
     Broken,
     SendingOffsets,
-    /// Offsets are being sent, but the transaction must be aborted in any case.
+    /// Offsets are being sent, but the transaction must be aborted whatever the result.
     OffsetsInVain,
     Committing,
     Aborting,
@@ -56,25 +56,26 @@ impl Default for Transaction {
 }
 
 impl Transaction {
-    /// Whether no transaction is open or beginning.
+    /// Returns whether the engine is idle between transactions or has yet to initialize its
+    /// producer.
     pub fn is_between(&self) -> bool {
         matches!(self.stage, Stage::Between | Stage::Fresh { .. })
     }
 
-    /// The stage, for tests.
+    /// Returns the name of the stage, for tests.
     #[cfg(test)]
     pub fn stage_name(&self) -> alloc::string::String {
         alloc::format!("{:?}", self.stage)
     }
 
-    /// Whether the outcome of the last transaction is known.
+    /// Returns whether the outcome of the last transaction is known.
     pub fn is_known(&self) -> bool {
         !matches!(self.stage, Stage::Fresh { .. } | Stage::Initialising)
     }
 
-    /// Marks the open transaction to be aborted, since the application has lost partitions. The
-    /// group's coordinator might not refuse it: a member that was away for too long may come back,
-    /// before the coordinator has noticed, in the same generation.
+    /// Marks the open transaction for abort, for example because the application lost partitions.
+    /// The group coordinator might not reject the transaction: a member whose session expired can
+    /// return in the same generation before the coordinator detects the expiry.
     pub fn break_off(&mut self) {
         if matches!(self.stage, Stage::Open { .. }) {
             self.stage = Stage::Broken;
@@ -84,7 +85,7 @@ impl Transaction {
     }
 }
 
-/// Whether another producer has taken the transactional id.
+/// Returns whether another producer has taken over the transactional id.
 fn is_fenced(outcome: &Outcome) -> bool {
     matches!(
         outcome,
@@ -97,19 +98,20 @@ fn is_fenced(outcome: &Outcome) -> bool {
     )
 }
 
-/// The offset after the last processed record of a lane, in the open transaction.
+/// Returns the offset after the partition's last processed record in the open transaction.
 fn reached(lane: &Lane) -> Option<Offset> {
     let done = lane.entries.iter().take_while(|entry| entry.work == Work::Done);
     done.last().map(|entry| entry.record.offset.next())
 }
 
 impl<P: Processor> Engine<P> {
-    /// What was processed is held until it is committed: with a full buffer nothing more comes.
+    /// Returns how many more records fit in the transaction. Processed records stay in the buffer
+    /// until the commit, so the buffer size is the limit.
     pub(super) fn room_in_transaction(&self) -> usize {
         self.setup.config.buffered_records.saturating_sub(self.transaction.records)
     }
 
-    /// Takes the next step of the transaction.
+    /// Advances the transaction.
     pub(super) fn transact(&mut self, now: Now, todo: &mut Todo) {
         match self.transaction.stage {
             Stage::Fresh { not_before } if not_before > now.mono => self.wake_at(not_before),
@@ -127,8 +129,8 @@ impl<P: Processor> Engine<P> {
             }
             Stage::Open { until } => {
                 let hurries = self.closing != Closing::No || self.membership.is_revoking();
-                // With an interval of 0 a transaction takes only the records that can be started at
-                // once.
+                // With an interval of 0, a transaction contains only the records that can start
+                // immediately.
                 let is_over = until <= now.mono && self.transaction.records > 0;
                 let ends = hurries || is_over || self.room_in_transaction() == 0;
                 if !ends {
@@ -151,7 +153,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Whether there are records for a new transaction.
+    /// Returns whether a new transaction should begin, for ready records or for a claim.
     fn may_begin(&mut self, now: Instant) -> bool {
         let stops = self.closing != Closing::No || self.membership.is_revoking();
         if stops || self.commit.is_rewinding() {
@@ -189,13 +191,13 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// A send of the transaction has failed: aborts it, or starts a new producer if this one is
-    /// fenced.
+    /// Handles a failed send in the transaction. Aborts the transaction, or starts a new producer
+    /// if this one is fenced.
     pub(super) fn transaction_broke(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
         if is_fenced(outcome) { self.renew(now, todo) } else { self.transaction.break_off() }
     }
 
-    /// Adds the positions to the transaction, with the membership in which they were reached.
+    /// Adds the input offsets to the transaction, together with the current group metadata.
     fn send_offsets(&mut self, todo: &mut Todo) {
         let positions: Vec<_> = self
             .lanes
@@ -227,8 +229,8 @@ impl<P: Processor> Engine<P> {
             instance: None,
             generation: -1,
         };
-        // KIP-447: the coordinator refuses offsets from a member that has lost its partitions.
-        // Before that, only a stable transactional id could fence it.
+        // KIP-447: the coordinator rejects offsets from a member that has lost its partitions.
+        // Before KIP-447, only a stable transactional id could fence such a member.
         if self.setup.defects.has(Defect::RandomTransactionalId) {
             return bare();
         }
@@ -275,7 +277,7 @@ impl<P: Processor> Engine<P> {
                 self.catch_up();
             }
             Outcome::Failed(_) if !is_fenced(outcome) => self.abort(todo),
-            // Once a new producer has taken the transactional id, the outcome is decided.
+            // Initializing a new producer resolves the transaction.
             Outcome::Failed(_)
             | Outcome::Unknown(_)
             | Outcome::Sent { .. }
@@ -286,9 +288,9 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// If a partition was lost and came back while its transaction was being committed, the
-    /// application goes on after that transaction. The coordinator that has given the partition
-    /// back may have been replaced, and not know the new position.
+    /// Skips past a committed transaction if one of its partitions was lost and reassigned during
+    /// the commit. The coordinator that reassigned it may have been replaced, and may not have the
+    /// new offset.
     fn catch_up(&mut self) {
         let mut is_behind = false;
         for (partition, ownership, offset) in take(&mut self.transaction.offsets) {
@@ -319,7 +321,7 @@ impl<P: Processor> Engine<P> {
         self.start_over(now, todo);
     }
 
-    /// Starts a new producer. As it takes the transactional id, the last transaction is decided.
+    /// Starts a new producer. Initializing it commits or aborts the last transaction.
     fn renew(&mut self, now: Instant, todo: &mut Todo) {
         let not_before = now + self.setup.config.retry_backoff;
         self.transaction.stage = Stage::Fresh { not_before };
@@ -327,10 +329,10 @@ impl<P: Processor> Engine<P> {
         self.start_over(now, todo);
     }
 
-    /// The transaction has failed: its records are processed again.
+    /// Arranges for the records of a failed transaction to be processed again.
     fn start_over(&mut self, now: Instant, todo: &mut Todo) {
         self.claim_transacted(now, false, todo);
-        // An abort undoes the output. The consumer's position must be set back, too (KAFKA-17582).
+        // An abort discards the output, so the consumer must rewind too (KAFKA-17582).
         if self.setup.defects.has(Defect::NoRewindOnAbort) {
             for lane in self.lanes.values_mut() {
                 lane.entries.iter_mut().for_each(|entry| {

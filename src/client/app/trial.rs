@@ -1,4 +1,4 @@
-//! Runs a processor without a cluster, for its unit tests.
+//! Runs a processor without a cluster, for unit tests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -14,15 +14,15 @@ use crate::op::{ConsumedRecord, SendRecord};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, Timestamp};
 
-/// A processor with one partition.
+/// Runs a processor on a single in-memory partition.
 ///
 /// ```
 /// # use seedlog::client::app::copy::Copy;
-/// # use seedlog::client::app::trial::Trial;
-/// let mut trial = Trial::new(Copy { output: "out".into() });
-/// let done = trial.process("in", "key", "value");
-/// assert_eq!(done.emitted[0].value.as_deref(), Some(&b"value"[..]));
-/// assert!(done.is_acked());
+/// # use seedlog::client::app::test_driver::TestDriver;
+/// let mut driver = TestDriver::new(Copy { output: "out".into() });
+/// let result = driver.process("in", "key", "value");
+/// assert_eq!(result.emitted[0].value.as_deref(), Some(&b"value"[..]));
+/// assert!(result.is_acked());
 /// ```
 #[derive(Clone, Debug)]
 pub struct Trial<P> {
@@ -30,21 +30,21 @@ pub struct Trial<P> {
     /// The partition's state.
     pub state: State,
     pub now: Now,
-    /// The token that the processor gets for the external store.
+    /// The fencing token that [`Context::fence`] returns.
     pub fence: Option<Fence>,
     rng: Rng,
     next: Offset,
-    /// The record that is not done yet, and how often it came.
+    /// The unfinished record and the number of times it was delivered.
     open: Option<(ConsumedRecord, u32)>,
-    /// The request to the external store that waits for an answer.
+    /// The pending request to the external store.
     asked: Option<StoreRequest>,
 }
 
-/// What a processor has asked for.
+/// The actions that a processor requested for one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
     pub emitted: Vec<SendRecord>,
-    /// The record comes again after that delay.
+    /// The redelivery delay, if the processor called [`Context::nack`].
     pub again_after: Option<Duration>,
     /// The request to the external store.
     pub call: Option<StoreRequest>,
@@ -52,7 +52,7 @@ pub struct Done {
 }
 
 impl Done {
-    /// Whether the record is done.
+    /// Returns whether the record is done.
     #[must_use]
     pub fn is_acked(&self) -> bool {
         self.again_after.is_none() && self.call.is_none()
@@ -60,7 +60,7 @@ impl Done {
 }
 
 impl<P: Processor> Trial<P> {
-    /// An empty partition, with clocks at zero and the same random numbers each time.
+    /// Creates a driver with an empty state, clocks at zero and a fixed random seed.
     #[must_use]
     pub fn new(processor: P) -> Self {
         Trial {
@@ -75,7 +75,7 @@ impl<P: Processor> Trial<P> {
         }
     }
 
-    /// Processes the next record, with that key and value.
+    /// Processes a record with this key and value at the next offset.
     pub fn process(&mut self, topic: &str, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Done {
         self.take(ConsumedRecord {
             topic: TopicName::from(topic),
@@ -95,26 +95,26 @@ impl<P: Processor> Trial<P> {
         self.once(None)
     }
 
-    /// Processes the last record again, so much later.
+    /// Advances the monotonic clock by `after` and redelivers the last record.
     ///
     /// # Panics
-    /// If the record is done.
+    /// Panics if the last record is already done.
     pub fn again(&mut self, after: Duration) -> Done {
         self.now.mono += after;
         self.once(None)
     }
 
-    /// Gives the processor the store's answer for the last record.
+    /// Delivers the store's response for the last record.
     ///
     /// # Panics
-    /// If the processor has not asked the store.
+    /// Panics if the processor has no pending store request.
     pub fn answer(&mut self, response: &StoreResponse) -> Done {
-        let request = self.asked.take().expect("the processor has asked the store");
+        let request = self.asked.take().expect("the processor has no pending store request");
         self.once(Some((&request, response)))
     }
 
-    /// Another process takes the partition over. The old processor's fields are lost; the state
-    /// stays, as if restored from a changelog.
+    /// Simulates another process taking over the partition. The old processor's fields are lost.
+    /// The state is kept, as if restored from a changelog.
     pub fn taken_over_by(&mut self, processor: P) {
         self.processor = processor;
         self.open = None;
@@ -122,7 +122,7 @@ impl<P: Processor> Trial<P> {
     }
 
     fn once(&mut self, answer: Option<(&StoreRequest, &StoreResponse)>) -> Done {
-        let (record, attempts) = self.open.take().expect("a record is open");
+        let (record, attempts) = self.open.take().expect("there is no unfinished record");
         let (client, group): (Arc<str>, Arc<str>) = ("x1".into(), "group".into());
         let mut context = Context {
             now: self.now,
@@ -165,13 +165,13 @@ mod tests {
     use super::*;
     use crate::client::app::processor::LEAST_DELAY;
 
-    /// Counts the records of a key: the first attempt fails, and a key `ask` asks the store.
+    /// Counts records per key. The first attempt fails, and the key `ask` calls the store.
     #[derive(Clone)]
     struct Counting;
 
     impl Processor for Counting {
         fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
-            let key = record.key.clone().expect("it has a key");
+            let key = record.key.clone().expect("the record has a key");
             let count = context.get(&key).map_or(0, |value| value.len());
             context.set(key.clone(), Some(alloc::vec![b'+'; count + 1].into()));
             context.emit(SendRecord {
@@ -195,37 +195,40 @@ mod tests {
     }
 
     #[test]
-    fn what_a_processor_asks_for_is_seen_without_a_cluster() {
+    fn driver_returns_the_actions_of_the_processor() {
         let mut trial = Trial::new(Counting);
         let first = trial.process("in", "a", "x");
         assert_eq!(first.again_after, Some(Duration::from_millis(5)));
-        assert!(!first.is_acked() && trial.state.is_empty(), "it is taken back: {first:?}");
+        assert!(
+            !first.is_acked() && trial.state.is_empty(),
+            "the state change is undone: {first:?}"
+        );
         let second = trial.again(Duration::from_millis(5));
         assert!(second.is_acked());
         assert_eq!(value(&second), Some(&b"+"[..]));
         trial.taken_over_by(Counting);
         let _ = trial.process("in", "a", "x");
-        assert_eq!(value(&trial.again(Duration::ZERO)), Some(&b"++"[..]), "state is taken over");
+        assert_eq!(value(&trial.again(Duration::ZERO)), Some(&b"++"[..]), "the state is kept");
     }
 
-    /// Wants each record again, at once.
+    /// Requests immediate redelivery of every record.
     #[derive(Clone)]
-    struct Hasty;
+    struct AlwaysNack;
 
-    impl Processor for Hasty {
+    impl Processor for AlwaysNack {
         fn process(&mut self, _: &ConsumedRecord, context: &mut Context<'_>) {
             context.nack(Duration::ZERO);
         }
     }
 
     #[test]
-    fn what_comes_again_at_once_comes_a_little_later() {
-        let done = Trial::new(Hasty).process("in", "k", "v");
+    fn zero_delay_is_raised_to_the_minimum() {
+        let done = Trial::new(AlwaysNack).process("in", "k", "v");
         assert_eq!(done.again_after, Some(LEAST_DELAY));
     }
 
     #[test]
-    fn a_question_to_the_store_waits_for_its_answer() {
+    fn store_request_waits_for_its_response() {
         let mut trial = Trial::new(Counting);
         let asked = trial.process("in", "ask", "x");
         assert_eq!(asked.call, Some(StoreRequest::Get { key: "k".into() }));
@@ -234,7 +237,7 @@ mod tests {
         assert!(answered.is_acked());
     }
 
-    /// Says which keys it finds.
+    /// Asserts how many state entries it finds.
     #[derive(Clone)]
     struct Listing;
 
@@ -246,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_gone_through_in_order() {
+    fn state_can_be_iterated_in_full_and_by_prefix() {
         let mut trial = Trial::new(Listing);
         for key in ["a", "b", "ba", "c"] {
             trial.state.insert(key.into(), Bytes::new());

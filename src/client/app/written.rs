@@ -1,11 +1,11 @@
-//! Finds out in which leader epochs a transaction has written to the changelog, so that the next
-//! owner can ignore older leaders (`restore`).
+//! Determines the changelog leader epochs that contain a transaction's writes, so that the next
+//! owner can ignore older leaders (see `restore`).
 //!
-//! The producer cannot tell. An acknowledgement names no epoch, and a broker that has lost a
-//! partition and got it back takes records as before. The broker that led in between may still
-//! answer, with a newer epoch than the producer knows and without the records. So before the
-//! positions are committed, the leader is asked where the changelog ends. If that is past the
-//! records, every leader from its epoch on has them.
+//! The producer cannot determine them. A Produce response has no leader epoch, and a broker that
+//! lost and regained the leadership accepts records as before. The broker that led in between may
+//! still respond: it has a newer epoch than the producer's, but not the records. So before it
+//! commits the offsets, the application requests the changelog's end offset from the leader. If
+//! that offset is past the records, every leader from that epoch on has them.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,16 +15,16 @@ use crate::error::ErrorCode;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::op::Outcome;
 
-/// The last record that the open transaction has written to each partition of the changelog.
+/// The offset of the last record that the open transaction wrote to each changelog partition.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Written(BTreeMap<i32, Offset>);
 
 impl Written {
-    /// Takes the outcome of a send to the changelog.
+    /// Records the outcome of a send to the changelog.
     pub fn add(&mut self, outcome: &Outcome) {
         if let Outcome::Sent { partition, offset, .. } = *outcome {
-            // The answer to a repetition may have no offset. No end shows that a leader has such a
-            // record, so the transaction is aborted.
+            // The response to a duplicate may have no offset. No end offset can prove that a leader
+            // has such a record, so the transaction is aborted.
             let offset = if offset == Offset::NONE { Offset::MAX } else { offset };
             let last = self.0.entry(partition).or_insert(offset);
             *last = offset.max(*last);
@@ -35,10 +35,10 @@ impl Written {
         self.0.keys().copied().collect()
     }
 
-    /// For each partition, the epoch of the leader that has answered.
+    /// Returns the epoch of the leader that responded for each partition.
     ///
     /// # Errors
-    /// If one has not answered, or lacks a record.
+    /// Returns `OffsetNotAvailable` if a leader did not respond or is missing a record.
     pub fn epochs(&self, ends: &Outcome) -> Result<Vec<(i32, LeaderEpoch)>, ErrorCode> {
         let epoch = |(partition, last): (&i32, &Offset)| {
             let end = ends_in(ends).find(|end| end.partition == *partition && end.offset > *last);
@@ -59,7 +59,7 @@ mod tests {
     use crate::message::offsets::{ListOffsetsResponse, ListedOffset};
     use crate::time::Timestamp;
 
-    /// Each partition with its end and its leader's epoch.
+    /// Builds a ListOffsets outcome from (partition, end offset, leader epoch) tuples.
     fn ends(error: ErrorCode, ends: &[(i32, i64, i32)]) -> Outcome {
         let listed = |&(partition, offset, epoch): &(i32, i64, i32)| ListedOffset {
             topic: TopicRef::Name("state".into()),
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_leader_that_has_the_records_tells_their_epoch() {
+    fn epoch_is_taken_only_from_a_leader_that_has_the_records() {
         let mut written = Written::default();
         for (partition, offset) in [(0, 7), (1, 32), (1, 31)] {
             let (offset, timestamp) = (Offset(offset), Timestamp(0));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn no_leader_is_known_to_have_a_record_without_an_offset() {
+    fn write_without_an_offset_cannot_be_confirmed() {
         let mut written = Written::default();
         for offset in [Offset(7), Offset::NONE] {
             written.add(&Outcome::Sent { partition: 0, offset, timestamp: Timestamp(0) });

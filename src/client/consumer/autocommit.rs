@@ -1,17 +1,17 @@
-//! `enable.auto.commit`: the consumer commits what the application has polled.
+//! Implements `enable.auto.commit`: the consumer commits the offsets of polled records.
 
 use crate::client::consumer::Consumer;
 use crate::defect::Defect;
 use crate::time::Instant;
 
-/// A moment at which the consumer may commit by itself.
+/// A point at which the consumer may auto-commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Moment {
-    /// The application polls: it is done with all records that it got before.
+pub(crate) enum Trigger {
+    /// The application calls poll, which means that it has processed all earlier records.
     Poll,
-    /// The application is being handed records.
+    /// Records are being returned to the application.
     Delivery,
-    /// A timer is due, whatever the application does.
+    /// The background timer fires, independently of the application.
     Timer,
 }
 
@@ -21,15 +21,15 @@ impl Consumer {
     }
 
     /// Commits if `auto.commit.interval.ms` has passed.
-    pub(super) fn auto_commit(&mut self, now: Instant, moment: Moment) {
+    pub(super) fn auto_commit(&mut self, now: Instant, moment: Trigger) {
         // Records count as processed when the application polls again. If they were committed
-        // before, a crash in between would skip them (found by Jepsen).
+        // earlier, a crash in between would skip them (found by Jepsen).
         let right = if self.setup.config.auto_commit_in_background {
-            Moment::Timer
+            Trigger::Timer
         } else if self.setup.defects.has(Defect::AutocommitLatestPoll) {
-            Moment::Delivery
+            Trigger::Delivery
         } else {
-            Moment::Poll
+            Trigger::Poll
         };
         let interval = self.setup.config.auto_commit_interval;
         let Some(group) = &mut self.group else { return };
@@ -38,24 +38,24 @@ impl Consumer {
             return;
         }
         group.auto_at = now + interval;
-        // If this commit fails, the next one takes its place.
+        // If this commit fails, the next auto-commit replaces it.
         self.commit_for_itself(now, now + interval);
     }
 
-    /// When the timer commits next; none while a commit has no answer yet.
+    /// Returns the time of the next background commit, or `None` while a commit is pending.
     pub(super) fn auto_commit_deadline(&self) -> Option<Instant> {
         let by_timer = self.setup.config.auto_commit_in_background && self.commits_by_itself();
         let group = self.group.as_ref().filter(|_| by_timer && !self.slots.is_empty())?;
         Some(group.auto_at).filter(|_| group.commits.is_empty() && !group.is_leaving())
     }
 
-    /// Commits before the consumer gives partitions up, in a rebalance or when it closes.
+    /// Queues an auto-commit of the polled positions. Also called before a revocation and on close.
     pub(super) fn commit_for_itself(&mut self, now: Instant, until: Instant) {
         let positions = self.polled_positions();
         let last = self.group.as_ref().and_then(|group| group.commits.back());
         let new = last.is_none_or(|last| last.positions != positions);
         if self.commits_by_itself() && new && !positions.is_empty() {
-            // Between two generations a member cannot commit. The next owner reads on from the last
+            // A member cannot commit between generations. The next owner then resumes from the last
             // commit.
             let _refused = self.commit(now, None, positions, until);
         }

@@ -1,4 +1,4 @@
-//! Fetched batches of one partition that the application has not taken yet.
+//! The fetched batches of one partition that the application has not polled yet.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -10,21 +10,22 @@ use crate::ids::{LeaderEpoch, Offset, ProducerId};
 use crate::message::fetch::{AbortedTransaction, Isolation};
 use crate::record::{BatchError, BatchHeader, Control, Record, batches, records, verify};
 
-/// Opens a batch only when the application polls its records.
+/// A queue of batches. A batch is decoded only when the application polls its records.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buffer {
-    pieces: VecDeque<Piece>,
+    pieces: VecDeque<BufferedBatch>,
     /// The remaining records of the batch that is being delivered.
     open: VecDeque<Record>,
-    /// The error of the bad batch that follows `pieces`. No later record is delivered until the
-    /// position moves.
+    /// The error of the corrupt batch that follows `pieces`. No later record is delivered until the
+    /// position is changed.
     bad: Option<BatchError>,
 }
 
-/// One batch. Of a batch that the application must not see, only the end is kept.
+/// One buffered batch. For a batch that is hidden from the application, only the end offset and
+/// epoch are kept.
 #[derive(Clone, Debug)]
-struct Piece {
-    /// None for a control batch, and for one of an aborted transaction.
+struct BufferedBatch {
+    /// `None` for a control batch or a batch of an aborted transaction.
     batch: Option<Bytes>,
     next: Offset,
     epoch: LeaderEpoch,
@@ -50,7 +51,7 @@ impl Buffer {
         self.pieces.is_empty() && self.bad.is_none()
     }
 
-    /// The error of a bad batch, if it is next.
+    /// Returns the error of the next batch, if it is corrupt.
     pub fn fault(&self) -> Option<BatchError> {
         self.bad.filter(|_| self.pieces.is_empty())
     }
@@ -59,8 +60,8 @@ impl Buffer {
         *self = Buffer::default();
     }
 
-    /// Adds the fetched batches from `position` on, up to the first bad one. If the last batch is
-    /// cut short it is ignored: a broker may cut an answer at a size limit.
+    /// Adds the fetched batches from `position` up to the first corrupt one. A truncated last batch
+    /// is ignored, because a broker may cut a response at a size limit.
     pub fn fill(
         &mut self,
         position: Offset,
@@ -97,7 +98,7 @@ impl Buffer {
                     verify(&bytes)?;
                 }
                 let hidden = filter.hides(&header, &bytes);
-                self.pieces.push_back(Piece {
+                self.pieces.push_back(BufferedBatch {
                     batch: (!hidden).then_some(bytes),
                     next: header.last_offset().next(),
                     epoch: header.leader_epoch,
@@ -107,7 +108,7 @@ impl Buffer {
         Ok(())
     }
 
-    /// Skips hidden batches, up to the next one with records.
+    /// Skips leading hidden batches. Returns the position after them, if there were any.
     pub fn skip_hidden(&mut self) -> Option<Reached> {
         let mut reached = None;
         while self.pieces.front().is_some_and(|piece| piece.batch.is_none()) {
@@ -116,11 +117,11 @@ impl Buffer {
         reached
     }
 
-    /// The next record at or after `position`, and the position after it. At the end of a batch
-    /// there may be only a new position.
+    /// Returns the next record at or after `position`, and the position after it. At the end of a
+    /// batch, it may return a new position without a record.
     ///
     /// # Errors
-    /// If the next batch is bad. Each later try fails, too.
+    /// Returns an error if the next batch is corrupt. Later calls return the same error.
     pub fn next(
         &mut self,
         position: Offset,
@@ -156,14 +157,15 @@ impl Buffer {
     }
 }
 
-impl Piece {
+impl BufferedBatch {
     fn reached(&self) -> Reached {
         Reached { offset: self.next, epoch: self.epoch }
     }
 }
 
-/// Hides control batches and, with read_committed, the batches of aborted transactions (KIP-98). A
-/// producer's batches are hidden from the first offset of such a transaction to its abort marker.
+/// Hides control batches and, with `read_committed`, the batches of aborted transactions (KIP-98).
+/// A producer's batches are hidden from the first offset of an aborted transaction to its abort
+/// marker.
 struct Filter {
     pending: VecDeque<AbortedTransaction>,
     active: BTreeSet<ProducerId>,
@@ -182,7 +184,7 @@ impl Filter {
     }
 
     fn hides(&mut self, header: &BatchHeader, bytes: &[u8]) -> bool {
-        // The same producer's committed transactions before and after must stay visible.
+        // The same producer's earlier and later committed transactions must stay visible.
         if self.defects.has(Defect::ClientAbortFilterLoose) {
             self.active.extend(self.pending.iter().map(|aborted| aborted.producer_id));
         } else {
@@ -192,7 +194,7 @@ impl Filter {
         header.is_control() || aborted
     }
 
-    /// Updates the aborted transactions that are open at this batch.
+    /// Updates the set of aborted transactions that are open at this batch.
     fn move_to(&mut self, header: &BatchHeader, bytes: &[u8]) {
         while let Some(first) = self.pending.front()
             && first.first_offset <= header.last_offset()

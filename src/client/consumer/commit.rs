@@ -1,5 +1,4 @@
-//! Sends commits to the coordinator, one at a time and in order, so that no old one arrives after a
-//! newer one.
+//! Sends offset commits to the coordinator one at a time, so that they are not reordered.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -22,25 +21,25 @@ use crate::time::Instant;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Commit {
-    /// The application's call; none for an auto-commit.
+    /// The application's call, or `None` for an auto-commit.
     call: Option<CallId>,
     /// The positions that are not committed yet.
     pub positions: Vec<Position>,
-    /// [`super::membership::holding::Holding::losses`] at the time of the call. After another loss
-    /// the commit is refused: it was meant for an earlier membership.
+    /// The value of [`super::membership::holding::Holding::losses`] at the time of the call. If it
+    /// changes, the commit fails, because it belongs to an earlier membership.
     losses: u64,
     until: Instant,
     in_flight: bool,
-    /// A request may have had its effect without an answer.
+    /// Whether an earlier attempt may have taken effect.
     doubt: bool,
-    /// The membership that the last request has named.
+    /// The group metadata sent with the last attempt.
     by: Option<GroupMetadata>,
     not_before: Instant,
     failures: u32,
 }
 
 impl Consumer {
-    /// The positions after the records that the application has polled.
+    /// Returns the position after the last polled record of each partition.
     pub(super) fn polled_positions(&self) -> Vec<Position> {
         let position = |slot: &Slot| {
             let at = slot.position()?;
@@ -55,7 +54,7 @@ impl Consumer {
         self.slots.iter().filter_map(position).collect()
     }
 
-    /// [`crate::op::Op::Commit`]. False: there is nothing to commit.
+    /// Handles [`crate::op::Op::Commit`]. Returns `Ok(false)` if there is nothing to commit.
     pub(super) fn commit_called(
         &mut self,
         now: Instant,
@@ -70,10 +69,10 @@ impl Consumer {
         self.commit(now, Some(call), positions, until).map(|()| true)
     }
 
-    /// Queues a commit. Its call returns when the coordinator has answered.
+    /// Queues a commit. The call returns when the coordinator responds.
     ///
     /// # Errors
-    /// If the consumer cannot commit now.
+    /// Returns an error if the consumer has no group or its membership does not allow a commit now.
     pub(super) fn commit(
         &mut self,
         now: Instant,
@@ -82,7 +81,7 @@ impl Consumer {
         until: Instant,
     ) -> Result<(), ErrorCode> {
         self.add_epochs(&mut positions);
-        // As with Kafka's client, the application may commit any partition, also one that it has
+        // As with Kafka's consumer, the application may commit any partition, even one that it has
         // lost.
         self.standing(now)?;
         let group = self.group.as_mut().ok_or(ErrorCode::InvalidGroupId)?;
@@ -101,17 +100,19 @@ impl Consumer {
         Ok(())
     }
 
-    /// The membership that a commit names; none if the consumer has not subscribed.
+    /// Returns the group metadata to send with a commit, or `None` if the consumer is not
+    /// subscribed.
     ///
     /// # Errors
-    /// Why the member cannot commit now.
+    /// Returns the reason why the member cannot commit now.
     pub(super) fn standing(&mut self, now: Instant) -> Result<Option<GroupMetadata>, ErrorCode> {
         let Some((ctx, group)) = self.context(now) else { return Err(ErrorCode::InvalidGroupId) };
         let membership = group.membership.as_ref();
         membership.map(|membership| membership.standing(&ctx)).transpose()
     }
 
-    /// Whether the first commit can be sent. Drops commits that can no longer succeed.
+    /// Returns whether the first queued commit can be sent. Fails commits that can no longer
+    /// succeed.
     pub(super) fn next_commit(&mut self, now: Instant, out: &mut Effects) -> bool {
         while self.group.as_ref().is_some_and(|group| !group.commits.is_empty()) {
             let standing = self.standing(now);
@@ -135,9 +136,9 @@ impl Consumer {
     }
 
     pub(super) fn send_commit(&mut self, now: Instant, node: NodeId, out: &mut Effects) {
-        let by = self.standing(now).expect("somebody looked whether it can be sent");
-        let group = self.group.as_mut().expect("a group commits");
-        let first = group.commits.front_mut().expect("somebody looked whether there is one");
+        let by = self.standing(now).expect("the caller checked that the member can commit");
+        let group = self.group.as_mut().expect("a commit requires a group");
+        let first = group.commits.front_mut().expect("the caller checked that a commit is queued");
         first.in_flight = true;
         first.by.clone_from(&by);
         let nobody = || Committer {
@@ -189,7 +190,7 @@ impl Consumer {
             return group.end_commit(ErrorCode::None, out);
         }
         let errors = partitions.iter().map(|(.., error)| *error).filter(|error| !error.is_ok());
-        // If no retry can solve one of the errors, that one counts.
+        // A non-retriable error takes precedence.
         let error = errors.clone().find(|error| !is_retriable(*error)).or(errors.clone().next());
         self.commit_refused(now, node, error.unwrap_or(ErrorCode::NetworkException), out);
     }
@@ -199,7 +200,7 @@ impl Consumer {
         let Some(group) = &mut self.group else { return };
         let Some(first) = group.commits.front_mut() else { return };
         if is_retriable(error) {
-            // With these errors the coordinator has done nothing. After others the commit may still
+            // These errors guarantee that the commit had no effect. After other errors it may still
             // succeed.
             let refused = matches!(
                 error,
@@ -213,7 +214,7 @@ impl Consumer {
         }
         let by = first.by.clone();
         if error == ErrorCode::StaleMemberEpoch && standing.is_some() && standing != by {
-            // The member has a newer epoch by now (KIP-848), and tries again with that.
+            // The member already has a newer epoch (KIP-848), so retry with it.
             first.not_before = now;
             return;
         }
@@ -223,7 +224,7 @@ impl Consumer {
         group.end_commit(error, out);
     }
 
-    /// The commit has no answer, or one that makes no sense: sends it again later.
+    /// Schedules a retry of a commit that received no response or an invalid one.
     pub(super) fn commit_unanswered(&mut self, now: Instant) {
         let Some(group) = &mut self.group else { return };
         let Some(first) = group.commits.front_mut().filter(|first| first.in_flight) else { return };
@@ -242,9 +243,9 @@ impl Consumer {
 }
 
 impl Group {
-    /// Removes the first commit, and returns its call.
+    /// Removes the first queued commit and completes its call.
     fn end_commit(&mut self, error: ErrorCode, out: &mut Effects) {
-        let first = self.commits.pop_front().expect("the first commit ends");
+        let first = self.commits.pop_front().expect("a commit is queued");
         let outcome = if error.is_ok() {
             Outcome::Done
         } else if first.doubt {
@@ -257,7 +258,7 @@ impl Group {
         }
     }
 
-    /// Ends all commits. One that is on its way may still have its effect.
+    /// Fails all queued commits. An in-flight commit may still take effect.
     pub(super) fn abandon_commits(&mut self, error: ErrorCode, out: &mut Effects) {
         while let Some(first) = self.commits.front_mut() {
             first.doubt |= first.in_flight;
@@ -265,8 +266,8 @@ impl Group {
         }
     }
 
-    /// When the first commit needs a wake-up. One that is due waits for the member to join, and no
-    /// timer can say when that is: so only its timeout counts.
+    /// Returns the next wake-up for the first queued commit. A commit that is already due is
+    /// waiting for the member to join, so only its timeout needs a timer.
     pub(super) fn commit_deadline(&self, now: Instant) -> Option<Instant> {
         let first = self.commits.front().filter(|first| !first.in_flight)?;
         let is_due = first.not_before <= now;

@@ -1,4 +1,4 @@
-//! Reads the group's committed offsets: for newly assigned partitions, and for
+//! Fetches the group's committed offsets, for newly assigned partitions and for
 //! [`crate::op::Op::Committed`].
 
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::message::{Request, Response};
 use crate::op::{Outcome, Position};
 use crate::time::{Instant, earliest};
 
-/// A call to [`crate::op::Op::Committed`].
+/// A pending [`crate::op::Op::Committed`] call.
 #[derive(Clone, Debug)]
 pub(crate) struct Lookup {
     pub call: CallId,
@@ -31,7 +31,7 @@ pub(crate) struct Lookup {
 }
 
 impl Consumer {
-    /// [`crate::op::Op::Committed`].
+    /// Handles [`crate::op::Op::Committed`].
     pub(super) fn look_up(
         &mut self,
         now: Instant,
@@ -46,8 +46,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// The slots that wait for their committed offsets; none while one of them must back off, since
-    /// all are asked for together.
+    /// Returns the slots that need their committed offsets. They are fetched together, so the
+    /// result is empty while any of them is backing off.
     fn uncommitted(&self, now: Instant) -> Vec<usize> {
         let waits = |index: &usize| {
             let slot = &self.slots[*index];
@@ -58,7 +58,7 @@ impl Consumer {
         if may_ask { waiting } else { Vec::new() }
     }
 
-    /// Whether there are offsets to ask for now. Fails calls that have timed out.
+    /// Returns whether an OffsetFetch request is due. Fails calls that have timed out.
     pub(super) fn wants_committed(&mut self, now: Instant, out: &mut Effects) -> bool {
         let waits = !self.uncommitted(now).is_empty();
         let Some(group) = &mut self.group else { return false };
@@ -70,8 +70,8 @@ impl Consumer {
         waits || group.lookups.iter().any(ready)
     }
 
-    /// When the next offsets can be asked for. What is due already waits for the coordinator, and
-    /// needs no wake-up.
+    /// Returns the next wake-up for fetching offsets. Requests that are already due are waiting for
+    /// the coordinator and need no timer.
     pub(super) fn committed_deadline(&self, now: Instant) -> Option<Instant> {
         let slots = self.slots.iter().filter(|slot| slot.state == State::Committed && !slot.asked);
         let slots = slots.map(|slot| slot.not_before).max().filter(|at| *at > now);
@@ -111,7 +111,7 @@ impl Consumer {
     }
 
     fn offset_fetch(&self, partitions: &[Partition]) -> Request {
-        let group = self.group.as_ref().expect("a group has offsets");
+        let group = self.group.as_ref().expect("fetching offsets requires a group");
         let partitions =
             partitions.iter().map(|(topic, partition)| (TopicRef::Name(topic.clone()), *partition));
         Request::OffsetFetch(OffsetFetchRequest {
@@ -121,14 +121,14 @@ impl Consumer {
                 partitions: Some(partitions.collect()),
             }]
             .into(),
-            // KIP-447: a transaction of the partition's last owner may still commit an offset.
+            // KIP-447: a transaction of the partition's previous owner may still commit an offset.
             require_stable: true,
         })
     }
 
-    /// Takes the committed offsets of assigned partitions, and begins to read there.
+    /// Handles the committed offsets of assigned partitions and starts fetching from them.
     pub(super) fn found_committed(&mut self, now: Instant, of: &[u64], response: &Response) {
-        // If an open transaction may move one of the offsets, all are asked for again.
+        // If an open transaction may change any of the offsets, fetch all of them again.
         let is_open = |found: &FetchedOffset| found.error == ErrorCode::UnstableOffsetCommit;
         let answer = offsets(response).and_then(|offsets| match offsets.iter().any(is_open) {
             true => Err(ErrorCode::UnstableOffsetCommit),
@@ -169,7 +169,7 @@ impl Consumer {
     }
 
     fn not_committed(&mut self, now: Instant, index: usize, error: ErrorCode) {
-        // The member may be fenced. Its next heartbeat finds that out, so this only tries again.
+        // The member may be fenced. The next heartbeat detects that, so only retry here.
         let between = matches!(
             error,
             ErrorCode::StaleMemberEpoch
@@ -181,7 +181,7 @@ impl Consumer {
         self.failed(now, index, error);
     }
 
-    /// Takes the committed offsets that the application has asked for.
+    /// Handles the OffsetFetch response for an application's call.
     pub(super) fn looked_up(
         &mut self,
         now: Instant,
@@ -200,7 +200,7 @@ impl Consumer {
         let outcome = match answer {
             Ok(positions) => {
                 let positions: Vec<Position> = positions;
-                // The application may seek to these offsets, so their leader epochs must be known.
+                // The application may seek to these offsets, so record their leader epochs.
                 for found in &positions {
                     self.network.note_epoch(
                         &found.topic,
@@ -229,7 +229,7 @@ impl Consumer {
     }
 }
 
-/// The offsets in an answer about one group.
+/// Returns the offsets in an OffsetFetch response for a single group.
 pub(super) fn offsets(response: &Response) -> Result<&[FetchedOffset], ErrorCode> {
     let Response::OffsetFetch(OffsetFetchResponse { groups }) = response else {
         return Err(ErrorCode::NetworkException);

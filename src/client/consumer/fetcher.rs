@@ -1,4 +1,5 @@
-//! Asks leaders for records, offsets and the ends of epochs, and handles their answers.
+//! Sends Fetch, ListOffsets and OffsetForLeaderEpoch requests to leaders, and handles the
+//! responses.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,7 +23,7 @@ use crate::message::offsets::{
 use crate::message::{Request, Response};
 use crate::time::{Instant, earliest};
 
-/// What a request in flight is about, partition by partition.
+/// The tag of an in-flight request. Partitions are identified by the fence of their slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Asked {
     Records {
@@ -33,17 +34,17 @@ pub(crate) enum Asked {
     EpochEnds(Vec<(u64, Position)>),
     /// FindCoordinator for the group.
     Coordinator,
-    /// A request of the membership.
+    /// A request of the group membership protocol.
     Member(Sent),
     Commit,
-    /// OffsetFetch for assigned partitions.
+    /// OffsetFetch for newly assigned partitions.
     Committed(Vec<u64>),
-    /// OffsetFetch for a call of the application.
+    /// OffsetFetch for an application's call.
     Lookup(CallId),
     Farewell,
 }
 
-/// The requests to make to one broker.
+/// The requests to send to one broker.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Questions {
     node: NodeId,
@@ -53,7 +54,7 @@ pub(super) struct Questions {
 }
 
 impl Questions {
-    /// Those for a broker in a list that is sorted by brokers.
+    /// Returns the entry for `node` in a list sorted by broker, inserting it if needed.
     fn to(node: NodeId, all: &mut Vec<Questions>) -> &mut Questions {
         let place = all.binary_search_by_key(&node, |it| it.node).unwrap_or_else(|place| {
             all.insert(place, Questions { node, ..Questions::default() });
@@ -82,8 +83,8 @@ impl Questions {
 }
 
 impl Consumer {
-    /// Sends the requests that the partitions need. Gives the time of the next one, if no answer
-    /// comes first.
+    /// Sends the requests that the partitions need. Returns when the next one is due, unless a
+    /// response arrives first.
     pub(super) fn ask(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let mut next = self.gather_questions(now);
         let mut nodes = core::mem::take(&mut self.questions);
@@ -100,7 +101,8 @@ impl Consumer {
         next
     }
 
-    /// Lists what to ask each broker now. Gives when the next back-off of a partition ends.
+    /// Collects the requests that are due for each broker. Returns when the next partition backoff
+    /// ends.
     fn gather_questions(&mut self, now: Instant) -> Option<Instant> {
         let (mut next, mut lacks_leader) = (None, false);
         let metadata = &self.network.metadata;
@@ -141,8 +143,8 @@ impl Consumer {
         }
     }
 
-    /// Marks a partition as asked about. Gives its name for the request, and its fence to recognise
-    /// the answer.
+    /// Marks a slot as having a request in flight. Returns its topic and partition for the request,
+    /// and its fence for matching the response.
     fn mark(&mut self, index: usize) -> (TopicRef, i32, u64) {
         let slot = &mut self.slots[index];
         slot.asked = true;
@@ -166,7 +168,7 @@ impl Consumer {
         let mut partitions = Vec::with_capacity(questions.len());
         let mut of = Vec::with_capacity(questions.len());
         let max_bytes = self.setup.config.max_partition_fetch_bytes;
-        // The order rotates, because a size limit may leave the last partitions without records.
+        // Rotate the order, because a size limit may leave the last partitions without records.
         let (last, first) = questions.split_at(self.turn % questions.len());
         for &(index, position, epoch) in first.iter().chain(last) {
             let slot = &mut self.slots[index];
@@ -195,8 +197,8 @@ impl Consumer {
             isolation: self.isolation(),
             partitions,
         });
-        // If `fetch.max.wait.ms` is longer than the request timeout, a fetch may take both
-        // together, as with librdkafka.
+        // If `fetch.max.wait.ms` is at least the request timeout, wait for their sum, as librdkafka
+        // does.
         let mut patience = config.request_timeout;
         if config.fetch_max_wait >= patience {
             patience += config.fetch_max_wait;
@@ -289,7 +291,7 @@ impl Consumer {
         self.left_out(now, of.into_iter());
     }
 
-    /// Those of these partitions that an answer has left out count as failed.
+    /// Fails the partitions that a response omitted.
     fn left_out(&mut self, now: Instant, fences: impl Iterator<Item = u64>) {
         for fence in fences {
             if let Some(index) = self.slot(fence).filter(|index| self.slots[*index].asked) {
@@ -298,7 +300,7 @@ impl Consumer {
         }
     }
 
-    /// These requests have no answer, or one that makes no sense: asks again later.
+    /// Schedules retries of requests that received no response or an invalid one.
     pub(super) fn unanswered(&mut self, now: Instant, requests: Vec<Asked>) {
         for asked in requests {
             if let Asked::Records { node, .. } = &asked {
@@ -317,14 +319,16 @@ impl Consumer {
         self.slots.iter().position(|slot| slot.fence == fence)
     }
 
-    /// The slot that an answer is about, unless its position has moved meanwhile.
+    /// Clears the in-flight flag of the slot with this fence and returns its index. Returns `None`
+    /// if the partition was reassigned or repositioned since the request.
     pub(super) fn answered_slot(&mut self, fence: u64) -> Option<usize> {
         let index = self.slot(fence)?;
         self.slots[index].asked = false;
         Some(index)
     }
 
-    /// A request about the slot has failed: tries again later, or gives up.
+    /// Handles a failed request for a slot. Schedules a retry, or marks the slot as failed if the
+    /// error is not retriable.
     pub(super) fn failed(&mut self, now: Instant, index: usize, error: ErrorCode) {
         if is_stale_metadata(error) {
             self.network.request_refresh();
@@ -388,7 +392,7 @@ impl Consumer {
         }
     }
 
-    /// The broker does not lead the partition. It may name the leader (KIP-951).
+    /// Handles a partition error in a Fetch response, which may name the new leader (KIP-951).
     fn redirected(&mut self, now: Instant, index: usize, answer: &FetchedPartition) {
         let Slot { topic, partition, .. } = &self.slots[index];
         let news = answer.current_leader.is_some_and(|(node, epoch)| {
@@ -409,7 +413,7 @@ impl Consumer {
         let State::Reset(spec) = slot.state else { return };
         slot.failures = 0;
         if answer.offset == Offset::NONE {
-            // No record is that new, so the position is the end of the log.
+            // No record has such a recent timestamp, so move to the end of the log.
             slot.state = State::Reset(OffsetSpec::Latest);
             return;
         }
@@ -423,7 +427,7 @@ impl Consumer {
             State::At(Position { epoch, validated: epoch, ..Position::at(offset) });
     }
 
-    /// Notes for checkers where a consumer without a position begins.
+    /// Emits an event that shows checkers where an offset reset starts reading.
     fn note_reset(&self, index: usize, spec: OffsetSpec, offset: Offset, out: &mut Effects) {
         let to = match spec {
             OffsetSpec::Earliest => OffsetReset::Earliest,
@@ -438,7 +442,8 @@ impl Consumer {
         out.note(Event::Reset(Arc::new(ResetNote { topic, partition, to, offset })));
     }
 
-    /// KIP-320: the new leader's log may end before the position, or differ from what was read.
+    /// Handles an OffsetForLeaderEpoch result. The new leader's log may end before the position or
+    /// diverge from the records already read (KIP-320).
     fn validated(
         &mut self,
         now: Instant,
@@ -461,13 +466,13 @@ impl Consumer {
         let parted = (lacks_epoch || answer.end_offset < position.offset)
             .then_some((answer.end_offset.min(position.offset), answer.leader_epoch));
         slot.state = State::At(Position { validated: asked.validated, parted, ..position });
-        // Only a leader of a later epoch can lack what was read, and yet be wrong.
+        // Only a leader with a later epoch can report a truncation wrongly. Otherwise rewind now.
         if asked.validated <= position.epoch {
             slot.go_back(self.setup.config.auto_offset_reset, out);
         }
     }
 
-    /// The leader's log does not have the position: `auto.offset.reset` says where to go on.
+    /// Applies `auto.offset.reset` because the position is not in the leader's log.
     fn reset(&mut self, index: usize, error: ErrorCode) {
         let fence = self.next_fence();
         let state = self.initial_state(error);
@@ -498,7 +503,7 @@ impl Asked {
         }
     }
 
-    /// Whether the answer is about the group.
+    /// Returns whether this is a group request and not a request to a partition leader.
     fn is_coordinators(&self) -> bool {
         match self {
             Asked::Records { .. } | Asked::Offsets(_) | Asked::EpochEnds(_) => false,

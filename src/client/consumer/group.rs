@@ -1,5 +1,4 @@
-//! The consumer's side of its group: which requests go to the coordinator and when, and what the
-//! answers change.
+//! Schedules the consumer's requests to its group coordinator and handles the responses.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -21,16 +20,16 @@ use crate::message::{Request, Response};
 use crate::op::Outcome;
 use crate::time::{Instant, earliest};
 
-/// Everything that a consumer keeps about its group.
+/// The consumer's group state.
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub id: Arc<str>,
     pub coordinator: Coordinator,
-    /// None unless the consumer has subscribed.
+    /// `None` unless the consumer is subscribed.
     pub membership: Option<Membership>,
-    /// How often it has subscribed.
+    /// The number of subscribe calls so far.
     subscriptions: u64,
-    /// The coordinator that has last confirmed this member's partitions
+    /// The coordinator that last confirmed this member's assignment
     /// ([`Membership::shall_confirm`]).
     confirmed: Option<NodeId>,
     pub holding: Holding,
@@ -38,18 +37,18 @@ pub(super) struct Group {
     pub lookups: Vec<Lookup>,
     /// When the next auto-commit is due.
     pub auto_at: Instant,
-    /// The request with which a former member leaves, until it is sent.
+    /// The request to leave the group, until it is sent.
     leave_request: Option<Request>,
     leaving: Option<Leaving>,
 }
 
-/// A call to unsubscribe or to close.
+/// A pending unsubscribe or close call.
 #[derive(Clone, Copy, Debug)]
 struct Leaving {
     call: CallId,
     until: Instant,
     closes: bool,
-    /// The member has left, and waits for the coordinator's answer.
+    /// Whether the member has left and is waiting for the coordinator's response.
     farewell_sent: bool,
 }
 
@@ -86,7 +85,7 @@ impl Group {
 }
 
 impl Consumer {
-    /// The group, and the context of its membership.
+    /// Returns the membership context and the group.
     pub(super) fn context(&mut self, now: Instant) -> Option<(Context<'_>, &mut Group)> {
         let group = self.group.as_mut()?;
         let setup = &self.setup;
@@ -121,7 +120,7 @@ impl Consumer {
         match &mut group.membership {
             Some(membership) if membership.failure().is_none() => membership.resubscribe(topics),
             Some(_) => group.membership = Some(Membership::new(&mut ctx, topics)),
-            // The application has assigned partitions by hand. As in Kafka, it must give these up
+            // The application assigned partitions manually. As in Kafka, it must unassign them
             // first.
             None if assigned => return Err(ErrorCode::InvalidRequest),
             None => {
@@ -134,8 +133,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Begins to leave the group. The call returns when the coordinator has answered, or its time
-    /// is up.
+    /// Starts leaving the group. The call returns when the coordinator responds or the request
+    /// times out.
     pub(super) fn leave(
         &mut self,
         now: Instant,
@@ -155,7 +154,7 @@ impl Consumer {
             out.push(Effect::Return { call: poll.call, outcome });
         }
         let leaving = Leaving { call, until, closes, farewell_sent: false };
-        let group = self.group.as_mut().expect("only a group is left");
+        let group = self.group.as_mut().expect("leaving requires a group");
         group.leaving = Some(leaving);
         if !closes {
             self.place(&[]);
@@ -163,7 +162,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Does what needs no answer from the coordinator, for the membership or for leaving.
+    /// Advances the membership or the leave as far as possible without a coordinator response.
     pub(super) fn step_group(&mut self, now: Instant, out: &mut Effects) {
         if self.group.as_ref().is_some_and(Group::is_leaving) {
             self.end_membership(now, out);
@@ -172,7 +171,8 @@ impl Consumer {
         }
     }
 
-    /// Sends the requests that are due. Gives the time of the next one, if no answer comes first.
+    /// Sends the requests that are due. Returns when the next one is due, unless a response arrives
+    /// first.
     pub(super) fn ask_group(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let membership = self.group.as_mut()?.membership.as_mut();
         if membership.is_some_and(|own| own.wants_metadata(&self.network.metadata)) {
@@ -182,7 +182,7 @@ impl Consumer {
         let group = self.group.as_ref()?;
         let leaving = group.leaving.map(|leaving| leaving.until);
         let membership = group.membership.as_ref().filter(|_| leaving.is_none());
-        // The last commit for revoked partitions has just been given up: the member can go on.
+        // The last commit for the revoked partitions has just failed, so the member can continue.
         if membership.is_some() && group.holding.is_acknowledged() && group.commits.is_empty() {
             return Some(now);
         }
@@ -190,22 +190,22 @@ impl Consumer {
         let membership = membership.and_then(|own| own.deadline(&group.holding));
         let own = [group.commit_deadline(now), self.committed_deadline(now), membership, ends];
         let own = own.into_iter().flatten();
-        // While the coordinator cannot be reached, requests that are due already set no wake-up:
-        // they wait for the connection.
+        // While the coordinator is unreachable, requests that are already due wait for the
+        // connection and need no timer.
         match blocked {
             Blocked::No => own.min(),
             Blocked::Until(at) => earliest([own.filter(|own| *own > now).min(), at]),
         }
     }
 
-    /// Takes the membership's steps that need no answer. Then makes the slots match the partitions
-    /// that the member holds.
+    /// Advances the membership as far as possible without a response, then updates the slots to
+    /// match its partitions.
     fn drive(&mut self, now: Instant) {
         let Some((ctx, group)) = self.context(now) else { return };
         let Some(membership) = &mut group.membership else { return };
         let leave_request = membership.drive(&ctx, &mut group.holding);
         group.leave_request = leave_request.or(group.leave_request.take());
-        // The member keeps revoked partitions until the last commit for them is answered.
+        // The member keeps revoked partitions until the last commit for them completes.
         if group.holding.is_acknowledged() && group.commits.is_empty() {
             group.holding.release();
             membership.drive(&ctx, &mut group.holding);
@@ -213,7 +213,7 @@ impl Consumer {
         self.hold();
     }
 
-    /// Makes the slots match the partitions that the member holds.
+    /// Updates the slots to match the partitions that the member owns.
     fn hold(&mut self) {
         let Some(group) = &self.group else { return };
         let owned = group.holding.owned();
@@ -228,8 +228,8 @@ impl Consumer {
         self.placed = Some(owned);
     }
 
-    /// Watches the metadata of exactly the topics that the consumer reads, subscribes to or
-    /// assigns.
+    /// Limits Metadata requests to the topics that the consumer reads, subscribes to or assigns as
+    /// group leader.
     pub(super) fn watch_topics(&mut self) {
         let membership = self.group.as_ref().and_then(|group| group.membership.as_ref());
         let own = membership.map_or(&[][..], Membership::topics);
@@ -245,7 +245,7 @@ impl Consumer {
         });
     }
 
-    /// Sends the requests that are due, if the coordinator can be reached.
+    /// Sends the requests that are due, if the coordinator is reachable.
     fn ask_coordinator(&mut self, now: Instant, out: &mut Effects) -> Blocked {
         let commit = self.next_commit(now, out);
         let mut committed = self.wants_committed(now, out);
@@ -307,7 +307,7 @@ impl Consumer {
         }
     }
 
-    /// Takes an answer of the coordinator, or the answer to FindCoordinator.
+    /// Handles a response from the coordinator or a FindCoordinator response.
     pub(super) fn group_answered(
         &mut self,
         now: Instant,
@@ -349,12 +349,12 @@ impl Consumer {
             Asked::Lookup(call) => self.looked_up(now, *call, response, out),
             Asked::Farewell => self.farewell_heard(now),
             Asked::Records { .. } | Asked::Offsets(_) | Asked::EpochEnds(_) => {
-                panic!("leaders answer that")
+                panic!("leader responses are handled by the fetcher")
             }
         }
     }
 
-    /// A request to the coordinator will have no answer.
+    /// Handles a group request that timed out or lost its connection.
     pub(super) fn group_unanswered(&mut self, now: Instant, asked: &Asked) {
         let Some(group) = &mut self.group else { return };
         match asked {
@@ -377,15 +377,15 @@ impl Consumer {
         }
     }
 
-    /// No broker will coordinate this group, so every call that waits for a coordinator fails.
+    /// Handles a permanent FindCoordinator error by failing the pending poll and offset lookups.
     fn no_coordinator(&mut self, now: Instant, error: ErrorCode, out: &mut Effects) {
         let Some(group) = &mut self.group else { return };
         group.fail_lookups(error, out);
         self.answer_poll(now, Outcome::Failed(error), out);
     }
 
-    /// The request to leave was answered, or will not be. It is not repeated: if the coordinator
-    /// has missed it, the member's session runs out.
+    /// Handles the completion or failure of the leave request. It is not retried: if the
+    /// coordinator did not receive it, the member's session expires.
     fn farewell_heard(&mut self, now: Instant) {
         let leaving = self.group.as_mut().and_then(|group| group.leaving.as_mut());
         if let Some(leaving) = leaving.filter(|leaving| leaving.farewell_sent) {
@@ -393,8 +393,8 @@ impl Consumer {
         }
     }
 
-    /// Goes on with leaving: waits for the commits, sends the request to leave, and returns the
-    /// call.
+    /// Continues leaving the group: waits for the commits, sends the leave request, and completes
+    /// the call.
     #[cold]
     fn end_membership(&mut self, now: Instant, out: &mut Effects) {
         let Some((ctx, group)) = self.context(now) else { return };
@@ -421,7 +421,7 @@ impl Consumer {
     }
 }
 
-/// Whether the coordinator is out of reach.
+/// Whether requests are waiting for the coordinator to become reachable.
 enum Blocked {
     No,
     Until(Option<Instant>),

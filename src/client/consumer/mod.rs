@@ -1,14 +1,14 @@
-//! The consumer: reads its partitions from their leaders, each record once and in order. The
-//! application assigns the partitions, or the consumer's group does.
+//! The consumer. It fetches its partitions from their leaders and delivers each record once, in
+//! order. Partitions are assigned either by the application or by the consumer group.
 //!
-//! - `position`: the position in a partition, and what the consumer must find out before it can
-//!   read on.
-//! - `fetcher`: fetches from each leader, one request at a time; resets and validates positions.
-//! - `buffer`: fetched batches, which are opened only when the application polls.
-//! - `poll`: answers polls, with records or with a rebalance.
-//! - `group`: the requests to the group's coordinator; `membership`: the member's side of both
-//!   group protocols; [`assignor`]: how the leader of a classic group assigns the partitions.
-//! - `commit`, `autocommit`, `committed`: writing and reading the group's offsets.
+//! - `position` tracks the position in a partition and the request needed to continue.
+//! - `fetcher` sends one fetch at a time to each leader, and resets and validates positions.
+//! - `buffer` holds fetched batches, which are decoded only when the application polls.
+//! - `poll` completes polls with records or a rebalance notification.
+//! - `group` sends the requests to the group coordinator.
+//! - `membership` implements the member's side of both group protocols.
+//! - [`assignor`] computes the assignment on the leader of a classic group.
+//! - `commit`, `autocommit` and `committed` write and read the group's offsets.
 
 pub mod assignor;
 mod autocommit;
@@ -49,32 +49,31 @@ use crate::op::{self, ConsumedRecord, Op, Outcome, SeekTo};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
 
-/// What a consumer is started with.
+/// The parameters for starting a consumer.
 #[derive(Clone, Debug)]
 pub struct ConsumerSetup {
     pub client_id: Arc<str>,
-    /// Where to ask for the cluster's brokers first; any one that lives is enough.
+    /// The bootstrap servers. One reachable server is enough.
     pub bootstrap: Arc<[Endpoint]>,
     pub config: ConsumerConfig,
-    /// None: the application must assign the partitions, and nothing is committed.
+    /// With `None`, the application must assign the partitions and cannot commit offsets.
     pub group: Option<GroupSetup>,
     pub defects: Defects,
-    /// The space of its connections: [`crate::client::SPACE`], unless the process has several
-    /// clients.
+    /// The connection space. Use [`crate::client::SPACE`] unless the process has several clients.
     pub space: u8,
 }
 
-/// The group that a consumer is a member of when it subscribes, and that it commits for.
+/// The group that a consumer joins when it subscribes, and commits offsets for.
 #[derive(Clone, Debug)]
 pub struct GroupSetup {
     pub id: Arc<str>,
-    /// A static member's name (`group.instance.id`, KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance: Option<Arc<str>>,
-    /// Replaces `partition.assignment.strategy`. All members must have the same.
+    /// Overrides `partition.assignment.strategy`. All members must use the same assignor.
     pub assignor: Option<CustomAssignor>,
 }
 
-/// A consumer process.
+/// A consumer client.
 #[derive(Clone, Debug)]
 pub struct Consumer {
     setup: Arc<ConsumerSetup>,
@@ -82,31 +81,31 @@ pub struct Consumer {
     network: Network<Asked>,
     /// Sorted by topic and partition.
     slots: Vec<Slot>,
-    /// The member's partitions, if the slots are known to match them.
+    /// The member's assignment, if `slots` is known to match it.
     placed: Option<Arc<Partitions>>,
     fences: u64,
     /// Brokers with a fetch in flight.
     fetching: Vec<NodeId>,
-    /// These two hold nothing between steps, and only keep their memory for the next.
+    /// This field and the next are scratch buffers. They are empty between steps.
     questions: Vec<Questions>,
     taken: Vec<ConsumedRecord>,
-    /// Rotates the partitions, so that each comes first in some request and some poll.
+    /// Rotates the partition order, so that each partition is first in some fetch and some poll.
     turn: usize,
     poll: Option<Poll>,
     group: Option<Group>,
-    /// For each partition: the highest offset and the newest leader epoch of the records that the
-    /// application has got. It may commit them after it has lost the partition.
+    /// The highest offset and newest leader epoch delivered from each partition. The application
+    /// may commit them after it has lost the partition.
     handed: BTreeMap<(TopicName, i32), Position>,
-    /// How many memberships this consumer has begun.
+    /// The number of memberships that this consumer has started.
     rounds: u64,
-    /// [`membership::Context::member`].
+    /// See [`membership::Context::member`].
     member: Option<Arc<str>>,
     closed: bool,
     wake: Option<Instant>,
 }
 
 impl Consumer {
-    /// Starts without a connection; the first step dials.
+    /// Creates the consumer. It connects in its first step.
     #[must_use]
     pub fn start(setup: &Arc<ConsumerSetup>, seed: [u8; 32], now: Now, _out: &mut Effects) -> Self {
         let config = &setup.config;
@@ -210,7 +209,7 @@ impl Consumer {
         out.push(Effect::Return { call, outcome });
     }
 
-    /// Takes the application's assignment. Partitions that stay keep their positions.
+    /// Applies a manual assignment. Partitions that stay assigned keep their positions.
     fn assign(&mut self, now: Instant, partitions: &[(TopicName, i32)]) -> Result<(), ErrorCode> {
         if let Some(group) = &mut self.group {
             if group.membership.is_some() {
@@ -225,9 +224,10 @@ impl Consumer {
         Ok(())
     }
 
-    /// Makes the slots match these sorted partitions. Partitions that stay keep their positions.
+    /// Updates the slots to match these sorted partitions. Partitions that stay assigned keep their
+    /// positions.
     fn place(&mut self, partitions: &[(TopicName, i32)]) {
-        assert!(partitions.is_sorted(), "the assignment is sorted");
+        assert!(partitions.is_sorted(), "the assignment must be sorted");
         self.placed = None;
         let mut old = core::mem::take(&mut self.slots);
         for (topic, partition) in partitions {
@@ -304,38 +304,38 @@ impl Consumer {
         self.wake = earliest([next, poll, group, self.network.deadline()]);
     }
 
-    /// The next offset that the application will get, by topic and partition.
+    /// Returns the topic, partition and next offset to deliver for each partition with a position.
     pub fn positions(&self) -> impl Iterator<Item = (&TopicName, i32, Offset)> {
         self.slots.iter().filter_map(|slot| {
             slot.position().map(|position| (&slot.topic, slot.partition, position.offset))
         })
     }
 
-    /// Where the log of each partition that was fetched ended for its readers, by topic and
-    /// partition.
+    /// Returns the topic, partition and end offset of each fetched partition. The end offset is the
+    /// high watermark, or the last stable offset with `read_committed`.
     pub fn ends(&self) -> impl Iterator<Item = (&TopicName, i32, Offset)> {
         let fetched = self.slots.iter().filter(|slot| slot.end != Offset::NONE);
         fetched.map(|slot| (&slot.topic, slot.partition, slot.end))
     }
 
-    /// Takes over a leader epoch that another client has heard of. Leaders of older epochs no
-    /// longer count.
+    /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
+    /// from then on.
     pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
         self.network.note_epoch(topic, partition, heard);
     }
 
-    /// That broker has accepted offsets of the consumer's group, so it is the coordinator.
+    /// Uses `node` as the coordinator, because it accepted offsets for the consumer's group.
     pub(crate) fn turn_to(&mut self, node: NodeId) {
         if let Some(group) = &mut self.group {
             group.coordinator.turn_to(node);
         }
     }
 
-    /// Adds leader epochs to positions that have none, before a producer commits them
-    /// ([`Op::SendOffsets`]). [`Op::Commit`] does so by itself.
+    /// Fills in missing leader epochs before a producer commits these positions
+    /// ([`Op::SendOffsets`]). [`Op::Commit`] does this automatically.
     ///
-    /// An offset beyond all that the consumer knows an epoch of gets none: an epoch that ends
-    /// before it would look to the next reader like a truncation.
+    /// An offset beyond the last one with a known epoch is left without an epoch. An epoch that
+    /// ends before the offset would look like a log truncation to the next consumer.
     pub fn add_epochs(&self, positions: &mut [op::Position]) {
         for position in positions.iter_mut().filter(|at| at.leader_epoch == LeaderEpoch::NONE) {
             let partition = (position.topic.clone(), position.partition);
@@ -348,15 +348,15 @@ impl Consumer {
         }
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of ours.
+    /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
         for slot in &self.slots {
-            assert!(slot.fence <= self.fences, "fences are given out once");
+            assert!(slot.fence <= self.fences, "a slot's fence must not exceed the counter");
             let waits = slot.buffer.is_empty() || slot.position().is_some();
-            assert!(waits, "records wait only at a position");
+            assert!(waits, "a slot with buffered records must have a position");
         }
         if let Some(group) = &self.group {
             group.holding.check();

@@ -1,4 +1,4 @@
-//! Answers the application's polls, each with records, a rebalance or an error.
+//! Completes the application's polls with records, a rebalance notification or an error.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,7 +13,7 @@ use crate::op::{ConsumedRecord, Outcome};
 use crate::record::Record;
 use crate::time::{Duration, Instant};
 
-/// A poll that waits for records.
+/// A pending poll.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Poll {
     pub call: CallId,
@@ -22,7 +22,7 @@ pub(super) struct Poll {
 }
 
 impl Consumer {
-    /// Begins a poll. It means that the application is done with the records of the last one.
+    /// Starts a poll, which implies that the application has processed the previous records.
     pub(super) fn poll(
         &mut self,
         now: Instant,
@@ -44,7 +44,7 @@ impl Consumer {
         Ok(())
     }
 
-    /// Answers the waiting poll, if there is an answer or its time is up.
+    /// Completes the pending poll if it has a result or has timed out.
     pub(super) fn deliver(&mut self, now: Instant, out: &mut Effects) {
         let Some(poll) = self.poll else { return };
         let found = self.rebalanced(now).or_else(|| self.records(now, poll));
@@ -54,7 +54,7 @@ impl Consumer {
         }
     }
 
-    /// Ends the waiting poll. Whatever the outcome, `max.poll.interval.ms` counts from now on.
+    /// Completes the pending poll. `max.poll.interval.ms` restarts now, whatever the outcome.
     pub(super) fn answer_poll(&mut self, now: Instant, outcome: Outcome, out: &mut Effects) {
         let Some(poll) = self.poll.take() else { return };
         if let Some((ctx, group)) = self.context(now)
@@ -65,7 +65,7 @@ impl Consumer {
         out.push(Effect::Return { call: poll.call, outcome });
     }
 
-    /// A change of the membership, which is announced before any records.
+    /// Returns a pending rebalance notification or membership error. These precede any records.
     fn rebalanced(&mut self, now: Instant) -> Option<Outcome> {
         let group = self.group.as_ref()?;
         group.membership.as_ref()?;
@@ -80,8 +80,7 @@ impl Consumer {
     }
 
     fn records(&mut self, now: Instant, poll: Poll) -> Option<Outcome> {
-        // The slots still include partitions that the member is giving up, so no records are
-        // delivered now.
+        // The slots still include partitions that are being revoked, so deliver no records now.
         if self.group.as_ref().is_some_and(|group| group.holding.is_acknowledged()) {
             return None;
         }
@@ -121,9 +120,9 @@ impl Consumer {
         Some(Outcome::Polled(self.taken.drain(..).collect()))
     }
 
-    /// The position of a batch that cannot be read, so that every poll fails. A seek to it fetches
-    /// the batch again. That helps if it was damaged on the way; if it is damaged on the leader's
-    /// disk, another leader is needed.
+    /// Returns the position of a corrupt batch, which makes every poll fail. Seeking to it
+    /// refetches the batch. That helps if it was corrupted in transit. If it is corrupt on the
+    /// leader's disk, only a new leader helps.
     #[must_use]
     pub fn unreadable(&self) -> Option<(TopicName, i32, Offset)> {
         let is_it = |slot: &&Slot| slot.failure().is_some() && slot.position().is_some();
@@ -132,7 +131,7 @@ impl Consumer {
     }
 }
 
-/// Moves records of one partition to the application.
+/// Moves records from one partition's buffer into `taken`.
 fn take(slot: &mut Slot, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
     if slot.paused {
         return;
@@ -140,7 +139,7 @@ fn take(slot: &mut Slot, max_records: usize, taken: &mut Vec<ConsumedRecord>) {
     while taken.len() < max_records {
         let Some(position) = slot.position() else { return };
         match slot.buffer.next(position.offset) {
-            // If the batch is bad, the next poll fails.
+            // If the batch is corrupt, the next poll fails.
             Ok(None) | Err(_) => return,
             Ok(Some((record, reached))) => {
                 slot.reached(reached);

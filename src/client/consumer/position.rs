@@ -1,4 +1,4 @@
-//! The consumer's position in one partition, and what it must find out before it can read on.
+//! The consumer's position in one partition, and the request needed to continue from it.
 
 use crate::client::consumer::buffer::{Buffer, Reached};
 use crate::client::metadata::{Cached, Leader, Metadata};
@@ -16,28 +16,28 @@ use crate::time::{Instant, Timestamp};
 pub(crate) struct Slot {
     pub topic: TopicName,
     pub partition: i32,
-    /// A number that changes with each assignment and seek, so that answers to older requests are
+    /// A number that changes with each assignment and seek, so that responses to older requests are
     /// dropped.
     pub fence: u64,
     pub state: State,
     pub paused: bool,
-    /// A request about this partition is in flight.
+    /// Whether a request for this partition is in flight.
     pub asked: bool,
     pub not_before: Instant,
     pub failures: u32,
     pub buffer: Buffer,
-    /// Where the log ended for its readers when it was last fetched.
+    /// The high watermark as of the last fetch, or the last stable offset with `read_committed`.
     pub end: Offset,
-    /// After a seek to a time: earlier records in the same batch are skipped.
+    /// Set after a seek by timestamp, to skip older records in the same batch.
     pub not_older_than: Option<Timestamp>,
     leader: Cached<Option<(Leader, TopicId)>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// The position is the group's committed offset: ask the coordinator (OffsetFetch).
+    /// Waiting for the group's committed offset from the coordinator (OffsetFetch).
     Committed,
-    /// The position is where this offset spec points: ask the leader (ListOffsets).
+    /// Waiting for the leader to resolve this offset spec (ListOffsets).
     Reset(OffsetSpec),
     At(Position),
     /// The partition is not read until the application seeks.
@@ -50,24 +50,24 @@ pub(crate) struct Position {
     pub offset: Offset,
     /// The leader epoch of the record before the position, if known.
     pub epoch: LeaderEpoch,
-    /// This consumer has seen that record. Otherwise the epoch may be that of a leader which named
-    /// the end of its log, and never wrote a record.
+    /// Whether this consumer has read that record. If not, the epoch may belong to a leader that
+    /// only reported its log end offset and never wrote a record.
     pub is_seen: bool,
-    /// The position was checked against the log of the leader of this epoch.
+    /// The epoch of the leader whose log the position was validated against.
     pub validated: LeaderEpoch,
-    /// That leader's log differs from what was read: where to go back to, and the epoch there. It
-    /// is believed once the leader has committed a record at that offset. Until then it may be one
-    /// that was replaced unawares, and lacks older records which its successor has committed.
+    /// The offset and epoch at which that leader's log diverges from the records already read. The
+    /// consumer rewinds only once the leader has committed a record at that offset. Until then it
+    /// may be a stale leader that lacks older records which its successor has committed.
     pub parted: Option<(Offset, LeaderEpoch)>,
-    /// The topic's id; zero until the first fetch.
+    /// The topic id, or zero before the first fetch.
     pub topic: TopicId,
 }
 
-/// What to ask the leader next.
+/// The next request to send to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Question {
     Offset(OffsetSpec),
-    /// KIP-320: where the epoch of the last read record ends in the new leader's log.
+    /// Requests the end offset of the last record's epoch in the new leader's log (KIP-320).
     EpochEnd(Position),
     Records(Position),
 }
@@ -78,7 +78,7 @@ impl Position {
         Position { offset, epoch, is_seen: false, validated, parted: None, topic: TopicId::ZERO }
     }
 
-    /// Where to fetch.
+    /// Returns the offset to fetch: the divergence point if there is one, or else the position.
     pub fn fetch_offset(self) -> Offset {
         self.parted.map_or(self.offset, |(offset, _)| offset)
     }
@@ -102,7 +102,7 @@ impl Slot {
         }
     }
 
-    /// Moves to another position. Answers and records for the old one are dropped.
+    /// Moves to another position. Drops the buffered records and any responses for the old one.
     pub fn move_to(&mut self, fence: u64, state: State) {
         self.fence = fence;
         self.state = state;
@@ -113,14 +113,14 @@ impl Slot {
         self.not_older_than = None;
     }
 
-    /// The partition's leader if one is known, and the id of its topic.
+    /// Returns the partition's leader and topic id, if the leader is known.
     pub fn leader(&mut self, metadata: &Metadata) -> Option<(Leader, TopicId)> {
         self.leader.get(metadata, || {
             Some((metadata.leader(&self.topic, self.partition)?, metadata.topic(&self.topic)?.id))
         })
     }
 
-    /// What to ask the leader next; none if there is nothing to ask now.
+    /// Returns the next request to send to the leader, or `None` if none is needed now.
     pub fn question(&mut self, leader: Leader, topic: TopicId) -> Option<Question> {
         if self.asked || self.paused || !self.buffer.is_empty() {
             return None;
@@ -133,8 +133,9 @@ impl Slot {
                     position.topic = topic;
                 }
                 if position.topic != topic {
-                    // The topic was deleted and created again. Kafka's consumer keeps its position
-                    // if the new log happens to have such an epoch, and so skips records.
+                    // The topic was deleted and recreated. Like Kafka's consumer, this one keeps
+                    // its position if the new log happens to contain the same epoch, and then skips
+                    // records.
                     (position.topic, position.validated) = (topic, LeaderEpoch::NONE);
                 }
                 if position.validated < leader.epoch {
@@ -148,7 +149,8 @@ impl Slot {
         }
     }
 
-    /// The log was truncated, if the leader's has parted from what was read: goes back to there.
+    /// Rewinds to the divergence point after a log truncation. With `auto.offset.reset=none`, fails
+    /// the partition.
     pub fn go_back(&mut self, policy: OffsetReset, out: &mut Effects) {
         let State::At(position) = &mut self.state else { return };
         let Some(parted) = position.parted.take() else { return };
@@ -159,7 +161,7 @@ impl Slot {
         }
     }
 
-    /// The error that every poll gets until the application seeks.
+    /// Returns the error that every poll returns until the application seeks.
     pub fn failure(&self) -> Option<ErrorCode> {
         match self.state {
             State::Failed(error) => Some(error),
@@ -169,10 +171,12 @@ impl Slot {
         }
     }
 
-    /// Moves the position forward: the application has got everything before it.
+    /// Advances the position after all earlier records have been delivered.
     pub fn reached(&mut self, reached: Reached) {
-        let State::At(position) = &mut self.state else { panic!("records have a position") };
-        assert!(position.offset < reached.offset, "a consumer moves forward");
+        let State::At(position) = &mut self.state else {
+            panic!("a slot with records must have a position")
+        };
+        assert!(position.offset < reached.offset, "the position must advance");
         position.offset = reached.offset;
         if reached.epoch != LeaderEpoch::NONE {
             (position.epoch, position.is_seen) = (reached.epoch, true);

@@ -1,4 +1,4 @@
-//! The consumer on a scripted cluster: what it asks, and what it delivers.
+//! Tests of the consumer's requests and delivered records on a scripted cluster.
 
 mod group;
 mod mishaps;
@@ -56,7 +56,7 @@ fn earliest_first() -> ConsumerConfig {
     ConsumerConfig { auto_offset_reset: OffsetReset::Earliest, ..ConsumerConfig::default() }
 }
 
-/// A consumer that stands at an offset of partition 0 whose epoch it knows, with a fetch in flight.
+/// Returns a consumer at this offset and epoch of partition 0, and its in-flight fetch.
 fn standing(config: ConsumerConfig, offset: i64, epoch: i32) -> (Script<Consumer>, Sent) {
     standing_with(config, Defects::NONE, offset, epoch)
 }
@@ -91,7 +91,7 @@ fn listed(offset: i64, epoch: i32) -> Response {
     Response::ListOffsets(ListOffsetsResponse { partitions: vec![listed] })
 }
 
-/// Partition, offset and leader epoch of what a fetch asks.
+/// Returns the partition, offset and leader epoch of each partition in a Fetch request.
 fn fetched_from(asked: &Sent) -> Vec<(i32, i64, i32)> {
     let Request::Fetch(request) = &*asked.request else { panic!("{:?}", asked.request) };
     let asked = request.partitions.iter();
@@ -124,7 +124,7 @@ fn fetched(error: ErrorCode, batches: Vec<Bytes>) -> Response {
     })
 }
 
-/// The values and offsets that the last poll returned.
+/// Returns the offsets and values from the last poll.
 fn polled(script: &mut Script<Consumer>) -> Vec<(i64, alloc::string::String)> {
     script.machine.check();
     let returned = script.take_returned();
@@ -141,22 +141,22 @@ fn is(expected: &[(i64, &str)]) -> Vec<(i64, alloc::string::String)> {
 }
 
 #[test]
-fn a_batch_is_delivered_in_portions_each_record_once() {
+fn batch_is_delivered_across_polls_without_duplicates() {
     let (mut script, fetch) = standing(earliest_first(), 11, 3);
     poll(1, &mut script, 2);
     script.answer(&fetch, fetched(ErrorCode::None, vec![batch(10, 3, &["a", "b", "c", "d"])]));
     assert_eq!(polled(&mut script), is(&[(11, "b"), (12, "c")]));
-    assert!(script.unanswered.is_empty(), "what is buffered is not fetched");
+    assert!(script.unanswered.is_empty(), "no fetch is sent while records are buffered");
     poll(2, &mut script, 0);
     script.pass(secs(2));
-    assert_eq!(polled(&mut script), [], "it asks for none");
+    assert_eq!(polled(&mut script), [], "the poll requests zero records");
     poll(3, &mut script, 2);
     assert_eq!(polled(&mut script), is(&[(13, "d")]));
     assert_eq!(fetched_from(&script.asked()), [(0, 14, 3)]);
 }
 
 #[test]
-fn a_poll_without_records_returns_at_its_timeout_and_the_fetch_goes_on() {
+fn empty_poll_times_out_while_the_fetch_continues() {
     let (mut script, _fetch) = standing(earliest_first(), 0, 3);
     poll(1, &mut script, 2);
     script.pass(secs(2));
@@ -165,7 +165,7 @@ fn a_poll_without_records_returns_at_its_timeout_and_the_fetch_goes_on() {
 }
 
 #[test]
-fn an_old_answer_does_not_count_after_a_seek() {
+fn old_response_is_ignored_after_a_seek() {
     let (mut script, fetch) = standing(earliest_first(), 0, 3);
     script
         .call(1, Op::Seek { topic: "orders".into(), partition: 0, to: SeekTo::Offset(Offset(5)) });
@@ -178,25 +178,26 @@ fn an_old_answer_does_not_count_after_a_seek() {
 }
 
 #[test]
-fn a_new_leader_is_asked_where_the_epoch_of_the_last_record_ends() {
+fn position_is_validated_with_a_new_leader() {
     let (mut script, fetch) = standing(earliest_first(), 10, 3);
     script.metadata = metadata(&[(2, 4)]);
     script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
     script.pass(secs(1));
     let asked = script.asked();
     let Request::OffsetForLeaderEpoch(request) = &*asked.request else { panic!("{asked:?}") };
-    let [partition] = &request.partitions[..] else { panic!("one partition") };
+    let [partition] = &request.partitions[..] else { panic!("expected one partition") };
     let epochs = (partition.current_leader_epoch.0, partition.leader_epoch.0);
     assert_eq!((asked.node, epochs), (2, (4, 3)));
     let mut truncated = script.clone();
     script.answer(&asked, epoch_end(3, 12));
     assert_eq!(fetched_from(&script.asked()), [(0, 10, 4)]);
     truncated.answer(&asked, epoch_end(3, 8));
-    assert_eq!(fetched_from(&truncated.asked()), [(0, 8, 4)], "it fetches where logs part");
+    assert_eq!(fetched_from(&truncated.asked()), [(0, 8, 4)], "it fetches at the divergence");
 }
 
-/// A consumer at offset 10 of epoch 3, whom the leader of epoch 4 has told that this ends at 8.
-fn told_of_shorter_log() -> Script<Consumer> {
+/// Returns a consumer at offset 10 in epoch 3. The leader of epoch 4 has reported that epoch 3 ends
+/// at offset 8.
+fn after_reported_truncation() -> Script<Consumer> {
     let (mut script, fetch) = standing(earliest_first(), 10, 3);
     script.metadata = metadata(&[(2, 4)]);
     script.answer(&fetch, fetched(ErrorCode::NotLeaderOrFollower, vec![]));
@@ -214,14 +215,16 @@ fn epoch_end(epoch: i32, end: i64) -> Response {
 }
 
 fn committed_upto(end: i64, batches: Vec<Bytes>) -> Response {
-    let Response::Fetch(mut answer) = fetched(ErrorCode::None, batches) else { panic!("built so") };
+    let Response::Fetch(mut answer) = fetched(ErrorCode::None, batches) else {
+        panic!("expected a Fetch response")
+    };
     answer.partitions[0].high_watermark = Offset(end);
     Response::Fetch(answer)
 }
 
 #[test]
-fn a_truncation_is_believed_once_the_leader_has_committed_a_record_in_its_place() {
-    let mut script = told_of_shorter_log();
+fn truncation_applies_once_the_leader_commits_at_the_divergence() {
+    let mut script = after_reported_truncation();
     let fetch = script.asked();
     script.answer(&fetch, committed_upto(9, vec![batch(8, 4, &["new"])]));
     poll(5, &mut script, 9);
@@ -229,8 +232,8 @@ fn a_truncation_is_believed_once_the_leader_has_committed_a_record_in_its_place(
 }
 
 #[test]
-fn a_leader_that_was_replaced_unawares_sends_nobody_back() {
-    let mut script = told_of_shorter_log();
+fn stale_leader_does_not_rewind_the_consumer() {
+    let mut script = after_reported_truncation();
     let fetch = script.asked();
     script.answer(&fetch, committed_upto(8, vec![]));
     assert_eq!(script.machine.polled_positions()[0].offset, Offset(10));
@@ -244,7 +247,7 @@ fn a_leader_that_was_replaced_unawares_sends_nobody_back() {
 }
 
 #[test]
-fn a_log_without_the_position_s_epoch_was_truncated_only_if_a_record_of_it_was_read() {
+fn missing_epoch_means_truncation_only_if_a_record_of_it_was_read() {
     for (has_read, end) in [(false, 10), (false, 12), (true, 10), (true, 12)] {
         let config = ConsumerConfig { auto_offset_reset: OffsetReset::None, ..earliest_first() };
         let mut script = consumer_with(config, Defects::NONE, &[(1, 3)]);
@@ -291,7 +294,7 @@ fn a_batch_that_cannot_be_read_fails_every_poll_until_a_seek() {
     let (mut script, fetch) = standing(earliest_first(), 0, 3);
     poll(1, &mut script, 9);
     let mut bad = batch(1, 3, &["b"]).to_vec();
-    *bad.last_mut().expect("not empty") ^= 1;
+    *bad.last_mut().expect("the batch is not empty") ^= 1;
     let batches = vec![batch(0, 3, &["a"]), bad.into()];
     script.answer(&fetch, fetched(ErrorCode::None, batches));
     assert_eq!(polled(&mut script), is(&[(0, "a")]));
@@ -300,9 +303,10 @@ fn a_batch_that_cannot_be_read_fails_every_poll_until_a_seek() {
         poll(call, &mut script, 9);
         let failed = Outcome::Failed(ErrorCode::CorruptMessage);
         assert_eq!(script.take_returned(), [(call, failed)]);
-        assert!(script.unanswered.is_empty(), "what lies behind it is not fetched");
+        assert!(script.unanswered.is_empty(), "nothing after the corrupt batch is fetched");
     }
-    let (topic, partition, offset) = script.machine.unreadable().expect("it is known which");
+    let (topic, partition, offset) =
+        script.machine.unreadable().expect("the corrupt batch is reported");
     assert_eq!((partition, offset), (0, Offset(1)));
     script.call(4, Op::Seek { topic, partition, to: SeekTo::Offset(offset) });
     assert_eq!(fetched_from(&script.asked()), [(0, 1, 3)]);
@@ -317,7 +321,7 @@ fn a_seek_to_a_time_skips_older_records_of_the_same_batch() {
     let asked = script.asked();
     script.answer(&asked, listed(10, 3));
     script.pass(ms(1));
-    // The old fetch still occupies the broker; its connection breaks.
+    // The old fetch is still in flight, so close its connection.
     script.hang_up(asked.conn);
     script.pass(secs(1));
     let fetch = script.asked();
@@ -326,8 +330,8 @@ fn a_seek_to_a_time_skips_older_records_of_the_same_batch() {
     assert_eq!(polled(&mut script), is(&[(12, "c"), (13, "d")]));
 }
 
-/// What a reader of committed records gets of an aborted transaction and the next one of the same
-/// producer.
+/// Returns what a `read_committed` consumer receives from an aborted transaction and the same
+/// producer's next one.
 fn read_after_an_abort(defects: Defects) -> Vec<(i64, alloc::string::String)> {
     let committed =
         ConsumerConfig { isolation_level: IsolationLevel::ReadCommitted, ..earliest_first() };
@@ -346,7 +350,9 @@ fn read_after_an_abort(defects: Defects) -> Vec<(i64, alloc::string::String)> {
         transactional(3, "committed"),
     ];
     poll(1, &mut script, 9);
-    let Response::Fetch(mut answer) = fetched(ErrorCode::None, batches) else { panic!("built so") };
+    let Response::Fetch(mut answer) = fetched(ErrorCode::None, batches) else {
+        panic!("expected a Fetch response")
+    };
     let first = AbortedTransaction { producer_id: ProducerId(7), first_offset: Offset(1) };
     answer.partitions[0].aborted = vec![first];
     script.answer(&fetch, Response::Fetch(answer));
@@ -354,7 +360,7 @@ fn read_after_an_abort(defects: Defects) -> Vec<(i64, alloc::string::String)> {
 }
 
 #[test]
-fn aborted_records_and_markers_are_passed_in_silence() {
+fn aborted_records_and_markers_are_skipped() {
     assert_eq!(read_after_an_abort(Defects::NONE), is(&[(0, "plain"), (3, "committed")]));
 }
 
@@ -367,7 +373,7 @@ fn client_abort_filter_loose_hides_what_the_producer_committed() {
 }
 
 #[test]
-fn whoever_led_before_is_asked_for_nothing() {
+fn former_leader_receives_no_requests() {
     let places =
         [SeekTo::Earliest, SeekTo::Latest, SeekTo::Time(Timestamp(5)), SeekTo::Offset(Offset(3))];
     for to in places {
@@ -400,7 +406,7 @@ fn a_paused_partition_is_neither_fetched_nor_delivered() {
 }
 
 #[test]
-fn a_position_outlives_its_topic_if_the_next_one_has_such_an_epoch() {
+fn position_is_kept_if_the_recreated_topic_has_its_epoch() {
     let (mut script, fetch) = standing(earliest_first(), 10, 3);
     script.metadata = with_topic(metadata(&[(1, 0)]), 9);
     script.answer(&fetch, fetched(ErrorCode::UnknownTopicId, vec![]));

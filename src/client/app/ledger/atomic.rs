@@ -1,4 +1,5 @@
-//! The store checks a request, applies all its legs and keeps its id, in one step.
+//! The atomic design: the store checks a request, applies all its legs and records its id in one
+//! step.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -6,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::client::app::ledger::format::LedgerRequest;
 use crate::client::app::ledger::legs::{is_sound, legs};
-use crate::client::app::ledger::{AGAIN, Ledger};
+use crate::client::app::ledger::{Ledger, RETRY_BACKOFF};
 use crate::client::app::processor::Context;
 use crate::defect::Defect;
 use crate::message::store::{Apply, Change, StoreRequest, StoreResponse};
@@ -25,10 +26,11 @@ impl Ledger {
         self.apply_part(request, 0, context);
     }
 
-    /// The changes of a request, in groups that the store applies in one step each.
+    /// Returns the changes of a request, in groups that the store applies atomically.
     fn units(&self, request: &LedgerRequest) -> Vec<Vec<Change>> {
         let mut legs = legs(request, self.setup.limit, false);
-        // Debit and credit must be one step, or a crash between them creates or loses money.
+        // The debit and the credit must be atomic. Otherwise a crash between them creates or loses
+        // money.
         if self.setup.defects.has(Defect::LedgerSplitLegs) {
             let rest = legs.split_off(1);
             [legs, rest].into()
@@ -48,10 +50,10 @@ impl Ledger {
         }));
     }
 
-    /// The id by which the store recognises a repeated request.
+    /// Returns the id that the store uses to deduplicate the request.
     fn once(&self, request: &LedgerRequest, part: usize) -> Option<Arc<str>> {
-        // If the process dies after the store has applied a request and before the commit, the
-        // record comes again. So the store must keep the id in the same step.
+        // If the process crashes after the store applies a request but before the offset commit,
+        // the record is redelivered. The store must therefore record the id in the same step.
         if self.setup.defects.has(Defect::ProcessThenCommitNoDedupe) {
             return None;
         }
@@ -83,13 +85,13 @@ impl Ledger {
                 self.conclude(record, request, true, context);
             }
             StoreResponse::Refused => self.conclude(record, request, false, context),
-            // The store has not done what was asked, as far as is known.
+            // The store has not confirmed the request, so retry the record.
             StoreResponse::Fenced
             | StoreResponse::Tokens(_)
             | StoreResponse::Claimed(_)
             | StoreResponse::Value(_)
             | StoreResponse::Done
-            | StoreResponse::Failed(_) => context.nack(AGAIN),
+            | StoreResponse::Failed(_) => context.nack(RETRY_BACKOFF),
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Check, then act: reads the numbers, decides, and writes them back. Others may write in between,
-//! and a repeated request is applied twice.
+//! The check-then-act design: reads the balances, checks them, and writes them back. Other writers
+//! can interleave, and a duplicate request is applied twice.
 
 use alloc::sync::Arc;
 
 use crate::client::app::ledger::format::LedgerRequest;
 use crate::client::app::ledger::legs::{is_sound, legs};
-use crate::client::app::ledger::{AGAIN, Ledger};
+use crate::client::app::ledger::{Ledger, RETRY_BACKOFF};
 use crate::client::app::processor::Context;
 use crate::message::store::{Change, StoreRequest, StoreResponse};
 use crate::op::ConsumedRecord;
@@ -54,10 +54,10 @@ impl Ledger {
             (StoreRequest::Put { key, .. }, StoreResponse::Done) => {
                 legs.iter().take_while(|leg| leg.key != *key).count() + 1
             }
-            // The store has not done what was asked, as far as is known.
+            // The store has not confirmed the request, so retry the record.
             _ => {
                 self.read.remove(&at);
-                return context.nack(AGAIN);
+                return context.nack(RETRY_BACKOFF);
             }
         };
         if let (Some(leg), Some(value)) = (legs.get(written), read.get(written)) {

@@ -9,7 +9,7 @@ use crate::client::app::format::Format;
 /// A request to the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerRequest {
-    /// Stays the same if the request is repeated.
+    /// The request id. It stays the same when the request is retried.
     pub id: String,
     #[serde(flatten)]
     pub action: Action,
@@ -19,12 +19,12 @@ pub struct LedgerRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub enum Action {
-    /// Money comes in from outside. The request's id also names the funding.
+    /// Deposits money from outside the ledger. The request id also identifies this funding.
     Fund {
         account: String,
         amount: i64,
     },
-    /// Money goes out, up to what a funding of the account has left, if one is named.
+    /// Withdraws money. If `funding` is set, the amount is limited to what remains of that funding.
     Spend {
         account: String,
         amount: i64,
@@ -43,7 +43,7 @@ pub enum Action {
 }
 
 impl LedgerRequest {
-    /// The account whose writer must handle the request. It is the key of the record.
+    /// Returns the account whose writer must handle the request. It is used as the record key.
     #[must_use]
     pub fn account(&self) -> &str {
         match &self.action {
@@ -65,11 +65,11 @@ pub struct Posting {
     pub delta: i64,
     /// The balance after this leg.
     pub balance: Option<i64>,
-    /// The funding that the money was spent from, if the request names one.
+    /// The funding that the money was spent from, if the request specified one.
     pub funding: Option<String>,
 }
 
-/// What became of a request.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
     pub request: String,

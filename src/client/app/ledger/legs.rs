@@ -1,4 +1,4 @@
-//! The changes that a request makes, account by account.
+//! Computes the changes that a request makes to each account.
 
 use alloc::format;
 use alloc::string::String;
@@ -8,29 +8,29 @@ use alloc::vec::Vec;
 use crate::client::app::ledger::format::{Action, LedgerRequest};
 use crate::message::store::Change;
 
-/// The account for money that comes from outside or goes there.
+/// The counter-account for deposits and withdrawals.
 pub const EXTERNAL: &str = "external";
-/// The account for money that has left one account and not reached the other.
+/// The account that holds the money of a transfer between its debit and its credit.
 pub const TRANSIT: &str = "transit";
 
-/// The key of an account's balance, in the store and in the state.
+/// Returns the key of an account's balance, in both the store and the state.
 #[must_use]
 pub fn balance_key(account: &str) -> Arc<str> {
     format!("balance:{account}").into()
 }
 
-/// The account of a balance's key.
+/// Returns the account name in a balance key.
 pub(super) fn account_of(key: &str) -> Option<&str> {
     key.strip_prefix("balance:")
 }
 
-/// The key for what is left of one funding of an account.
+/// Returns the key for the remaining amount of one funding of an account.
 fn funding_key(account: &str, funding: &str) -> Arc<str> {
     format!("funding:{account}:{funding}").into()
 }
 
-/// All changes of a request, those with a limit first. With `halves`, only the first half of a
-/// transfer.
+/// Returns all changes of a request, starting with those that have a limit. With `halves`, returns
+/// only the first half of a transfer.
 pub(super) fn legs(request: &LedgerRequest, limit: i64, halves: bool) -> Vec<Change> {
     let change = |key, delta, floor| Change { key, delta, floor };
     let plain = |account: &str, delta: i64| change(balance_key(account), delta, None);
@@ -58,7 +58,8 @@ pub(super) fn legs(request: &LedgerRequest, limit: i64, halves: bool) -> Vec<Cha
     }
 }
 
-/// Whether a request makes sense: its amount is positive, and a transfer has two accounts.
+/// Returns whether a request is valid: the amount is positive, and a transfer has two different
+/// accounts.
 pub(super) fn is_sound(request: &LedgerRequest) -> bool {
     match &request.action {
         Action::Fund { amount, .. }
@@ -73,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_account_may_be_overdrawn_by_its_limit_and_what_it_gets_has_none() {
+    fn debits_have_an_overdraft_limit_and_credits_have_none() {
         let (account, amount) = ("a".into(), 5);
         let spend = Action::Spend { account, amount, funding: Some("f".into()) };
         let transfer = Action::Transfer { from: "a".into(), to: "b".into(), amount };
@@ -82,7 +83,7 @@ mod tests {
             legs(&request, limit, false).iter().map(|change| change.floor).collect()
         };
         for limit in [0, 30] {
-            // No one can spend more than the funding has left.
+            // A funding cannot be overdrawn.
             assert_eq!(floors(&spend, limit), [Some(-limit), Some(0), None]);
             assert_eq!(floors(&transfer, limit), [Some(-limit), None]);
         }

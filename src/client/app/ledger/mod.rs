@@ -1,15 +1,16 @@
-//! Accounts, and transfers between them: no overdraft, no double spend, no money created or lost.
+//! A ledger of accounts and transfers. It must never overdraw an account, spend funds twice, or
+//! create or lose money.
 //!
-//! [`Ledger`] has three [`Design`]s, to show how each of them fails or holds:
+//! [`Ledger`] implements three [`Design`]s to show which of them meet these requirements:
 //!
-//! - `check_then_act`: reads the balances from the store, decides, and writes them back;
-//! - `atomic`: the store checks and applies all legs of a request and keeps its id, all in one
-//!   step, like a script in Redis. A token keeps out processes that have lost the partition;
-//! - `transactions`: each balance is part of one partition's state, with a changelog. The postings,
-//!   the changelog and the position are committed in one transaction. Money for an account of
-//!   another partition waits on the account [`TRANSIT`].
+//! - `check_then_act` reads the balances from the store, checks them, and writes them back.
+//! - `atomic` has the store check a request, apply all its legs and record its id in one step, like
+//!   a Redis script. A fencing token rejects processes that have lost the partition.
+//! - `transactions` keeps each balance in one partition's state, backed by a changelog. The
+//!   postings, the changelog records and the offset are committed in one transaction. Money sent to
+//!   another account is held in the [`TRANSIT`] account until it is credited.
 //!
-//! [`format`] has the requests and postings; `legs` says which accounts a request changes.
+//! [`format`] defines the requests and postings. `legs` computes the account changes of a request.
 
 mod atomic;
 mod check_then_act;
@@ -34,8 +35,8 @@ use crate::message::store::{StoreRequest, StoreResponse};
 use crate::op::{ConsumedRecord, SendRecord};
 use crate::time::Duration;
 
-/// The delay before a retry, if the store has not done what was asked.
-const AGAIN: Duration = Duration::from_millis(100);
+/// The backoff before a record is retried after an unexpected store response.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// How a ledger changes balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -65,20 +66,20 @@ impl Setting for Design {
     }
 }
 
-/// What a ledger is made with.
+/// The parameters for creating a ledger.
 #[derive(Clone, Debug)]
 pub struct LedgerSetup {
     pub design: Design,
     pub formats: Formats,
-    /// The input. With transactions its key must be [`LedgerRequest::account`], so that each
-    /// account has one writer.
+    /// The input topic. With transactions, the record key must be [`LedgerRequest::account`], so
+    /// that each account has a single writer.
     pub requests: TopicName,
-    /// The topic for the legs of accepted requests, with transactions. The other designs keep
-    /// everything in the store.
+    /// The topic for the legs of accepted requests. Only the transactional design uses it. The
+    /// other designs keep everything in the store.
     pub postings: TopicName,
     /// The topic for the outcome of each request.
     pub receipts: Option<TopicName>,
-    /// How far an account may be overdrawn.
+    /// The overdraft limit of each account.
     pub limit: i64,
     pub defects: Defects,
 }
@@ -87,9 +88,9 @@ pub struct LedgerSetup {
 #[derive(Clone, Debug)]
 pub struct Ledger {
     setup: Arc<LedgerSetup>,
-    /// For `check_then_act`: the numbers that it has read for each record.
+    /// For `check_then_act`: the values read so far for each record.
     read: BTreeMap<(i32, Offset), Vec<i64>>,
-    /// Only with `Defect::LedgerSplitLegs`: legs that are sent with the next request.
+    /// Only with `Defect::LedgerSplitLegs`: legs that are delayed until the next request.
     held: Vec<SendRecord>,
 }
 
@@ -101,8 +102,8 @@ impl Ledger {
 
     fn design(&self) -> Design {
         match self.setup.design {
-            // A balance may change between reading and writing it (write skew). So the check must
-            // be where the change is applied, or with the account's only writer.
+            // A balance can change between the read and the write (write skew). The check must
+            // therefore run where the change is applied, or in the account's single writer.
             Design::AtomicApply if self.setup.defects.has(Defect::LedgerCheckThenAct) => {
                 Design::CheckThenAct
             }
@@ -118,8 +119,8 @@ impl Ledger {
         accepted: bool,
         context: &mut Context<'_>,
     ) {
-        // A transfer gets its receipt with its first half. The ledger has sent the second half to
-        // itself.
+        // The receipt of a transfer is sent with its first half. A credit is the second half, which
+        // the ledger sent to itself.
         if matches!(request.action, Action::Credit { .. }) {
             return;
         }
@@ -143,7 +144,7 @@ impl Ledger {
 
 impl Processor for Ledger {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
-        // A record that is no request moves no money.
+        // A malformed record is skipped.
         let Some(request) = context.read(record, &self.setup.formats.requests) else { return };
         match self.design() {
             Design::CheckThenAct => self.begin_reading(record, &request, context),
@@ -163,7 +164,7 @@ impl Processor for Ledger {
         match self.design() {
             Design::CheckThenAct => self.go_on(record, &request, asked, response, context),
             Design::AtomicApply => self.applied(record, &request, asked, response, context),
-            Design::Transactions => panic!("transactions ask no store"),
+            Design::Transactions => panic!("the transactional design never calls the store"),
         }
     }
 }

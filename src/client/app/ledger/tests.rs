@@ -26,7 +26,7 @@ fn ledger(design: Design, defects: Defects) -> Ledger {
 
 fn request(id: &str, action: Action) -> String {
     let request = LedgerRequest { id: id.into(), action };
-    String::from_utf8(Format::json().encode(&request).to_vec()).expect("JSON is text")
+    String::from_utf8(Format::json().encode(&request).to_vec()).expect("JSON is valid UTF-8")
 }
 
 fn fund(id: &str, account: &str, amount: i64) -> String {
@@ -42,8 +42,8 @@ fn transfer(id: &str, from: &str, to: &str, amount: i64) -> String {
     request(id, Action::Transfer { from: from.into(), to: to.into(), amount })
 }
 
-/// What a ledger by transactions sends for these requests of one partition, in one transaction,
-/// without the receipts of what it accepts.
+/// Returns what a transactional ledger sends for these requests in one partition and one
+/// transaction. Omits the receipts of accepted requests.
 fn posted(defects: Defects, requests: &[String]) -> Vec<String> {
     let mut sent = sent(defects, requests);
     sent.retain(|text| !text.contains("true"));
@@ -70,21 +70,24 @@ fn sent(defects: Defects, requests: &[String]) -> Vec<String> {
                     posting.delta
                 )
             }
-            Err(_) => String::from_utf8_lossy(record.value.as_ref().expect("all have")).into(),
+            Err(_) => {
+                String::from_utf8_lossy(record.value.as_ref().expect("every record has a value"))
+                    .into()
+            }
         });
     }
     sent
 }
 
 #[test]
-fn postings_of_one_request_add_up_to_nothing() {
+fn postings_of_one_request_sum_to_zero() {
     let requests = [fund("f", "a", 10), spend("s", "a", 4, Some("f"))];
     let expected = ["f external-10=?", "f a+10=10", "s a-4=6", "s external+4=?"];
     assert_eq!(posted(Defects::NONE, &requests), expected);
 }
 
 #[test]
-fn a_transfer_lies_in_transit_until_the_other_account_takes_it() {
+fn transfer_stays_in_transit_until_it_is_credited() {
     let requests = [fund("f", "a", 10), transfer("t", "a", "b", 3)];
     let expected = [
         "t a-3=7",
@@ -94,11 +97,11 @@ fn a_transfer_lies_in_transit_until_the_other_account_takes_it() {
     assert_eq!(posted(Defects::NONE, &requests)[2..], expected);
     let credit = request("t", Action::Credit { account: "b".into(), amount: 3 });
     let sent = sent(Defects::NONE, &[credit]);
-    assert_eq!(sent, ["t transit-3=?", "t b+3=3"], "its receipt came with the first half");
+    assert_eq!(sent, ["t transit-3=?", "t b+3=3"], "the receipt was sent with the first half");
 }
 
 #[test]
-fn neither_a_balance_nor_a_funding_is_overdrawn_and_no_request_is_done_twice() {
+fn overdrafts_are_rejected_and_duplicates_are_skipped() {
     let refused = |id: &str| alloc::format!("{{\"request\":\"{id}\",\"accepted\":false}}");
     let requests = [
         fund("f", "a", 10),
@@ -117,7 +120,7 @@ fn neither_a_balance_nor_a_funding_is_overdrawn_and_no_request_is_done_twice() {
 }
 
 #[test]
-fn nobody_draws_on_the_funding_of_somebody_else() {
+fn account_cannot_spend_the_funding_of_another() {
     let requests = [fund("f", "a", 10), fund("g", "b", 10), spend("s", "b", 4, Some("f"))];
     let sent = posted(Defects::NONE, &requests);
     assert_eq!(sent[4..], ["{\"request\":\"s\",\"accepted\":false}"]);
@@ -132,7 +135,7 @@ fn split_legs_leave_one_for_the_next_request() {
     assert_eq!(sent, expected);
 }
 
-/// The questions to the store for one request, each answered as given.
+/// Returns the store requests made for one ledger request, given these responses.
 fn asked(design: Design, defects: Defects, value: &str, answers: &[StoreResponse]) -> Vec<String> {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.defects = defects;
@@ -178,7 +181,7 @@ fn receipt(accepted: bool) -> String {
 }
 
 #[test]
-fn the_atomic_design_asks_for_all_in_one_unit() {
+fn atomic_design_sends_all_legs_in_one_request() {
     let value = transfer("t", "a", "b", 3);
     let ask =
         |defects, answers: &[StoreResponse]| asked(Design::AtomicApply, defects, &value, answers);
@@ -189,7 +192,7 @@ fn the_atomic_design_asks_for_all_in_one_unit() {
     assert_eq!(ask(Defects::NONE, &[StoreResponse::Duplicate]), [unit, &*receipt(true)]);
     let nothing = transfer("t", "a", "a", 3);
     let refused = asked(Design::AtomicApply, Defects::NONE, &nothing, &[]);
-    assert_eq!(refused, [receipt(false)], "nothing would move");
+    assert_eq!(refused, [receipt(false)], "a transfer to the same account is invalid");
     if !cfg!(feature = "defects") {
         return;
     }
@@ -218,9 +221,9 @@ fn the_naive_design_reads_all_and_writes_all() {
 }
 
 #[test]
-fn a_request_survives_its_own_text() {
+fn request_round_trips_through_json() {
     let text = spend("s", "a", 4, Some("f"));
     let format: Format<LedgerRequest> = Format::json();
-    let back = format.decode(Some(&text.clone().into())).expect("it is one");
+    let back = format.decode(Some(&text.clone().into())).expect("the request is valid");
     assert_eq!((&*format.encode(&back), back.account()), (text.as_bytes(), "a"));
 }

@@ -1,5 +1,5 @@
-//! Balances in transactions: the owner of an account's partition is its only writer, and has the
-//! balance in its state.
+//! The transactional design: the owner of an account's partition is its only writer, and keeps the
+//! balance in the partition's state.
 
 use alloc::string::ToString;
 use alloc::sync::Arc;
@@ -16,7 +16,7 @@ use crate::ids::TopicName;
 use crate::message::store::Change;
 use crate::op::{ConsumedRecord, SendRecord};
 
-/// What the state remembers of a request that was refused.
+/// The state value that marks a rejected request.
 const REFUSED: &[u8] = b"0";
 
 impl Ledger {
@@ -33,7 +33,7 @@ impl Ledger {
         let done = done_key(request);
         match context.get(&done).map(|done| &**done) {
             None => {}
-            // Whoever was told so must not be charged once there is enough.
+            // A rejected request must stay rejected, even if the balance is now sufficient.
             Some(REFUSED) => return self.conclude(record, request, false, context),
             Some(_) => return self.duplicate(request, context),
         }
@@ -51,8 +51,8 @@ impl Ledger {
             let balance = self.keep(leg, context);
             postings.extend(self.posting(request, leg, balance));
         }
-        // Debit and credit must be in one transaction, or an abort between them creates or loses
-        // money.
+        // The debit and the credit must be in one transaction. Otherwise an abort between them
+        // creates or loses money.
         if self.setup.defects.has(Defect::LedgerSplitLegs) {
             self.held = postings.split_off(1);
         }
@@ -66,8 +66,8 @@ impl Ledger {
         self.conclude(record, request, true, context);
     }
 
-    /// Changes a number in the state, and gives the new one. The accounts [`EXTERNAL`] and
-    /// [`TRANSIT`] have no number, since every partition writes to them.
+    /// Applies a leg to the state and returns the new balance. Returns `None` for [`EXTERNAL`] and
+    /// [`TRANSIT`], which have no balance because every partition writes to them.
     fn keep(&self, leg: &Change, context: &mut Context<'_>) -> Option<i64> {
         if matches!(account_of(&leg.key), Some(EXTERNAL | TRANSIT)) {
             return None;
@@ -103,8 +103,8 @@ impl Ledger {
     }
 }
 
-/// The key under which the state remembers an accepted request. The halves of a transfer have
-/// different keys, since both may be in one partition.
+/// Returns the state key that records a request's result. The two halves of a transfer have
+/// different keys because they may be in the same partition.
 fn done_key(request: &LedgerRequest) -> Bytes {
     let half = match request.action {
         Action::Credit { .. } => "credit",
@@ -117,7 +117,7 @@ fn key(name: &Arc<str>) -> Bytes {
     Bytes::copy_from_slice(name.as_bytes())
 }
 
-/// A number in the state; 0 if it is not there.
+/// Returns a number from the state, or 0 if it is missing.
 fn number(context: &Context<'_>, name: &Arc<str>) -> i64 {
     let text = context.get(name.as_bytes()).and_then(|value| core::str::from_utf8(value).ok());
     text.and_then(|text| text.parse().ok()).unwrap_or(0)

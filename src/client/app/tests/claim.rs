@@ -1,4 +1,4 @@
-//! The token for the external store, and who loses it.
+//! Tests of claiming and losing the fencing token for the external store.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -26,11 +26,11 @@ fn calling() -> Rig<Caller> {
     rig
 }
 
-/// What it waits for, but for polls: the tokens of what it writes.
+/// Describes the pending calls, except polls. Writes are shown with their tokens.
 fn asked(rig: &Rig<Caller>) -> Vec<String> {
     let told = |ask: &Ask| match ask {
         Ask::Store(_, StoreRequest::Apply(apply)) => {
-            let fence = apply.fence.as_ref().expect("all have one");
+            let fence = apply.fence.as_ref().expect("every write has a token");
             Some(alloc::format!("apply {} {}", fence.scope, fence.token))
         }
         Ask::Store(_, StoreRequest::Tokens { scopes }) => Some(alloc::format!("newest {scopes:?}")),
@@ -50,7 +50,7 @@ fn asked(rig: &Rig<Caller>) -> Vec<String> {
     commits.chain(others).collect()
 }
 
-fn tells(rig: &mut Rig<Caller>, purpose: &Purpose, response: StoreResponse) {
+fn respond(rig: &mut Rig<Caller>, purpose: &Purpose, response: StoreResponse) {
     rig.answer(|asked| asked == purpose, answered(response));
 }
 
@@ -60,36 +60,40 @@ fn fences(rig: &mut Rig<Caller>) {
 }
 
 #[test]
-fn who_owns_a_partition_claims_the_next_token_before_it_writes() {
+fn owner_claims_the_next_token_before_it_writes() {
     let mut rig = calling();
     assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"]);
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
-    assert_eq!(asked(&rig), ["commit 0@5"], "where it stands");
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
+    assert_eq!(asked(&rig), ["commit 0@5"], "the current position is committed");
     rig.done(&Purpose::CommitClaimed);
     assert_eq!(asked(&rig), ["claim 4"]);
-    tells(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
+    respond(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
     assert_eq!(asked(&rig), ["apply g/in-0 4", "apply g/in-0 4"]);
 }
 
 #[test]
-fn whoever_has_lost_the_partition_claims_nothing() {
+fn former_owner_claims_no_token() {
     let mut rig = calling();
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
     let refused = Outcome::Failed(ErrorCode::IllegalGeneration);
     rig.answer(|purpose| *purpose == Purpose::CommitClaimed, refused);
     assert_eq!(asked(&rig), [""; 0]);
     rig.pass(Duration::from_millis(100));
-    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "or it was not told the truth");
+    assert_eq!(
+        asked(&rig),
+        ["newest [\"g/in-0\"]"],
+        "the claim is retried in case the error was stale"
+    );
 }
 
 #[test]
-fn whoever_comes_too_late_to_claim_a_token_asks_for_the_newest_again() {
+fn failed_claim_reads_the_latest_token_again() {
     for response in [
         answered(StoreResponse::Claimed([false].into())),
         Outcome::Unknown(ErrorCode::RequestTimedOut),
     ] {
         let mut rig = calling();
-        tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
+        respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
         rig.done(&Purpose::CommitClaimed);
         rig.answer(|purpose| *purpose == Purpose::Claim, response);
         rig.pass(Duration::from_millis(100));
@@ -98,20 +102,20 @@ fn whoever_comes_too_late_to_claim_a_token_asks_for_the_newest_again() {
 }
 
 #[test]
-fn what_is_fenced_is_not_done_and_goes_again_with_the_next_token() {
+fn fenced_record_is_retried_with_the_next_token() {
     let mut rig = calling();
     rig.claims(3);
     fences(&mut rig);
     assert_eq!(asked(&rig), ["apply g/in-0 4", "newest [\"g/in-0\"]"]);
     let applied = answered(StoreResponse::Applied([].into()));
     rig.answer(|purpose| matches!(purpose, Purpose::Store(task, _) if task.offset.0 == 6), applied);
-    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "no position is committed over it");
+    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "the commit does not skip the fenced record");
     rig.claims(7);
     assert_eq!(asked(&rig), ["apply g/in-0 8"]);
 }
 
 #[test]
-fn no_claim_replaces_the_note_of_the_last_owner_before_the_state_is_restored() {
+fn claim_waits_until_the_state_is_restored() {
     let mut setup = setup(Delivery::ExactlyOnce);
     (setup.store, setup.changelog) = (Some(endpoint(9)), Some("log".into()));
     let mut rig = Rig::new(setup, Caller);
@@ -126,13 +130,13 @@ fn no_claim_replaces_the_note_of_the_last_owner_before_the_state_is_restored() {
 }
 
 #[test]
-fn what_a_claim_has_committed_is_not_committed_again() {
+fn offset_committed_by_a_claim_is_not_committed_again() {
     let mut rig = calling();
     rig.claims(3);
     let applied = answered(StoreResponse::Applied([].into()));
     rig.answer(|purpose| matches!(purpose, Purpose::Store(task, _) if task.offset.0 == 5), applied);
     fences(&mut rig);
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
     let refused = Outcome::Failed(ErrorCode::NotCoordinator);
     rig.answer(|purpose| matches!(purpose, Purpose::Commit(_)), refused);
     assert_eq!(asked(&rig), ["commit 0@6"]);
@@ -142,7 +146,7 @@ fn what_a_claim_has_committed_is_not_committed_again() {
 }
 
 #[test]
-fn a_late_word_of_an_old_token_costs_nothing() {
+fn late_rejection_of_an_old_token_causes_no_new_claim() {
     let mut rig = calling();
     rig.claims(3);
     fences(&mut rig);
@@ -153,35 +157,39 @@ fn a_late_word_of_an_old_token_costs_nothing() {
 }
 
 #[test]
-fn a_zombie_that_is_closed_leaves_what_it_has_begun() {
+fn closing_zombie_abandons_its_started_records() {
     let mut rig = calling();
     rig.claims(3);
     fences(&mut rig);
     let applied = answered(StoreResponse::Applied([].into()));
     rig.answer(|purpose| matches!(purpose, Purpose::Store(..)), applied);
     rig.close();
-    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "what is done comes after what is not");
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
+    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "a finished record follows an unfinished one");
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([4].into()));
     let refused = Outcome::Failed(ErrorCode::UnknownMemberId);
     rig.answer(|purpose| *purpose == Purpose::CommitClaimed, refused);
     assert_eq!(rig.calls(), ["close", "close"], "nothing is committed");
 }
 
-/// Exactly-once, with the newest token told, and a transaction begun.
+/// Returns an exactly-once engine that has read the latest token and begun a transaction.
 fn claiming() -> Rig<Caller> {
     let mut rig = caller(Delivery::ExactlyOnce);
     rig.done(&Purpose::Init);
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
-    assert_eq!(asked(&rig), ["newest [\"g/in-0\"]"], "no transaction is begun for what must wait");
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
+    assert_eq!(
+        asked(&rig),
+        ["newest [\"g/in-0\"]"],
+        "no transaction begins for records that wait for a token"
+    );
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([3].into()));
     assert_eq!(rig.calls(), ["begin"]);
     rig.done(&Purpose::Begin);
     rig
 }
 
 #[test]
-fn exactly_once_it_commits_where_it_stands_in_a_transaction_that_has_nothing_else() {
+fn exactly_once_claim_commits_in_its_own_transaction() {
     let mut rig = claiming();
     assert_eq!(rig.calls(), ["offsets 0@5 of \"m\" 1"]);
     rig.done(&Purpose::Offsets);
@@ -189,38 +197,38 @@ fn exactly_once_it_commits_where_it_stands_in_a_transaction_that_has_nothing_els
     rig.done(&Purpose::EndCommit);
     assert_eq!(asked(&rig), ["claim 4"]);
     assert!(rig.notes.is_empty(), "nothing is processed yet: {:?}", rig.notes);
-    tells(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
+    respond(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
     rig.done(&Purpose::Begin);
     assert_eq!(asked(&rig), ["apply g/in-0 4"]);
 }
 
 #[test]
-fn exactly_once_a_zombie_s_transaction_is_refused_and_it_claims_nothing() {
+fn exactly_once_zombie_is_rejected_and_claims_no_token() {
     let mut rig = claiming();
     let refused = Outcome::Failed(ErrorCode::IllegalGeneration);
     rig.answer(|purpose| *purpose == Purpose::Offsets, refused);
     rig.done(&Purpose::EndAbort);
-    assert_eq!(rig.calls(), ["committed? 1"], "and it asks where the group is");
+    assert_eq!(rig.calls(), ["committed? 1"], "the engine rewinds to the committed offset");
 }
 
 #[test]
-fn exactly_once_what_is_fenced_ends_its_transaction_before_the_next_token_is_claimed() {
+fn exactly_once_ends_the_transaction_before_it_claims_again() {
     let mut rig = claiming();
     rig.done(&Purpose::Offsets);
     rig.done(&Purpose::EndCommit);
-    tells(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
+    respond(&mut rig, &Purpose::Claim, StoreResponse::Claimed([true].into()));
     rig.done(&Purpose::Begin);
     let applied = answered(StoreResponse::Applied([].into()));
     rig.answer(|purpose| matches!(purpose, Purpose::Store(..)), applied);
     fences(&mut rig);
-    tells(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([7].into()));
-    assert_eq!(rig.calls(), [""; 0], "the transaction has record 5");
+    respond(&mut rig, &Purpose::Tokens, StoreResponse::Tokens([7].into()));
+    assert_eq!(rig.calls(), [""; 0], "the transaction contains record 5");
     rig.pass(Duration::from_millis(100));
     assert_eq!(rig.calls(), ["offsets 0@6 of \"m\" 1"]);
     rig.done(&Purpose::Offsets);
     rig.done(&Purpose::EndCommit);
     rig.done(&Purpose::Begin);
-    assert_eq!(rig.calls(), ["offsets 0@6 of \"m\" 1"], "where it stands by now");
+    assert_eq!(rig.calls(), ["offsets 0@6 of \"m\" 1"], "the claim commits the new position");
     rig.done(&Purpose::Offsets);
     rig.done(&Purpose::EndCommit);
     assert_eq!(asked(&rig), ["claim 8"]);

@@ -1,4 +1,4 @@
-//! What is counted of its work, and what bounds it.
+//! Tests of the application's counters and buffer limit.
 
 use crate::client::app::engine::{Ask, Purpose};
 use crate::client::app::processor::{Context, Processor};
@@ -8,7 +8,7 @@ use crate::error::ErrorCode;
 use crate::op::{ConsumedRecord, Op, Outcome, Rebalance, SendRecord};
 use crate::time::Duration;
 
-/// Sends each record on twice.
+/// Emits each record twice.
 #[derive(Clone)]
 struct Twice;
 
@@ -33,7 +33,7 @@ fn refuse<P: Processor>(rig: &mut Rig<P>) {
 }
 
 #[test]
-fn published_is_what_was_accepted_whether_somebody_still_waits_for_it_or_not() {
+fn published_counts_acknowledged_sends_even_of_lost_partitions() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), Twice);
     let published = |rig: &Rig<Twice>| rig.engine.counters.published;
     rig.assigned(&[0]);
@@ -50,23 +50,23 @@ fn published_is_what_was_accepted_whether_somebody_still_waits_for_it_or_not() {
 }
 
 #[test]
-fn received_is_what_was_taken_in() {
+fn received_counts_buffered_records() {
     let mut rig = Rig::new(setup(Delivery::AtMostOnce), copy());
     let received = |rig: &Rig<_>| rig.engine.counters.received;
     rig.assigned(&[0]);
     rig.polled([record(1, 5, "a", "1")].into());
-    assert_eq!(received(&rig), 0, "it has not that partition");
+    assert_eq!(received(&rig), 0, "the partition is not assigned");
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
     assert_eq!(received(&rig), 2);
     let refused = Outcome::Failed(ErrorCode::RebalanceInProgress);
     rig.answer(|purpose| matches!(purpose, Purpose::Commit(_)), refused);
     assert_eq!(rig.calls(), ["committed? 1"]);
     rig.polled([record(0, 7, "c", "3")].into());
-    assert_eq!(received(&rig), 2, "it goes back, and all of that comes again");
+    assert_eq!(received(&rig), 2, "records polled during a rewind are dropped");
 }
 
 #[test]
-fn what_is_processed_at_least_once_is_told_when_it_is_sent() {
+fn at_least_once_counts_a_record_when_its_output_is_acknowledged() {
     let mut rig = Rig::new(setup(Delivery::AtLeastOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1")].into());
@@ -76,7 +76,7 @@ fn what_is_processed_at_least_once_is_told_when_it_is_sent() {
 }
 
 #[test]
-fn what_is_processed_exactly_once_is_told_when_it_is_to_be_committed() {
+fn exactly_once_counts_a_record_when_the_commit_starts() {
     let started = || {
         let mut rig = Rig::new(setup(Delivery::ExactlyOnce), copy());
         rig.done(&Purpose::Init);
@@ -97,7 +97,7 @@ fn what_is_processed_exactly_once_is_told_when_it_is_to_be_committed() {
     assert_eq!((committed.engine.counters.processed, committed.notes.len()), (2, 2));
 }
 
-/// At most how many records the poll asks for that has no answer yet.
+/// Returns `max_records` of the pending poll.
 fn asked<P>(rig: &Rig<P>) -> Option<usize> {
     rig.asks.iter().find_map(|ask| {
         let Ask::Consumer(_, Op::Poll { max_records, .. }) = ask else { return None };
@@ -106,14 +106,14 @@ fn asked<P>(rig: &Rig<P>) -> Option<usize> {
 }
 
 #[test]
-fn it_takes_no_more_than_there_is_room_for_and_counts_each_pause_once() {
+fn polls_fit_the_buffer_and_each_pause_counts_once() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.buffered_records = 3;
     let mut rig = Rig::new(setup, copy());
     rig.assigned(&[0]);
     assert_eq!(asked(&rig), Some(3));
     rig.polled([record(0, 5, "a", "1"), record(0, 6, "b", "2")].into());
-    assert_eq!(asked(&rig), Some(1), "what is worked on takes room");
+    assert_eq!(asked(&rig), Some(1), "records in progress use buffer space");
     rig.polled([record(0, 7, "c", "3")].into());
     rig.pass(Duration::ZERO);
     rig.pass(Duration::ZERO);
@@ -125,7 +125,7 @@ fn it_takes_no_more_than_there_is_room_for_and_counts_each_pause_once() {
 }
 
 #[test]
-fn without_room_it_stays_in_its_group_and_hears_what_it_has_lost() {
+fn full_buffer_still_polls_and_detects_lost_partitions() {
     let mut setup = setup(Delivery::AtLeastOnce);
     setup.config.buffered_records = 1;
     let mut rig = Rig::new(setup, copy());
@@ -141,5 +141,5 @@ fn without_room_it_stays_in_its_group_and_hears_what_it_has_lost() {
     }
     rig.pass(Duration::from_millis(500));
     rig.rebalanced(Rebalance::Lost([("in".into(), 0)].into()));
-    assert_eq!(asked(&rig), Some(1), "there is room again");
+    assert_eq!(asked(&rig), Some(1), "the buffer has space again");
 }

@@ -1,4 +1,4 @@
-//! Transactions that do not end as they should, and state that comes from a changelog.
+//! Tests of failed transactions and of state that is restored from a changelog.
 
 use alloc::string::String;
 
@@ -20,7 +20,7 @@ use crate::time::{Duration, Timestamp};
 
 const COMMIT: Duration = Duration::from_millis(100);
 
-/// In a transaction that has record 5.
+/// Returns an engine with an open transaction that contains record 5.
 fn begun<P: Processor>(setup: AppSetup, processor: P) -> Rig<P> {
     let mut rig = Rig::new(setup, processor);
     rig.done(&Purpose::Init);
@@ -30,13 +30,13 @@ fn begun<P: Processor>(setup: AppSetup, processor: P) -> Rig<P> {
     rig
 }
 
-/// The transaction has all that it will have.
+/// Lets the commit interval expire and accepts the transaction's offsets.
 fn add_offsets<P: Processor>(rig: &mut Rig<P>) {
     rig.pass(COMMIT);
     rig.done(&Purpose::Offsets);
 }
 
-/// A pipeline whose one record's send has failed, up to the abort.
+/// Returns an engine that has aborted its transaction after a failed send.
 fn aborting(defects: Defects) -> Rig<crate::client::app::copy::Copy> {
     let mut setup = setup(Delivery::ExactlyOnce);
     setup.defects = defects;
@@ -64,7 +64,7 @@ fn committed(offset: i64) -> Outcome {
 }
 
 #[test]
-fn after_an_abort_everything_is_read_again_from_what_is_committed() {
+fn abort_rewinds_to_the_committed_offset() {
     let mut rig = aborting(Defects::NONE);
     assert_eq!(rig.calls(), ["send out b=2", "committed? 1"]);
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(5));
@@ -73,38 +73,42 @@ fn after_an_abort_everything_is_read_again_from_what_is_committed() {
     rig.done(&Purpose::Seek);
     rig.pass(COMMIT);
     rig.polled([record(0, 5, "a", "1")].into());
-    assert_eq!(rig.calls(), ["begin"], "an answer of the aborted transaction counts for nothing");
-    assert!(rig.notes.is_empty(), "nothing of it has happened");
+    assert_eq!(rig.calls(), ["begin"], "outcomes from the aborted transaction are ignored");
+    assert!(rig.notes.is_empty(), "no record is reported as processed");
 }
 
 #[test]
-fn with_nothing_committed_it_goes_back_to_the_first_record_it_got() {
+fn without_a_commit_abort_rewinds_to_the_first_polled_record() {
     let mut rig = aborting(Defects::NONE);
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(-1));
     assert_eq!(rig.calls(), ["send out b=2", "seek 0 Offset(Offset(5))"]);
 }
 
-/// Records that are polled during a rewind are dropped, also those of a partition that has just
-/// been assigned. So its position must be asked for, too.
+/// Records polled during a rewind are dropped, including those of a newly assigned partition. Its
+/// committed offset must therefore be fetched too.
 #[test]
-fn who_gets_a_partition_on_the_way_back_asks_for_its_position_too() {
+fn rewind_includes_a_partition_assigned_during_it() {
     let mut rig = aborting(Defects::NONE);
     assert_eq!(rig.calls(), ["send out b=2", "committed? 1"]);
     rig.assigned(&[1]);
     rig.polled([record(1, 3, "c", "3")].into());
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(5));
-    assert_eq!(rig.calls(), ["send out b=2", "committed? 2"], "its first record was dropped");
+    assert_eq!(
+        rig.calls(),
+        ["send out b=2", "committed? 2"],
+        "the new partition's first record was dropped"
+    );
 }
 
 #[test]
-fn the_switch_keeps_the_position_of_what_was_aborted() {
+fn no_rewind_on_abort_defect_skips_the_rewind() {
     let rig = aborting(Defects::NONE.with(Defect::NoRewindOnAbort));
     let goes_back = rig.calls().iter().any(|call| call.starts_with("committed"));
     assert_eq!(goes_back, !cfg!(feature = "defects"));
 }
 
 #[test]
-fn whoever_is_fenced_takes_another_producer_before_it_asks_what_is_committed() {
+fn fenced_producer_is_replaced_before_offsets_are_fetched() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.sent();
     add_offsets(&mut rig);
@@ -119,7 +123,7 @@ fn whoever_is_fenced_takes_another_producer_before_it_asks_what_is_committed() {
 }
 
 #[test]
-fn after_a_commit_without_an_answer_it_goes_on_where_the_group_is() {
+fn unknown_commit_resumes_at_the_committed_offset() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.sent();
     add_offsets(&mut rig);
@@ -137,11 +141,15 @@ fn after_a_commit_without_an_answer_it_goes_on_where_the_group_is() {
     rig.pass(COMMIT);
     rig.done(&Purpose::Init);
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(8));
-    assert_eq!(rig.calls(), ["seek 0 Offset(Offset(8))"], "6 is what it knows of itself");
+    assert_eq!(
+        rig.calls(),
+        ["seek 0 Offset(Offset(8))"],
+        "the fetched offset overrides the last known commit, 6"
+    );
 }
 
 #[test]
-fn who_gets_a_partition_back_goes_on_behind_its_own_transaction() {
+fn reassigned_partition_resumes_after_its_own_transaction() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.sent();
     add_offsets(&mut rig);
@@ -151,22 +159,22 @@ fn who_gets_a_partition_back_goes_on_behind_its_own_transaction() {
     rig.done(&Purpose::EndCommit);
     assert_eq!(rig.calls(), ["committed? 1"]);
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(5));
-    assert_eq!(rig.calls(), ["seek 0 Offset(Offset(6))"], "who was asked does not know of it");
+    assert_eq!(rig.calls(), ["seek 0 Offset(Offset(6))"], "the coordinator's offset is stale");
 }
 
 #[test]
-fn a_membership_that_is_lost_takes_its_transaction_along() {
+fn lost_membership_aborts_the_transaction() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.rebalanced(Rebalance::Lost([("in".into(), 0)].into()));
     assert_eq!(rig.calls(), ["send out a=1", "abort transaction"]);
     rig.done(&Purpose::EndAbort);
-    assert_eq!(rig.calls(), ["send out a=1"], "there is nothing to go back to");
+    assert_eq!(rig.calls(), ["send out a=1"], "there is no partition to rewind");
 }
 
-// If coordinators are cut off, a member may be away for longer than its session, and come back in
-// the same generation before any of them has noticed.
+// If coordinators are isolated, a member can exceed its session timeout and return in the same
+// generation before any of them detects it.
 #[test]
-fn a_membership_that_is_lost_while_offsets_are_under_way_takes_them_along() {
+fn lost_membership_aborts_while_offsets_are_in_flight() {
     let mut rig = begun(setup(Delivery::ExactlyOnce), copy());
     rig.sent();
     rig.pass(COMMIT);
@@ -198,9 +206,9 @@ fn counting() -> Rig<Count> {
     rig
 }
 
-/// A committed position, and what was committed with it.
+/// Returns a committed offset with this metadata.
 fn noted(metadata: &str) -> Outcome {
-    let Outcome::Committed(positions) = committed(0) else { panic!("it is one") };
+    let Outcome::Committed(positions) = committed(0) else { panic!("expected committed offsets") };
     let position = Position { metadata: Some(metadata.into()), ..positions[0].clone() };
     Outcome::Committed([position].into())
 }
@@ -228,7 +236,7 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
     );
     let heard = Heard { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
     let heed = Ask::NoteEpoch("log".into(), 0, heard);
-    assert!(rig.asks.contains(&heed), "an older leader of the changelog is not believed");
+    assert!(rig.asks.contains(&heed), "older changelog leaders are ignored");
     assert_eq!(rig.calls(), ["ends?"]);
     rig.answer(|purpose| *purpose == Purpose::Ends, ends(3));
     assert_eq!(rig.calls(), ["restorer: assign 1", "restorer: seek 0 Earliest"]);
@@ -240,7 +248,7 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
     rig.engine.restored_to(&[(0, Offset(2))]);
     let polled = Outcome::Polled(changes.into());
     rig.answer(|purpose| *purpose == Purpose::RestorePoll, polled);
-    assert_eq!(rig.calls(), ["restorer: poll"], "a marker is still missing");
+    assert_eq!(rig.calls(), ["restorer: poll"], "a transaction marker has not been read yet");
     rig.engine.restored_to(&[(0, Offset(3))]);
     rig.answer(|purpose| *purpose == Purpose::RestorePoll, Outcome::Polled([].into()));
     rig.pass(Duration::ZERO);
@@ -251,17 +259,17 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
         let Ask::Producer(_, Op::Send(record)) = ask else { return false };
         record.partition == Some(0)
     };
-    assert!(rig.asks.iter().any(fixed), "the changelog has the input's partitions");
+    assert!(rig.asks.iter().any(fixed), "the changelog is partitioned like the input");
 }
 
-/// The keys of the state.
+/// Returns the keys of the state.
 fn state(rig: &Rig<Count>) -> alloc::vec::Vec<&str> {
     let keys = rig.engine.lanes.values().flat_map(|lane| lane.state.keys());
-    keys.map(|key| core::str::from_utf8(key).expect("keys are text")).collect()
+    keys.map(|key| core::str::from_utf8(key).expect("keys are valid UTF-8")).collect()
 }
 
 #[test]
-fn what_the_changelog_has_removed_is_not_restored() {
+fn deleted_key_is_not_restored() {
     let mut rig = counting();
     rig.answer(|purpose| *purpose == Purpose::Epochs, noted(""));
     rig.answer(|purpose| *purpose == Purpose::Ends, ends(4));
@@ -274,7 +282,7 @@ fn what_the_changelog_has_removed_is_not_restored() {
 }
 
 #[test]
-fn state_of_an_aborted_transaction_is_restored_anew() {
+fn state_is_restored_again_after_an_abort() {
     let mut rig = counting();
     rig.answer(|purpose| *purpose == Purpose::Epochs, noted(""));
     rig.answer(|purpose| *purpose == Purpose::Ends, ends(0));
@@ -289,11 +297,15 @@ fn state_of_an_aborted_transaction_is_restored_anew() {
     rig.answer(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
     rig.done(&Purpose::EndAbort);
     let calls: alloc::vec::Vec<String> = rig.calls();
-    assert_eq!(calls, ["committed? 1", "committed? 1"], "where to go on, and what to restore");
-    assert_eq!(state(&rig), [""; 0], "only what was aborted has set it");
+    assert_eq!(
+        calls,
+        ["committed? 1", "committed? 1"],
+        "one fetch for the rewind and one for the restore"
+    );
+    assert_eq!(state(&rig), [""; 0], "the aborted change is discarded");
 }
 
-/// Sends on what has a key that was not seen yet.
+/// Forwards the first record of each key.
 #[derive(Clone)]
 struct First;
 
@@ -311,7 +323,8 @@ impl Processor for First {
     }
 }
 
-/// Without a changelog: `a` of record 5 is committed, `b` of record 6 is in an open transaction.
+/// Returns an engine without a changelog. Record 5 (`a`) is committed, and record 6 (`b`) is in an
+/// open transaction.
 fn seen() -> Rig<First> {
     let mut rig = begun(setup(Delivery::ExactlyOnce), First);
     rig.sent();
@@ -323,7 +336,7 @@ fn seen() -> Rig<First> {
     rig
 }
 
-/// What the state has, and what is sent, when record 6 comes again, if it does.
+/// Rewinds to `at` and polls key `b` there. Returns the state size after the rewind, and the calls.
 fn after(mut rig: Rig<First>, at: i64) -> (usize, alloc::vec::Vec<String>) {
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(at));
     let state = rig.engine.lanes.values().map(|lane| lane.state.len()).sum();
@@ -335,7 +348,7 @@ fn after(mut rig: Rig<First>, at: i64) -> (usize, alloc::vec::Vec<String>) {
 }
 
 #[test]
-fn state_that_no_changelog_has_is_taken_back_with_the_transaction_and_no_further() {
+fn without_a_changelog_abort_undoes_only_its_own_changes() {
     let mut rig = seen();
     let timed_out = Outcome::Failed(ErrorCode::RequestTimedOut);
     rig.answer(|purpose| matches!(purpose, Purpose::Send(..)), timed_out);
@@ -344,7 +357,7 @@ fn state_that_no_changelog_has_is_taken_back_with_the_transaction_and_no_further
 }
 
 #[test]
-fn state_stays_with_a_transaction_that_turns_out_to_be_committed() {
+fn state_is_kept_if_an_unknown_transaction_committed() {
     let mut rig = seen();
     rig.sent();
     add_offsets(&mut rig);

@@ -1,4 +1,4 @@
-//! What the retry pipeline sends and notes for one message.
+//! Tests of the records and notes that the retry pipeline emits for one message.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ fn trial() -> Trial<Retry> {
     trial
 }
 
-/// A message whose attempts fail so often, on its way with these headers.
+/// Returns a record with these headers whose first `fails` attempts fail.
 fn message(fails: u32, headers: &[(&str, i64)]) -> ConsumedRecord {
     let message = Message { id: "m".into(), body: "b".into(), fails };
     let header = |(key, value): &(&str, i64)| ((*key).into(), Some(value.to_string().into()));
@@ -33,8 +33,8 @@ fn message(fails: u32, headers: &[(&str, i64)]) -> ConsumedRecord {
     }
 }
 
-/// Where it sent to, and what it noted of which message.
-fn told(done: &Done) -> (Vec<&str>, Vec<String>) {
+/// Returns the topics of the emitted records and a description of each note.
+fn summary(done: &Done) -> (Vec<&str>, Vec<String>) {
     let note = |note: &ApplicationNote| match note {
         ApplicationNote::Retried { id, attempt, .. } => alloc::format!("retried {id} {attempt}"),
         ApplicationNote::DeadLettered { id, .. } => alloc::format!("dead {id}"),
@@ -47,14 +47,14 @@ fn told(done: &Done) -> (Vec<&str>, Vec<String>) {
         | ApplicationNote::Rebalanced { .. }
         | ApplicationNote::Unsent(_)
         | ApplicationNote::Worked(_)
-        | ApplicationNote::Counters { .. } => panic!("no processor notes this: {note:?}"),
+        | ApplicationNote::Counters { .. } => panic!("a processor never emits this note: {note:?}"),
     };
     let topics = done.emitted.iter().map(|record| &*record.topic);
     (topics.collect(), done.notes.iter().map(note).collect())
 }
 
 #[test]
-fn each_failure_is_sent_round_once_after_its_own_pause() {
+fn each_failure_goes_to_the_next_retry_topic_with_its_backoff() {
     let table = [
         (&[][..], "mail-retry-1", "retried m 1", [1, 1_100]),
         (&[(ATTEMPT, 1)], "mail-retry-2", "retried m 2", [2, 1_200]),
@@ -62,7 +62,7 @@ fn each_failure_is_sent_round_once_after_its_own_pause() {
     ];
     for (headers, topic, note, [attempt, not_before]) in table {
         let done = trial().take(message(9, headers));
-        assert_eq!(told(&done), ([topic].into(), [note.into()].into()));
+        assert_eq!(summary(&done), ([topic].into(), [note.into()].into()));
         let header = |key: &str, value: i64| (key.into(), Some(Bytes::from(value.to_string())));
         let expected = [header(ATTEMPT, attempt), header(NOT_BEFORE, not_before)];
         assert_eq!(done.emitted[0].headers, expected);
@@ -71,9 +71,9 @@ fn each_failure_is_sent_round_once_after_its_own_pause() {
 }
 
 #[test]
-fn what_comes_too_early_waits_and_nothing_is_noted() {
+fn early_message_is_postponed_without_a_note() {
     let done = trial().take(message(2, &[(ATTEMPT, 1), (NOT_BEFORE, 1_070)]));
-    assert_eq!(told(&done), ([].into(), [].into()));
+    assert_eq!(summary(&done), ([].into(), [].into()));
     assert_eq!(done.again_after, Some(Duration::from_millis(70)));
 }
 
@@ -85,15 +85,15 @@ fn a_dead_letter_is_sent_and_noted_once() {
     for (record, notes) in table {
         let done = trial().take(record);
         let notes = notes.iter().map(|note| (*note).into()).collect();
-        assert_eq!(told(&done), (["mail-dlt"].into(), notes));
+        assert_eq!(summary(&done), (["mail-dlt"].into(), notes));
         assert!(done.is_acked());
     }
 }
 
 #[test]
-fn what_was_handled_before_is_passed_on_and_noted_once() {
+fn duplicate_is_forwarded_and_noted_once() {
     let mut trial = trial();
-    assert_eq!(told(&trial.take(message(0, &[]))), ([].into(), [].into()));
+    assert_eq!(summary(&trial.take(message(0, &[]))), ([].into(), [].into()));
     let done = trial.answer(&StoreResponse::Duplicate);
-    assert_eq!(told(&done), (["handled"].into(), ["duplicate m".into()].into()));
+    assert_eq!(summary(&done), (["handled"].into(), ["duplicate m".into()].into()));
 }

@@ -1,4 +1,4 @@
-//! Calls to the external store, and who is processed when.
+//! Tests of calls to the external store and of the order of processing and committing.
 
 use alloc::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::message::store::{Apply, StoreRequest, StoreResponse};
 use crate::op::{ConsumedRecord, Outcome, Position};
 use crate::time::Duration;
 
-/// Asks the store once for each record.
+/// Calls the store once for each record.
 #[derive(Clone)]
 pub struct Caller;
 
@@ -45,16 +45,20 @@ fn asked(rig: &Rig<Caller>) -> usize {
 }
 
 #[test]
-fn no_more_are_worked_on_than_there_are_workers() {
+fn records_in_progress_are_limited_by_the_workers() {
     let mut rig = calling(Defects::NONE);
     assert_eq!(asked(&rig), 2);
     let applied = answered(StoreResponse::Applied([].into()));
     rig.answer(|purpose| matches!(purpose, Purpose::Store(..)), applied);
-    assert_eq!((asked(&rig), rig.calls().len()), (2, 3), "the third one's turn, and a commit");
+    assert_eq!(
+        (asked(&rig), rig.calls().len()),
+        (2, 3),
+        "the third record starts and the first is committed"
+    );
 }
 
 #[test]
-fn a_question_without_an_answer_is_asked_again_under_its_own_id() {
+fn timed_out_request_is_retried_with_the_same_id() {
     for switch in [false, true] {
         let defects = if switch { Defects::NONE.with(Defect::RetryFreshId) } else { Defects::NONE };
         let mut rig = calling(defects);
@@ -63,7 +67,7 @@ fn a_question_without_an_answer_is_asked_again_under_its_own_id() {
         assert_eq!(asked(&rig), 1);
         rig.pass(Duration::from_millis(100));
         let Some(Ask::Store(_, StoreRequest::Apply(again))) = rig.asks.last() else {
-            panic!("asked again")
+            panic!("expected a retry")
         };
         let same = again.once.as_deref() == Some("r");
         assert_eq!(same, !(switch && cfg!(feature = "defects")));
@@ -71,7 +75,7 @@ fn a_question_without_an_answer_is_asked_again_under_its_own_id() {
 }
 
 #[test]
-fn at_most_once_commits_first_and_so_does_the_switch() {
+fn at_most_once_and_the_defect_commit_before_processing() {
     let first = |delivery, defects| {
         let mut setup = setup(delivery);
         setup.defects = defects;
@@ -88,7 +92,7 @@ fn at_most_once_commits_first_and_so_does_the_switch() {
 }
 
 #[test]
-fn what_at_most_once_has_not_committed_it_does_not_process() {
+fn at_most_once_does_not_process_uncommitted_records() {
     let mut rig = Rig::new(setup(Delivery::AtMostOnce), copy());
     rig.assigned(&[0]);
     rig.polled([record(0, 5, "a", "1")].into());
@@ -98,7 +102,7 @@ fn what_at_most_once_has_not_committed_it_does_not_process() {
 }
 
 #[test]
-fn what_at_most_once_has_in_hand_stays_there_when_a_failed_commit_counts_after_all() {
+fn at_most_once_keeps_started_records_if_an_unknown_commit_succeeded() {
     let mut rig = Rig::new(setup(Delivery::AtMostOnce), copy());
     let is_commit = |purpose: &Purpose| matches!(purpose, Purpose::Commit(_));
     rig.assigned(&[0]);

@@ -1,4 +1,4 @@
-//! The transition tables of an application, as the code has them.
+//! Snapshots of an application's transition tables, generated from the code.
 
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -17,9 +17,9 @@ use crate::message::store::{StoreRequest, StoreResponse};
 use crate::op::{ConsumedRecord, Outcome, Position, Rebalance, SendRecord};
 use crate::time::{Duration, Timestamp};
 
-/// Does with a record what its value says.
+/// A processor whose behavior is selected by the record's value.
 #[derive(Clone)]
-struct Told;
+struct Scripted;
 
 fn emit(record: &ConsumedRecord, context: &mut Context<'_>) {
     context.emit(SendRecord {
@@ -32,7 +32,7 @@ fn emit(record: &ConsumedRecord, context: &mut Context<'_>) {
     });
 }
 
-impl Processor for Told {
+impl Processor for Scripted {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         match record.value.as_deref() {
             Some(b"again") if context.attempt() == 0 => context.nack(Duration::from_millis(50)),
@@ -52,10 +52,10 @@ impl Processor for Told {
     }
 }
 
-type Step = fn(&mut Rig<Told>);
+type Step = fn(&mut Rig<Scripted>);
 type Named = (&'static str, Step);
 
-fn answer(rig: &mut Rig<Told>, which: impl Fn(&Purpose) -> bool, outcome: Outcome) {
+fn answer(rig: &mut Rig<Scripted>, which: impl Fn(&Purpose) -> bool, outcome: Outcome) {
     if rig.asks.iter().any(|ask| ask.purpose().is_some_and(&which)) {
         rig.answer(which, outcome);
     }
@@ -69,25 +69,25 @@ fn failed(error: ErrorCode) -> Outcome {
     Outcome::Failed(error)
 }
 
-fn polls(rig: &mut Rig<Told>, value: &str) {
+fn polls(rig: &mut Rig<Scripted>, value: &str) {
     let polled = Outcome::Polled([record(0, 5, "a", value)].into());
     answer(rig, |purpose| *purpose == Purpose::Poll, polled);
 }
 
-fn rebalances(rig: &mut Rig<Told>, change: Rebalance) {
+fn rebalances(rig: &mut Rig<Scripted>, change: Rebalance) {
     let outcome = Outcome::Rebalanced(Arc::new(change));
     answer(rig, |purpose| *purpose == Purpose::Poll, outcome);
 }
 
-fn sends(rig: &mut Rig<Told>, outcome: Outcome) {
+fn sends(rig: &mut Rig<Scripted>, outcome: Outcome) {
     answer(rig, |purpose| matches!(purpose, Purpose::Send(..)), outcome);
 }
 
-fn commits(rig: &mut Rig<Told>, outcome: Outcome) {
+fn commits(rig: &mut Rig<Scripted>, outcome: Outcome) {
     answer(rig, |purpose| matches!(purpose, Purpose::Commit(_)), outcome);
 }
 
-fn goes_back(rig: &mut Rig<Told>) {
+fn goes_back(rig: &mut Rig<Scripted>) {
     let at = Position {
         topic: "in".into(),
         partition: 0,
@@ -99,7 +99,7 @@ fn goes_back(rig: &mut Rig<Told>) {
     answer(rig, |purpose| *purpose == Purpose::Seek, Outcome::Done);
 }
 
-/// What may happen in any mode.
+/// The triggers that apply to every delivery mode.
 const COMMON: &[Named] = &[
     ("50 ms pass", |rig| rig.pass(Duration::from_millis(50))),
     ("100 ms pass", |rig| rig.pass(Duration::from_millis(100))),
@@ -167,14 +167,14 @@ const TRANSACTION: &[Named] = &[
     ("is back at its positions", goes_back),
 ];
 
-fn begin(delivery: Delivery, steps: &[Step]) -> Rig<Told> {
-    let mut rig = Rig::new(setup(delivery), Told);
+fn begin(delivery: Delivery, steps: &[Step]) -> Rig<Scripted> {
+    let mut rig = Rig::new(setup(delivery), Scripted);
     steps.iter().for_each(|step| step(&mut rig));
     rig
 }
 
-/// How far it is, and what it waits for.
-fn told(rig: &Rig<Told>) -> String {
+/// Describes the engine's state and pending calls.
+fn describe(rig: &Rig<Scripted>) -> String {
     let mut line = format!("{:?}", rig.engine.closing);
     if rig.engine.is_transactional() {
         write!(line, ", {}", rig.engine.transaction.stage_name()).unwrap();
@@ -189,15 +189,15 @@ fn told(rig: &Rig<Told>) -> String {
     if calls.is_empty() { line } else { line + ": " + &calls.join(", ") }
 }
 
-fn table(starts: &[(&str, Rig<Told>)], triggers: &[&[Named]]) -> String {
+fn table(starts: &[(&str, Rig<Scripted>)], triggers: &[&[Named]]) -> String {
     let mut table = String::new();
     for (name, start) in starts {
-        let before = told(start);
+        let before = describe(start);
         writeln!(table, "{name} ({before})").unwrap();
         for (what, trigger) in triggers.iter().copied().flatten() {
             let mut rig = start.clone();
             trigger(&mut rig);
-            let after = told(&rig);
+            let after = describe(&rig);
             if after != before {
                 writeln!(table, "  {what:<36} -> {after}").unwrap();
             }
@@ -259,10 +259,10 @@ fn the_transition_table_of_a_transaction_is_known() {
             answer(rig, |purpose| *purpose == Purpose::EndAbort, failed);
         }),
     ];
-    let new = Rig::new(setup(Delivery::ExactlyOnce), Told);
+    let new = Rig::new(setup(Delivery::ExactlyOnce), Scripted);
     let mut starts = [("Initialising", new)].to_vec();
     for (name, step) in path {
-        let mut rig = starts.last().expect("there is a first").1.clone();
+        let mut rig = starts.last().expect("the list is not empty").1.clone();
         step(&mut rig);
         starts.push((name, rig));
     }

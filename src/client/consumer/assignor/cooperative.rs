@@ -1,5 +1,5 @@
-//! Sticky in two rebalances (KIP-429). The first takes the moving partitions away from their
-//! owners. An owner that has given them up joins again, and that second rebalance assigns them.
+//! The cooperative sticky assignor (KIP-429). Moving a partition takes two rebalances. The first
+//! revokes it from its owner. The owner then rejoins, and the second rebalance assigns it.
 
 use super::sticky::owners;
 use super::{Assignments, Counts, Member, Partition, sticky};
@@ -9,8 +9,8 @@ pub(super) fn assign(members: &[Member], counts: &Counts, defects: Defects) -> A
     let mut assigned = sticky::assign(members, counts);
     let owners = owners(members);
     for (id, partitions) in &mut assigned {
-        // KIP-429, KAFKA-14639: any member that claims a partition may still read it, however old
-        // its claim is. So a claimed partition goes to no one but its owner.
+        // KIP-429, KAFKA-14639: a member that claims a partition may still be reading it, however
+        // old the claim is. A claimed partition can therefore only be assigned to its owner.
         let is_free = |partition: &Partition| {
             let claimed =
                 members.iter().any(|member| member.id != *id && member.owned.contains(partition));

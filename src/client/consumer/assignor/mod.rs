@@ -1,5 +1,5 @@
-//! How the leader of a classic group assigns partitions: pure functions from the members'
-//! subscriptions and old partitions to their new ones.
+//! Partition assignors for the leader of a classic group. Each is a pure function from the members'
+//! subscriptions and current partitions to the new assignment.
 
 mod cooperative;
 mod range;
@@ -16,31 +16,31 @@ use crate::config::AssignmentStrategy;
 use crate::defect::Defects;
 use crate::ids::TopicName;
 
-/// A partition by its topic's name.
+/// A topic name and a partition index.
 pub type Partition = (TopicName, i32);
 
-/// How many partitions each existing topic has.
+/// The partition count of each existing topic.
 pub type Counts = BTreeMap<TopicName, i32>;
 
-/// A member of a classic group, as the leader sees it.
+/// A member of a classic group, as reported to the group leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: Arc<str>,
-    /// A static member's name (KIP-345).
+    /// The `group.instance.id` of a static member (KIP-345).
     pub instance: Option<Arc<str>>,
-    /// The topics of its subscription, sorted.
+    /// The subscribed topics, sorted.
     pub topics: Vec<TopicName>,
-    /// The partitions that it says it holds.
+    /// The partitions that the member reports as owned.
     pub owned: Vec<Partition>,
-    /// The generation in which it got them; -1 if it does not know.
+    /// The generation in which they were assigned, or -1 if it is unknown.
     pub generation: i32,
 }
 
 /// The new partitions of each member, by member id.
 pub type Assignments = BTreeMap<Arc<str>, Vec<Partition>>;
 
-/// An assignor of the application's own. It gets the members, and how many partitions each topic
-/// has, and must give each partition to at most one member.
+/// A user-defined assignor. It receives the members and the partition count of each topic, and must
+/// assign each partition to at most one member.
 pub type CustomAssignor = fn(&[Member], &Counts) -> Assignments;
 
 /// The assignor that a member uses.
@@ -51,7 +51,7 @@ pub(crate) enum Assignor {
 }
 
 impl Assignor {
-    /// The assignor's name in the group protocol.
+    /// Returns the assignor's name in the group protocol.
     pub const fn name(self) -> &'static str {
         match self {
             Assignor::Known(AssignmentStrategy::Range) => "range",
@@ -62,12 +62,13 @@ impl Assignor {
         }
     }
 
-    /// Whether members keep what they hold while they rejoin (KIP-429).
+    /// Returns whether members keep their partitions while they rejoin (KIP-429).
     pub const fn is_cooperative(self) -> bool {
         matches!(self, Assignor::Known(AssignmentStrategy::CooperativeSticky))
     }
 
-    /// Whether members send their old partitions as user data: they hold none when they join.
+    /// Returns whether members send their previous partitions as user data. An eager sticky member
+    /// needs this because it owns no partitions when it joins.
     pub const fn remembers(self) -> bool {
         matches!(self, Assignor::Known(AssignmentStrategy::Sticky))
     }
@@ -85,8 +86,8 @@ impl Assignor {
     }
 }
 
-/// Members in the order in which Kafka's assignors go through them: static ones first, by their
-/// names, which survive a restart.
+/// Sorts members as Kafka's assignors do. Static members come first, ordered by instance id, which
+/// survives a restart.
 fn in_order(members: &[Member]) -> Vec<&Member> {
     let mut sorted: Vec<&Member> = members.iter().collect();
     sorted.sort_by_key(|member| match &member.instance {
@@ -96,7 +97,7 @@ fn in_order(members: &[Member]) -> Vec<&Member> {
     sorted
 }
 
-/// An empty assignment for each member.
+/// Returns an empty assignment for each member.
 fn nothing(members: &[Member]) -> Assignments {
     members.iter().map(|member| (member.id.clone(), Vec::new())).collect()
 }

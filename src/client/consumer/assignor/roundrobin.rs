@@ -1,4 +1,4 @@
-//! Kafka's RoundRobinAssignor: deals out the partitions of all topics in turn.
+//! Kafka's RoundRobinAssignor: assigns the partitions of all topics to the members in turn.
 
 use super::{Assignments, Counts, Member, in_order, nothing, subscribes};
 

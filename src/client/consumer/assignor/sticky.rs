@@ -14,9 +14,9 @@ pub(super) fn assign(members: &[Member], counts: &Counts) -> Assignments {
     plan.parts.into_iter().map(|(id, part)| (id, part.into_iter().collect())).collect()
 }
 
-/// The old owner of each partition: the member that claims it with the highest generation. If two
-/// claim it with the same generation, one of them is wrong, and nobody knows which, so neither
-/// counts (KAFKA-12984).
+/// Returns the current owner of each partition: the member that claims it with the highest
+/// generation. If two members claim it with the same generation, the correct one cannot be
+/// determined, so both claims are ignored (KAFKA-12984).
 pub(super) fn owners(members: &[Member]) -> BTreeMap<Partition, Arc<str>> {
     let mut claims: BTreeMap<&Partition, (i32, Option<&Arc<str>>)> = BTreeMap::new();
     for member in members {
@@ -35,15 +35,15 @@ pub(super) fn owners(members: &[Member]) -> BTreeMap<Partition, Arc<str>> {
     clear.filter_map(|(partition, (_, owner))| Some((partition.clone(), owner?.clone()))).collect()
 }
 
-/// An assignment in the making.
+/// An assignment under construction.
 struct Plan<'a> {
-    /// In the order that breaks ties.
+    /// The members in tie-breaking order.
     members: Vec<&'a Member>,
     parts: BTreeMap<Arc<str>, BTreeSet<Partition>>,
 }
 
 impl<'a> Plan<'a> {
-    /// Begins with the old partitions that members still subscribe to.
+    /// Starts from the currently owned partitions whose owners still subscribe to them.
     fn keep(members: &'a [Member], counts: &Counts) -> Self {
         let members_in_order = in_order(members);
         let mut parts: BTreeMap<Arc<str>, BTreeSet<Partition>> =
@@ -62,7 +62,7 @@ impl<'a> Plan<'a> {
         self.parts.get(&member.id).map_or(0, BTreeSet::len)
     }
 
-    /// The member with the fewest partitions, of those that subscribe to the topic.
+    /// Returns the subscriber of the topic that has the fewest partitions.
     fn poorest(&self, topic: &Arc<str>) -> Option<&'a Member> {
         let takers = self.members.iter().copied().filter(|member| subscribes(member, topic));
         takers.min_by_key(|member| self.load(member))
@@ -81,7 +81,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Moves partitions to members that have at least two fewer, until no such move is left. Each
-    /// move makes the sum of the squared counts smaller, so this ends.
+    /// move reduces the sum of the squared counts, so the loop terminates.
     fn even_out(&mut self) {
         while let Some((from, to, partition)) = self.unfair() {
             self.parts.entry(from).or_default().remove(&partition);

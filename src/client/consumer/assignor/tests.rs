@@ -1,4 +1,5 @@
-//! Who gets what, table by table. A member is its id, its topics, what it owns, its generation.
+//! Table-driven tests of the assignors. A member row holds the id, the topics, the owned partitions
+//! and the generation.
 
 use std::string::{String, ToString as _};
 use std::{format, vec};
@@ -8,11 +9,11 @@ use crate::defect::Defect;
 
 type Row<'a> = (&'a str, &'a str, &'a str, i32);
 
-/// `t0 u1` as partitions.
+/// Parses a list of partitions such as `t0 u1`.
 fn partitions(text: &str) -> Vec<Partition> {
     let one = |word: &str| {
         let (topic, partition) = word.split_at(1);
-        (TopicName::from(topic), partition.parse().expect("a partition's number"))
+        (TopicName::from(topic), partition.parse().expect("the partition is a number"))
     };
     text.split_whitespace().map(one).collect()
 }
@@ -44,7 +45,7 @@ fn assign(strategy: AssignmentStrategy, there: &str, members: &[Row<'_>]) -> Str
 }
 
 #[test]
-fn a_range_is_a_stretch_of_each_topic() {
+fn range_assigns_consecutive_partitions_of_each_topic() {
     let both = [("a", "t u", "", -1), ("b", "t u", "", -1)];
     let table = [
         ("t3 u3", &both[..], "a: t0 t1 u0 u1, b: t2 u2"),
@@ -76,20 +77,20 @@ fn round_robin_goes_through_all_partitions_of_all_topics() {
 fn sticky_is_even_and_moves_no_more_than_it_must() {
     let table = [
         ("t4", vec![("a", "t", "", -1), ("b", "t", "", -1)], "a: t0 t2, b: t1 t3"),
-        // A new member takes from who has most.
+        // A new member takes partitions from the member that has the most.
         ("t4", vec![("a", "t", "t0 t1 t2 t3", 3), ("b", "t", "", -1)], "a: t0 t1, b: t2 t3"),
         (
             "t4",
             vec![("a", "t", "t0 t1", 3), ("b", "t", "t2 t3", 3), ("c", "t", "", -1)],
             "a: t0, b: t2 t3, c: t1",
         ),
-        // Somebody left.
+        // A member left.
         ("t4", vec![("a", "t", "t0", 3), ("b", "t", "t2 t3", 3)], "a: t0 t1, b: t2 t3"),
-        // What is gone or not subscribed to is not kept.
+        // Deleted and unsubscribed partitions are dropped.
         ("t2", vec![("a", "t", "t0 t5 u0", 3)], "a: t0 t1"),
-        // Only one wants u.
+        // Only one member subscribes to u.
         ("t2 u4", vec![("a", "t u", "t0", 3), ("b", "t", "t1", 3)], "a: u0 u1 u2 u3, b: t0 t1"),
-        // The highest generation's claim counts.
+        // The claim with the highest generation wins.
         ("t2", vec![("a", "t", "t0 t1", 2), ("b", "t", "t1", 3)], "a: t0, b: t1"),
         ("t1", vec![("a", "t", "t0", 2), ("b", "t", "t0", 3)], "a: , b: t0"),
     ];
@@ -99,14 +100,14 @@ fn sticky_is_even_and_moves_no_more_than_it_must() {
 }
 
 #[test]
-fn a_partition_is_taken_away_in_one_round_and_given_in_the_next() {
+fn cooperative_revokes_in_one_rebalance_and_assigns_in_the_next() {
     let table = [
         ("t4", vec![("a", "t", "t0 t1 t2 t3", 3), ("b", "t", "", -1)], "a: t0 t1, b: "),
         ("t4", vec![("a", "t", "t0 t1", 4), ("b", "t", "", 4)], "a: t0 t1, b: t2 t3"),
-        // An old claim may still be believed in, but stops nobody who goes on.
+        // A stale claim blocks a move, but the current owner keeps its partitions.
         ("t2", vec![("a", "t", "t0", 2), ("b", "t", "t0 t1", 3)], "a: , b: t0"),
         ("t1", vec![("a", "t", "t0", 2), ("b", "t", "t0", 3)], "a: , b: t0"),
-        // Of equal claims neither counts.
+        // Claims with the same generation cancel out.
         ("t1", vec![("a", "t", "t0", 3), ("b", "t", "t0", 3)], "a: , b: "),
     ];
     for (there, members, expected) in table {
@@ -116,7 +117,7 @@ fn a_partition_is_taken_away_in_one_round_and_given_in_the_next() {
 }
 
 #[test]
-fn assign_before_revoke_gives_away_what_another_still_holds() {
+fn assign_before_revoke_defect_assigns_an_owned_partition() {
     let members = [("a", "t", "t0 t1", 3), ("b", "t", "", -1)].map(member);
     let cooperative = Assignor::Known(AssignmentStrategy::CooperativeSticky);
     let given = |defects| shown(&cooperative.assign(&members, &counts("t2"), defects));
@@ -129,7 +130,7 @@ fn assign_before_revoke_gives_away_what_another_still_holds() {
 }
 
 #[test]
-fn every_partition_that_somebody_wants_has_one_owner_in_the_end() {
+fn every_subscribed_partition_gets_one_owner() {
     let mut rng = crate::rng::Rng::from_number(5);
     for _ in 0..200 {
         let there = counts(&format!("t{} u{}", rng.below(6), rng.below(4)));
@@ -146,15 +147,25 @@ fn every_partition_that_somebody_wants_has_one_owner_in_the_end() {
         };
         let members: Vec<Member> = (0..=rng.index(4)).map(|at| random(&mut rng, at)).collect();
         for strategy in ["range", "roundrobin", "sticky", "cooperative-sticky"] {
-            let strategy = crate::config::Setting::parse(strategy).expect("a strategy");
+            let strategy =
+                crate::config::Setting::parse(strategy).expect("the strategy name is valid");
             let assigned = Assignor::Known(strategy).assign(&members, &there, Defects::NONE);
             let mut seen = alloc::collections::BTreeSet::new();
             for (id, partition) in
                 assigned.iter().flat_map(|(id, all)| all.iter().map(move |p| (id, p)))
             {
-                assert!(seen.insert(partition.clone()), "{partition:?} once: {members:?}");
-                let taker = members.iter().find(|member| member.id == *id).expect("a member");
-                assert!(subscribes(taker, &partition.0), "{id} wants {partition:?}");
+                assert!(
+                    seen.insert(partition.clone()),
+                    "{partition:?} is assigned twice: {members:?}"
+                );
+                let taker = members
+                    .iter()
+                    .find(|member| member.id == *id)
+                    .expect("the assignee is a member");
+                assert!(
+                    subscribes(taker, &partition.0),
+                    "{id} does not subscribe to {partition:?}"
+                );
             }
             let wanted =
                 there.iter().filter(|(topic, _)| members.iter().any(|m| subscribes(m, topic)));
