@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::ids::Offset;
 use crate::log::producer::Aborted;
 
-/// In the order of their markers. Cheap to clone.
+/// Aborted transactions in marker order. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct AbortedIndex {
     list: Arc<Vec<Aborted>>,

@@ -24,7 +24,7 @@ pub struct Appended {
     pub last: Offset,
     /// The batch is a duplicate (KIP-98): nothing was appended.
     pub duplicate: bool,
-    /// The greatest record timestamp, as stored.
+    /// The largest record timestamp, as stored.
     pub timestamp: Timestamp,
 }
 
@@ -43,16 +43,16 @@ pub struct Marker {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     Leader,
-    /// Replicated, or found on disk.
+    /// Replicated from the leader, or recovered from disk.
     Copy,
 }
 
 impl Log {
-    /// Appends a client's batch as the leader of `epoch`: checks it, and sets its offsets and the
-    /// other fields that only a broker may set. A duplicate is acknowledged again.
+    /// Appends a client's batch as the leader of `epoch`. Validates the batch and sets its offsets
+    /// and other broker-assigned fields. A duplicate returns its original offsets.
     ///
     /// # Errors
-    /// The error for the producer; nothing was appended.
+    /// The error code for the producer. Nothing is appended.
     pub fn append_as_leader(
         &mut self,
         now: Now,
@@ -74,13 +74,13 @@ impl Log {
         Ok(self.append(&header, stamped, Origin::Leader, out))
     }
 
-    /// Appends a batch that this broker has made itself, without checks.
+    /// Appends a batch that this broker built, without validation.
     ///
     /// # Errors
     /// `KAFKA_STORAGE_ERROR` if the disk failed.
     ///
     /// # Panics
-    /// If it is not a batch.
+    /// If the batch header is invalid.
     pub fn append_own(
         &mut self,
         epoch: LeaderEpoch,
@@ -91,7 +91,7 @@ impl Log {
             return Err(ErrorCode::KafkaStorageError);
         }
         let stamped = stamp(batch, self.end, epoch);
-        let header = BatchHeader::parse(&stamped).expect("our own batch");
+        let header = BatchHeader::parse(&stamped).expect("a locally built batch is valid");
         Ok(self.append(&header, stamped, Origin::Leader, out))
     }
 
@@ -122,7 +122,7 @@ impl Log {
         Ok((self.append_own(epoch, &batch, out)?, batch))
     }
 
-    /// Checks whether a marker may be written; true if it is in the log already.
+    /// Validates a marker. Returns `true` if it is already in the log.
     fn check_marker(&self, marker: Marker) -> Result<bool, ErrorCode> {
         let Some(producer) = self.producers.get(marker.producer_id) else { return Ok(false) };
         let defects = self.config().defects;
@@ -135,8 +135,8 @@ impl Log {
         {
             return Err(ErrorCode::TransactionCoordinatorFenced);
         }
-        // KIP-1228: with version 2 the marker has a higher epoch than the transaction's records. So
-        // a marker with their epoch belongs to the previous transaction.
+        // KIP-1228: in version 2, a marker has a higher epoch than its transaction's records. A
+        // marker with the same epoch therefore belongs to the previous transaction.
         let strict =
             marker.version == TransactionVersion::V2 && !defects.has(Defect::Tv2MarkerSameEpochOk);
         if strict && marker.producer_epoch == producer.epoch {
@@ -148,12 +148,12 @@ impl Log {
         Ok(false)
     }
 
-    /// Appends fetched batches, which keep their offsets and epochs. They must continue the log.
-    /// Gaps are allowed, since the leader may have compacted its log. The batches before a bad one
-    /// stay appended: compare the LEO.
+    /// Appends fetched batches, keeping their offsets and epochs. They must continue the log. Gaps
+    /// are allowed, because the leader may have compacted its log. Batches before an invalid one
+    /// remain appended, so check the LEO after an error.
     ///
     /// # Errors
-    /// What is wrong with the first bad batch, or `Storage`.
+    /// The error of the first invalid batch, or `Storage`.
     pub fn append_as_follower(
         &mut self,
         _now: Now,
@@ -192,16 +192,19 @@ impl Log {
         if header.leader_epoch.0 < 0 {
             return Err(BatchError::Invalid);
         }
-        // A leader's log may start inside a batch (DeleteRecords); an empty copy takes it whole.
+        // After DeleteRecords, the leader's log may start inside a batch. An empty follower log
+        // accepts the whole batch.
         let holds_start = header.base_offset < self.end && header.last_offset() >= self.end;
-        // A copy whose records are all deleted has kept its last batch. That one is of an earlier
-        // leader, which this leader could not tell: it has deleted that part of its epochs.
+        // This log's records are all deleted, but it kept its last batch. That batch is from an
+        // earlier leader. The current leader could not detect the divergence, because it has
+        // trimmed those epochs.
         if holds_start && self.start == self.end && !self.index.is_empty() {
             self.reset_with(self.end, self.producers_at(header.base_offset), out);
         }
         if self.index.is_empty() && holds_start {
-            // A copy that began anew has kept the producers of what was committed. If leaders have
-            // lost that since, they may name offsets which this batch has now.
+            // A log that was reset has kept the producer state of committed records. If the leaders
+            // have since lost those records, that state may refer to offsets that this batch now
+            // occupies.
             let base = header.base_offset;
             let overlaps = |sent: &SentBatch| sent.last >= base;
             if self.producers.iter().any(|(_, known)| known.batches().iter().any(overlaps)) {
@@ -216,7 +219,7 @@ impl Log {
         if header.base_offset >= self.end { Ok(()) } else { Err(BatchError::OutOfOrder) }
     }
 
-    /// The part that leader and follower share. `header` has the final offsets.
+    /// Appends a batch, for both leader and follower. `header` has the final offsets.
     fn append(
         &mut self,
         header: &BatchHeader,
@@ -240,12 +243,12 @@ impl Log {
 
     /// Adds a batch to the index and the producer state.
     fn index_batch(&mut self, meta: BatchMeta, origin: Origin) {
-        assert!(meta.base >= self.end, "batches are appended at the end");
+        assert!(meta.base >= self.end, "a batch must be appended at the log end");
         self.active.add(&meta);
         let number = self.index.end();
         self.index.push(meta);
         self.end = meta.last.next();
-        // KAFKA-5249: followers must know the producers, too, because they may lead later.
+        // KAFKA-5249: followers must also track producer state, because they may become leader.
         if self.config().defects.has(Defect::ProducerStateNotReplicated) && origin == Origin::Copy {
             return;
         }
@@ -258,7 +261,7 @@ impl Log {
         self.save_producers(out);
         self.seal();
         out.push(Effect::Roll { log: self.id });
-        // Only with the defect: the epoch checkpoint is written late, for example here.
+        // With the defect, the epoch checkpoint is written late, for example here.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             self.save_epochs(out);
         }

@@ -1,8 +1,9 @@
-//! Compaction: only the newest record of each key stays (`cleanup.policy=compact`).
+//! Compaction: keeps only the newest record of each key (`cleanup.policy=compact`).
 //!
-//! The log has no keys in memory, so it reads the sealed batches twice, part by part: first to find
-//! the newest offset of each key, then to rewrite the batches. Offsets never change. The last batch
-//! of a producer, and the first and the last that are compacted, stay even without records.
+//! The log holds no keys in memory, so it reads the sealed batches twice, in chunks. The first pass
+//! finds the newest offset of each key, and the second rewrites the batches. Offsets never change.
+//! Some batches are kept even when empty: each producer's last batch, the first batch of each
+//! leader epoch, and the first and last batch of the compacted range.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -24,12 +25,12 @@ use crate::time::Now;
 
 const CHUNK_BYTES: u32 = 1 << 20;
 
-/// A compaction under way.
+/// A compaction in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Compaction {
     /// Batches from this offset on are not compacted.
     upto: Offset,
-    /// The offset at which the requested part begins.
+    /// The offset at which the requested chunk starts.
     next: Offset,
     /// The newest offset of each key that was read so far.
     newest: BTreeMap<Bytes, Offset>,
@@ -43,12 +44,12 @@ enum Phase {
 }
 
 impl Log {
-    /// Starts to compact the sealed segments below the last stable offset, if the topic is
-    /// compacted, there are new ones, and no compaction is under way.
+    /// Starts compacting the sealed segments below the last stable offset. Does nothing unless the
+    /// topic is compacted, there is new data, and no compaction is in progress.
     pub fn compact(&mut self, high_watermark: Offset, out: &mut Effects) {
         let stable = self.active.base.min(self.last_stable_offset(high_watermark));
-        // The high watermark lies within a batch if the log start does. That batch need not be
-        // committed: a power loss may have brought it back.
+        // The high watermark can be inside a batch if the log start offset is. That batch may be
+        // uncommitted, because a power loss may have undone its truncation.
         let next = self.index.iter_from(self.index.holding(stable)).next();
         let upto = next.map_or(stable, |next| stable.min(next.base));
         let wanted = self.config().compacts() && !self.lost && self.compaction.is_none();
@@ -67,15 +68,15 @@ impl Log {
         self.compaction.is_some()
     }
 
-    /// Takes the batches that were read, if they are the ones that the compaction has asked for.
+    /// Continues the compaction with loaded batches. Ignores batches that it did not request.
     pub fn loaded(&mut self, now: Now, from: Offset, chunks: &[Bytes], out: &mut Effects) {
         if self.compaction.as_ref().is_none_or(|compaction| compaction.next != from) {
             return;
         }
-        let compaction = self.compaction.take().expect("just seen");
+        let compaction = self.compaction.take().expect("checked above");
         let compaction = Arc::unwrap_or_clone(compaction);
-        // The bytes do not match the index: the log was truncated meanwhile, or the disk is
-        // damaged. Nothing is rewritten, and a later compaction may try again.
+        // If the bytes do not match the index, the log was truncated during the read or the disk is
+        // corrupt. Rewrite nothing; a later compaction can retry.
         let Some(batches) = self.match_loaded(&compaction, chunks) else { return };
         let step = match compaction.phase {
             Phase::Learn => self.learn(compaction, &batches, out),
@@ -86,7 +87,7 @@ impl Log {
         }
     }
 
-    /// Asks for the next part. It begins with the next existing batch, since an earlier compaction
+    /// Requests the next chunk. It starts at the next existing batch, because an earlier compaction
     /// may have left a gap.
     fn load_next(&mut self, mut compaction: Compaction, out: &mut Effects) {
         let from = self.index.get(self.index.holding(compaction.next)).base;
@@ -96,7 +97,8 @@ impl Log {
         out.push(Effect::Load { log: self.id, from, max_bytes });
     }
 
-    /// The loaded batches below the compaction's end, if they are those of the index.
+    /// Returns the loaded batches below the compaction's end, or `None` if they do not match the
+    /// index.
     fn match_loaded(
         &self,
         compaction: &Compaction,
@@ -176,20 +178,20 @@ impl Log {
         Ok(())
     }
 
-    /// Whether batches below the compaction's end are left to load.
+    /// Returns whether batches below the compaction's end remain to be loaded.
     fn more(&self, compaction: &Compaction) -> bool {
         let number = self.index.holding(compaction.next);
         number < self.index.end() && self.index.get(number).base < compaction.upto
     }
 
-    /// A batch with its records open, if it has data that was not aborted. Batches that cannot be
-    /// opened are not compacted.
+    /// Decompresses a data batch that was not aborted. Returns `None` for other batches, and if
+    /// decompression fails. A batch that fails to decompress is not compacted.
     fn opened(&self, meta: &BatchMeta, batch: &Bytes) -> Option<Bytes> {
         let counts = meta.kind == BatchKind::Data && !self.is_aborted(meta);
         counts.then(|| open_batch(batch, self.config().codecs).ok()).flatten()
     }
 
-    /// Compresses a batch as it was before, unless it has no records left.
+    /// Recompresses a batch with its original codec, unless it has no records left.
     fn packed(&self, plain: Bytes, compression: Compression) -> Result<Bytes, BatchError> {
         let header = BatchHeader::parse(&plain)?;
         if compression == Compression::None || header.record_count == 0 {
@@ -207,7 +209,7 @@ impl Log {
                 .any(|aborted| aborted.producer_id == meta.producer_id)
     }
 
-    /// The compacted batch; none if it is removed.
+    /// Returns the compacted batch, or `None` if the batch is removed.
     fn compacted_batch(
         &self,
         now: Now,
@@ -239,14 +241,15 @@ impl Log {
         }
         let producer = self.producers.get(meta.producer_id);
         let newest = producer.and_then(|producer| producer.batches().last());
-        // By the first batch a restart knows where the log begins. KAFKA-17076: the last one ends
-        // every gap with a committed batch, so no truncation of later ones leaves the end in a gap.
+        // Keep the first batch, because recovery derives the log start from it. Keep the last one
+        // (KAFKA-17076), so that every gap ends with a committed batch and no truncation leaves the
+        // log end inside a gap.
         let next = self.index.iter_from(self.index.holding(meta.last.next())).next();
         let is_outmost = meta.base == self.index.get(self.index.first()).base
             || next.is_none_or(|next| next.base >= compaction.upto);
-        // By the first batch of a leader epoch a replica that copies the log knows where the epoch
-        // before ends. If it took a later one for that, it would let a follower keep records that
-        // were never committed (KIP-101).
+        // Keep the first batch of a leader epoch, because a replica derives the end of the previous
+        // epoch from it. With a later batch, that replica could as leader let a follower keep
+        // records that were never committed (KIP-101).
         let begins_epoch = self.epoch_at(meta.base + -1) != Some(meta.epoch);
         let needed =
             is_outmost || begins_epoch || newest.is_some_and(|newest| newest.base == meta.base);
@@ -255,8 +258,8 @@ impl Log {
         }
         let horizon = (tombstones && header.delete_horizon().is_none())
             .then(|| now.wall.saturating_add(self.config().topic.delete_retention));
-        let all =
-            i64::try_from(kept.len()).expect("records in memory") == i64::from(header.record_count);
+        let all = i64::try_from(kept.len()).expect("an in-memory count fits i64")
+            == i64::from(header.record_count);
         if all && horizon.is_none() {
             return Ok(Some(batch.clone()));
         }
@@ -264,7 +267,7 @@ impl Log {
         self.packed(left, header.compression()).map(Some)
     }
 
-    /// Puts the rewritten batches in the place of those with `from <= base < to`.
+    /// Replaces the index entries with `from <= base < to` by the rewritten batches.
     fn reindex(&mut self, from: Offset, to: Offset, kept: &[(BatchMeta, Bytes)]) {
         let old = core::mem::take(&mut self.index);
         let mut push = |meta: &BatchMeta, size: u32| {
@@ -288,7 +291,7 @@ impl Log {
         self.reposition();
     }
 
-    /// Computes the positions of the segments again, and drops the empty ones.
+    /// Recomputes the segment positions and drops empty segments.
     fn reposition(&mut self) {
         let mut sealed = Paged::default();
         let at = |index: &Paged<BatchMeta>, base: Offset| {
@@ -307,7 +310,7 @@ impl Log {
             begun = Some((number, Segment { position, ..*segment }));
         }
         self.history_mut().sealed = sealed;
-        self.active = begun.expect("the active segment is always there").1;
+        self.active = begun.expect("there is always an active segment").1;
     }
 }
 

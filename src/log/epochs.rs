@@ -8,15 +8,16 @@ use bytes::Bytes;
 use crate::ids::{LeaderEpoch, LogPoint, Offset};
 use crate::log::file::{self, Reader};
 
-/// Epochs with the offset of their first record, both strictly growing. Cheap to clone.
+/// Epochs and their start offsets, both strictly increasing. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Epochs {
     entries: Arc<Vec<LogPoint>>,
 }
 
 impl Epochs {
-    /// Notes that `epoch` begins at `start`. Removes entries that contradict it: those of an epoch
-    /// without records, or of a log that was not truncated. True if anything has changed.
+    /// Records that `epoch` starts at `start`. Removes conflicting entries, which come from an
+    /// epoch without records or from a log that was not truncated. Returns whether anything
+    /// changed.
     pub fn assign(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         if self.last() == epoch {
             return false;
@@ -30,42 +31,42 @@ impl Epochs {
         true
     }
 
-    /// The newest epoch, or [`LeaderEpoch::NONE`].
+    /// Returns the latest epoch, or [`LeaderEpoch::NONE`].
     #[must_use]
     pub fn last(&self) -> LeaderEpoch {
         self.entries.last().map_or(LeaderEpoch::NONE, |entry| entry.epoch)
     }
 
-    /// All entries, oldest first.
+    /// Returns all entries, oldest first.
     #[must_use]
     pub fn entries(&self) -> &[LogPoint] {
         &self.entries
     }
 
-    /// The epoch of the record at `offset`, if it is known.
+    /// Returns the epoch of the record at `offset`, if known.
     #[must_use]
     pub fn at(&self, offset: Offset) -> Option<LeaderEpoch> {
         let after = self.entries.partition_point(|entry| entry.offset <= offset);
         Some(self.entries[after.checked_sub(1)?].epoch)
     }
 
-    /// The largest epoch at or below `asked`, and where it ends in a log that ends at `end`
-    /// (KIP-279). If all epochs are larger, the asked one ends where the oldest begins. Both
-    /// [`LeaderEpoch::NONE`] and [`Offset::NONE`] if no epoch is known or asked for, or if the
-    /// asked one is newer than all of them, and so belongs to another log.
+    /// Returns the largest epoch at or below `asked`, and its end offset in a log that ends at
+    /// `end` (KIP-279). If all epochs are larger, returns `asked` and the start of the oldest
+    /// epoch. Returns [`LeaderEpoch::NONE`] and [`Offset::NONE`] if the cache is empty, if `asked`
+    /// is `NONE`, or if `asked` is newer than all entries and so belongs to another log.
     #[must_use]
     pub fn end_offset_for(&self, asked: LeaderEpoch, end: Offset) -> LogPoint {
         if asked == LeaderEpoch::NONE || asked > self.last() {
             return LogPoint { epoch: LeaderEpoch::NONE, offset: Offset::NONE };
         }
-        // Nearly every fetch asks for the last one.
+        // Search from the end: nearly every fetch requests the latest epoch.
         let after = self.entries.iter().rposition(|it| it.epoch <= asked).map_or(0, |at| at + 1);
         let offset = self.entries.get(after).map_or(end, |next| next.offset);
         let epoch = after.checked_sub(1).map_or(asked, |index| self.entries[index].epoch);
         LogPoint { epoch, offset }
     }
 
-    /// Removes the epochs that begin at or after `end`. True if anything has changed.
+    /// Removes the epochs that start at or after `end`. Returns whether anything changed.
     pub fn truncate(&mut self, end: Offset) -> bool {
         let keep = self.entries.partition_point(|entry| entry.offset < end);
         if keep == self.entries.len() {
@@ -75,8 +76,8 @@ impl Epochs {
         true
     }
 
-    /// Removes what lies before `start`: the epoch of the record at `start` begins there now. True
-    /// if anything has changed.
+    /// Removes the entries before `start`, and moves the start of the epoch that contains it to
+    /// `start`. Returns whether anything changed.
     pub fn trim(&mut self, start: Offset) -> bool {
         let keep = self.entries.partition_point(|entry| entry.offset <= start);
         let Some(first) = keep.checked_sub(1) else { return false };
@@ -103,7 +104,7 @@ impl Epochs {
         file::finish(out)
     }
 
-    /// Reads what [`Self::encode`] wrote; none if it is damaged.
+    /// Parses the output of [`Self::encode`]. Returns `None` if it is corrupt.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::open(bytes)?;
@@ -117,11 +118,11 @@ impl Epochs {
     }
 
     pub fn check(&self) {
-        // Entries come at the end only, and the others were checked when they came.
+        // Entries are only appended, so the earlier ones were already checked.
         if let [.., old, new] = &self.entries[..] {
             assert!(
                 old.epoch < new.epoch && old.offset < new.offset,
-                "epochs and their starts grow"
+                "epochs and their start offsets must increase"
             );
         }
     }
@@ -169,16 +170,16 @@ mod tests {
     }
 
     #[test]
-    fn an_epoch_without_records_gives_way() {
+    fn an_epoch_without_records_is_replaced() {
         let mut epochs = epochs(&[(1, 0), (2, 5), (3, 5)]);
         assert_eq!(epochs.entries(), [point(1, 0), point(3, 5)]);
-        assert!(!epochs.assign(LeaderEpoch(3), Offset(9)), "it has begun already");
+        assert!(!epochs.assign(LeaderEpoch(3), Offset(9)), "the epoch has already started");
         assert!(epochs.assign(LeaderEpoch(2), Offset(9)), "a log that was not truncated");
         assert_eq!(epochs.entries(), [point(1, 0), point(2, 9)]);
     }
 
     #[test]
-    fn both_ends_move() {
+    fn truncate_and_trim_remove_entries() {
         let mut epochs = epochs(&[(1, 0), (2, 5), (3, 8)]);
         assert!(!epochs.truncate(Offset(9)));
         assert!(epochs.truncate(Offset(8)));

@@ -1,5 +1,5 @@
-//! Small checkpoint files: a version, a CRC-32C over the rest, and big-endian fields. A damaged or
-//! half-written file is noticed and treated as missing.
+//! The format of checkpoint files: a version, a CRC-32C of the body, and big-endian fields. A
+//! corrupt or partially written file is treated as missing.
 
 use alloc::vec::Vec;
 
@@ -10,25 +10,25 @@ use crate::record::crc32c;
 const VERSION: u8 = 1;
 const BODY_AT: usize = 5;
 
-/// A new file's bytes so far: fields are appended big-endian.
+/// Returns the buffer for a new file. Append fields to it in big-endian order.
 pub(super) fn writer() -> Vec<u8> {
     alloc::vec![VERSION, 0, 0, 0, 0]
 }
 
-/// Seals what [`writer`] began.
+/// Writes the checksum into a buffer from [`writer`].
 pub(super) fn finish(mut out: Vec<u8>) -> Bytes {
     let crc = crc32c(&out[BODY_AT..]);
     out[1..BODY_AT].copy_from_slice(&crc.to_be_bytes());
     Bytes::from(out)
 }
 
-/// Reads the fields back.
+/// Reads the fields of a checkpoint file.
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// None if the file is damaged.
+    /// Returns `None` if the file is corrupt.
     pub(super) fn open(bytes: &'a [u8]) -> Option<Self> {
         let (head, rest) = bytes.split_first_chunk::<BODY_AT>()?;
         let crc = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
@@ -62,7 +62,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// An offset as a file of its own (`log-start-offset-checkpoint`).
+/// Encodes an offset as a checkpoint file (`log-start-offset-checkpoint`).
 #[must_use]
 pub fn encode_offset(offset: crate::ids::Offset) -> Bytes {
     let mut out = writer();
@@ -70,7 +70,7 @@ pub fn encode_offset(offset: crate::ids::Offset) -> Bytes {
     finish(out)
 }
 
-/// The offset in such a file; none if it is damaged.
+/// Parses the output of [`encode_offset`]. Returns `None` if it is corrupt.
 #[must_use]
 pub fn decode_offset(bytes: &[u8]) -> Option<crate::ids::Offset> {
     let mut reader = Reader::open(bytes)?;

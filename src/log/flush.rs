@@ -1,22 +1,23 @@
-//! How much of a log survives a power loss.
+//! Tracks how much of a log is durable.
 
 use crate::ids::{LogPoint, Offset};
 use crate::log::Log;
 use crate::machine::{Effect, Effects};
 
-/// A flush that was asked for, and is not done yet.
+/// A flush in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flush {
     upto: LogPoint,
-    /// What was truncated since is not covered, even if the same batches were copied again.
+    /// The offset up to which the flush still applies. Truncation lowers it, even if the same
+    /// batches are appended again.
     covers: Offset,
 }
 
 impl Log {
-    /// Asks for everything so far to become durable.
+    /// Requests a flush of everything appended so far.
     pub fn flush(&mut self, out: &mut Effects) {
         let Some(last) = self.index.last() else {
-            // Nothing is there that could be lost.
+            // The log is empty, so there is nothing to flush.
             self.flushed = self.end;
             return;
         };
@@ -28,22 +29,24 @@ impl Log {
         }
     }
 
-    /// A flush is done. If the log was truncated meanwhile, it counts only for what has stayed.
+    /// Handles a completed flush. If the log was truncated in the meantime, only the remaining part
+    /// counts as flushed.
     pub fn flushed(&mut self, upto: LogPoint) {
-        // Of two with the same end the older one is taken: it covers no more than the other.
+        // If two flushes have the same end, complete the older one, which never covers more.
         let place = self.flushes.iter().position(|flush| flush.upto == upto);
         if let Some(flush) = place.and_then(|place| self.flushes.remove(place)) {
             self.flushed = self.flushed.max(flush.covers);
         }
     }
 
-    /// Everything below survives a power loss.
+    /// Returns the offset below which all records are durable.
     #[must_use]
     pub fn flushed_offset(&self) -> Offset {
         self.flushed
     }
 
-    /// The log goes back to `end`: no flush so far covers what is written from there on.
+    /// Handles a truncation to `end`: earlier flushes do not cover what is later written from there
+    /// on.
     pub(super) fn rewind_flushes(&mut self, end: Offset) {
         self.flushed = self.flushed.min(end);
         self.flush_asked = self.flush_asked.min(end);

@@ -1,18 +1,18 @@
-//! The index: one small entry a batch.
+//! The log's index, with one small entry per batch.
 
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use crate::log::paged::Paged;
 use crate::record::{BatchHeader, Control};
 use crate::time::Timestamp;
 
-/// What the log keeps in memory of a batch.
+/// The in-memory metadata of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchMeta {
     pub base: Offset,
     pub last: Offset,
     pub max_timestamp: Timestamp,
     pub producer_id: ProducerId,
-    /// Bytes of all batches before it, from some origin.
+    /// The byte position of the batch, relative to an arbitrary origin.
     pub(super) position: u64,
     pub epoch: LeaderEpoch,
     pub size: u32,
@@ -22,7 +22,7 @@ pub struct BatchMeta {
     pub transactional: bool,
 }
 
-/// What a batch holds, as far as producer state cares.
+/// The type of a batch, as relevant to producer state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchKind {
     Data,
@@ -36,7 +36,7 @@ pub enum BatchKind {
     Other,
 }
 
-const _: () = assert!(size_of::<BatchMeta>() <= 64, "an entry of the index is one cache line");
+const _: () = assert!(size_of::<BatchMeta>() <= 64, "an index entry must fit in one cache line");
 
 impl BatchMeta {
     pub(super) fn new(header: &BatchHeader, batch: &[u8], position: u64) -> Self {
@@ -68,20 +68,20 @@ impl BatchMeta {
         }
     }
 
-    /// Where the next batch's bytes begin.
+    /// Returns the byte position after this batch.
     pub(super) fn position_end(&self) -> u64 {
         self.position + u64::from(self.size)
     }
 }
 
 impl Paged<BatchMeta> {
-    /// The number of the first batch that ends at or after `offset`: the one that holds it, or the
-    /// next one if compaction left a gap there.
+    /// Returns the number of the batch that contains `offset`, or of the next batch if compaction
+    /// left a gap there.
     pub(super) fn holding(&self, offset: Offset) -> usize {
         self.partition_point(|batch| batch.last < offset)
     }
 
-    /// Where the bytes of the next batch will begin.
+    /// Returns the byte position of the next batch to be appended.
     pub(super) fn position_end(&self) -> u64 {
         self.last().map_or(0, BatchMeta::position_end)
     }

@@ -1,10 +1,10 @@
-//! A partition's log as an index of batches.
+//! A partition's log, held as an index of batches.
 //!
-//! The bytes stay with the driver. A log keeps one small entry for each batch, and its effects say
-//! what the driver must append, truncate or rewrite. It also has the leader epochs, the producer
-//! state and the segments, and can restore all of that from the bytes that a crash has left.
+//! The driver stores the bytes. A log keeps one small entry per batch, and emits effects that make
+//! the driver append, truncate or rewrite. It also tracks leader epochs, producer state and
+//! segments, and can recover all of them from disk after a crash.
 //!
-//! Cloning a log costs a few reference counts, however long it is.
+//! Cloning a log only increments a few reference counts, regardless of its length.
 
 mod aborted;
 mod append;
@@ -55,7 +55,7 @@ pub struct LogConfig {
     /// Where sequence numbers wrap to 0.
     pub sequence_max: i32,
     pub defects: Defects,
-    /// Without them compressed batches of clients are refused.
+    /// Without codecs, compressed batches from clients are rejected.
     pub codecs: Option<Codecs>,
 }
 
@@ -93,49 +93,48 @@ impl Default for LogConfig {
 #[derive(Clone, Debug)]
 pub struct Log {
     id: LogId,
-    setup: Arc<Setup>,
-    /// The first offset that readers may ask for.
+    setup: Arc<Settings>,
+    /// The log start offset: the first readable offset.
     start: Offset,
-    /// The offset that the next record gets (LEO).
+    /// The log end offset (LEO), which the next record will get.
     end: Offset,
-    /// Everything below survives a power loss.
+    /// All records below this offset are durable.
     flushed: Offset,
-    /// The LEO of the last flush that was asked for.
+    /// The LEO at the last flush request.
     flush_asked: Offset,
-    /// Those that are under way.
+    /// The flushes in progress.
     flushes: VecDeque<Flush>,
     index: Paged<BatchMeta>,
     active: Segment,
     producers: Producers,
     history: Arc<History>,
-    /// The disk has failed, so nothing may be appended any more (KAFKA-10778).
+    /// Whether the disk has failed. If so, all appends are rejected (KAFKA-10778).
     lost: bool,
     compaction: Option<Arc<Compaction>>,
-    /// Everything below was compacted at least once since the process started.
+    /// All records below this offset were compacted at least once since the process started.
     compacted: Offset,
 }
 
-/// What rarely changes.
+/// The name and settings, which rarely change.
 #[derive(Clone, Debug)]
-struct Setup {
+struct Settings {
     name: Arc<LogName>,
     config: LogConfig,
 }
 
-/// What does not change with every batch. It has a reference count of its own, so that clones share
-/// it.
+/// State that does not change with every batch. It is in its own `Arc` so that clones share it.
 #[derive(Clone, Debug, Default)]
 struct History {
     sealed: Paged<Segment>,
     epochs: Epochs,
     aborted: AbortedIndex,
-    /// Earlier producer states, each with its offset, oldest first. After a truncation the log
-    /// replays its index from one of them.
+    /// In-memory snapshots ("marks") of the producer state with their offsets, oldest first. After
+    /// a truncation, the log replays its index from one of them.
     marks: Arc<Vec<(Offset, Producers)>>,
 }
 
 impl Log {
-    /// A new, empty log.
+    /// Creates an empty log.
     pub fn create(id: LogId, name: Arc<LogName>, config: LogConfig, out: &mut Effects) -> Log {
         out.push(Effect::Create { log: id, name: Arc::clone(&name) });
         Log::empty(id, name, config)
@@ -144,7 +143,7 @@ impl Log {
     fn empty(id: LogId, name: Arc<LogName>, config: LogConfig) -> Log {
         Log {
             id,
-            setup: Arc::new(Setup { name, config }),
+            setup: Arc::new(Settings { name, config }),
             start: Offset::ZERO,
             end: Offset::ZERO,
             flushed: Offset::ZERO,
@@ -175,57 +174,57 @@ impl Log {
         &self.setup.config
     }
 
-    /// Takes over the topic's settings. They count from the next append on.
+    /// Replaces the topic settings. They apply from the next append.
     pub fn set_topic_config(&mut self, topic: Arc<TopicConfig>) {
         Arc::make_mut(&mut self.setup).config.topic = topic;
     }
 
-    /// Sets how long a silent producer is remembered (`producer.id.expiration.ms`).
+    /// Sets how long the state of an idle producer is kept (`producer.id.expiration.ms`).
     pub fn expire_producers_after(&mut self, silence: Duration) {
         if self.setup.config.producer_id_expiration != silence {
             Arc::make_mut(&mut self.setup).config.producer_id_expiration = silence;
         }
     }
 
-    /// The first offset that readers may ask for.
+    /// The log start offset: the first readable offset.
     #[must_use]
     pub fn start_offset(&self) -> Offset {
         self.start
     }
 
-    /// The offset that the next record gets (LEO).
+    /// The log end offset (LEO), which the next record will get.
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.end
     }
 
-    /// The newest leader epoch that the log knows of, [`LeaderEpoch::NONE`] if none.
+    /// Returns the log's latest leader epoch, or [`LeaderEpoch::NONE`] if it has none.
     #[must_use]
     pub fn last_epoch(&self) -> LeaderEpoch {
         self.history.epochs.last()
     }
 
-    /// The newest leader epoch and the LEO.
+    /// Returns the latest leader epoch and the LEO.
     #[must_use]
     pub fn end_point(&self) -> LogPoint {
         LogPoint { epoch: self.last_epoch(), offset: self.end }
     }
 
-    /// The largest epoch at or below `asked`, and where it ends (KIP-279); see
+    /// Returns the largest epoch at or below `asked`, and its end offset (KIP-279). See
     /// [`Epochs::end_offset_for`].
     #[must_use]
     pub fn end_offset_for(&self, asked: LeaderEpoch) -> LogPoint {
         self.history.epochs.end_offset_for(asked, self.end)
     }
 
-    /// The leader epoch of the record at `offset`, if it is known.
+    /// Returns the leader epoch of the record at `offset`, if known.
     #[must_use]
     pub fn epoch_at(&self, offset: Offset) -> Option<LeaderEpoch> {
         self.history.epochs.at(offset)
     }
 
-    /// Whether a batch that was read from the disk is still in the log. It is not if the log was
-    /// truncated while the read was under way, and another leader's batch may have its offset now.
+    /// Returns whether a batch that was read from disk is still in the log. The log may have been
+    /// truncated during the read, and another leader's batch may now have that offset.
     pub(crate) fn still_has(&self, header: &BatchHeader) -> bool {
         let last = header.last_offset();
         last < self.end && self.epoch_at(last) == Some(header.leader_epoch)
@@ -241,30 +240,30 @@ impl Log {
         &self.producers
     }
 
-    /// Bytes of all batches.
+    /// Returns the total size of all batches in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
         let first = self.index.iter().next().map_or(0, |batch| batch.position);
         self.index.position_end().saturating_sub(first)
     }
 
-    /// Batches that the log holds.
+    /// Returns the number of batches.
     #[must_use]
     pub fn batch_count(&self) -> usize {
         self.index.end() - self.index.first()
     }
 
-    /// The index, oldest batch first.
+    /// Returns the index entries, oldest first.
     pub fn batches(&self) -> impl Iterator<Item = &BatchMeta> {
         self.index.iter()
     }
 
-    /// The segments, oldest first; the last one is the active one.
+    /// Returns the segments, oldest first. The last is the active segment.
     pub fn segments(&self) -> impl Iterator<Item = &Segment> {
         self.history.sealed.iter().chain(core::iter::once(&self.active))
     }
 
-    /// This broker begins to lead in `epoch`, which starts at the LEO (KIP-101).
+    /// Records that this broker becomes leader in `epoch`, which starts at the LEO (KIP-101).
     pub fn assign_epoch(&mut self, epoch: LeaderEpoch, out: &mut Effects) {
         self.begin_epoch(epoch, self.end, out);
     }
@@ -274,7 +273,7 @@ impl Log {
             return;
         }
         self.history_mut().epochs.assign(epoch, start);
-        // KAFKA-16541: the checkpoint must be written at once, not some time later.
+        // KAFKA-16541: the checkpoint must be written immediately.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
             return;
         }
@@ -307,15 +306,15 @@ impl Log {
         out.push(Effect::Save { file: FileKey::Producers(self.id), value });
     }
 
-    /// Writes every checkpoint of this log: part of a clean shutdown. The snapshot of the producers
-    /// tells the next start where the log ended.
+    /// Writes all checkpoints of this log, as part of a clean shutdown. The producer snapshot
+    /// records where the log ended, for the next startup.
     pub fn checkpoint(&self, out: &mut Effects) {
         self.save_epochs(out);
         self.save_start(out);
         self.save_snapshot(out);
     }
 
-    /// The driver reported that the disk failed under this log.
+    /// Handles a disk failure on this log.
     pub fn lost(&mut self) {
         // KAFKA-10778: after a failed write the end of the file is unknown.
         if self.config().defects.has(Defect::AppendAfterIoError) {
@@ -324,15 +323,15 @@ impl Log {
         self.lost = true;
     }
 
-    /// Whether the disk failed: appends are refused.
+    /// Returns whether the disk has failed, in which case appends are rejected.
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.lost
     }
 
-    /// The last stable offset (LSO), below which read_committed consumers may read. It is the start
-    /// of the first transaction that is open, or whose marker is not below `high_watermark`;
-    /// without one, the high watermark itself.
+    /// Returns the last stable offset (LSO), below which `read_committed` consumers may read. It is
+    /// the start of the first transaction that is open or whose marker is not below
+    /// `high_watermark`. If there is no such transaction, it is the high watermark.
     #[must_use]
     pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         // KIP-98: an open transaction may still be aborted.
@@ -343,29 +342,28 @@ impl Log {
         unstable.map_or(high_watermark, |first| first.min(high_watermark))
     }
 
-    /// The high watermark has moved: transactions whose marker is below it no longer hold back the
-    /// LSO.
+    /// Handles a new high watermark. Transactions whose marker is below it no longer limit the LSO.
     pub fn high_watermark_moved(&mut self, high_watermark: Offset) {
         self.producers.passed(high_watermark);
     }
 
-    /// Aborted transactions that reach into `from..upper`, in the order of their markers.
+    /// Returns the aborted transactions that overlap `from..upper`, in marker order.
     pub fn aborted(&self, from: Offset, upper: Offset) -> impl Iterator<Item = Aborted> + '_ {
         self.history.aborted.overlapping(from, upper)
     }
 
-    /// Checks the log's own invariants.
+    /// Checks the log's invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is violated.
     pub fn check(&self) {
-        assert!(self.start <= self.end, "the log start is not above the LEO");
-        assert!(self.flushed <= self.end, "only what is there can be durable");
+        assert!(self.start <= self.end, "the log start offset is above the LEO");
+        assert!(self.flushed <= self.end, "the flushed offset is above the LEO");
         assert!(
             self.index.last().is_none_or(|batch| batch.last < self.end),
-            "batches end at the LEO"
+            "a batch extends beyond the LEO"
         );
-        assert!(self.active.base <= self.end, "the active segment is the last one");
+        assert!(self.active.base <= self.end, "the active segment starts above the LEO");
         self.history.epochs.check();
         // With the defect, state of truncated records may remain.
         if !self.config().defects.has(Defect::ProducerStateNotTruncated) {
@@ -373,10 +371,10 @@ impl Log {
         }
     }
 
-    /// [`Self::check`], and a walk over the whole index.
+    /// Runs [`Self::check`] and also checks the whole index.
     ///
     /// # Panics
-    /// If an invariant is broken.
+    /// If an invariant is violated.
     pub fn check_all(&self) {
         self.check();
         self.index.check();
@@ -384,9 +382,12 @@ impl Log {
         let in_order =
             |a: &&BatchMeta, b: &&BatchMeta| a.last < b.base && a.position_end() == b.position;
         let batches: Vec<&BatchMeta> = self.index.iter().collect();
-        assert!(batches.is_sorted_by(in_order), "batches follow each other");
+        assert!(batches.is_sorted_by(in_order), "batches are out of order");
         let segments: Vec<&Segment> = self.segments().collect();
-        assert!(segments.is_sorted_by(|a, b| a.base < b.base), "segments follow each other");
-        assert!(self.history.marks.is_sorted_by(|a, b| a.0 < b.0), "marks in log order");
+        assert!(segments.is_sorted_by(|a, b| a.base < b.base), "segments are out of order");
+        assert!(
+            self.history.marks.is_sorted_by(|a, b| a.0 < b.0),
+            "producer state marks are out of order"
+        );
     }
 }

@@ -1,9 +1,9 @@
-//! A list that is cheap to clone however long it is, and cheap to append to after a clone.
+//! A list that is cheap to clone at any length, and cheap to append to after a clone.
 //!
-//! Items lie in pages of [`PAGE`], pages in nodes of [`NODE`], each behind `Arc`; only the last
-//! page is ever written. So a clone is one reference count, and the first push after it copies at
-//! most one page (and, when a page fills up, one node and the short list of nodes). An `Arc<Vec>`
-//! would copy everything there.
+//! Items are stored in pages of [`PAGE`] items, and pages in nodes of [`NODE`] pages, each in an
+//! `Arc`. Only the last page is written. A clone increments one reference count. The first push
+//! after it copies at most one page and, if the page is full, one node and the short list of nodes.
+//! An `Arc<Vec>` would copy the whole list.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,10 +15,11 @@ const NODE_ITEMS: usize = PAGE * NODE;
 type Page<T> = Arc<Vec<T>>;
 type Node<T> = Arc<Vec<Page<T>>>;
 
-/// A list of small `Copy` items, numbered from 0 on. Items leave at both ends; numbers stay.
+/// A list of small `Copy` items, numbered from 0. Items can be removed at both ends without
+/// changing the numbers of the others.
 #[derive(Clone, Debug)]
 pub(super) struct Paged<T> {
-    /// The number of the first item that is still there.
+    /// The number of the first remaining item.
     first: usize,
     pages: Arc<Pages<T>>,
 }
@@ -42,12 +43,12 @@ impl<T> Default for Paged<T> {
 }
 
 impl<T: Copy> Paged<T> {
-    /// The number of the first item.
+    /// Returns the number of the first item.
     pub(super) fn first(&self) -> usize {
         self.first
     }
 
-    /// The number after the last item.
+    /// Returns the number after the last item.
     pub(super) fn end(&self) -> usize {
         self.pages.tail_start + self.pages.tail.len()
     }
@@ -56,9 +57,9 @@ impl<T: Copy> Paged<T> {
         self.first == self.end()
     }
 
-    /// The item with that number, which must be there.
+    /// Returns the item with that number. Panics if it is not in the list.
     pub(super) fn get(&self, number: usize) -> &T {
-        assert!(number >= self.first, "the item has left");
+        assert!(number >= self.first, "the item was trimmed");
         let pages = &*self.pages;
         if number >= pages.tail_start {
             return &pages.tail[number - pages.tail_start];
@@ -81,7 +82,7 @@ impl<T: Copy> Paged<T> {
 
     /// Removes the items from `to` on.
     pub(super) fn truncate(&mut self, to: usize) {
-        assert!(to >= self.first, "the front leaves by trimming");
+        assert!(to >= self.first, "cannot truncate before the first item");
         if to >= self.end() {
             return;
         }
@@ -105,7 +106,7 @@ impl<T: Copy> Paged<T> {
 
     /// Removes the items before `to`.
     pub(super) fn trim(&mut self, to: usize) {
-        assert!(to <= self.end(), "only what is there can leave");
+        assert!(to <= self.end(), "cannot trim beyond the end");
         self.first = self.first.max(to);
         let gone = (self.first - self.pages.nodes_start) / NODE_ITEMS;
         let gone = gone.min(self.pages.nodes.len());
@@ -116,10 +117,11 @@ impl<T: Copy> Paged<T> {
         }
     }
 
-    /// The number of the first item that is not `before` (all items before it are), or the end.
+    /// Returns the number of the first item for which `before` is false, or the end. The list must
+    /// be partitioned by `before`.
     pub(super) fn partition_point(&self, before: impl Fn(&T) -> bool) -> usize {
         let (mut low, mut high) = (self.first, self.end());
-        // Readers mostly want what is new: look at the last items first, and then at the last page.
+        // Most reads are near the end, so check the last items first and then the last page.
         if high - low > 2 && before(self.get(high - 2)) {
             low = high - 1;
         }
@@ -142,7 +144,7 @@ impl<T: Copy> Paged<T> {
         low
     }
 
-    /// The items with numbers from `from` on.
+    /// Iterates over the items from number `from` on.
     pub(super) fn iter_from(&self, from: usize) -> impl Iterator<Item = &T> + '_ {
         (from.max(self.first)..self.end()).map(|number| self.get(number))
     }
@@ -151,17 +153,23 @@ impl<T: Copy> Paged<T> {
         self.iter_from(self.first)
     }
 
-    /// Pages are full but for the last, and no node is kept whose items have all left.
+    /// Checks that all pages except the last are full, and that no fully trimmed node remains.
     pub(super) fn check(&self) {
         let Pages { nodes_start, ref nodes, tail_start, ref tail } = *self.pages;
         let sealed: usize = nodes.iter().map(|node| node.len() * PAGE).sum();
-        assert!(tail.len() <= PAGE, "a full page is sealed");
-        assert!(nodes.is_empty() || nodes_start + sealed == tail_start, "pages follow each other");
-        assert!(nodes.iter().all(|node| (1..=NODE).contains(&node.len())), "nodes have pages");
-        assert!(nodes.is_empty() || self.first < nodes_start + NODE_ITEMS, "a node is in use");
+        assert!(tail.len() <= PAGE, "the last page is overfull");
+        assert!(nodes.is_empty() || nodes_start + sealed == tail_start, "pages are not contiguous");
+        assert!(
+            nodes.iter().all(|node| (1..=NODE).contains(&node.len())),
+            "a node is empty or overfull"
+        );
+        assert!(
+            nodes.is_empty() || self.first < nodes_start + NODE_ITEMS,
+            "a fully trimmed node was kept"
+        );
     }
 
-    /// The pages for writing; forks keep theirs.
+    /// Returns the pages for writing. Copies them first if a clone shares them.
     fn own_pages(&mut self) -> &mut Pages<T> {
         if Arc::get_mut(&mut self.pages).is_none() {
             let Pages { nodes_start, ref nodes, tail_start, tail: ref old } = *self.pages;
@@ -170,7 +178,7 @@ impl<T: Copy> Paged<T> {
             let nodes = Arc::clone(nodes);
             self.pages = Arc::new(Pages { nodes_start, nodes, tail_start, tail });
         }
-        Arc::get_mut(&mut self.pages).expect("nobody else has the new pages")
+        Arc::get_mut(&mut self.pages).expect("the pages are not shared")
     }
 }
 
@@ -203,19 +211,19 @@ mod tests {
     use super::*;
 
     #[derive(Clone, Debug)]
-    enum Act {
+    enum Action {
         Push(u16),
         Truncate(prop::sample::Index),
         Trim(prop::sample::Index),
         Fork,
     }
 
-    fn act() -> impl Strategy<Value = Act> {
+    fn action() -> impl Strategy<Value = Action> {
         prop_oneof![
-            6 => (1..400_u16).prop_map(Act::Push),
-            2 => any::<prop::sample::Index>().prop_map(Act::Truncate),
-            1 => any::<prop::sample::Index>().prop_map(Act::Trim),
-            1 => Just(Act::Fork),
+            6 => (1..400_u16).prop_map(Action::Push),
+            2 => any::<prop::sample::Index>().prop_map(Action::Truncate),
+            1 => any::<prop::sample::Index>().prop_map(Action::Trim),
+            1 => Just(Action::Fork),
         ]
     }
 
@@ -228,27 +236,27 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_list_and_forks_do_not_see_each_other(
-            acts in proptest::collection::vec(act(), 1..40),
+        fn it_behaves_like_a_vec_and_clones_are_independent(
+            acts in proptest::collection::vec(action(), 1..40),
         ) {
             let (mut paged, mut first, mut plain) = (Paged::default(), 0, Vec::new());
             let mut forks = Vec::new();
-            for (turn, act) in acts.into_iter().enumerate() {
-                match act {
-                    Act::Push(count) => for index in 0..usize::from(count) {
+            for (turn, action) in acts.into_iter().enumerate() {
+                match action {
+                    Action::Push(count) => for index in 0..usize::from(count) {
                         paged.push(turn * 1000 + index);
                         plain.push(turn * 1000 + index);
                     },
-                    Act::Truncate(at) => {
+                    Action::Truncate(at) => {
                         let to = first + at.index(plain.len() - first + 1);
                         paged.truncate(to);
                         plain.truncate(to);
                     }
-                    Act::Trim(at) => {
+                    Action::Trim(at) => {
                         first += at.index(plain.len() - first + 1);
                         paged.trim(first);
                     }
-                    Act::Fork => forks.push((paged.clone(), first, plain.clone())),
+                    Action::Fork => forks.push((paged.clone(), first, plain.clone())),
                 }
                 same(&paged, first, &plain);
             }

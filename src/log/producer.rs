@@ -1,4 +1,4 @@
-//! Producer state: what a log remembers of each producer, for idempotence and transactions.
+//! Producer state: the data that a log keeps per producer for idempotence and transactions.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -14,11 +14,11 @@ use crate::log::index::{BatchKind, BatchMeta};
 use crate::record::{BatchHeader, advance_sequence};
 use crate::time::{Duration, Timestamp};
 
-/// How many batches of each producer a log remembers: as many as the producer may have in flight
+/// The number of batches kept per producer. Equals the most that a producer may have in flight
 /// (KAFKA-5494).
 const WINDOW: usize = 5;
 
-/// A batch that a producer may send again.
+/// An appended batch that the producer may retry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SentBatch {
     pub first_sequence: i32,
@@ -28,13 +28,13 @@ pub struct SentBatch {
     pub timestamp: Timestamp,
 }
 
-/// What a log knows of one producer.
+/// The state of one producer in a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Producer {
     pub epoch: ProducerEpoch,
     /// The coordinator epoch of the last marker; -1 if there was none.
     pub coordinator_epoch: i32,
-    /// Where its open transaction begins.
+    /// The first offset of the producer's open transaction.
     pub transaction_start: Option<Offset>,
     pub last_timestamp: Timestamp,
     /// The last batches, oldest first; only the first `count` are in use.
@@ -42,7 +42,7 @@ pub struct Producer {
     count: u8,
 }
 
-/// A finished transaction that was aborted: readers of committed data skip its batches.
+/// An aborted transaction. `read_committed` consumers skip its batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Aborted {
     pub producer_id: ProducerId,
@@ -62,23 +62,24 @@ struct State {
     by_id: BTreeMap<ProducerId, Producer>,
     /// Open transactions by their first offset.
     open: BTreeMap<Offset, ProducerId>,
-    /// Transactions with a marker that the high watermark may not have passed: (first, marker).
+    /// The first offset and marker offset of completed transactions whose marker may not yet be
+    /// below the high watermark.
     decided: Vec<(Offset, Offset)>,
 }
 
-/// Where sequence numbers wrap around, and which defects are on.
+/// The maximum sequence number and the enabled defects.
 #[derive(Clone, Copy, Debug)]
 pub struct Sequencing {
     pub max: i32,
     pub defects: Defects,
 }
 
-/// Whether a batch with a sequence number is new.
+/// The result of checking a batch's sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Numbered {
-    /// It is the producer's next one.
+    /// The batch is next in sequence.
     Next,
-    /// It is in the log already.
+    /// The batch is already in the log.
     Duplicate(SentBatch),
 }
 
@@ -94,7 +95,7 @@ impl Producer {
         }
     }
 
-    /// The batches that are remembered, oldest first.
+    /// Returns the producer's most recent batches, oldest first.
     #[must_use]
     pub fn batches(&self) -> &[SentBatch] {
         &self.batches[..usize::from(self.count)]
@@ -116,10 +117,10 @@ impl Producer {
 }
 
 impl State {
-    /// Takes a marker; gives the transaction that it ends, if one is open.
+    /// Applies a marker. Returns the transaction that it ends, if one is open.
     fn end_transaction(&mut self, marker: &BatchMeta, coordinator_epoch: i32) -> Option<Aborted> {
         let producer_id = marker.producer_id;
-        let producer = self.by_id.get_mut(&producer_id).expect("entered before its batch");
+        let producer = self.by_id.get_mut(&producer_id).expect("the producer was inserted earlier");
         producer.coordinator_epoch = coordinator_epoch;
         let first = producer.transaction_start.take()?;
         self.open.remove(&first);
@@ -134,7 +135,7 @@ impl Producers {
         self.state.by_id.get(&id)
     }
 
-    /// All producers, by id.
+    /// Iterates over all producers in id order.
     pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &Producer)> {
         self.state.by_id.iter().map(|(id, producer)| (*id, producer))
     }
@@ -144,7 +145,8 @@ impl Producers {
         self.state.by_id.is_empty()
     }
 
-    /// Decides on a client's batch with a producer id (KIP-98).
+    /// Validates the epoch and sequence number of a client's batch, and detects duplicates
+    /// (KIP-98).
     ///
     /// # Errors
     /// `INVALID_PRODUCER_EPOCH`, `OUT_OF_ORDER_SEQUENCE_NUMBER` or `INVALID_TXN_STATE`.
@@ -154,7 +156,7 @@ impl Producers {
         if producer.epoch == header.producer_epoch {
             let first_sequence = header.base_sequence;
             let last_sequence = header.last_sequence(max, defects);
-            // KAFKA-5494: all batches that may be in flight, not just the last one.
+            // KAFKA-5494: check all batches that may be in flight, not only the last one.
             let window = if defects.has(Defect::DedupeWindowOne) { 1 } else { WINDOW };
             let duplicate = producer.batches().iter().rev().take(window).find(|batch| {
                 (batch.first_sequence, batch.last_sequence) == (first_sequence, last_sequence)
@@ -181,7 +183,7 @@ impl Producers {
                 .last()
                 .map_or(0, |batch| advance_sequence(batch.last_sequence, 1, max, defects))
         };
-        // KIP-98: a producer's batches follow each other without a gap.
+        // KIP-98: a producer's sequence numbers must have no gaps.
         let in_sequence = if defects.has(Defect::SeqGapAccepted) {
             header.base_sequence >= expected
         } else {
@@ -190,8 +192,8 @@ impl Producers {
         if in_sequence { Ok(Numbered::Next) } else { Err(ErrorCode::OutOfOrderSequenceNumber) }
     }
 
-    /// Takes note of an appended batch. If it is an abort marker, gives the transaction that it
-    /// aborts.
+    /// Updates the state for an appended batch. For an abort marker, returns the aborted
+    /// transaction.
     pub fn observe(&mut self, batch: &BatchMeta, rules: Sequencing) -> Option<Aborted> {
         if batch.producer_id.0 < 0 {
             return None;
@@ -206,9 +208,9 @@ impl Producers {
         producer.last_timestamp = batch.max_timestamp;
         match batch.kind {
             BatchKind::Data => {
-                // A coordinator's own batches are not numbered.
+                // Batches written by a coordinator have no sequence numbers.
                 let numbered = batch.base_sequence >= 0;
-                let by = i32::try_from(batch.last - batch.base).expect("a batch's own delta");
+                let by = i32::try_from(batch.last - batch.base).expect("an offset delta fits i32");
                 let Sequencing { max, defects } = rules;
                 if numbered {
                     producer.remember(SentBatch {
@@ -236,11 +238,11 @@ impl Producers {
         }
     }
 
-    /// The first offset of a transaction that is open, or whose marker is not below
-    /// `high_watermark`.
+    /// Returns the first offset of the earliest transaction that is open, or whose marker is not
+    /// below `high_watermark`.
     #[must_use]
     pub fn first_unstable(&self, high_watermark: Offset) -> Option<Offset> {
-        // Every fetch asks, and most partitions have no transaction.
+        // Fast path: every fetch calls this, and most partitions have no transactions.
         if self.state.open.is_empty() && self.state.decided.is_empty() {
             return None;
         }
@@ -257,7 +259,8 @@ impl Producers {
         }
     }
 
-    /// Adds the producers of another state of the same log, which knows more of them.
+    /// Replaces this state with a more complete state of the same log, keeping the completed
+    /// transactions.
     pub(super) fn adopt(&mut self, mut other: Producers) {
         if !self.state.decided.is_empty() {
             Arc::make_mut(&mut other.state).decided.clone_from(&self.state.decided);
@@ -265,7 +268,7 @@ impl Producers {
         *self = other;
     }
 
-    /// Removes producers that have been silent for `expiration` and have no open transaction.
+    /// Removes producers that have been idle for `expiration` and have no open transaction.
     pub fn expire(&mut self, now: Timestamp, expiration: Duration) {
         let before = now.saturating_sub(expiration);
         let idle = |producer: &Producer| {
@@ -276,11 +279,12 @@ impl Producers {
         }
     }
 
-    /// The part of the state that rests on batches before `offset`. The state is true at `at`.
+    /// Returns the part of the state that comes from batches before `offset`. `at` is the offset at
+    /// which this state was captured.
     pub(super) fn below(&self, offset: Offset, at: Offset) -> Self {
-        // A crash may come after batches were removed and before the snapshot was replaced. A
-        // marker may have been among them, and then nothing would ever end its transaction. One
-        // that is still open begins again with its next batch.
+        // A crash can occur after batches were removed and before the snapshot was replaced. If a
+        // marker was among them, its transaction would stay open forever, so drop the transaction.
+        // If it is in fact open, its next batch reopens it.
         let is_still_open = |start: &Offset| *start < offset && offset <= at;
         let mut state = State::default();
         for (id, producer) in self.iter() {
@@ -301,7 +305,7 @@ impl Producers {
         Producers { state: Arc::new(state) }
     }
 
-    /// The state as a file, with the point of the log that it is true at.
+    /// Encodes the state as a snapshot file, with the log position at which it was captured.
     #[must_use]
     pub fn encode(&self, at: LogPoint) -> Bytes {
         let mut out = file::writer();
@@ -326,7 +330,7 @@ impl Producers {
         file::finish(out)
     }
 
-    /// Reads what [`Self::encode`] wrote; none if it is damaged.
+    /// Parses the output of [`Self::encode`]. Returns `None` if it is corrupt.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<(LogPoint, Self)> {
         let mut reader = Reader::open(bytes)?;
@@ -360,11 +364,18 @@ impl Producers {
     pub fn check(&self, end: Offset) {
         for (id, producer) in &self.state.by_id {
             let batches = producer.batches();
-            assert!(batches.is_sorted_by(|a, b| a.last < b.base), "batches in log order");
+            assert!(
+                batches.is_sorted_by(|a, b| a.last < b.base),
+                "a producer's batches are out of order"
+            );
             let below = batches.last().is_none_or(|batch| batch.last < end);
-            assert!(below, "producer {id} remembers what is not in the log");
+            assert!(below, "producer {id} has a batch beyond the log end");
             if let Some(start) = producer.transaction_start {
-                assert_eq!(self.state.open.get(&start), Some(id), "open transactions are indexed");
+                assert_eq!(
+                    self.state.open.get(&start),
+                    Some(id),
+                    "an open transaction is not indexed"
+                );
             }
         }
     }

@@ -6,10 +6,11 @@ use crate::message::LogRange;
 use crate::time::Timestamp;
 
 impl Log {
-    /// The stored batches from the one that holds `from`, all of them below `upper`, of at most
-    /// `max_bytes`; with `at_least_one` the first one whatever its size. None if there is none.
+    /// Returns the range of batches that starts with the one containing `from`, ends below `upper`,
+    /// and has at most `max_bytes`. With `at_least_one`, the first batch is included regardless of
+    /// its size. Returns `None` if the range is empty.
     ///
-    /// Whole batches: the first may begin below `from`, as Kafka's do.
+    /// The range has only whole batches, so it may start below `from`, as in Kafka.
     #[must_use]
     pub fn read(
         &self,
@@ -31,8 +32,8 @@ impl Log {
         }
         let (base, position) = (batch.base, batch.position);
         let limit = position + u64::from(max_bytes);
-        // Most fetches take all batches up to the end, or very few.
-        let last = *self.index.last().expect("there is a first one");
+        // Most fetches read all batches up to the end, or very few.
+        let last = *self.index.last().expect("the index is not empty");
         let last = if last.last < upper && last.position_end() <= limit {
             last
         } else {
@@ -45,8 +46,9 @@ impl Log {
         Some(LogRange { log: self.id, from: base, to: last.last.next(), bytes })
     }
 
-    /// The first batch with a record at or after `time`, of those from the one that holds `from`,
-    /// as its greatest timestamp and its base offset: an answer at the granularity of batches.
+    /// Finds the first batch with a record at or after `time`, starting at the batch that contains
+    /// `from`. Returns the batch's maximum timestamp and base offset, so the result has batch
+    /// granularity.
     #[must_use]
     pub fn offset_for_time(&self, time: Timestamp, from: Offset) -> Option<(Timestamp, Offset)> {
         let segment = self.segments().find(|segment| segment.max_timestamp >= time)?;
@@ -56,7 +58,7 @@ impl Log {
         Some((batch.max_timestamp, batch.base.max(self.start)))
     }
 
-    /// The greatest timestamp, and the base offset of the first batch that has it (KIP-734).
+    /// Returns the largest timestamp, and the base offset of the first batch that has it (KIP-734).
     #[must_use]
     pub fn max_timestamp(&self) -> Option<(Timestamp, Offset)> {
         let kept = self.index.iter_from(self.index.holding(self.start));
@@ -64,7 +66,7 @@ impl Log {
         self.offset_for_time(newest, self.start)
     }
 
-    /// The batch that holds an offset, if it may hold other records too.
+    /// Returns the batch that contains `offset`, if it spans more than one offset.
     #[must_use]
     pub fn batch_of_several(&self, offset: Offset) -> Option<LogRange> {
         let number = self.index.holding(offset);

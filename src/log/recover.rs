@@ -1,12 +1,12 @@
-//! Recovery: restores a log from the bytes that a crash has left.
+//! Recovery: restores a log from disk at startup.
 //!
-//! The index, the leader epochs and the producer state are made from the batches, up to the first
-//! one that is cut, damaged or out of order. Checkpoint files only add what the batches no longer
-//! show. Each of them may be missing, old or damaged.
+//! The index, the leader epochs and the producer state are rebuilt from the batches, up to the
+//! first one that is torn, corrupt or out of order. Checkpoint files only add what can no longer be
+//! derived from the batches. Any of them may be missing, stale or corrupt.
 //!
-//! After a clean shutdown nothing is truncated, since the whole log was durable, and the broker
-//! still counts as having all its records. A batch that was damaged on the disk since then keeps
-//! its place, and cannot be read.
+//! After a clean shutdown nothing is truncated, because the whole log was durable and the broker is
+//! still considered to have all its records. A batch that was corrupted since then keeps its
+//! offsets but cannot be read.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -24,7 +24,8 @@ use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
 use crate::record::{BatchError, BatchHeader, HEADER_BYTES, verify};
 use crate::time::Now;
 
-/// Where a partition's log ended when its broker was last shut down, if that was clean.
+/// Returns the partition's log end offset at the last clean shutdown, or zero if the shutdown was
+/// unclean.
 fn clean_end(survived: &SurvivedLog, files: &Survived) -> Offset {
     let marked = match *survived.name {
         LogName::Partition { .. } => files.file(FileKey::CleanShutdown).is_some(),
@@ -35,37 +36,39 @@ fn clean_end(survived: &SurvivedLog, files: &Survived) -> Offset {
     snapshot.map_or(Offset::ZERO, |(at, _)| at.offset)
 }
 
-/// What a snapshot knows of the producers at `start`.
+/// Returns the producer state at `start`, as far as the snapshot provides it.
 fn inherited(snapshot: Option<(LogPoint, Producers)>, start: Offset) -> Producers {
     match snapshot {
         Some((at, saved)) if at.offset == start => saved,
         Some((at, saved)) if at.offset > start => saved.below(start, at.offset),
-        // An older one lacks batches, and would have their producers' next ones refused.
+        // An older snapshot misses batches, so the next batches of those producers would be
+        // rejected.
         Some(_) | None => Producers::default(),
     }
 }
 
-/// What a log needs of a stored batch to know it again: the header, and of a control batch
-/// everything. None if the bytes begin with no whole batch.
+/// Returns the part of a stored batch that recovery needs: the header, or the whole of a control
+/// batch. Returns `None` if the bytes do not start with a whole batch.
 #[must_use]
 pub fn essence(batch: &[u8]) -> Option<&[u8]> {
     let header = BatchHeader::parse(batch).ok()?;
     batch.get(..essence_length(&header))
 }
 
-/// How many bytes the [`essence`] of a batch has.
+/// Returns the length of a batch's [`essence`] in bytes.
 #[must_use]
 pub fn essence_length(header: &BatchHeader) -> usize {
     if header.is_control() { header.size() } else { HEADER_BYTES }
 }
 
-/// The batches whose [`essence`] follows in these bytes.
+/// Iterates over a concatenation of batch [`essence`]s.
 fn known(mut headers: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
     core::iter::from_fn(move || {
         if headers.is_empty() {
             return None;
         }
-        let header = BatchHeader::parse_torn(headers).expect("a driver hands on good headers");
+        let header =
+            BatchHeader::parse_torn(headers).expect("the driver must supply valid headers");
         let (batch, behind) = headers.split_at(essence_length(&header));
         headers = behind;
         Some((header, batch))
@@ -73,7 +76,7 @@ fn known(mut headers: &[u8]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
 }
 
 impl Log {
-    /// Restores a log, and truncates what is damaged.
+    /// Restores a log and truncates its corrupt tail.
     pub fn recover(
         id: LogId,
         survived: &SurvivedLog,
@@ -102,8 +105,9 @@ impl Log {
         let is_undone = snapshot.as_ref().is_some_and(|(at, _)| log.has_outlived_reset(*at));
         let held = log.index.iter_from(log.index.holding(start)).next();
         if start > log.end || (is_undone && held.is_none_or(|batch| batch.base < start)) {
-            // No batch after the log start is left, and those before it are of no use. Nor is an
-            // old one that reaches over the start: the producers there are those of other batches.
+            // No batch remains after the log start, and the earlier ones are useless. So is a batch
+            // from before a reset that spans the start, because the producer state there comes from
+            // other batches.
             let mut producers = inherited(snapshot, start);
             producers.expire(now.wall, log.config().producer_id_expiration);
             log.reset_with(start, producers, out);
@@ -117,8 +121,9 @@ impl Log {
             log.restore_producers(snapshot);
         }
         log.producers.expire(now.wall, log.config().producer_id_expiration);
-        // Such a snapshot would count again once the log has grown to it. But a leader may have
-        // batches that compaction had removed here, and the snapshot need not know of those.
+        // Replace a snapshot that is ahead of the log, or it would become valid again once the log
+        // reaches its offset. The leader may have batches that compaction had removed here, and the
+        // snapshot may not include them.
         if is_ahead {
             log.save_snapshot(out);
         }
@@ -128,8 +133,8 @@ impl Log {
         log
     }
 
-    /// Whether the log still reaches its end at the clean shutdown. Damaged batches count, as long
-    /// as the next one can be found.
+    /// Returns whether the log still reaches the end offset that it had at the clean shutdown.
+    /// Corrupt batches count, as long as the next batch can be located.
     #[must_use]
     pub fn keeps_clean_end(survived: &SurvivedLog, files: &Survived) -> bool {
         let clean_end = clean_end(survived, files);
@@ -152,10 +157,11 @@ impl Log {
         true
     }
 
-    /// Where the batches begin that a power loss has brought back after others had taken their
-    /// place. The saved leader epochs are still those of the others.
+    /// Returns the first offset of truncated batches that reappeared after a power loss. They are
+    /// detected because the leader epoch checkpoint still describes the batches that had replaced
+    /// them.
     pub(crate) fn first_revived(&self, files: &Survived) -> Option<Offset> {
-        // With the defect the checkpoint may be older than the high watermark, and shows nothing.
+        // With the defect, the checkpoint may be older than the high watermark and proves nothing.
         let is_current = !self.config().defects.has(Defect::CheckpointNotFsynced);
         let saved = files.file(FileKey::LeaderEpochs(self.id)).filter(|_| is_current);
         let saved = saved.and_then(|file| Epochs::decode(file)).unwrap_or_default();
@@ -164,7 +170,8 @@ impl Log {
         first.map(|batch| batch.base)
     }
 
-    /// Indexes the batches up to the first bad one at or after `clean_end`. True if there was none.
+    /// Indexes the batches up to the first invalid one at or after `clean_end`. Returns `true` if
+    /// there was none.
     fn scan(&mut self, survived: &SurvivedLog, clean_end: Offset) -> bool {
         for (header, batch) in known(&survived.headers) {
             self.found(&header, batch, header.size());
@@ -189,11 +196,13 @@ impl Log {
         true
     }
 
-    /// Ends the index before two batches of which the second has the earlier epoch, unless the
-    /// first is deleted: no follower would copy them. True if there were such.
+    /// Truncates the index before the first pair of batches whose leader epoch decreases, because
+    /// no follower would replicate them. Ignores a pair whose first batch is deleted. Returns
+    /// whether it truncated.
     ///
-    /// A crash has undone the deletion of the first, or one of the epochs is damaged, which no CRC
-    /// covers. The batches do not show which, so neither stays, and no record before them goes.
+    /// Either a crash undid the deletion of the first batch, or one of the epochs is corrupt (the
+    /// CRC does not cover them). The cases are indistinguishable, so both batches are removed and
+    /// all earlier records are kept.
     fn cut_before_fall(&mut self, start: Offset, clean_end: Offset) -> bool {
         let first = self.index.holding(start.max(clean_end));
         let falls = |next: &usize| self.index.get(next - 1).epoch > self.index.get(*next).epoch;
@@ -204,7 +213,7 @@ impl Log {
         true
     }
 
-    /// Indexes a batch that takes so many bytes on the disk.
+    /// Indexes a batch that occupies `size` bytes on disk.
     fn found(&mut self, header: &BatchHeader, batch: &[u8], size: usize) {
         if self.index.is_empty() {
             self.end = header.base_offset;
@@ -214,24 +223,23 @@ impl Log {
             self.seal();
         }
         let mut meta = BatchMeta::new(header, batch, self.index.position_end());
-        meta.size = u32::try_from(size).expect("at most the header's size");
+        meta.size = u32::try_from(size).expect("at most the size in the header");
         self.active.add(&meta);
         self.index.push(meta);
         self.end = meta.last.next();
     }
 
-    /// Checks the batch that `bytes` begin with; what follows these is in `next`.
+    /// Validates the first batch in `bytes`. `next` is the following chunk.
     fn scan_batch(&self, bytes: &[u8], next: &[u8]) -> Result<BatchHeader, BatchError> {
-        // Kafka's `analyzeAndValidateRecords`: the log ends before the first batch that is not
-        // whole.
+        // As in Kafka's `analyzeAndValidateRecords`, the log ends before the first invalid batch.
         let header = if self.config().defects.has(Defect::TornTailNoCrc) {
             BatchHeader::parse_torn(bytes)?
         } else {
             let size = BatchHeader::parse(bytes)?.size();
             verify(&bytes[..size])?
         };
-        // Compaction leaves gaps, and the topic may have been compacted once. But the CRC does not
-        // cover the base offset, so a batch that overlaps the next one has a wrong one.
+        // Allow gaps, because the topic may have been compacted at some time. The CRC does not
+        // cover the base offset, so a batch that overlaps the next one has a corrupt base offset.
         let meets = self.end == header.base_offset || {
             let behind = bytes.get(header.size()..).filter(|behind| !behind.is_empty());
             let after = BatchHeader::parse(behind.unwrap_or(next)).ok();
@@ -245,14 +253,16 @@ impl Log {
         }
     }
 
-    /// A batch that was damaged since a clean shutdown. It keeps its place.
+    /// Returns the header of a batch that was corrupted after a clean shutdown. It stays in the
+    /// log.
     fn rotten(&self, bytes: &[u8], clean_end: Offset) -> Option<BatchHeader> {
         let header = BatchHeader::parse_rotten(bytes)?;
         let follows = self.index.is_empty() || header.base_offset >= self.end;
         (follows && header.base_offset < clean_end).then_some(header)
     }
 
-    /// The leader epochs of the batches, and those of the checkpoint that agree with them.
+    /// Rebuilds the leader epochs from the batches, and adds the checkpoint entries that are
+    /// consistent with them.
     fn restore_epochs(&mut self, files: &Survived) {
         let file = files.file(FileKey::LeaderEpochs(self.id));
         let saved = file.and_then(|file| Epochs::decode(file));
@@ -266,8 +276,8 @@ impl Log {
         let mut starts: BTreeMap<LeaderEpoch, Offset> = BTreeMap::new();
         let (mut last, mut fall) = (LeaderEpoch::NONE, None);
         for batch in self.index.iter() {
-            // A log keeps its last batch when all records are deleted. After an unclean election
-            // the batches behind that one may be of an earlier epoch.
+            // A log keeps its last batch when all records are deleted. After an unclean election,
+            // the following batches may have a lower epoch.
             if batch.epoch < last {
                 starts.clear();
                 fall = Some((batch.epoch, batch.base));
@@ -293,10 +303,10 @@ impl Log {
         epochs.trim(self.start);
     }
 
-    /// Whether the batches allow that `epoch` began at `start`.
+    /// Returns whether the batches are consistent with `epoch` starting at `start`.
     fn agrees(&self, epoch: LeaderEpoch, start: Offset) -> bool {
         let number = self.index.partition_point(|batch| batch.base < start);
-        // A power loss may bring back a truncated batch, within which a later epoch had begun.
+        // A power loss may restore a truncated batch that spans the start of a later epoch.
         let before = number > self.index.first() && {
             let batch = self.index.get(number - 1);
             batch.epoch >= epoch || batch.last >= start
@@ -305,22 +315,25 @@ impl Log {
         !before && !after
     }
 
-    /// Whether the log has batches from before it began anew, given the point of its snapshot. One
-    /// without an epoch was saved by an empty log. A crash may keep the files of a reset and undo
-    /// its truncation, and the batches that come back may diverge from the leader's.
+    /// Returns whether the log has batches from before its last reset, given the position of its
+    /// producer snapshot. A snapshot without an epoch was saved by an empty log. A crash may keep
+    /// the files written by a reset but undo its truncation, and the restored batches may diverge
+    /// from the leader's.
     fn has_outlived_reset(&self, snapshot: LogPoint) -> bool {
         snapshot == LogPoint { epoch: LeaderEpoch::NONE, offset: self.start }
             && self.index.iter().next().is_some_and(|first| first.last < self.start)
     }
 
-    /// The producers of the batches from the log start on, on top of those that it had there.
+    /// Rebuilds the producer state by replaying the batches from the log start on top of
+    /// `producers`.
     fn replay_from_start(&mut self, producers: Producers) {
         self.history_mut().marks = Arc::new(alloc::vec![(self.start, producers.clone())]);
         self.producers = producers;
         self.replay(self.index.holding(self.start));
     }
 
-    /// The producers of the batches. The snapshot adds those whose batches were removed.
+    /// Rebuilds the producer state from the batches. The snapshot adds producers whose batches were
+    /// removed.
     fn restore_producers(&mut self, snapshot: Option<(LogPoint, Producers)>) {
         // KAFKA-9892: the snapshot may be lost, or older than the log.
         if self.config().defects.has(Defect::CheckpointNotFsynced) {
@@ -338,7 +351,7 @@ impl Log {
         }
         self.replay(self.index.first());
         if let Some((at, mut saved)) = snapshot.filter(|(at, _)| self.holds(*at)) {
-            // The snapshot also knows which producers were fenced by batches that are gone.
+            // The snapshot also records which producers were fenced by removed batches.
             let first = self.index.partition_point(|batch| batch.base < at.offset);
             for batch in self.index.iter_from(first) {
                 saved.observe(batch, self.config().sequencing());
@@ -347,7 +360,7 @@ impl Log {
         }
     }
 
-    /// Whether this log was at that point once.
+    /// Returns whether `at` is a position in this log's history.
     fn holds(&self, at: LogPoint) -> bool {
         let number = self.index.partition_point(|batch| batch.base < at.offset);
         if number == self.index.first() {

@@ -7,8 +7,8 @@ use crate::machine::Effects;
 use crate::time::{Now, Timestamp};
 
 impl Log {
-    /// Removes old segments below the high watermark, by time and by the log's size, and forgets
-    /// silent producers.
+    /// Removes segments below the high watermark that exceed the time or size limit, and expires
+    /// idle producers.
     pub fn retain(&mut self, now: Now, high_watermark: Offset, out: &mut Effects) {
         self.producers.expire(now.wall, self.config().producer_id_expiration);
         match self.config().topic.cleanup_policy {
@@ -20,7 +20,8 @@ impl Log {
         self.trim(by_time.max(by_size), out);
     }
 
-    /// The start of the first segment that is young enough, or not below the high watermark.
+    /// Returns the start of the first segment that is within the retention time or not below the
+    /// high watermark.
     fn kept_by_time(&self, now: Timestamp, high_watermark: Offset) -> Offset {
         let Some(retention) = self.config().topic.retention else { return self.start };
         let oldest = now.saturating_sub(retention);
@@ -29,8 +30,8 @@ impl Log {
         })
     }
 
-    /// The start of the first segment that the log needs to keep its size, or that is not below the
-    /// high watermark.
+    /// Returns the start of the first segment that is within the size limit or not below the high
+    /// watermark.
     fn kept_by_size(&self, high_watermark: Offset) -> Offset {
         let Some(limit) = self.config().topic.retention_bytes else { return self.start };
         let mut excess = self.size().saturating_sub(limit);
@@ -41,7 +42,8 @@ impl Log {
         })
     }
 
-    /// The end of the longest run of segments that `goes` (called with segment and size) lets go.
+    /// Returns the end of the longest prefix of segments that may be deleted according to
+    /// `goes(segment, size)`.
     fn kept(&self, high_watermark: Offset, mut goes: impl FnMut(&Segment, u64) -> bool) -> Offset {
         let origin = self.index.iter().next().map_or(0, |batch| batch.position);
         let ends = self.segments().skip(1).map(|next| (next.base, next.position));

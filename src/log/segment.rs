@@ -6,14 +6,15 @@ use crate::log::index::BatchMeta;
 use crate::record::BatchHeader;
 use crate::time::{Timestamp, millis};
 
-/// A run of batches. Its bytes follow from the batches' positions.
+/// A sequence of batches. Its size is derived from the batch positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// The LEO when it began: no batch in it is below.
+    /// The LEO when the segment was created. No batch in it has a lower offset.
     pub base: Offset,
-    /// Where its bytes begin.
+    /// The byte position of the segment's start.
     pub(super) position: u64,
-    /// The greatest timestamp in its first batch: its age for `segment.ms`. None while empty.
+    /// The maximum timestamp of the first batch, from which `segment.ms` counts. `None` while
+    /// empty.
     pub(super) first_timestamp: Option<Timestamp>,
     pub max_timestamp: Timestamp,
 }
@@ -32,7 +33,7 @@ impl Segment {
         self.max_timestamp = self.max_timestamp.max(batch.max_timestamp);
     }
 
-    /// Whether a log whose bytes end at `position` starts a new segment before `incoming`.
+    /// Returns whether to roll a new segment before appending `incoming` at byte `position`.
     pub(super) fn is_full(
         &self,
         position: u64,

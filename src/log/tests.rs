@@ -1,4 +1,4 @@
-//! One rule a test: build, one step, compare the exact effects.
+//! Each test checks one rule: it builds a log, performs one step and compares the exact effects.
 
 mod compaction;
 mod idempotence;
@@ -58,7 +58,7 @@ fn sent(epoch: i16, sequence: i32, count: i32) -> Bytes {
     builder.build()
 }
 
-/// Appends as the leader of `epoch` and gives the base offset.
+/// Appends as the leader of `epoch`. Returns the base offset and whether it was a duplicate.
 fn lead(log: &mut Log, epoch: i32, batch: &Bytes) -> Result<(i64, bool), ErrorCode> {
     let appended =
         log.append_as_leader(now(100), LeaderEpoch(epoch), batch, &mut Effects::new())?;
@@ -66,7 +66,7 @@ fn lead(log: &mut Log, epoch: i32, batch: &Bytes) -> Result<(i64, bool), ErrorCo
     Ok((appended.base.0, appended.duplicate))
 }
 
-/// A disk that carries out a log's effects, without faults.
+/// A fault-free disk that executes a log's effects.
 #[derive(Clone, Default)]
 struct Disk {
     batches: Vec<Bytes>,
@@ -109,7 +109,7 @@ impl Disk {
                 | Effect::Remove { .. }
                 | Effect::Return { .. }
                 | Effect::Note(_)
-                | Effect::Halt) => panic!("a log does not {effect:?}"),
+                | Effect::Halt) => panic!("unexpected effect from a log: {effect:?}"),
             }
         }
     }
@@ -139,7 +139,7 @@ fn point(epoch: i32, offset: i64) -> LogPoint {
 }
 
 #[test]
-fn a_leader_gives_offsets_and_its_epoch() {
+fn a_leader_assigns_offsets_and_its_epoch() {
     let mut out = Effects::new();
     let name = Arc::new(LogName::Metadata);
     let mut log = Log::create(ID, Arc::clone(&name), LogConfig::default(), &mut out);
@@ -169,7 +169,7 @@ fn a_leader_gives_offsets_and_its_epoch() {
 }
 
 #[test]
-fn a_follower_copies_and_recovery_finds_everything_again() {
+fn replication_and_recovery_restore_the_leader_s_state() {
     let (mut leader, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     for sequence in 0..3 {
         let batch = sent(0, sequence, 1);
@@ -204,7 +204,7 @@ fn a_truncation_cuts_segments_epochs_and_the_middle_of_a_batch() {
     }
     lead(&mut log, 2, &data(4, 5)).unwrap();
     let mut out = Effects::new();
-    assert_eq!(log.truncate(Offset(8), &mut out), Offset(6), "the batch 6..10 goes whole");
+    assert_eq!(log.truncate(Offset(8), &mut out), Offset(6), "the whole batch 6..10 is removed");
     assert_eq!(
         out.as_slice(),
         [
@@ -233,7 +233,7 @@ fn a_truncation_at_the_end_forgets_an_epoch_without_records() {
 }
 
 #[test]
-fn a_flush_covers_nothing_that_was_truncated_since_though_the_same_batch_comes_again() {
+fn a_flush_does_not_cover_a_batch_that_was_truncated_and_appended_again() {
     let batches = [0, 1].map(|base| stamp(&data(1, 5), Offset(base), LeaderEpoch(1)));
     let cuts: [fn(&mut Log, &mut Effects); 2] =
         [|log, out| _ = log.truncate(Offset(1), out), |log, out| log.reset(Offset(1), out)];
@@ -261,11 +261,11 @@ fn a_flush_counts_if_the_log_ends_in_a_gap() {
     log.flush(&mut out);
     assert_eq!(out.as_slice().last(), Some(&Effect::Flush { log: ID, upto: point(1, 2) }));
     log.flushed(point(1, 2));
-    assert_eq!(log.flushed_offset(), Offset(2), "or a shutdown would wait for ever");
+    assert_eq!(log.flushed_offset(), Offset(2), "otherwise a shutdown would wait forever");
 }
 
 #[test]
-fn what_lies_before_an_offset_ends_with_a_batch_or_at_the_start() {
+fn end_before_returns_a_batch_end_or_the_log_start() {
     let mut log = new(config(&[]));
     let mut out = Effects::new();
     let compacted = [0, 5].map(|base| stamp(&data(2, 5), Offset(base), LeaderEpoch(1)));
@@ -306,7 +306,7 @@ fn reads_give_whole_batches_below_the_bound() {
 }
 
 #[test]
-fn a_client_s_bad_batch_is_refused_and_nothing_appended() {
+fn an_invalid_client_batch_is_rejected_and_not_appended() {
     let set = [("max.message.bytes", "120"), ("cleanup.policy", "compact")];
     let mut log = new(config(&set));
     let mut flipped = data(1, 5).to_vec();
@@ -360,15 +360,15 @@ fn offsets_are_found_by_time() {
         assert_eq!(found(time), expected);
     }
     let behind = log.offset_for_time(Timestamp(30), Offset(4));
-    assert_eq!(behind, Some((Timestamp(30), Offset(6))), "of the batches from there on");
-    let range = log.batch_of_several(Offset(3)).expect("it holds two records");
+    assert_eq!(behind, Some((Timestamp(30), Offset(6))), "only batches from that offset on count");
+    let range = log.batch_of_several(Offset(3)).expect("the batch has two records");
     assert_eq!((range.from, range.to), (Offset(2), Offset(4)));
     assert_eq!(log.batch_of_several(Offset(12)), None);
     assert_eq!(log.max_timestamp(), Some((Timestamp(50), Offset(8))));
 }
 
 #[test]
-fn a_follower_refuses_what_does_not_continue_its_log() {
+fn a_follower_rejects_batches_that_do_not_continue_its_log() {
     use crate::record::BatchError;
     let mut out = Effects::new();
     let at = |base, epoch| stamp(&data(2, 5), Offset(base), LeaderEpoch(epoch));
@@ -378,7 +378,7 @@ fn a_follower_refuses_what_does_not_continue_its_log() {
     let chunks = [at(0, 0), flipped.into()];
     let appended = log.append_as_follower(now(0), &chunks, &mut out);
     assert_eq!(appended, Err(BatchError::Crc));
-    assert_eq!(log.end_offset(), Offset(2), "the good one before it stays");
+    assert_eq!(log.end_offset(), Offset(2), "the preceding valid batch is kept");
     for (batch, expected) in [
         (at(1, 0), BatchError::OutOfOrder),
         (at(2, -1), BatchError::Invalid),
@@ -387,7 +387,11 @@ fn a_follower_refuses_what_does_not_continue_its_log() {
         assert_eq!(log.append_as_follower(now(0), &[batch], &mut out), Err(expected));
     }
     let appended = log.append_as_follower(now(0), &[at(4, 0)], &mut out).unwrap();
-    assert_eq!((appended.base, log.end_offset()), (Offset(4), Offset(6)), "its leader compacted");
+    assert_eq!(
+        (appended.base, log.end_offset()),
+        (Offset(4), Offset(6)),
+        "compaction on the leader left a gap"
+    );
 }
 
 #[test]
@@ -416,7 +420,7 @@ fn the_producer_of_a_batch_that_holds_the_log_s_start_outlives_a_truncation() {
 }
 
 #[test]
-fn a_fork_shares_and_does_not_see_the_other() {
+fn a_cloned_log_is_independent() {
     let mut log = new(config(&[("segment.records", "3")]));
     for sequence in 0..500 {
         lead(&mut log, 0, &sent(0, sequence, 1)).unwrap();

@@ -13,15 +13,15 @@ use crate::log::segment::Segment;
 use crate::log::{BatchMeta, Log};
 use crate::machine::{Effect, Effects, FileKey};
 
-/// Batches between two marks of the producer state.
-const MARK_EVERY: usize = 1024;
+/// The number of batches between two marks (in-memory snapshots of the producer state).
+const MARK_INTERVAL: usize = 1024;
 
 impl Log {
-    /// Removes everything from `to` on (KIP-101): batches, epochs, producer state. If `to` is in
-    /// the middle of a batch, the whole batch goes. Gives the new LEO.
+    /// Removes all batches, epochs and producer state from `to` on (KIP-101). If `to` is inside a
+    /// batch, the whole batch is removed. Returns the new LEO.
     pub fn truncate(&mut self, to: Offset, out: &mut Effects) -> Offset {
         if to >= self.end {
-            // The epoch cache may end in an epoch that has no record here.
+            // The epoch cache may end with an epoch that has no records in this log.
             if self.history_mut().epochs.truncate(to) {
                 self.save_epochs(out);
             }
@@ -42,7 +42,7 @@ impl Log {
         if self.history_mut().epochs.truncate(cut) {
             self.save_epochs(out);
         }
-        // KAFKA-12153: the producer state must not remember truncated batches.
+        // KAFKA-12153: the producer state must not include truncated batches.
         if !self.config().defects.has(Defect::ProducerStateNotTruncated) {
             self.rewind_producers();
             if self.producers.is_empty() {
@@ -55,7 +55,7 @@ impl Log {
         cut
     }
 
-    /// Drops the batches from number `number` on from memory, and ends at `cut`.
+    /// Drops the index entries from `number` on, and sets the LEO to `cut`.
     pub(super) fn cut_index(&mut self, number: usize, cut: Offset) {
         self.cut_segments(cut);
         self.index.truncate(number);
@@ -67,7 +67,8 @@ impl Log {
         self.end = cut;
     }
 
-    /// Where the last batch that lies wholly below `offset` ends; the log start at least.
+    /// Returns the end of the last batch that is entirely below `offset`, but at least the log
+    /// start offset.
     #[must_use]
     pub fn end_before(&self, offset: Offset) -> Offset {
         let number = self.index.holding(offset);
@@ -75,8 +76,8 @@ impl Log {
         before.map_or(self.start, |batch| batch.last.next().max(self.start))
     }
 
-    /// Raises the log start to `to` (not beyond the LEO) and removes the batches below. The last
-    /// batch always stays on the disk, because it shows the LEO.
+    /// Advances the log start offset to `to`, at most to the LEO, and removes the batches below it.
+    /// The last batch always stays on disk, because recovery derives the LEO from it.
     pub fn trim(&mut self, to: Offset, out: &mut Effects) {
         let to = to.min(self.end);
         if to <= self.start {
@@ -91,21 +92,21 @@ impl Log {
         self.remove_deleted(out);
     }
 
-    /// Removes the batches below the log start, but for the last one.
+    /// Removes the batches below the log start offset, except the log's last batch.
     pub(super) fn remove_deleted(&mut self, out: &mut Effects) {
         let keep = self.index.holding(self.start).min(self.index.end().saturating_sub(1));
         if keep <= self.index.first() {
             return;
         }
-        // The producers of the removed batches are in the snapshot from now on. It is written
-        // even if there are none: nothing would be left to correct an older one.
+        // From now on, only the snapshot has the producers of the removed batches. Write it even if
+        // it is empty, because no batches would remain to correct an older snapshot.
         self.save_snapshot(out);
         let base = self.index.get(keep).base;
         self.drop_index_before(keep, base);
         out.push(Effect::Trim { log: self.id, to: base });
     }
 
-    /// Drops the batches before number `keep`, which begins at `base`, from memory.
+    /// Drops the index entries before number `keep`, whose base offset is `base`.
     fn drop_index_before(&mut self, keep: usize, base: Offset) {
         self.trim_marks(base);
         self.index.trim(keep);
@@ -119,13 +120,13 @@ impl Log {
         sealed.trim(keep.max(sealed.first()));
     }
 
-    /// Removes everything, and starts again at `to`: for a follower whose log ends before its
-    /// leader's log starts.
+    /// Removes everything and restarts the log at `to`. Used by a follower whose log ends before
+    /// the leader's log starts.
     pub fn reset(&mut self, to: Offset, out: &mut Effects) {
         self.reset_with(to, Producers::default(), out);
     }
 
-    /// [`Self::reset`], with the producer state of another replica at `to`.
+    /// Like [`Self::reset`], but installs the given producer state at `to`.
     pub fn reset_with(&mut self, to: Offset, producers: Producers, out: &mut Effects) {
         let name = Arc::clone(&self.setup.name);
         self.rewind_flushes(Offset::ZERO);
@@ -137,8 +138,8 @@ impl Log {
         if !producers.is_empty() {
             self.producers = producers;
             self.history_mut().marks = Arc::new(alloc::vec![(to, self.producers.clone())]);
-            // This comes before the log start: after a crash, a log with that start must have the
-            // producers, too.
+            // Save the producers before the log start offset, so that after a crash a log with the
+            // new start also has its producers.
             self.save_producers(out);
         }
         self.save_start(out);
@@ -149,26 +150,26 @@ impl Log {
         out.push(Effect::Truncate { log: self.id, to: Offset::ZERO });
     }
 
-    /// The producer state at the start of the log, for a replica that begins there.
+    /// Encodes the producer state at the log start offset, for a replica that starts there.
     #[must_use]
     pub fn producers_at_start(&self) -> Bytes {
         let at = LogPoint { epoch: LeaderEpoch::NONE, offset: self.start };
         self.producers_at(self.start).encode(at)
     }
 
-    /// Tells the producer state and the aborted index of the batch with that number. From time to
-    /// time it remembers the state behind a batch, so that a truncation can go back to it.
+    /// Applies a batch to the producer state and the aborted transaction index. Periodically saves
+    /// a mark, from which the state can be rebuilt after a truncation.
     pub(super) fn observe(&mut self, number: usize, batch: &BatchMeta) {
         if let Some(aborted) = self.producers.observe(batch, self.config().sequencing()) {
             self.history_mut().aborted.push(aborted);
         }
-        if number % MARK_EVERY == MARK_EVERY - 1 && !self.producers.is_empty() {
+        if number % MARK_INTERVAL == MARK_INTERVAL - 1 && !self.producers.is_empty() {
             let mark = (batch.last.next(), self.producers.clone());
             Arc::make_mut(&mut self.history_mut().marks).push(mark);
         }
     }
 
-    /// Remembers the producer state at `at`, before compaction removes batches below.
+    /// Saves a mark of the producer state at `at`, before compaction removes earlier batches.
     pub(super) fn mark_at(&mut self, at: Offset) {
         let state = self.producers_at(at);
         let place = self.history.marks.partition_point(|(mark, _)| *mark < at);
@@ -178,8 +179,8 @@ impl Log {
         }
     }
 
-    /// Makes the producer state and the aborted index from the batch with the number `first` and
-    /// all later ones, on top of what is already in `producers` and `marks`.
+    /// Applies the batches from number `first` on to the producer state, the marks and the aborted
+    /// transaction index.
     pub(super) fn replay(&mut self, first: usize) {
         for number in first..self.index.end() {
             let batch = *self.index.get(number);
@@ -187,14 +188,14 @@ impl Log {
         }
     }
 
-    /// The producer state as it was at `end`, by replaying the index from the mark before it.
+    /// Returns the producer state at `end`, by replaying the index from the preceding mark.
     pub(super) fn producers_at(&self, end: Offset) -> Producers {
         let marks = self.history.marks.partition_point(|(at, _)| *at <= end);
         let (from, mut producers) = match marks.checked_sub(1) {
             Some(mark) => self.history.marks[mark].clone(),
             None => (Offset::ZERO, Producers::default()),
         };
-        // A log may begin within a batch. A mark there has nothing of that batch.
+        // A log may start inside a batch. A mark at that offset does not include the batch.
         let first = self.index.holding(from);
         for batch in self.index.iter_from(first).take_while(|batch| batch.last < end) {
             producers.observe(batch, self.config().sequencing());
@@ -204,8 +205,8 @@ impl Log {
 
     fn rewind_producers(&mut self) {
         let end = self.end;
-        // A log may end below its first mark now: in a gap of a compaction, or before a batch
-        // within which it began. Only that mark knows the producers of what was deleted.
+        // The log may now end below its first mark: in a compaction gap, or before the batch in
+        // which it started. Only that mark has the producers of the deleted records.
         if let Some((at, oldest)) = self.history.marks.first()
             && *at > end
             && self.index.is_empty()
@@ -219,7 +220,8 @@ impl Log {
         self.producers = self.producers_at(end);
     }
 
-    /// Batches below `base` are about to leave the index: drops the marks that would need them.
+    /// Replaces the marks up to `base` with one at `base`, before the earlier batches are dropped
+    /// from the index.
     fn trim_marks(&mut self, base: Offset) {
         let state = self.producers_at(base);
         let marks = Arc::make_mut(&mut self.history_mut().marks);
@@ -229,7 +231,7 @@ impl Log {
         }
     }
 
-    /// Drops the segments that begin at or after `cut`; the one before becomes active again.
+    /// Drops the segments that start at or after `cut`. The preceding segment becomes active.
     fn cut_segments(&mut self, cut: Offset) {
         let keep = self.history.sealed.partition_point(|segment| segment.base < cut);
         let position = {
@@ -252,7 +254,7 @@ impl Log {
         self.refresh_active(cut);
     }
 
-    /// Computes the active segment's timestamps again from the batches below `cut`.
+    /// Recomputes the active segment's timestamps from the batches below `cut`.
     fn refresh_active(&mut self, cut: Offset) {
         let Segment { base, position, .. } = self.active;
         let mut active = Segment::empty(base, position);

@@ -1,4 +1,4 @@
-//! Makes batches as Kafka's clients do: uncompressed, base offset 0, no leader epoch.
+//! Builds batches as Kafka's clients do: uncompressed, with base offset 0 and no leader epoch.
 
 use alloc::vec::Vec;
 
@@ -12,10 +12,10 @@ use crate::record::header::{
 use crate::record::{BatchHeader, Compression, RecordView, varint};
 use crate::time::Timestamp;
 
-/// A batch in the making: the records are encoded as they come.
+/// Builds a batch, encoding each record as it is appended.
 #[derive(Clone, Debug)]
 pub struct Builder {
-    /// The whole batch, with the header still blank.
+    /// The whole batch. The header is filled in last.
     bytes: Vec<u8>,
     base_offset: Offset,
     leader_epoch: LeaderEpoch,
@@ -37,7 +37,7 @@ impl Default for Builder {
 impl Builder {
     #[must_use]
     pub fn new() -> Self {
-        // With room for a small record, which is all that many batches have.
+        // Reserve space for one small record, which is all that many batches contain.
         let mut bytes = Vec::with_capacity(4 * HEADER_BYTES);
         bytes.resize(HEADER_BYTES, 0);
         Builder {
@@ -54,14 +54,14 @@ impl Builder {
         }
     }
 
-    /// The idempotent producer that sends it, and the sequence number of the first record.
+    /// Sets the idempotent producer and the sequence number of the first record.
     #[must_use]
     pub fn producer(mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) -> Self {
         self.set_producer(id, epoch, base_sequence);
         self
     }
 
-    /// [`Self::producer`], for a batch that is numbered only when it is sent.
+    /// Like [`Self::producer`], for a batch that gets its sequence number when it is sent.
     pub fn set_producer(&mut self, id: ProducerId, epoch: ProducerEpoch, base_sequence: i32) {
         self.producer_id = id;
         self.producer_epoch = epoch;
@@ -80,7 +80,7 @@ impl Builder {
         self
     }
 
-    /// For a writer that knows them already: a raft leader.
+    /// Sets the base offset and leader epoch. A Raft leader has both in advance.
     #[must_use]
     pub fn at(mut self, base: Offset, epoch: LeaderEpoch) -> Self {
         self.base_offset = base;
@@ -96,7 +96,7 @@ impl Builder {
     /// Adds a record.
     ///
     /// # Panics
-    /// If the batch grows beyond what its length field can say (2 GiB).
+    /// If the batch exceeds 2 GiB, the limit of its length field.
     pub fn append_with_headers<K: AsRef<str>>(
         &mut self,
         timestamp: Timestamp,
@@ -108,7 +108,7 @@ impl Builder {
             self.base_timestamp = timestamp;
         }
         self.max_timestamp = self.max_timestamp.max(timestamp);
-        // Wrapping: any two timestamps survive the way there and back.
+        // Wrapping arithmetic lets any two timestamps round-trip.
         let timestamp_delta = timestamp.0.wrapping_sub(self.base_timestamp.0);
         let offset_delta = i64::from(self.count);
         let header_sizes = headers.iter().map(|(key, value)| {
@@ -136,10 +136,10 @@ impl Builder {
             write_field(out, value.as_deref());
         }
         self.count += 1;
-        assert!(i32::try_from(out.len()).is_ok(), "a batch ends before 2 GiB");
+        assert!(i32::try_from(out.len()).is_ok(), "a batch must be smaller than 2 GiB");
     }
 
-    /// Records so far.
+    /// Returns the number of records.
     #[must_use]
     pub fn len(&self) -> i32 {
         self.count
@@ -150,25 +150,25 @@ impl Builder {
         self.count == 0
     }
 
-    /// Bytes of the batch so far, header included.
+    /// Returns the size of the batch in bytes, including the header.
     #[must_use]
     pub fn size(&self) -> usize {
         self.bytes.len()
     }
 
-    /// The greatest timestamp so far.
+    /// Returns the largest timestamp so far.
     #[must_use]
     pub fn max_timestamp(&self) -> Timestamp {
         self.max_timestamp
     }
 
-    /// The finished batch.
+    /// Finishes the batch.
     ///
     /// # Panics
-    /// If it is empty: Kafka has no empty batches from producers.
+    /// If the batch is empty, which Kafka does not allow from producers.
     #[must_use]
     pub fn build(self) -> Bytes {
-        assert!(self.count > 0, "a batch has a record");
+        assert!(self.count > 0, "a batch must have at least one record");
         let header = BatchHeader {
             base_offset: self.base_offset,
             length: 0,
@@ -187,11 +187,11 @@ impl Builder {
     }
 }
 
-/// Writes `header` (its length and CRC apart, which follow from the bytes) over the blank
-/// beginning.
+/// Writes `header` to the start of `bytes`. The length and CRC are computed from the bytes.
 fn finish(mut bytes: Vec<u8>, header: &BatchHeader) -> Bytes {
     write_stamp(&mut bytes, header.base_offset, header.leader_epoch);
-    let length = i32::try_from(bytes.len() - LENGTH_END).expect("a batch ends before 2 GiB");
+    let length =
+        i32::try_from(bytes.len() - LENGTH_END).expect("a batch must be smaller than 2 GiB");
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
     bytes[16] = 2;
     bytes[21..23].copy_from_slice(&header.attributes.to_be_bytes());
@@ -206,8 +206,8 @@ fn finish(mut bytes: Vec<u8>, header: &BatchHeader) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// A copy of a batch with only some of its records, as compaction leaves it: offsets and sequence
-/// numbers stay. `horizon` marks when its tombstones may go (KIP-534).
+/// Rebuilds a batch with only the `kept` records, for compaction. Offsets and sequence numbers are
+/// preserved. `horizon` is the time after which tombstones may be removed (KIP-534).
 #[must_use]
 pub fn rebuild(header: &BatchHeader, kept: &[RecordView<'_>], horizon: Option<Timestamp>) -> Bytes {
     let mut header = *header;
@@ -215,7 +215,8 @@ pub fn rebuild(header: &BatchHeader, kept: &[RecordView<'_>], horizon: Option<Ti
         header.attributes |= DELETE_HORIZON_BIT;
         header.base_timestamp = horizon;
     }
-    header.record_count = i32::try_from(kept.len()).expect("a part of what was there");
+    header.record_count =
+        i32::try_from(kept.len()).expect("a subset of the original records fits i32");
     let mut out = alloc::vec![0; HEADER_BYTES];
     for record in kept {
         write_record(&mut out, &header, record);
@@ -223,7 +224,7 @@ pub fn rebuild(header: &BatchHeader, kept: &[RecordView<'_>], horizon: Option<Ti
     finish(out, &header)
 }
 
-/// Writes a record as one of the batch of `header`.
+/// Encodes a record relative to the base offset and timestamp of `header`.
 pub(super) fn write_record(out: &mut Vec<u8>, header: &BatchHeader, record: &RecordView<'_>) {
     let timestamp_delta = record.timestamp.0.wrapping_sub(header.base_timestamp.0);
     let offset_delta = record.offset - header.base_offset;
@@ -242,11 +243,11 @@ pub(super) fn write_record(out: &mut Vec<u8>, header: &BatchHeader, record: &Rec
     out.extend_from_slice(record.headers);
 }
 
-/// The batch of `header` with other bytes in place of its records: of a batch that is opened,
-/// or compressed. Everything that readers know of it by its header stays.
+/// Builds a batch from `header` and compressed or decompressed record bytes. Only the length, CRC
+/// and compression type in the header change.
 ///
 /// # Panics
-/// If `compression` is unknown, or if the batch grows beyond 2 GiB.
+/// If `compression` is unknown, or if the batch exceeds 2 GiB.
 #[must_use]
 pub fn repack(header: &BatchHeader, compression: Compression, records: &[u8]) -> Bytes {
     let mut out = Vec::with_capacity(HEADER_BYTES + records.len());
@@ -256,7 +257,7 @@ pub fn repack(header: &BatchHeader, compression: Compression, records: &[u8]) ->
 }
 
 fn count(len: usize) -> i64 {
-    i64::try_from(len).expect("sizes in memory fit")
+    i64::try_from(len).expect("an in-memory size fits i64")
 }
 
 fn field_size(field: Option<&[u8]>) -> usize {

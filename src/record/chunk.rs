@@ -1,4 +1,4 @@
-//! Chunks of batches, and the fields that brokers rewrite.
+//! Splits chunks into batches, and rewrites the header fields that brokers set.
 
 use bytes::Bytes;
 
@@ -13,8 +13,8 @@ pub struct Batches {
     rest: Bytes,
 }
 
-/// The batches of a chunk in order, sharing its bytes. Checks headers and lengths, not CRCs. After
-/// the first error it ends.
+/// Iterates over the batches of a chunk without copying. Validates headers and lengths, but not
+/// CRCs. Stops after the first error.
 #[must_use]
 pub fn batches(chunk: &Bytes) -> Batches {
     Batches { rest: chunk.clone() }
@@ -40,8 +40,8 @@ impl Iterator for Batches {
     }
 }
 
-/// A copy of a whole batch with its base offset and leader epoch set: what a leader does to a
-/// producer's batch. The CRC does not cover them.
+/// Copies a batch and sets its base offset and leader epoch, as a leader does on append. The CRC
+/// does not cover these fields.
 #[must_use]
 pub fn stamp(batch: &Bytes, base: Offset, epoch: LeaderEpoch) -> Bytes {
     let mut copy = batch.to_vec();
@@ -49,13 +49,14 @@ pub fn stamp(batch: &Bytes, base: Offset, epoch: LeaderEpoch) -> Bytes {
     Bytes::from(copy)
 }
 
-/// [`stamp`] that also gives all records the time `at` (`message.timestamp.type=LogAppendTime`).
+/// Like [`stamp`], but also sets the timestamp of all records to `at`
+/// (`message.timestamp.type=LogAppendTime`).
 #[must_use]
 pub fn stamp_append_time(batch: &Bytes, base: Offset, epoch: LeaderEpoch, at: Timestamp) -> Bytes {
     stamp_times(batch, base, epoch, at, true)
 }
 
-/// [`stamp`] that also sets the greatest timestamp, and whether that is the one of all records.
+/// Like [`stamp`], but also sets the maximum timestamp and the timestamp type.
 #[must_use]
 pub fn stamp_times(
     batch: &Bytes,

@@ -1,5 +1,5 @@
-//! How compressed records are opened and made: by pure functions that a driver lends to the core,
-//! since nothing under it knows compression.
+//! Compression and decompression of records. The core has no codecs, so the driver supplies them as
+//! pure functions.
 
 use alloc::borrow::Cow;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::config::ProducerCompression;
 use crate::record::{BatchError, BatchHeader, Compression, HEADER_BYTES, repack};
 
-/// No batch is larger opened: a few bytes of garbage can promise gigabytes.
+/// The maximum decompressed size of a batch. A few corrupt bytes can claim gigabytes.
 pub const MAX_OPENED: usize = 256 << 20;
 
 impl From<ProducerCompression> for Compression {
@@ -25,16 +25,16 @@ impl From<ProducerCompression> for Compression {
     }
 }
 
-/// The records, opened, or why they are not.
-type Opened = Result<Vec<u8>, String>;
+/// The decompressed records, or an error message.
+type Decompressed = Result<Vec<u8>, String>;
 
-/// What batches are opened and compressed with.
+/// The functions that compress and decompress batches.
 #[derive(Clone, Copy, Debug)]
 pub struct Codecs {
-    /// Compresses the records of a batch, at a level or at the codec's own.
+    /// Compresses the records of a batch, at the given level or the codec's default.
     pub compress: fn(Compression, Option<i32>, &[u8]) -> Vec<u8>,
-    /// Opens them, or says why not: they are garbage, or more than so many bytes.
-    pub open: fn(Compression, &[u8], usize) -> Opened,
+    /// Decompresses records. Fails if they are corrupt or exceed the given size.
+    pub open: fn(Compression, &[u8], usize) -> Decompressed,
 }
 
 impl PartialEq for Codecs {
@@ -46,10 +46,10 @@ impl PartialEq for Codecs {
 
 impl Eq for Codecs {}
 
-/// The records of a whole batch, opened if they are compressed.
+/// Returns the record bytes of a batch, decompressed if necessary.
 ///
 /// # Errors
-/// `Compressed` if nobody knows how, `Invalid` if they are garbage.
+/// `Compressed` if no codec is available, or `Invalid` if decompression fails.
 pub fn open<'a>(
     header: &BatchHeader,
     batch: &'a [u8],
@@ -70,10 +70,10 @@ pub fn open<'a>(
     }
 }
 
-/// A whole batch with its records open.
+/// Returns the batch with its records decompressed.
 ///
 /// # Errors
-/// As [`open`], or what is wrong with the header.
+/// The errors of [`open`], or an error for an invalid header.
 pub fn open_batch(batch: &Bytes, codecs: Option<Codecs>) -> Result<Bytes, BatchError> {
     let header = BatchHeader::parse(batch)?;
     Ok(match open(&header, batch, codecs)? {

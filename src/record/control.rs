@@ -1,4 +1,4 @@
-//! Control batches: ends of transactions, and Raft's changes of leader.
+//! Control batches: transaction markers and Raft leader changes.
 
 use alloc::vec::Vec;
 
@@ -13,7 +13,7 @@ const ABORT: i16 = 0;
 const COMMIT: i16 = 1;
 const LEADER_CHANGE: i16 = 2;
 
-/// What a control batch says.
+/// The content of a control batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Control {
     /// A transaction of the batch's producer was aborted (KIP-98).
@@ -22,12 +22,12 @@ pub enum Control {
     Commit { coordinator_epoch: i32 },
     /// A Raft leader begins its epoch (KIP-595).
     LeaderChange { leader: NodeId },
-    /// A type that seedlog has no use for: carried.
+    /// A control type that seedlog stores but does not interpret.
     Other(i16),
 }
 
 impl Control {
-    /// Reads a control batch; none if it is data or makes no sense.
+    /// Parses a control batch. Returns `None` for a data batch or a malformed one.
     #[must_use]
     pub fn read(batch: &[u8]) -> Option<Control> {
         let header = BatchHeader::parse(batch).ok()?;
@@ -46,7 +46,7 @@ impl Control {
     }
 }
 
-/// A marker that ends a producer's transaction on one partition.
+/// Builds the marker that ends a producer's transaction on one partition.
 #[must_use]
 pub fn marker(
     id: ProducerId,
@@ -68,11 +68,11 @@ pub fn marker(
 pub struct LeaderChange {
     pub leader: NodeId,
     pub voters: Vec<ReplicaKey>,
-    /// The voters that elected it.
+    /// The voters that voted for the leader.
     pub granting: Vec<ReplicaKey>,
 }
 
-/// A Raft leader's first batch (LeaderChangeMessage version 1).
+/// Builds a Raft leader's first batch (LeaderChangeMessage version 1).
 #[must_use]
 pub fn leader_change(
     change: &LeaderChange,
@@ -83,9 +83,10 @@ pub fn leader_change(
     let mut value = Vec::from(1_i16.to_be_bytes());
     value.extend_from_slice(&change.leader.0.to_be_bytes());
     for voters in [&change.voters, &change.granting] {
-        // A compact array's length is one more, as an unsigned varint; voters are few.
+        // A compact array stores its length plus one as an unsigned varint. One byte is enough for
+        // a quorum.
         let length = u8::try_from(voters.len() + 1).expect("a quorum is small");
-        assert!(length < 128, "one byte of varint");
+        assert!(length < 128, "the length must fit a one-byte varint");
         value.push(length);
         for voter in voters {
             value.extend_from_slice(&voter.node.0.to_be_bytes());

@@ -1,34 +1,34 @@
-//! What can be wrong with the bytes of a batch.
+//! Batch validation errors.
 
 use core::fmt;
 
 use crate::error::ErrorCode;
 
-/// Why bytes are not a good batch, or not one that may stand here.
+/// The reason that a batch is invalid or cannot be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BatchError {
-    /// Fewer bytes than the header says, or than a header takes: a torn write or message.
+    /// The bytes are shorter than a header or than the declared length, as after a torn write.
     Truncated,
-    /// More bytes behind the batch where exactly one was expected.
+    /// Extra bytes follow the batch where exactly one batch was expected.
     Trailing,
-    /// The length field is impossible.
+    /// The length field is out of range.
     Length,
-    /// Not magic 2 (KIP-98): older formats are not spoken.
+    /// The magic byte is not 2 (KIP-98). Older formats are not supported.
     Magic,
     /// The CRC-32C does not match.
     Crc,
-    /// The CRC matches, but a field or a record inside makes no sense.
+    /// The CRC matches, but a header field or a record is malformed.
     Invalid,
-    /// The records are compressed: carried, not opened.
+    /// The records are compressed and cannot be decompressed here.
     Compressed,
-    /// The batch does not continue the log that it was meant for.
+    /// The batch's offsets do not continue the log.
     OutOfOrder,
-    /// The log that it was meant for has lost its disk.
+    /// The log's disk has failed.
     Storage,
 }
 
 impl BatchError {
-    /// The answer to the peer who sent it.
+    /// Returns the error code for the sender of the batch.
     #[must_use]
     pub const fn code(self) -> ErrorCode {
         match self {

@@ -1,4 +1,4 @@
-//! The fixed part of a batch, and the check of a whole one.
+//! The batch header, and validation of a whole batch.
 
 use core::cmp::Ordering;
 
@@ -24,21 +24,21 @@ pub(crate) const COMPRESSION_BITS: i16 = 7;
 pub(crate) const TIMESTAMP_TYPE_BIT: i16 = 1 << 3;
 pub(crate) const TRANSACTIONAL_BIT: i16 = 1 << 4;
 pub(crate) const CONTROL_BIT: i16 = 1 << 5;
-/// The base timestamp is when tombstones in this batch may go (KIP-534).
+/// If set, the base timestamp is the time after which tombstones may be removed (KIP-534).
 pub(crate) const DELETE_HORIZON_BIT: i16 = 1 << 6;
 
-/// Attributes that say who has set the timestamps.
+/// Returns `attributes` with the timestamp type bit set or cleared.
 pub(crate) const fn timed(attributes: i16, is_append_time: bool) -> i16 {
     if is_append_time { attributes | TIMESTAMP_TYPE_BIT } else { attributes & !TIMESTAMP_TYPE_BIT }
 }
 
-/// CRC-32C (Castagnoli) of some bytes.
+/// Computes a CRC-32C (Castagnoli) checksum.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     ::crc32c::crc32c(bytes)
 }
 
-/// The header of a batch, field by field.
+/// The parsed header of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BatchHeader {
     pub base_offset: Offset,
@@ -49,7 +49,7 @@ pub struct BatchHeader {
     pub crc: u32,
     /// Bits 0-2 compression, 3 LogAppendTime, 4 transactional, 5 control, 6 delete horizon.
     pub attributes: i16,
-    /// The last offset minus the base offset: stays when compaction removes records.
+    /// The last offset minus the base offset. Compaction does not change it.
     pub last_offset_delta: i32,
     /// The first record's timestamp, or the delete horizon.
     pub base_timestamp: Timestamp,
@@ -58,7 +58,7 @@ pub struct BatchHeader {
     pub producer_epoch: ProducerEpoch,
     /// The first record's sequence number; -1 without idempotence.
     pub base_sequence: i32,
-    /// Records that are left in it; zero is possible after compaction.
+    /// The number of records. Can be zero after compaction.
     pub record_count: i32,
 }
 
@@ -70,12 +70,12 @@ pub enum Compression {
     Snappy,
     Lz4,
     Zstd,
-    /// A number that Kafka has not given out.
+    /// A codec id that Kafka does not define.
     Unknown,
 }
 
 impl Compression {
-    /// Its number in a batch's attributes; none for [`Self::Unknown`], which may be any other.
+    /// Returns the codec id used in batch attributes, or `None` for [`Self::Unknown`].
     #[must_use]
     pub const fn number(self) -> Option<i16> {
         match self {
@@ -88,7 +88,7 @@ impl Compression {
         }
     }
 
-    /// Kafka's name of it.
+    /// Returns Kafka's name for the codec.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -103,11 +103,11 @@ impl Compression {
 }
 
 impl BatchHeader {
-    /// Reads the header of the batch that `bytes` begin with; more batches may follow. Checks the
-    /// length against `bytes` and that the offsets make sense, not the CRC.
+    /// Parses the header of the first batch in `bytes`. Validates the length and the offsets, but
+    /// not the CRC.
     ///
     /// # Errors
-    /// `Truncated`, `Length`, `Magic`, or `Invalid` for impossible offsets or counts.
+    /// `Truncated`, `Length`, `Magic`, or `Invalid` for out-of-range offsets or counts.
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         let header = BatchHeader::parse_torn(bytes)?;
         if bytes.len() < header.size() {
@@ -116,7 +116,8 @@ impl BatchHeader {
         header.sane()
     }
 
-    /// The header of a batch of which perhaps nothing else is here. It may be nonsense.
+    /// Parses a header without requiring the rest of the batch. Validates only the magic byte and
+    /// the length field.
     ///
     /// # Errors
     /// `Truncated`, `Length` or `Magic`.
@@ -150,8 +151,8 @@ impl BatchHeader {
         })
     }
 
-    /// What can be told of a batch whose content is not to be trusted: where it begins and ends,
-    /// and its epoch. None if it is not even all there.
+    /// Reads only the base offset, length and leader epoch of a corrupt batch. Returns `None` if
+    /// the batch is incomplete or these fields are out of range.
     pub(crate) fn parse_rotten(bytes: &[u8]) -> Option<BatchHeader> {
         let fixed = bytes.first_chunk::<HEADER_BYTES>()?;
         let header = BatchHeader {
@@ -172,9 +173,9 @@ impl BatchHeader {
         header.sane().ok().filter(|header| whole && header.leader_epoch.0 >= 0)
     }
 
-    /// The header if its offsets and counts make sense.
+    /// Returns the header if its offsets and counts are in range.
     pub(crate) fn sane(self) -> Result<BatchHeader, BatchError> {
-        // Offsets far below the end of the number line keep all later arithmetic safe.
+        // Limit offsets to half the range, so that later arithmetic cannot overflow.
         let offsets = self.base_offset.0 >= 0 && self.base_offset.0 < i64::MAX >> 1;
         if offsets && self.last_offset_delta >= 0 && self.record_count >= 0 {
             Ok(self)
@@ -183,13 +184,13 @@ impl BatchHeader {
         }
     }
 
-    /// Bytes of the whole batch, header included.
+    /// Returns the size of the batch in bytes, including the header.
     #[must_use]
     pub fn size(&self) -> usize {
         usize::try_from(self.length).expect("at most i32::MAX") + LENGTH_END
     }
 
-    /// The offset of the last record (also if compaction removed it).
+    /// Returns the offset of the last record, even if compaction removed it.
     #[must_use]
     pub fn last_offset(&self) -> Offset {
         self.base_offset + i64::from(self.last_offset_delta)
@@ -200,19 +201,20 @@ impl BatchHeader {
         self.attributes & TRANSACTIONAL_BIT != 0
     }
 
-    /// Whether it holds a marker of a transaction or of Raft instead of data.
+    /// Returns whether this is a transaction marker or a Raft control batch.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
     }
 
-    /// Whether the broker set the timestamp: then all records have [`Self::max_timestamp`].
+    /// Returns whether the broker set the timestamp. If so, all records have
+    /// [`Self::max_timestamp`].
     #[must_use]
     pub fn is_log_append_time(&self) -> bool {
         self.attributes & TIMESTAMP_TYPE_BIT != 0
     }
 
-    /// The header of a batch whose greatest timestamp is another one; see
+    /// Returns the header with a new maximum timestamp and timestamp type. See
     /// [`Self::is_log_append_time`].
     #[must_use]
     pub fn with_times(self, max_timestamp: Timestamp, is_append_time: bool) -> Self {
@@ -220,13 +222,13 @@ impl BatchHeader {
         BatchHeader { attributes, max_timestamp, ..self }
     }
 
-    /// When tombstones in it may be removed, if compaction has seen them (KIP-534).
+    /// Returns the time after which tombstones may be removed, if compaction has set one (KIP-534).
     #[must_use]
     pub fn delete_horizon(&self) -> Option<Timestamp> {
         (self.attributes & DELETE_HORIZON_BIT != 0).then_some(self.base_timestamp)
     }
 
-    /// Whether it comes from an idempotent or transactional producer.
+    /// Returns whether the batch is from an idempotent or transactional producer.
     #[must_use]
     pub fn has_producer(&self) -> bool {
         self.producer_id.0 >= 0
@@ -244,18 +246,18 @@ impl BatchHeader {
         }
     }
 
-    /// The header of a batch whose records are compressed in another way.
+    /// Returns the header with a different compression type.
     ///
     /// # Panics
-    /// If that is unknown.
+    /// If `compression` is unknown.
     #[must_use]
     pub fn compressed_by(self, compression: Compression) -> Self {
-        let number = compression.number().expect("a driver names what it has done");
+        let number = compression.number().expect("the compression type must be known");
         BatchHeader { attributes: (self.attributes & !COMPRESSION_BITS) | number, ..self }
     }
 
-    /// Whether the producer's fields agree with each other: a numbered batch has an id, an epoch
-    /// and a sequence, a transactional one has an id.
+    /// Returns whether the producer fields are consistent. A data batch with a producer id needs an
+    /// epoch and a sequence number. A transactional batch needs a producer id.
     #[must_use]
     pub fn producer_fields_agree(&self) -> bool {
         let numbered = self.base_sequence >= 0 && self.producer_epoch.0 >= 0;
@@ -263,7 +265,8 @@ impl BatchHeader {
         alone || (self.has_producer() && (numbered || self.is_control()))
     }
 
-    /// The last record's sequence number; -1 without idempotence. `max` is where sequences wrap.
+    /// Returns the last record's sequence number, or -1 without idempotence. Sequences wrap after
+    /// `max`.
     #[must_use]
     pub fn last_sequence(&self, max: i32, defects: Defects) -> i32 {
         if self.base_sequence < 0 {
@@ -273,22 +276,22 @@ impl BatchHeader {
     }
 }
 
-/// The sequence number `by` records after `sequence` (KIP-98). After `max` comes 0.
+/// Returns the sequence number `by` records after `sequence` (KIP-98). Wraps to 0 after `max`.
 #[must_use]
 pub fn advance_sequence(sequence: i32, by: i32, max: i32, defects: Defects) -> i32 {
-    // KAFKA-7692: the number after the last one is 0.
+    // KAFKA-7692: the sequence number after the maximum is 0.
     if defects.has(Defect::SeqWrap) {
         return sequence.wrapping_add(by);
     }
     let wrapped = (i64::from(sequence) + i64::from(by)).rem_euclid(i64::from(max) + 1);
-    i32::try_from(wrapped).expect("a remainder by at most 2^31")
+    i32::try_from(wrapped).expect("the remainder is below 2^31")
 }
 
-/// Checks that `batch` is exactly one good batch: length, magic, CRC-32C and counts. Does not look
-/// at the records themselves; see [`crate::record::check_records`].
+/// Checks that `batch` is exactly one valid batch: length, magic, CRC-32C and counts. Does not
+/// validate the records; see [`crate::record::check_records`].
 ///
 /// # Errors
-/// Why it is not.
+/// The first check that failed.
 pub fn verify(batch: &[u8]) -> Result<BatchHeader, BatchError> {
     let header = BatchHeader::parse_torn(batch)?;
     match batch.len().cmp(&header.size()) {
@@ -296,7 +299,8 @@ pub fn verify(batch: &[u8]) -> Result<BatchHeader, BatchError> {
         Ordering::Equal => {}
         Ordering::Greater => return Err(BatchError::Trailing),
     }
-    // Before any other field: what the wire or the disk did is no mistake of the producer.
+    // Check the CRC before other fields, so that network or disk corruption is not reported as a
+    // producer error.
     if crc32c(&batch[CRC_COVERS..]) != header.crc {
         return Err(BatchError::Crc);
     }

@@ -8,7 +8,7 @@ use crate::ids::Offset;
 use crate::record::{BatchError, BatchHeader, Compression, HEADER_BYTES, varint};
 use crate::time::Timestamp;
 
-/// A header of a record: its key (UTF-8 by contract, unchecked) and its value.
+/// A record header: its key (UTF-8 by contract, not validated) and its value.
 pub type RecordHeader = (Bytes, Option<Bytes>);
 
 /// One record; keys and values share the batch's bytes.
@@ -28,11 +28,11 @@ pub struct RecordView<'a> {
     pub timestamp: Timestamp,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
-    /// The headers with their count, still encoded; known to be well formed.
+    /// The encoded headers, including their count. Already validated.
     pub headers: &'a [u8],
 }
 
-/// Walks the records of a batch; see [`Records::new`].
+/// An iterator over the records of a batch. See [`Records::new`].
 #[derive(Clone, Debug)]
 pub struct Records<'a> {
     header: BatchHeader,
@@ -40,15 +40,15 @@ pub struct Records<'a> {
     at: usize,
     left: i32,
     last_delta: i64,
-    /// Offsets may be any: a leader gives out its own.
+    /// Whether to skip offset validation, because the leader assigns new offsets.
     any_offset: bool,
 }
 
 impl<'a> Records<'a> {
-    /// The records of one whole batch, in order. After an error it ends. The CRC is not looked at.
+    /// Iterates over the records of one batch, stopping after an error. Does not check the CRC.
     ///
     /// # Errors
-    /// `Compressed`, or what is wrong with the header.
+    /// `Compressed`, or an error for an invalid header.
     pub fn new(batch: &'a [u8]) -> Result<Self, BatchError> {
         let header = BatchHeader::parse(batch)?;
         if header.compression() != Compression::None {
@@ -57,14 +57,14 @@ impl<'a> Records<'a> {
         Ok(Records::opened(&header, &batch[HEADER_BYTES..header.size()]))
     }
 
-    /// The records of a batch that was opened (see [`crate::record::open`]).
+    /// Iterates over decompressed records (see [`crate::record::open`]).
     #[must_use]
     pub fn opened(header: &BatchHeader, records: &'a [u8]) -> Self {
         let left = header.record_count;
         Records { header: *header, bytes: records, at: 0, left, last_delta: -1, any_offset: false }
     }
 
-    /// The same of a client's batch, whose records may be numbered in any way.
+    /// Like [`Self::opened`], for a client's batch, whose records may have any offsets.
     pub(super) fn of_client(header: &BatchHeader, records: &'a [u8]) -> Self {
         Records { any_offset: true, ..Records::opened(header, records) }
     }
@@ -106,7 +106,7 @@ impl<'a> Iterator for Records<'a> {
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.left == 0 {
-            // Bytes behind the last record are no part of any record.
+            // Bytes after the last record make the batch invalid.
             let trailing = core::mem::replace(&mut self.at, self.bytes.len()) != self.bytes.len();
             return trailing.then_some(Err(BatchError::Invalid));
         }
@@ -121,13 +121,13 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-/// The records of an uncompressed batch, sharing its bytes.
+/// Decodes the records of an uncompressed batch without copying keys and values.
 ///
 /// # Errors
-/// `Compressed`, or `Invalid` for anything that is not what the header says.
+/// `Compressed`, or `Invalid` if the records do not match the header.
 pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     let views = Records::new(batch)?;
-    // The count may be nonsense.
+    // The count is untrusted, so cap the allocation.
     let mut records = Vec::with_capacity(usize::try_from(views.left).unwrap_or(0).min(1024));
     for view in views {
         let view = view?;
@@ -143,11 +143,11 @@ pub fn records(batch: &Bytes) -> Result<Vec<Record>, BatchError> {
     Ok(records)
 }
 
-/// Checks the records of an uncompressed batch as its leader does before the append: well formed,
-/// offsets 0, 1, 2, .., and with `keyed` a key in each (compacted topics). Gives nothing back.
+/// Validates the records of an uncompressed batch, as a leader does before appending. They must be
+/// well formed and have consecutive offsets. With `keyed` (compacted topics), each must have a key.
 ///
 /// # Errors
-/// `Invalid`, or what is wrong with the header.
+/// `Invalid`, or an error for an invalid header.
 pub fn check_records(batch: &[u8], keyed: bool) -> Result<(), BatchError> {
     let views = Records::new(batch)?;
     let mut next = views.header.base_offset;
@@ -173,8 +173,9 @@ fn decode_headers(batch: &Bytes, bytes: &[u8]) -> Option<Vec<RecordHeader>> {
     Some(headers)
 }
 
-/// A length and so many bytes; length -1 is null. The outer `None`: malformed.
-#[expect(clippy::option_option, reason = "malformed and null are two things")]
+/// Reads a length-prefixed field. Returns `Some(None)` for null (length -1), and `None` if the
+/// field is malformed.
+#[expect(clippy::option_option, reason = "distinguishes malformed from null")]
 fn read_field<'a>(bytes: &'a [u8], at: &mut usize) -> Option<Option<&'a [u8]>> {
     let length = varint::read(bytes, at)?;
     if length == -1 {

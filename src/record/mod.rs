@@ -1,12 +1,12 @@
-//! RecordBatch v2, byte for byte as Kafka stores it.
+//! Kafka's record batch format v2.
 //!
-//! A batch is opaque bytes with a fixed header of 61 bytes. [`BatchHeader::parse`] reads the
-//! header, [`verify`] checks a whole batch, [`batches`] splits a chunk without copying, [`records`]
-//! opens an uncompressed batch, [`Builder`] makes one. Bytes off the wire or a disk may be garbage:
-//! nothing here panics on them.
+//! A batch is a byte string with a fixed 61-byte header. [`BatchHeader::parse`] reads the header,
+//! [`verify`] validates a whole batch, [`batches`] splits a chunk without copying, [`records`]
+//! decodes an uncompressed batch, and [`Builder`] creates one. Bytes from the network or a disk may
+//! be corrupt; no parser here panics on them.
 //!
-//! [`schema`] reads and writes what coordinators and consumers put into records and requests by
-//! Kafka's own schemas.
+//! [`schema`] encodes and decodes the Kafka schemas that coordinators and consumers embed in
+//! records and requests.
 
 mod builder;
 mod chunk;

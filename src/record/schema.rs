@@ -1,7 +1,7 @@
-//! The primitive types of Kafka's schemas: what coordinators' records and the consumers' embedded
-//! protocol are made of, so that Kafka's tools and clients can read them.
+//! The primitive types of Kafka's schemas. Coordinator records and the consumer embedded protocol
+//! use them, so that Kafka's tools and clients can read both.
 //!
-//! Plain types are fixed-width and big-endian; a flexible version (KIP-482) has compact lengths and
+//! Plain types are fixed-width and big-endian. Flexible versions (KIP-482) use compact lengths and
 //! tagged fields.
 
 use alloc::sync::Arc;
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-/// Bytes that are no such record: damage that a checksum missed, or another program's log.
+/// The bytes do not match the schema: corruption that a checksum missed, or another program's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a coordinator's record")]
 pub struct Corrupt;
@@ -46,7 +46,7 @@ impl Writer {
         self.bytes.extend_from_slice(value);
     }
 
-    /// An unsigned varint.
+    /// Writes an unsigned varint.
     pub fn varint(&mut self, mut value: u32) {
         while value >= 0x80 {
             self.bytes.push(u8::try_from(value & 0x7f).expect("seven bits fit") | 0x80);
@@ -55,16 +55,16 @@ impl Writer {
         self.bytes.push(u8::try_from(value).expect("seven bits fit"));
     }
 
-    /// A string with a 16-bit length.
+    /// Writes a string with a 16-bit length.
     ///
     /// # Panics
-    /// If it has more than 32,767 bytes, which no request could have carried.
+    /// If it exceeds 32,767 bytes, which no request can carry.
     pub fn string(&mut self, value: &str) {
-        self.i16(i16::try_from(value.len()).expect("names are short"));
+        self.i16(i16::try_from(value.len()).expect("a string length fits i16"));
         self.raw(value.as_bytes());
     }
 
-    /// [`Self::string`], or -1.
+    /// Writes a [`Self::string`], or length -1 for null.
     pub fn nullable(&mut self, value: Option<&str>) {
         match value {
             Some(value) => self.string(value),
@@ -72,24 +72,24 @@ impl Writer {
         }
     }
 
-    /// Bytes with a 32-bit length.
+    /// Writes bytes with a 32-bit length.
     pub fn blob(&mut self, value: &[u8]) {
         self.length(value.len());
         self.raw(value);
     }
 
-    /// The length of an array.
+    /// Writes an array length.
     pub fn length(&mut self, value: usize) {
-        self.i32(i32::try_from(value).expect("a record is bounded"));
+        self.i32(i32::try_from(value).expect("a record is smaller than 2 GiB"));
     }
 
-    /// A string in a flexible version.
+    /// Writes a string in a flexible version.
     pub fn compact_string(&mut self, value: &str) {
         self.compact_length(value.len());
         self.raw(value.as_bytes());
     }
 
-    /// [`Self::compact_string`], or 0.
+    /// Writes a [`Self::compact_string`], or length 0 for null.
     pub fn compact_nullable(&mut self, value: Option<&str>) {
         match value {
             Some(value) => self.compact_string(value),
@@ -97,23 +97,23 @@ impl Writer {
         }
     }
 
-    /// Bytes in a flexible version.
+    /// Writes bytes in a flexible version.
     pub fn compact_blob(&mut self, value: &[u8]) {
         self.compact_length(value.len());
         self.raw(value);
     }
 
-    /// The length of an array in a flexible version.
+    /// Writes an array length in a flexible version.
     pub fn compact_length(&mut self, value: usize) {
-        self.varint(u32::try_from(value + 1).expect("a record is bounded"));
+        self.varint(u32::try_from(value + 1).expect("a record is smaller than 2 GiB"));
     }
 
-    /// Tagged fields, ascending.
+    /// Writes tagged fields, which must be in ascending tag order.
     pub fn tagged(&mut self, fields: &[(u32, Vec<u8>)]) {
         self.varint(u32::try_from(fields.len()).expect("few"));
         for (tag, value) in fields {
             self.varint(*tag);
-            self.varint(u32::try_from(value.len()).expect("a record is bounded"));
+            self.varint(u32::try_from(value.len()).expect("a record is smaller than 2 GiB"));
             self.raw(value);
         }
     }
@@ -124,7 +124,7 @@ impl Writer {
     }
 }
 
-/// Takes values off a buffer.
+/// Reads values from a buffer.
 #[derive(Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
@@ -137,7 +137,7 @@ impl<'a> Reader<'a> {
     }
 
     /// # Errors
-    /// `Corrupt`, as of all that follow: what is left is no such value.
+    /// This and all other methods return `Corrupt` if the remaining bytes do not hold the value.
     pub fn raw(&mut self, len: usize) -> Result<&'a [u8], Corrupt> {
         let (head, rest) = self.rest.split_at_checked(len).ok_or(Corrupt)?;
         self.rest = rest;
@@ -195,7 +195,7 @@ impl<'a> Reader<'a> {
         self.raw(len).map(Bytes::copy_from_slice)
     }
 
-    /// The length of an array of plain values: never more than what is left of the record.
+    /// Reads an array length. Fails if it exceeds the number of remaining bytes.
     pub fn length(&mut self) -> Result<usize, Corrupt> {
         let len = self.i32()?;
         self.bounded(usize::try_from(len).map_err(|_| Corrupt)?)
@@ -221,7 +221,7 @@ impl<'a> Reader<'a> {
         self.bounded(usize::try_from(len).map_err(|_| Corrupt)?)
     }
 
-    /// The tagged fields, known or not.
+    /// Reads all tagged fields, including unknown ones.
     pub fn tagged(&mut self) -> Result<Vec<(u32, &'a [u8])>, Corrupt> {
         let count = self.varint()?;
         let mut fields = Vec::new();
@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn values_round_trip() {
         let mut out = Writer::new();
         out.i16(-2);
         out.string("orders");
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_beyond_the_record_is_refused_before_anything_is_made_of_it() {
+    fn a_length_beyond_the_record_is_rejected_before_allocating() {
         assert_eq!(Reader::new(&[0x7f, 0xff, 0xff, 0xff]).length(), Err(Corrupt));
         assert_eq!(Reader::new(&[0xff, 0xff, 0xff, 0xff, 0x0f]).compact_length(), Err(Corrupt));
         assert_eq!(Reader::new(&[0x00, 0x05, b'a']).string(), Err(Corrupt));

@@ -1,4 +1,4 @@
-//! What the records of a producer's batch are, whatever its header says of them.
+//! Validates the records of a producer's batch without trusting its header.
 
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
@@ -9,28 +9,28 @@ use crate::record::builder::write_record;
 use crate::record::{BatchHeader, RecordView, Records};
 use crate::time::Timestamp;
 
-/// What a topic asks of each record.
+/// A topic's requirements for each record.
 #[derive(Clone, Debug)]
 pub struct Demands {
     /// Compacted topics need keys.
     pub keyed: bool,
-    /// Which timestamps are taken; none where the broker sets them.
+    /// The range of accepted timestamps, or `None` if the broker sets them.
     pub timestamps: Option<RangeInclusive<i64>>,
 }
 
-/// What the header has to say.
+/// Facts computed from a batch's records, which its header must match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Survey {
     pub max_timestamp: Timestamp,
-    /// The offsets are 0, 1, 2, ..; some old clients count otherwise.
+    /// Whether the offsets are consecutive from 0. Some old clients use other offsets.
     pub is_numbered: bool,
 }
 
-/// Walks the records of a producer's batch, which are open.
+/// Validates the decompressed records of a producer's batch.
 ///
 /// # Errors
-/// `INVALID_RECORD` if they are malformed, not as many as the header says, or lack a key;
-/// `INVALID_TIMESTAMP`.
+/// `INVALID_RECORD` if the records are malformed, differ in number from the header, or lack a
+/// required key. `INVALID_TIMESTAMP` if a timestamp is out of range.
 pub fn survey(
     header: &BatchHeader,
     records: &[u8],
@@ -54,15 +54,15 @@ pub fn survey(
     if unkeyed { Err(ErrorCode::InvalidRecord) } else { Ok(Survey { max_timestamp, is_numbered }) }
 }
 
-/// Surveyed records with the offsets 0, 1, 2, ..
+/// Re-encodes validated records with consecutive offsets.
 ///
 /// # Panics
-/// If they were not surveyed.
+/// If a record is malformed. Call [`survey`] first.
 #[must_use]
 pub fn number(header: &BatchHeader, records: &[u8]) -> Vec<u8> {
     let (mut out, mut offset) = (Vec::with_capacity(records.len()), header.base_offset);
     for record in Records::of_client(header, records) {
-        let record = record.expect("somebody has looked at them");
+        let record = record.expect("the records were validated");
         write_record(&mut out, header, &RecordView { offset, ..record });
         offset = offset.next();
     }

@@ -1,4 +1,4 @@
-//! Kafka's own bytes, by the `kafka-protocol` crate, and garbage.
+//! Tests against the encoding of the `kafka-protocol` crate, and with corrupt input.
 
 use alloc::string::String;
 use alloc::vec;
@@ -19,7 +19,7 @@ use crate::time::Timestamp;
 
 type Headers = Vec<(String, Option<Bytes>)>;
 
-/// What a test batch holds: key, value and headers of each record.
+/// The key, value and headers of each record in a test batch.
 type Content = Vec<(Option<Bytes>, Option<Bytes>, Headers)>;
 
 fn plain(offset: i64, timestamp: i64) -> kafka::Record {
@@ -44,7 +44,7 @@ fn encode(records: &[kafka::Record], compression: kafka::Compression) -> Bytes {
     let mut out = BytesMut::new();
     let options = kafka::RecordEncodeOptions { version: 2, compression };
     let squeeze = |raw: &mut BytesMut, out: &mut BytesMut, _: kafka::Compression| {
-        // Stands in for a real compressor: nobody here may look inside.
+        // A fake compressor: the code under test must not decode this.
         out.extend_from_slice(b"squeezed");
         out.extend_from_slice(&raw[..raw.len().min(3)]);
         Ok(())
@@ -63,7 +63,7 @@ fn encode(records: &[kafka::Record], compression: kafka::Compression) -> Bytes {
     out.freeze()
 }
 
-/// Both encoders' bytes for the same content, sent by the same producer (id, epoch, sequence).
+/// Encodes the same content and producer (id, epoch, sequence) with both encoders.
 fn both(content: &Content, producer: Option<(i64, i16, i32)>, txn: bool) -> (Bytes, Bytes) {
     let mut builder = Builder::new();
     if let Some((id, epoch, sequence)) = producer {
@@ -87,7 +87,7 @@ fn both(content: &Content, producer: Option<(i64, i16, i32)>, txn: bool) -> (Byt
         record.transactional = txn;
         let named = headers.iter().map(|(k, v)| (StrBytes::from_string(k.clone()), v.clone()));
         record.headers = named.collect();
-        // The other encoder breaks a batch where sequences do not count up, also without a
+        // The reference encoder splits a batch where sequences are not consecutive, even without a
         // producer.
         record.sequence = index - 1;
         if let Some((id, epoch, sequence)) = producer {
@@ -151,7 +151,7 @@ fn records_read_back_without_copies() {
 }
 
 #[test]
-fn compressed_batches_are_carried_and_checked_but_not_opened() {
+fn compressed_batches_are_verified_but_not_decompressed() {
     for (compression, ours) in [
         (kafka::Compression::Gzip, Compression::Gzip),
         (kafka::Compression::Snappy, Compression::Snappy),
@@ -275,7 +275,7 @@ fn content() -> impl Strategy<Value = Content> {
     let field = || proptest::option::of(proptest::collection::vec(any::<u8>(), 0..40));
     let header = ("[a-z]{0,5}", field());
     let headers = proptest::collection::vec(header, 0..3).prop_map(|headers| {
-        // The other encoder keeps headers in a map.
+        // The reference encoder stores headers in a map.
         let named: IndexMap<String, Option<Vec<u8>>> = headers.into_iter().collect();
         named.into_iter().map(|(key, value)| (key, value.map(Bytes::from))).collect()
     });
@@ -284,7 +284,7 @@ fn content() -> impl Strategy<Value = Content> {
     proptest::collection::vec(record, 1..6)
 }
 
-/// Everything that reads bytes; none of it may panic.
+/// Runs every parser. None may panic.
 fn read_all(bytes: &Bytes) {
     let _ = verify(bytes);
     let _ = Control::read(bytes);
@@ -312,7 +312,7 @@ fn a_repacked_batch_differs_in_its_records_and_their_compression_alone() {
 
 proptest! {
     #[test]
-    fn any_content_makes_kafkas_bytes_and_reads_back(
+    fn any_content_matches_kafkas_encoding_and_round_trips(
         content in content(),
         producer in proptest::option::of((0..i64::MAX, 0..i16::MAX, 0..i32::MAX - 10)),
         txn: bool,
@@ -330,7 +330,7 @@ proptest! {
     }
 
     #[test]
-    fn garbage_is_refused_without_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn garbage_is_rejected_without_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         read_all(&Bytes::from(bytes));
     }
 

@@ -13,18 +13,19 @@ pub fn write(out: &mut Vec<u8>, value: i64) {
     out.push(low_byte(rest));
 }
 
-/// Bytes that [`write()`] takes.
+/// Returns the number of bytes that [`write()`] produces.
 #[must_use]
 pub fn size(value: i64) -> usize {
     let bits = 64 - (zigzag(value) | 1).leading_zeros();
     usize::try_from(bits.div_ceil(7)).expect("at most 10")
 }
 
-/// Reads a zigzag varint at `*at` and moves past it; none if it does not end or is too long.
+/// Reads a zigzag varint at `*at` and advances past it. Returns `None` if it is truncated or too
+/// long.
 #[must_use]
 #[inline]
 pub fn read(bytes: &[u8], at: &mut usize) -> Option<i64> {
-    // Most have one byte.
+    // Fast path: most varints are one byte.
     let value = match *bytes.get(*at)? {
         byte @ ..0x80 => {
             *at += 1;
@@ -79,7 +80,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_number_survives_its_bytes(value: i64) {
+        fn a_number_round_trips(value: i64) {
             let mut out = Vec::new();
             write(&mut out, value);
             prop_assert_eq!(out.len(), size(value));

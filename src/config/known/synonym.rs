@@ -1,8 +1,8 @@
-//! Which of a broker's settings a topic has that does not say its own.
+//! The broker settings that provide the defaults of topic settings.
 
 use alloc::string::{String, ToString};
 
-/// What a broker's setting counts in, where its topic's counts milliseconds or has no unit.
+/// The unit of a broker setting. The topic setting is in milliseconds or has no unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     Same,
@@ -11,7 +11,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// A broker's value as a topic's. No limit (-1) is none in any unit.
+    /// Converts a broker value to the topic setting's unit. -1 (unlimited) is unchanged.
     #[must_use]
     pub fn convert(self, value: &str) -> String {
         let factor = match self {
@@ -26,7 +26,7 @@ impl Unit {
     }
 }
 
-/// A broker's settings behind a topic's. The first that is given counts.
+/// A topic setting and its broker-level synonyms, in order of precedence.
 type Synonyms = (&'static str, &'static [(&'static str, Unit)]);
 
 const SYNONYMS: &[Synonyms] = &[
@@ -73,13 +73,13 @@ const SYNONYMS: &[Synonyms] = &[
     ("unclean.leader.election.enable", &[("unclean.leader.election.enable", Unit::Same)]),
 ];
 
-/// The broker's settings that a topic's setting falls back to, the first that is given.
+/// Returns the broker settings that a topic setting falls back to, in order of precedence.
 #[must_use]
 pub fn broker_settings(topic_setting: &str) -> &'static [(&'static str, Unit)] {
     SYNONYMS.iter().find(|(topic, _)| *topic == topic_setting).map_or(&[], |(_, brokers)| brokers)
 }
 
-/// The topic's setting whose default a setting of Kafka's brokers is.
+/// Returns the topic setting whose default this broker setting provides.
 #[must_use]
 pub fn topic_setting(broker_setting: &str) -> Option<&'static str> {
     let names = |brokers: &[(&str, Unit)]| brokers.iter().any(|(name, _)| *name == broker_setting);
