@@ -1,5 +1,5 @@
-//! Checks a producer's batch before the leader appends it, after Kafka's `LogValidator`. Fields of
-//! the header count only if the records agree.
+//! Validates a producer's batch before the leader appends it. Modeled on Kafka's `LogValidator`.
+//! Header fields are trusted only if the records match them.
 
 use alloc::borrow::Cow;
 
@@ -16,10 +16,10 @@ use crate::record::{
 use crate::time::Now;
 
 impl Log {
-    /// The batch as it goes to the end of the log, and its header.
+    /// Validates a batch, and returns its header and bytes as they will be appended.
     ///
     /// # Errors
-    /// The error for the producer.
+    /// The error code for the producer.
     pub(super) fn validate(
         &self,
         now: Now,
@@ -39,14 +39,14 @@ impl Log {
             self.rebuild(&claimed, &header, target, (records, found))?
         } else if header.attributes == claimed.attributes && max_timestamp == claimed.max_timestamp
         {
-            // The common case: the CRC stays as it was.
+            // The common case: the CRC is unchanged.
             stamp(batch, self.end, epoch)
         } else {
             stamp_times(batch, self.end, epoch, max_timestamp, by_broker)
         };
         check_size(&stored, topic.max_message_bytes, ErrorCode::MessageTooLarge)?;
         check_size(&stored, topic.segment_bytes, ErrorCode::RecordListTooLarge)?;
-        let header = BatchHeader::parse(&stored).expect("a good batch whose fields were set");
+        let header = BatchHeader::parse(&stored).expect("the batch was validated");
         Ok((header, stored))
     }
 
@@ -62,7 +62,7 @@ impl Log {
         Demands { keyed: self.config().compacts(), timestamps }
     }
 
-    /// Builds the batch again, with numbered records and the topic's compression.
+    /// Rebuilds the batch with consecutive offsets and the topic's compression.
     fn rebuild(
         &self,
         claimed: &BatchHeader,
@@ -82,14 +82,14 @@ impl Log {
     }
 }
 
-/// The header, if it is one that a client may send.
+/// Parses the header and checks that a client may send it.
 fn check_header(batch: &[u8], topic: &TopicConfig) -> Result<BatchHeader, ErrorCode> {
     if !is_one_of_today(batch) {
         return Err(ErrorCode::InvalidRecord);
     }
     check_size(batch, topic.max_message_bytes, ErrorCode::MessageTooLarge)?;
     let header = verify(batch)?;
-    // Only a broker may say that it has set the time.
+    // Only a broker may set the `LogAppendTime` flag.
     if header.is_log_append_time() {
         return Err(ErrorCode::InvalidTimestamp);
     }
@@ -100,7 +100,8 @@ fn check_header(batch: &[u8], topic: &TopicConfig) -> Result<BatchHeader, ErrorC
     if good { Ok(header) } else { Err(ErrorCode::InvalidRecord) }
 }
 
-/// With an older format, or several batches at once, a retry would fail again.
+/// Returns `false` for an older message format or for multiple batches. These get a non-retriable
+/// error, because a retry would fail again.
 fn is_one_of_today(batch: &[u8]) -> bool {
     let is_old = batch.get(MAGIC_AT).is_some_and(|magic| *magic < 2);
     let first = BatchHeader::parse(batch);
@@ -112,7 +113,7 @@ fn check_size(batch: &[u8], most: u32, error: ErrorCode) -> Result<(), ErrorCode
     if u32::try_from(batch.len()).is_ok_and(|size| size <= most) { Ok(()) } else { Err(error) }
 }
 
-/// The compression with which the topic stores a batch that came with `compression`.
+/// Returns the compression with which the topic stores a batch that arrived with `source`.
 fn target(topic: &TopicConfig, source: Compression) -> Compression {
     match topic.compression_type {
         BrokerCompression::Producer => source,
@@ -124,7 +125,7 @@ fn target(topic: &TopicConfig, source: Compression) -> Compression {
     }
 }
 
-/// KIP-390: the level counts only if the topic names the codec.
+/// Returns the compression level. It applies only if the topic specifies the codec (KIP-390).
 fn level(topic: &TopicConfig, target: Compression) -> Option<i32> {
     match target {
         _ if topic.compression_type == BrokerCompression::Producer => None,

@@ -54,10 +54,10 @@ impl From<BatchError> for ErrorCode {
 impl fmt::Display for BatchError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            BatchError::Truncated => "the batch is cut short",
-            BatchError::Trailing => "bytes behind the batch",
+            BatchError::Truncated => "truncated batch",
+            BatchError::Trailing => "trailing bytes after the batch",
             BatchError::Length => "impossible batch length",
-            BatchError::Magic => "not a batch of format 2",
+            BatchError::Magic => "unsupported batch format (expected magic 2)",
             BatchError::Crc => "checksum mismatch",
             BatchError::Invalid => "invalid batch content",
             BatchError::Compressed => "compressed records",

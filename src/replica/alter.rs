@@ -1,4 +1,4 @@
-//! ISR changes: the leader proposes them, and the controller's answer decides (KIP-497).
+//! ISR changes: the leader proposes them with AlterPartition, and the controller decides (KIP-497).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,16 +13,16 @@ use crate::replica::isr::Verdict;
 use crate::replica::{Context, Replica, Role};
 
 impl Replica {
-    /// The proposal to send to the controller now, if there is one. It counts as sent: exactly one
-    /// [`Self::isr_answer`] must follow.
+    /// Returns the proposal to send to the controller now, if any, and marks it as in flight.
+    /// Exactly one call of [`Self::isr_answer`] must follow.
     pub fn isr_proposal(&mut self, ctx: &Context<'_>) -> Option<AlterPartition> {
         let Role::Leader(leader) = &mut self.role else { return None };
         leader.isr_mut().take_ready(ctx.now.mono, ctx.config.request_timeout)
     }
 
-    /// Takes the outcome of a proposal: the controller's answer for this partition, or the error of
-    /// the whole request (with `NETWORK_EXCEPTION` or `REQUEST_TIMED_OUT` there was no answer).
-    /// Ignored if newer metadata has settled the proposal already.
+    /// Handles the result of a proposal: the controller's response for this partition, or the error
+    /// of the whole request. `NETWORK_EXCEPTION` and `REQUEST_TIMED_OUT` mean that no response
+    /// arrived. Does nothing if newer metadata has already resolved the proposal.
     pub fn isr_answer(
         &mut self,
         ctx: &Context<'_>,
@@ -65,13 +65,13 @@ impl Replica {
         }
     }
 
-    /// The controller has accepted the proposal: takes over the ISR of its answer.
+    /// Applies the ISR from the controller's response to an accepted proposal.
     fn altered(&mut self, ctx: &Context<'_>, altered: &AlteredPartition, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         let current = altered.leader_epoch == self.leader_epoch
             && altered.partition_epoch >= self.partition_epoch;
         if !current {
-            // The metadata has a newer ISR than this answer.
+            // The metadata has a newer ISR than this response.
             leader.isr_mut().await_metadata();
             return;
         }
@@ -81,7 +81,7 @@ impl Replica {
         self.advance_high_watermark(ctx, out);
     }
 
-    /// Proposes to add a follower to the ISR, if it is allowed there and has caught up.
+    /// Proposes to add a follower to the ISR if it is eligible and has caught up.
     pub(super) fn maybe_expand(&mut self, ctx: &Context<'_>, node: NodeId, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         if leader.isr().pending().is_some() || leader.isr().committed().contains(&node) {
@@ -96,7 +96,7 @@ impl Replica {
         self.propose(ctx, &members, Some(node), out);
     }
 
-    /// Proposes to remove the followers from the ISR that have not kept up.
+    /// Proposes to remove lagging followers from the ISR.
     pub(super) fn maybe_shrink(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         if leader.isr().pending().is_some() {
@@ -120,7 +120,7 @@ impl Replica {
     ) {
         let Role::Leader(leader) = &mut self.role else { return };
         let broker_epoch = |node: NodeId| {
-            // KIP-903: the broker epoch with which the follower has fetched, for the controller to
+            // KIP-903: include the broker epoch from the follower's fetch, for the controller to
             // check.
             if ctx.defects.has(Defect::IsrRejoinStaleBrokerEpoch) {
                 BrokerEpoch::NONE
@@ -144,7 +144,7 @@ impl Replica {
         self.note_isr(out);
     }
 
-    /// Notes the present ISR for checkers.
+    /// Emits the current ISR as an event for the invariant checks.
     pub(super) fn note_isr(&self, out: &mut Effects) {
         if let Some(view) = self.isr_view() {
             out.note(Event::Isr { partition: self.id, view: Arc::new(view) });

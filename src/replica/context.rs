@@ -1,4 +1,4 @@
-//! What a replica gets with each call, and what it gives back.
+//! The arguments and results of a replica's methods.
 
 use crate::config::BrokerConfig;
 use crate::defect::Defects;
@@ -8,13 +8,13 @@ use crate::message::fetch::Isolation;
 use crate::metadata::Image;
 use crate::time::Now;
 
-/// What a replica may use of its broker during one call.
+/// The broker state that a replica may read during one call.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
     pub now: Now,
     /// This broker.
     pub node: NodeId,
-    /// This broker's incarnation; [`BrokerEpoch::NONE`] until the controller has registered it.
+    /// This broker's epoch, or [`BrokerEpoch::NONE`] until it is registered.
     pub broker_epoch: BrokerEpoch,
     pub config: &'a BrokerConfig,
     pub defects: Defects,
@@ -23,25 +23,25 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Whether the image has the registration of this incarnation. If not, its leaderships were
-    /// decided for the last incarnation, whose log may have been longer: the broker must not follow
-    /// such an image.
+    /// Returns whether the image contains this incarnation's registration. If not, its leaders were
+    /// elected for the previous incarnation, whose log may have been longer, so the broker must not
+    /// act on the image.
     #[must_use]
     pub fn knows_this_incarnation(&self) -> bool {
         self.image.brokers.get(&self.node).is_some_and(|broker| broker.epoch == self.broker_epoch)
     }
 }
 
-/// The reader of a fetch.
+/// The sender of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reader {
     Consumer(Isolation),
-    /// A follower, with the broker epoch that it names (KIP-903).
+    /// A follower, with the broker epoch from its request (KIP-903).
     Replica(NodeId, BrokerEpoch),
 }
 
 impl Reader {
-    /// The reader that a fetch request comes from.
+    /// Returns the sender of a fetch request.
     #[must_use]
     pub const fn of(replica: Option<(NodeId, BrokerEpoch)>, isolation: Isolation) -> Self {
         match replica {
@@ -54,29 +54,29 @@ impl Reader {
 /// How much a read may return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Budget {
-    /// What is left of the whole request's limit. The fetch has the partition's own limit.
+    /// The remainder of the whole request's limit. The partition's own limit is in the fetch.
     pub bytes: u32,
     /// Return the first batch even if it is larger than the limits (KIP-74), so that a reader makes
     /// progress.
     pub at_least_one: bool,
 }
 
-/// What has changed since the last [`super::Replica::take_changes`]. Requests that wait in
-/// purgatory for that may be done.
+/// The changes since the last [`super::Replica::take_changes`]. They may complete requests in
+/// purgatory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Changes {
-    /// The high watermark: produces with acks=all and fetches of consumers may be done.
+    /// The high watermark changed, which may complete `acks=all` produces and consumer fetches.
     pub high_watermark: bool,
-    /// The log's end: fetches of followers may be done.
+    /// The log end offset changed, which may complete follower fetches.
     pub end_offset: bool,
-    /// The log's start here or on a follower: deletions of records may be done.
+    /// The log start offset changed here or on a follower, which may complete DeleteRecords.
     pub start_offset: bool,
     /// The replica's role or leader epoch has changed: all waiting requests must be checked, and
     /// the fetchers updated.
     pub role: bool,
-    /// There may be an ISR proposal to send: ask [`super::Replica::isr_proposal`].
+    /// An ISR proposal may be ready: call [`super::Replica::isr_proposal`].
     pub proposal: bool,
-    /// A follower's back-off is over: ask [`super::Replica::fetch_request`].
+    /// A follower's backoff has ended: call [`super::Replica::fetch_request`].
     pub fetch: bool,
 }
 
@@ -103,11 +103,11 @@ pub enum Fetched {
     Progress,
     /// Nothing new to append; the high watermark may have moved.
     Idle,
-    /// The log differed from the leader's and was truncated: fetch again at once.
+    /// The log diverged from the leader's and was truncated. Fetch again immediately.
     Truncated,
-    /// The fetch has failed: [`super::Replica::fetch_request`] gives none until the back-off is
-    /// over (see [`super::Replica::deadline`]).
+    /// The fetch failed. [`super::Replica::fetch_request`] returns `None` until the backoff ends
+    /// (see [`super::Replica::deadline`]).
     BackOff(ErrorCode),
-    /// The answer is to an outdated fetch, and was ignored.
+    /// The response belongs to an outdated fetch and was ignored.
     Stale,
 }

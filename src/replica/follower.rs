@@ -1,4 +1,4 @@
-//! The follower's side: it fetches from the leader, and handles the answers.
+//! The follower role: builds fetch requests and handles the leader's responses.
 
 use core::cmp::Ordering;
 
@@ -16,19 +16,18 @@ use crate::replica::serve::is_lookup;
 use crate::replica::{Context, Fetched, Replica, Role};
 use crate::time::Instant;
 
-/// What a replica knows while it follows, in one leader epoch.
+/// The state of a follower in one leader epoch.
 #[derive(Clone, Debug)]
 pub(super) struct Follower {
-    /// No fetch before that.
+    /// The end of the current fetch backoff.
     delayed_until: Option<Instant>,
-    /// Only with the defect: fetches without a check for divergence.
+    /// Whether fetches skip the divergence check. Set only by defects.
     unchecked: bool,
 }
 
 impl Follower {
     pub fn new(defects: Defects, same_leader: bool) -> Self {
-        // KAFKA-7164: the leader may have truncated its log in an epoch that this follower has
-        // missed.
+        // KAFKA-7164: the leader may have truncated its log in an epoch that this follower missed.
         let unchecked =
             if defects.has(Defect::SkipTruncateOnMissedEpoch) { same_leader } else { false };
         Follower { delayed_until: None, unchecked }
@@ -38,7 +37,7 @@ impl Follower {
         self.delayed_until
     }
 
-    /// Ends the back-off if it is over; true if it was.
+    /// Ends the backoff if it has expired. Returns whether it did.
     pub fn resume(&mut self, now: Instant) -> bool {
         let over = self.delayed_until.is_some_and(|at| at <= now);
         if over {
@@ -48,29 +47,29 @@ impl Follower {
     }
 }
 
-/// Where a follower truncates its log, if the leader answers that the logs diverge. `leader` is the
-/// largest epoch that the leader has at or below the follower's last one, and its end there
+/// Returns the offset to which a follower truncates when the leader reports a divergence. `leader`
+/// is the leader's largest epoch at or below the follower's last epoch, with its end offset
 /// (KIP-279).
 pub(super) fn truncation_point(log: &Log, leader: LogPoint) -> Offset {
     let own = log.end_offset_for(leader.epoch);
     let end = log.end_offset();
     match own.epoch.cmp(&leader.epoch) {
-        // This log has no epochs to compare, so the leader's offset counts.
+        // This log has no epochs to compare, so use the leader's offset.
         _ if own.epoch == LeaderEpoch::NONE => leader.offset.min(end),
-        // Both logs have that epoch: truncates to where it ends in the shorter one.
+        // Both logs have the epoch: truncate to the lower of its two end offsets.
         Ordering::Equal | Ordering::Greater => leader.offset.min(own.offset).min(end),
-        // The follower does not have that epoch: truncates to the end of its own largest one below,
-        // and the next fetch checks that.
+        // The follower lacks the epoch: truncate to the end of its own next lower epoch. The next
+        // fetch checks again.
         Ordering::Less => own.offset.min(end),
     }
 }
 
-/// The leader's producer state at the start of its log; none if it is damaged.
+/// Decodes the leader's producer state at its log start offset. Returns `None` if it is corrupt.
 ///
-/// A log accepts any first sequence number from a producer that it does not know. So a follower
-/// that begins after deleted records, and leads later, might append one of those batches again.
-/// Only the leader still knows their producers. So the answer that says where its log starts now
-/// also carries its producer state, in place of records.
+/// A log accepts any sequence number from an unknown producer. A follower that starts after deleted
+/// records and later becomes leader could therefore append one of those batches again. Only the
+/// current leader still has their producer state, so its OFFSET_OUT_OF_RANGE response carries that
+/// state in place of records.
 fn producers_at_start(ctx: &Context<'_>, answer: &FetchedPartition) -> Option<Producers> {
     let wanted = ctx.config.replica_fetch_producer_state;
     let file = answer.records.chunks().first().filter(|file| wanted && !file.is_empty());
@@ -80,7 +79,8 @@ fn producers_at_start(ctx: &Context<'_>, answer: &FetchedPartition) -> Option<Pr
 }
 
 impl Replica {
-    /// The next fetch for the leader; none during a back-off, or if there is nothing to fetch.
+    /// Returns the next fetch to send to the leader. Returns `None` during a backoff, after a disk
+    /// failure, or if this replica is not a follower.
     #[must_use]
     pub fn fetch_request(&self, ctx: &Context<'_>) -> Option<FetchPartition> {
         let Role::Follower(follower) = &self.role else { return None };
@@ -98,8 +98,8 @@ impl Replica {
         })
     }
 
-    /// Takes the leader's answer to `sent`. If the log or the leader epoch has changed since the
-    /// fetch was sent, the answer is ignored.
+    /// Handles the leader's response to `sent`. Ignores it if the log or the leader epoch has
+    /// changed since the fetch was sent.
     pub fn fetched(
         &mut self,
         ctx: &Context<'_>,
@@ -128,7 +128,8 @@ impl Replica {
         }
         let before = self.log.end_offset();
         let appended = self.append_fetched(ctx, answer.records.chunks(), out);
-        // As in Kafka: the leader's high watermark, but at most this log's end. It may fall.
+        // As in Kafka, adopt the leader's high watermark, capped at this log's end. It may
+        // decrease.
         self.set_high_watermark(answer.high_watermark, out);
         self.trim_to(answer.log_start_offset, out);
         match appended {
@@ -143,16 +144,16 @@ impl Replica {
         }
     }
 
-    /// The fetch was lost, or failed as a whole: backs off.
+    /// Backs off after a fetch request was lost or failed as a whole.
     pub fn fetch_failed(&mut self, ctx: &Context<'_>, sent: &FetchPartition) {
         if self.still_asks(sent) {
             self.back_off(ctx, ErrorCode::NetworkException);
         }
     }
 
-    /// Whether this replica would send the same fetch again. The last epoch counts, too: the log
-    /// may have been truncated and have grown to the same length since, and a late or repeated
-    /// answer would truncate it again.
+    /// Returns whether this replica would still send the same fetch. The last epoch is also
+    /// compared: the log may have been truncated and grown back to the same length, and a late or
+    /// duplicate response would truncate it again.
     fn still_asks(&self, sent: &FetchPartition) -> bool {
         let Role::Follower(follower) = &self.role else { return false };
         sent.current_leader_epoch == self.leader_epoch
@@ -164,7 +165,7 @@ impl Replica {
         if follower.unchecked { LeaderEpoch::NONE } else { self.log.last_epoch() }
     }
 
-    /// Appends the fetched batches, up to the first bad one.
+    /// Appends the fetched batches, up to the first invalid one.
     fn append_fetched(
         &mut self,
         ctx: &Context<'_>,
@@ -183,8 +184,8 @@ impl Replica {
         appended.map(|_| ()).map_err(|error| error.code())
     }
 
-    /// A batch's leader epoch is not covered by its CRC. It must not be below the last one, nor
-    /// above the leader's (KAFKA-18723).
+    /// Validates the leader epochs of fetched batches, which the CRC does not cover. They must not
+    /// decrease or exceed the current leader epoch (KAFKA-18723).
     fn check_epochs(&self, chunks: &[Bytes]) -> Result<(), ErrorCode> {
         let mut last = self.log.last_epoch();
         for batch in chunks.iter().flat_map(record::batches) {
@@ -197,7 +198,7 @@ impl Replica {
         Ok(())
     }
 
-    /// The leader has answered that the logs agree.
+    /// Handles the leader's confirmation that the logs do not diverge.
     fn looked_up(&mut self) -> Fetched {
         if let Role::Follower(follower) = &mut self.role {
             follower.unchecked = true;
@@ -210,8 +211,8 @@ impl Replica {
         let to = truncation_point(&self.log, leader);
         self.truncate(to, out);
         if self.log.end_point() == before {
-            // The leader says that the logs diverge, but there is nothing to truncate: backs off
-            // instead of asking in a loop.
+            // The leader reports a divergence, but there is nothing to truncate. Back off to avoid
+            // a busy loop.
             return self.back_off(ctx, ErrorCode::UnknownServerError);
         }
         if self.log.end_offset() < before.offset {
@@ -220,8 +221,8 @@ impl Replica {
         Fetched::Truncated
     }
 
-    /// The leader's log starts at or after the end of this one, or ends before it: resets or
-    /// truncates this one.
+    /// Handles OFFSET_OUT_OF_RANGE by resetting or truncating this log. The leader's log either
+    /// starts at or after this log's end, or ends before it.
     fn out_of_range(
         &mut self,
         ctx: &Context<'_>,
@@ -229,11 +230,11 @@ impl Replica {
         out: &mut Effects,
     ) -> Fetched {
         let end = self.log.end_offset();
-        // This broker was away for so long that the leader has deleted the next records, or all
-        // that it could compare with the last ones here.
+        // The leader has deleted the next records to fetch, or all records with which it could
+        // check this log's tail for divergence.
         if answer.log_start_offset >= end && answer.log_start_offset > self.log.start_offset() {
             let producers = if self.high_watermark == answer.log_start_offset {
-                // What is committed does not diverge.
+                // Committed records cannot diverge, so keep the local producer state.
                 Some(self.log.producers().clone())
             } else {
                 producers_at_start(ctx, answer)
@@ -273,15 +274,16 @@ impl Replica {
             self.reset(to, out);
             return;
         }
-        // It goes back to its last batch: if it led with its end in the gap of a compaction, no
-        // follower could reach that end. Only a leader that lacks committed records names one.
+        // Truncate back to the end of the last batch. If this replica became leader with its log
+        // end in a compaction gap, no follower could reach that end. Only a leader that lacks
+        // committed records reports an offset in a gap.
         let to = self.log.end_before(to);
         // Needed even if no record is removed: an epoch without records may begin at the end.
         self.log.truncate(to, out);
         self.end_moved(out);
     }
 
-    /// Drops the whole log and begins again.
+    /// Drops the whole log and restarts it at `to`.
     pub(super) fn reset(&mut self, to: Offset, out: &mut Effects) {
         self.log.reset(to, out);
         self.end_moved(out);
@@ -293,7 +295,7 @@ impl Replica {
         self.set_high_watermark(self.high_watermark, out);
     }
 
-    /// The leader's log starts at this offset now: removes the records before it here, too.
+    /// Advances the log start offset to the leader's, but at most to the high watermark.
     fn trim_to(&mut self, start: Offset, out: &mut Effects) {
         let start = start.min(self.high_watermark);
         if start > self.log.start_offset() {

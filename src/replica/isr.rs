@@ -1,4 +1,4 @@
-//! The ISR, as the leader sees it: the one that the controller has confirmed, and at most one
+//! The leader's view of the ISR: the one that the controller has committed, and at most one
 //! proposed change (KIP-497).
 
 use alloc::sync::Arc;
@@ -19,15 +19,15 @@ pub(super) struct Isr {
     pending: Option<Pending>,
 }
 
-/// A change that is to be proposed, or was and has no final answer.
+/// A proposed ISR change that is not yet resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Pending {
     pub proposal: AlterPartition,
-    /// The member that would join, or none if members would leave.
+    /// The replica that would join, or `None` if the ISR would shrink.
     pub joins: Option<NodeId>,
     stage: Stage,
-    /// When the last request with this proposal failed without an answer, if that copy may reach
-    /// the controller after the one that was sent last.
+    /// When the last request with this proposal failed without a response. Set while that request
+    /// may still reach the controller after the most recent one.
     unanswered: Option<Instant>,
 }
 
@@ -35,32 +35,32 @@ pub(super) struct Pending {
 enum Stage {
     /// To be sent.
     Ready,
-    /// To be sent again, not before this time.
+    /// Waiting to be retried at this time.
     RestsUntil(Instant),
-    /// Sent, no answer yet.
+    /// Sent and awaiting a response.
     InFlight,
-    /// The controller has a newer state, and its metadata will settle the proposal.
+    /// The controller has a newer state. A metadata update will resolve the proposal.
     AwaitsMetadata,
 }
 
-/// What an answer to a proposal means.
+/// The action to take after the response to a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Applied,
-    /// The controller has surely not applied it, and nothing else has changed.
+    /// The controller definitely did not apply the proposal, and nothing else changed.
     RollBack,
-    /// The proposal stays pending until newer metadata comes.
+    /// The proposal stays pending until newer metadata arrives.
     AwaitMetadata,
     Retry,
 }
 
 impl Verdict {
-    /// What the controller's error for the partition means.
+    /// Classifies the controller's error code for the partition.
     pub fn of(error: ErrorCode) -> Self {
         if error.is_ok() {
             return Verdict::Applied;
         }
-        // With these errors the partition epoch was right, and the controller has refused the
+        // These errors mean that the partition epoch was current and the controller rejected the
         // change.
         if matches!(error, ErrorCode::OperationNotAttempted | ErrorCode::IneligibleReplica) {
             return Verdict::RollBack;
@@ -85,7 +85,7 @@ impl Isr {
         Isr { committed, pending: None }
     }
 
-    /// The ISR that the controller has confirmed.
+    /// Returns the ISR that the controller has committed.
     pub fn committed(&self) -> &Arc<[NodeId]> {
         &self.committed
     }
@@ -94,19 +94,19 @@ impl Isr {
         self.pending.as_ref()
     }
 
-    /// The controller has decided on a new ISR: drops the pending change.
+    /// Applies a new committed ISR and drops the pending change.
     pub fn settle(&mut self, committed: Arc<[NodeId]>) {
         self.committed = committed;
         self.pending = None;
     }
 
     pub fn propose(&mut self, proposal: AlterPartition, joins: Option<NodeId>) {
-        assert!(self.pending.is_none(), "one change at a time");
+        assert!(self.pending.is_none(), "an ISR change is already pending");
         self.pending = Some(Pending { proposal, joins, stage: Stage::Ready, unanswered: None });
     }
 
-    /// Whether a replica is in the largest possible ISR: the confirmed members, and one that may
-    /// have joined. A proposed removal does not count until the controller has confirmed it
+    /// Returns whether a replica is in the maximal ISR: the committed members plus any proposed
+    /// addition. A proposed removal takes effect only when the controller has committed it
     /// (KIP-497).
     pub fn may_contain(&self, node: NodeId, defects: Defects) -> bool {
         if let Some(pending) = &self.pending {
@@ -121,12 +121,12 @@ impl Isr {
         self.committed.contains(&node)
     }
 
-    /// How many replicas the largest possible ISR has.
+    /// Returns the size of the maximal ISR.
     pub fn maximal_len(&self) -> usize {
         self.committed.len() + usize::from(self.joining().is_some())
     }
 
-    /// The largest possible ISR.
+    /// Returns the maximal ISR: the committed members plus any proposed addition.
     pub fn maximal(&self) -> Arc<[NodeId]> {
         match self.joining() {
             Some(node) => self.committed.iter().copied().chain([node]).collect(),
@@ -138,7 +138,8 @@ impl Isr {
         self.pending.as_ref()?.joins
     }
 
-    /// Takes the proposal to send, if it is due. No earlier copy is left after `request_timeout`.
+    /// Returns the proposal if it is due, and marks it as in flight. An earlier request is assumed
+    /// to be gone after `request_timeout`.
     pub fn take_ready(
         &mut self,
         now: Instant,
@@ -156,7 +157,7 @@ impl Isr {
         }
     }
 
-    /// Makes a waiting proposal due if its time has come; true if so.
+    /// Ends the retry backoff if it has expired. Returns whether it did.
     pub fn wake(&mut self, now: Instant) -> bool {
         let over = self.rests_until().is_some_and(|at| at <= now);
         if over && let Some(pending) = &mut self.pending {
@@ -165,7 +166,7 @@ impl Isr {
         over
     }
 
-    /// When a waiting proposal is due again.
+    /// Returns when the retry backoff ends.
     pub fn rests_until(&self) -> Option<Instant> {
         match self.pending.as_ref()?.stage {
             Stage::RestsUntil(at) => Some(at),
@@ -173,27 +174,27 @@ impl Isr {
         }
     }
 
-    /// Whether this proposal is still pending.
+    /// Returns whether this proposal is still pending.
     pub fn stands(&self, sent: &AlterPartition) -> bool {
         self.pending.as_ref().is_some_and(|pending| pending.proposal == *sent)
     }
 
-    /// The proposal waits for newer metadata.
+    /// Suspends the proposal until newer metadata arrives.
     pub fn await_metadata(&mut self) {
         if let Some(pending) = &mut self.pending {
             pending.stage = Stage::AwaitsMetadata;
         }
     }
 
-    /// Sends the same proposal again after a while.
+    /// Schedules a retry of the proposal.
     pub fn retry(&mut self, now: Instant) {
         if let Some(pending) = &mut self.pending {
             pending.stage = Stage::RestsUntil(now + RETRY_BACKOFF);
         }
     }
 
-    /// The request has no answer: sends the same proposal again later. The controller may have got
-    /// it, or may still get it.
+    /// Schedules a retry after a request got no response. The controller may have received that
+    /// request, or may still receive it.
     pub fn went_unanswered(&mut self, now: Instant) {
         if let Some(pending) = &mut self.pending {
             pending.unanswered = Some(now);
@@ -201,12 +202,13 @@ impl Isr {
         self.retry(now);
     }
 
-    /// Withdraws a refused proposal; false if that is not possible yet.
+    /// Withdraws a rejected proposal. Returns `false` if that is not yet safe.
     ///
-    /// An earlier copy of the same proposal may still reach the controller, and may be accepted
-    /// then, for example if a fenced broker was unfenced. A replica would join the ISR without the
-    /// leader's knowledge. So only the refusal of a request counts that was sent when no copy was
-    /// left. When the answer comes says nothing: it may be old itself.
+    /// An earlier request with the same proposal may still reach the controller and be accepted,
+    /// for example after a fenced broker is unfenced. The replica would then join the ISR without
+    /// the leader tracking it. A rejection therefore counts only if its request was sent after all
+    /// earlier requests were gone. The arrival time of the response proves nothing, because the
+    /// response may itself be delayed.
     pub fn roll_back(&mut self) -> bool {
         let Some(pending) = &self.pending else { return false };
         if pending.joins.is_some() && pending.unanswered.is_some() {
@@ -219,10 +221,13 @@ impl Isr {
     pub fn check(&self) {
         let Some(pending) = &self.pending else { return };
         match pending.joins {
-            Some(node) => assert!(!self.committed.contains(&node), "who joins is not in yet"),
+            Some(node) => assert!(
+                !self.committed.contains(&node),
+                "the joining replica is already in the ISR"
+            ),
             None => assert!(
                 pending.proposal.new_isr.len() < self.committed.len(),
-                "a shrink takes somebody out"
+                "a shrink must remove a member"
             ),
         }
     }
@@ -264,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_maximal_isr_keeps_who_leaves_and_has_who_joins() {
+    fn the_maximal_isr_includes_leaving_and_joining_replicas() {
         let mut shrinks = isr(&[1, 2, 3]);
         shrinks.propose(proposal(&[1, 2]), None);
         shrinks.check();
@@ -279,7 +284,7 @@ mod tests {
 
     #[cfg(feature = "defects")]
     #[test]
-    fn hw_optimistic_shrink_drops_who_is_only_proposed_to_leave() {
+    fn hw_optimistic_shrink_drops_a_replica_before_its_removal_is_committed() {
         let mut shrinks = isr(&[1, 2, 3]);
         shrinks.propose(proposal(&[1, 2]), None);
         let defects = Defects::NONE.with(Defect::HwOptimisticShrink);
@@ -309,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_sent_once_until_it_is_answered() {
+    fn a_proposal_is_not_resent_while_in_flight() {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1]), None);
         assert_eq!(isr.rests_until(), None);
@@ -328,13 +333,13 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_join_stays_possible_while_a_copy_of_it_may_be_on_its_way() {
+    fn a_rejected_expansion_stays_pending_while_an_earlier_request_may_arrive() {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1, 2, 3]), Some(NodeId(3)));
         isr.take_ready(at(0), TIMEOUT);
         isr.went_unanswered(at(5));
         isr.take_ready(at(35), TIMEOUT);
-        assert!(!isr.roll_back(), "however late this answer comes");
+        assert!(!isr.roll_back(), "no matter how late the response arrives");
         assert_eq!(members(&isr, Defects::NONE), [1, 2, 3]);
         isr.retry(at(35));
         isr.take_ready(at(36), TIMEOUT);
@@ -343,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_of_the_only_copy_takes_it_back() {
+    fn rejection_of_the_only_request_rolls_back() {
         let mut isr = isr(&[1, 2]);
         isr.propose(proposal(&[1, 2, 3]), Some(NodeId(3)));
         isr.take_ready(at(0), TIMEOUT);

@@ -1,4 +1,4 @@
-//! The leader's side: appends, the high watermark, and followers that keep up or fall behind.
+//! The leader role: appends, the high watermark and follower lag.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ use crate::replica::remote::Remote;
 use crate::replica::{Context, Replica, Role};
 use crate::time::Instant;
 
-/// What a replica knows while it leads.
+/// The state of a leader.
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
     /// The LEO when this leader epoch began (LESO).
@@ -26,7 +26,7 @@ pub(super) struct Leader {
     isr: Isr,
     /// The other replicas, in assignment order.
     followers: Vec<Remote>,
-    /// When to look for followers that have fallen behind.
+    /// When to next check for lagging followers.
     check_at: Instant,
 }
 
@@ -59,12 +59,12 @@ impl Leader {
         &self.followers
     }
 
-    /// Takes over the controller's ISR, which settles a pending proposal.
+    /// Applies the controller's ISR, which resolves any pending proposal.
     pub fn settle(&mut self, isr: Arc<[NodeId]>) {
         self.isr.settle(isr);
     }
 
-    /// Takes over a new assignment. What is known about remaining followers stays.
+    /// Applies a new replica assignment, keeping the state of the remaining followers.
     pub fn update_followers(&mut self, ctx: &Context<'_>, replicas: &[NodeId]) {
         let others = replicas.iter().filter(|node| **node != ctx.node);
         let known = |node: &NodeId| self.followers.iter().find(|remote| remote.node == *node);
@@ -75,7 +75,7 @@ impl Leader {
         self.followers = followers.collect();
     }
 
-    /// Whether the metadata allows a replica in the ISR.
+    /// Returns whether the metadata allows a replica to be in the ISR.
     pub fn is_eligible(&self, ctx: &Context<'_>, remote: &Remote) -> bool {
         let Some(broker) = ctx.image.brokers.get(&remote.node) else { return false };
         // KIP-841: the controller does not elect a broker that is not active, so it must not count
@@ -93,21 +93,21 @@ impl Leader {
         serves && same_incarnation
     }
 
-    /// Whether a follower has caught up enough to join the ISR.
+    /// Returns whether a follower has caught up enough to join the ISR.
     pub fn is_in_sync(&self, ctx: &Context<'_>, remote: &Remote, high_watermark: Offset) -> bool {
         // KIP-966: any member of the ISR can be elected, so it must have all committed records.
         if ctx.defects.has(Defect::IsrJoinBelowHw) {
             return true;
         }
-        // KAFKA-7128: a new leader's own high watermark may be stale, but everything committed lies
-        // below the offset at which it began.
+        // KAFKA-7128: a new leader's high watermark may be stale, but all previously committed
+        // records are below its epoch start offset.
         let from_start = ctx.defects.has(Defect::IsrJoinNoLeso) || remote.end >= self.start;
         remote.end >= high_watermark && from_start
     }
 
-    /// The offset up to which every counted replica has the log, which ends at `end` here. The
-    /// possible members of the ISR count, and followers that are about to join: otherwise the high
-    /// watermark could stay ahead of them for ever (KAFKA-7128).
+    /// Returns the lowest log end offset among the leader (`end`), the maximal ISR and the
+    /// followers that are about to join it. The latter count because the high watermark could
+    /// otherwise stay ahead of them forever (KAFKA-7128).
     fn replicated(&self, ctx: &Context<'_>, end: Offset) -> Offset {
         let mut replicated = end;
         for remote in &self.followers {
@@ -119,7 +119,7 @@ impl Leader {
     }
 
     fn counts(&self, ctx: &Context<'_>, remote: &Remote, end: Offset) -> bool {
-        // KIP-497: a member that the controller may have let in counts before its answer comes.
+        // KIP-497: a replica that the controller may have added counts before the response arrives.
         if ctx.defects.has(Defect::HwCommittedIsrOnExpand) {
             return self.isr.committed().contains(&remote.node);
         }
@@ -128,7 +128,7 @@ impl Leader {
                 && self.is_eligible(ctx, remote))
     }
 
-    /// The members of the ISR that have not kept up.
+    /// Returns the lagging members of the ISR.
     pub fn laggards(&self, ctx: &Context<'_>, end: Offset) -> Vec<NodeId> {
         let max_lag = ctx.config.replica_lag_time_max;
         let behind = |remote: &&Remote| {
@@ -143,7 +143,7 @@ impl Leader {
     }
 
     pub fn check(&self, end: Offset) {
-        assert!(self.start <= end, "a leader's log never ends below where it began to lead");
+        assert!(self.start <= end, "the LEO is below the leader epoch start offset");
         self.isr.check();
     }
 }
@@ -152,8 +152,8 @@ impl Replica {
     /// Appends a producer's batch.
     ///
     /// # Errors
-    /// The error for the producer; nothing was appended. `NOT_LEADER_OR_FOLLOWER`,
-    /// `NOT_ENOUGH_REPLICAS`, and those of [`crate::log::Log::append_as_leader`].
+    /// `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS`, and the errors of
+    /// [`crate::log::Log::append_as_leader`]. Nothing is appended.
     pub fn append(
         &mut self,
         ctx: &Context<'_>,
@@ -176,11 +176,11 @@ impl Replica {
         Ok(appended)
     }
 
-    /// Appends a batch of this broker's own coordinator, as with acks=all.
+    /// Appends a batch from a coordinator on this broker, as with `acks=all`.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER`, `NOT_ENOUGH_REPLICAS`, `INVALID_PRODUCER_EPOCH` or
-    /// `KAFKA_STORAGE_ERROR`; nothing was appended then.
+    /// `KAFKA_STORAGE_ERROR`. Nothing is appended.
     pub fn append_own(
         &mut self,
         ctx: &Context<'_>,
@@ -193,8 +193,8 @@ impl Replica {
         if leader.isr.committed().len() < self.acks_min_isr(ctx) {
             return Err(ErrorCode::NotEnoughReplicas);
         }
-        // KIP-98: a transaction's offsets are fenced like its records. A coordinator that was
-        // replaced may have agreed to them after the marker, and no other one would follow.
+        // KIP-98: transactional offset commits are fenced like records. A deposed coordinator may
+        // have verified them after the marker was written, and no further marker would follow.
         if let Ok(header) = BatchHeader::parse(batch)
             && let Some(producer) = self.log.producers().get(header.producer_id)
             && header.producer_epoch < producer.epoch
@@ -207,11 +207,10 @@ impl Replica {
         Ok(appended)
     }
 
-    /// Appends the marker that ends a producer's transaction, as with acks=all. Also gives its
-    /// bytes.
+    /// Appends a transaction marker, as with `acks=all`. Also returns the marker's bytes.
     ///
     /// # Errors
-    /// As [`Self::append_own`], and those of [`crate::log::Log::append_control`].
+    /// The errors of [`Self::append_own`] and [`crate::log::Log::append_control`].
     pub fn append_marker(
         &mut self,
         ctx: &Context<'_>,
@@ -232,15 +231,15 @@ impl Replica {
         Ok((appended, batch))
     }
 
-    /// The outcome of a produce request with acks=all whose records end below `required`; none if
-    /// it still waits.
+    /// Returns the result of an `acks=all` produce whose records end below `required`, or `None` if
+    /// it must keep waiting.
     #[must_use]
     pub fn acked(&self, ctx: &Context<'_>, required: Offset) -> Option<Result<(), ErrorCode>> {
         let Role::Leader(leader) = &self.role else {
             return Some(Err(ErrorCode::NotLeaderOrFollower));
         };
-        // KIP-966: below min.insync.replicas the high watermark stands still. Only the defect
-        // accepts any ISR.
+        // KIP-966: below `min.insync.replicas` the high watermark does not advance. Only the defect
+        // acknowledges with any ISR size.
         if ctx.defects.has(Defect::MinIsrOne) {
             let replicated = leader.replicated(ctx, self.log.end_offset());
             return (replicated >= required).then_some(Ok(()));
@@ -248,23 +247,23 @@ impl Replica {
         if self.high_watermark < required {
             return None;
         }
-        // The ISR may be too small by now.
+        // The ISR may have shrunk since the append.
         if leader.isr.maximal_len() < self.acks_min_isr(ctx) {
             return Some(Err(ErrorCode::NotEnoughReplicasAfterAppend));
         }
         Some(Ok(()))
     }
 
-    /// The smallest ISR with which acks=all succeeds.
+    /// Returns the minimum ISR size for `acks=all`.
     fn acks_min_isr(&self, ctx: &Context<'_>) -> usize {
         // With an ISR of one, a single crash loses acknowledged records (found by Jepsen).
         if ctx.defects.has(Defect::MinIsrOne) { 1 } else { self.min_isr() }
     }
 
-    /// Raises the high watermark to the offset that all counted replicas have reached.
+    /// Advances the high watermark to the offset returned by `Leader::replicated`.
     pub(super) fn advance_high_watermark(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
-        // Most fetches find everything committed.
+        // Fast path: on most fetches, everything is already committed.
         if self.high_watermark == self.log.end_offset() {
             return;
         }
@@ -274,9 +273,9 @@ impl Replica {
         if !enough && !ctx.defects.has(Defect::HwBelowMinIsr) {
             return;
         }
-        // The controller decides which replicas stay eligible by the min.insync.replicas that it
-        // knows. Metadata comes in order, so a leader that has this ISR from the metadata knows the
-        // same minimum. The answer to an AlterPartition may come earlier than that.
+        // The controller computes the eligible leader replicas from its own `min.insync.replicas`.
+        // Metadata arrives in order, so a leader that got this ISR from the metadata has the same
+        // value. An AlterPartition response may arrive before that metadata.
         let heard = ctx.image.partition(self.id).map(|image| image.partition_epoch);
         if ctx.config.replica_commit_awaits_metadata && heard < Some(self.partition_epoch) {
             return;
@@ -287,7 +286,7 @@ impl Replica {
         }
     }
 
-    /// Takes note of the follower's LEO in a fetch, and raises the high watermark.
+    /// Records the follower's LEO from a fetch, and advances the high watermark.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER` if the fetch comes from an earlier incarnation of the follower
@@ -304,7 +303,7 @@ impl Replica {
             return Err(ErrorCode::NotLeaderOrFollower);
         };
         let known = leader.followers.iter_mut().find(|remote| remote.node == node);
-        let remote = known.expect("only assigned followers get here");
+        let remote = known.expect("the follower is an assigned replica");
         let registered = ctx.image.brokers.get(&node).map(|broker| broker.epoch);
         let newest = registered.max(remote.broker_epoch);
         if broker_epoch != BrokerEpoch::NONE && newest.is_some_and(|epoch| epoch > broker_epoch) {
@@ -320,7 +319,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Looks for followers that have fallen behind.
+    /// Ends an expired proposal backoff, and periodically checks for lagging followers.
     pub(super) fn check_followers(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.isr.wake(ctx.now.mono) {
@@ -331,7 +330,7 @@ impl Replica {
         }
         leader.check_at = ctx.now.mono + ctx.config.replica_lag_time_max / 2;
         self.maybe_shrink(ctx, out);
-        // The high watermark need not wait for a slow follower any more.
+        // The high watermark may no longer have to wait for a slow follower.
         self.advance_high_watermark(ctx, out);
     }
 }

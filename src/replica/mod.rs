@@ -1,13 +1,12 @@
-//! One replica of a partition: its log, and the broker's role in the partition.
+//! One replica of a partition: its log, and the broker's role for the partition.
 //!
-//! A [`Replica`] follows the cluster's metadata ([`Replica::apply`]): it leads, follows, or does
-//! neither. A leader appends records, serves reads, raises the high watermark as its followers
-//! fetch (`leader`, `serve`), and proposes ISR changes to the controller (`isr`, `alter`). A
-//! follower fetches from the leader, and truncates its log where that diverges from the leader's
-//! (`follower`). Waiting requests are kept by the broker; [`Replica::take_changes`] says when to
-//! check them again.
+//! The cluster metadata ([`Replica::apply`]) makes a [`Replica`] a leader, a follower or idle. A
+//! leader appends records, serves reads and advances the high watermark as followers fetch
+//! (`leader`, `serve`). It also proposes ISR changes to the controller (`isr`, `alter`). A follower
+//! fetches from the leader and truncates its log where the two diverge (`follower`). The broker
+//! holds delayed requests, and [`Replica::take_changes`] reports when to check them again.
 //!
-//! Only the controller makes leader epochs and partition epochs.
+//! Only the controller assigns leader epochs and partition epochs.
 
 mod alter;
 mod context;
@@ -38,11 +37,11 @@ use crate::time::{Instant, earliest};
 pub struct Replica {
     id: PartitionId,
     log: Log,
-    /// The high watermark, as far as this broker knows.
+    /// This broker's view of the high watermark.
     high_watermark: Offset,
-    /// The assignment, in its order.
+    /// The assigned replicas, in assignment order.
     replicas: Arc<[NodeId]>,
-    /// [`NodeId::NONE`] if nobody leads.
+    /// [`NodeId::NONE`] if there is no leader.
     leader: NodeId,
     leader_epoch: LeaderEpoch,
     partition_epoch: PartitionEpoch,
@@ -50,24 +49,25 @@ pub struct Replica {
     changes: Changes,
 }
 
-/// The replica's role, by the newest metadata.
+/// The replica's role according to the latest metadata.
 #[derive(Clone, Debug)]
 enum Role {
-    /// The partition has no leader, or no replica here: neither serves nor fetches.
+    /// The partition has no leader, or is not assigned to this broker. The replica neither serves
+    /// nor fetches.
     Idle,
     Leader(Leader),
     Follower(Follower),
 }
 
 impl Replica {
-    /// The replica of a partition that is new on this broker.
+    /// Creates a replica for a partition that is new on this broker.
     #[must_use]
     pub fn new(id: PartitionId, log: Log) -> Self {
         Replica::recover(id, log, None)
     }
 
-    /// A replica whose log survived, with the high watermark of the last checkpoint. That may be
-    /// lost or stale: it is only a lower bound of what is committed (KIP-101).
+    /// Creates a replica from a recovered log and its checkpointed high watermark. The checkpoint
+    /// may be missing or stale, so it is only a lower bound of what is committed (KIP-101).
     #[must_use]
     pub fn recover(id: PartitionId, log: Log, high_watermark: Option<Offset>) -> Self {
         let (start, end) = (log.start_offset(), log.end_offset());
@@ -94,8 +94,8 @@ impl Replica {
         &self.log
     }
 
-    /// The log, for flushes, checkpoints and compaction. Appends, truncations and trims go through
-    /// the replica.
+    /// Returns the log for flushes, checkpoints and compaction. Appends, truncations and trims must
+    /// go through the replica.
     pub fn log_mut(&mut self) -> &mut Log {
         &mut self.log
     }
@@ -105,20 +105,19 @@ impl Replica {
         matches!(self.role, Role::Leader(_))
     }
 
-    /// The leader, if this replica follows.
+    /// Returns the leader if this replica is a follower.
     #[must_use]
     pub fn follows(&self) -> Option<NodeId> {
         matches!(self.role, Role::Follower(_)).then_some(self.leader)
     }
 
-    /// The leader, by the metadata that this replica has applied; [`NodeId::NONE`] if there is
-    /// none.
+    /// Returns the leader according to the applied metadata, or [`NodeId::NONE`].
     #[must_use]
     pub fn leader(&self) -> NodeId {
         self.leader
     }
 
-    /// The newest leader and its epoch, as responses name it (KIP-951).
+    /// Returns the current leader and its epoch, for use in responses (KIP-951).
     #[must_use]
     pub fn current_leader(&self) -> Option<(NodeId, LeaderEpoch)> {
         (self.leader != NodeId::NONE).then_some((self.leader, self.leader_epoch))
@@ -134,26 +133,26 @@ impl Replica {
         self.partition_epoch
     }
 
-    /// The assignment, in its order.
+    /// The assigned replicas, in assignment order.
     #[must_use]
     pub fn replicas(&self) -> &Arc<[NodeId]> {
         &self.replicas
     }
 
-    /// The high watermark, as far as this broker knows.
+    /// This broker's view of the high watermark.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// The last stable offset (LSO), up to which read_committed consumers may read.
+    /// Returns the last stable offset (LSO), below which `read_committed` consumers may read.
     #[must_use]
     pub fn last_stable_offset(&self) -> Offset {
-        // The open transaction may have begun below the log start, in deleted records.
+        // An open transaction may have started in deleted records, below the log start offset.
         self.log.last_stable_offset(self.high_watermark).max(self.log.start_offset())
     }
 
-    /// Where the log ended when this broker began to lead in this epoch (LESO), if it leads.
+    /// Returns the leader epoch start offset (LESO) if this broker is the leader.
     #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.role {
@@ -162,7 +161,7 @@ impl Replica {
         }
     }
 
-    /// The ISR, if this broker leads.
+    /// Returns the ISR if this broker is the leader.
     #[must_use]
     pub fn isr_view(&self) -> Option<IsrView> {
         let Role::Leader(leader) = &self.role else { return None };
@@ -174,17 +173,17 @@ impl Replica {
         })
     }
 
-    /// What has changed since the last call.
+    /// Returns and clears the changes since the last call.
     pub fn take_changes(&mut self) -> Changes {
         core::mem::take(&mut self.changes)
     }
 
-    /// Takes over the topic's settings. They count from the next append, fetch or tick on.
+    /// Replaces the topic settings. They apply from the next append, fetch or tick.
     pub fn update_config(&mut self, topic: Arc<TopicConfig>) {
         self.log.set_topic_config(topic);
     }
 
-    /// When to call [`Self::tick`], and to ask for [`Self::fetch_request`] again.
+    /// Returns when to call [`Self::tick`] and [`Self::fetch_request`] again.
     #[must_use]
     pub fn deadline(&self) -> Option<Instant> {
         match &self.role {
@@ -194,8 +193,7 @@ impl Replica {
         }
     }
 
-    /// Looks for followers that have fallen behind, and ends back-offs that are over. Call it at
-    /// [`Self::deadline`].
+    /// Checks for lagging followers and ends expired backoffs. Call it at [`Self::deadline`].
     pub fn tick(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         match &mut self.role {
             Role::Idle => {}
@@ -204,13 +202,13 @@ impl Replica {
         }
     }
 
-    /// min.insync.replicas, but no more than the partition has replicas (KIP-966).
+    /// Returns `min.insync.replicas`, capped at the replication factor (KIP-966).
     fn min_isr(&self) -> usize {
         let configured = self.log.config().topic.min_insync_replicas;
         usize::try_from(configured).unwrap_or(usize::MAX).min(self.replicas.len())
     }
 
-    /// Sets the high watermark, and notes the change if there is one.
+    /// Sets the high watermark, and emits an event if it changed.
     fn set_high_watermark(&mut self, to: Offset, out: &mut Effects) {
         let to = to.clamp(self.log.start_offset(), self.log.end_offset());
         if to == self.high_watermark {
@@ -227,23 +225,31 @@ impl Replica {
         });
     }
 
-    /// Checks the replica's own invariants.
+    /// Checks the replica's invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is violated.
     pub fn check(&self) {
         self.log.check();
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
-        assert!(start <= self.high_watermark, "the log starts at or below the high watermark");
-        assert!(self.high_watermark <= end, "what is committed is here");
-        assert!(self.last_stable_offset() <= self.high_watermark, "stable is committed");
+        assert!(start <= self.high_watermark, "the high watermark is below the log start offset");
+        assert!(self.high_watermark <= end, "the high watermark is above the LEO");
+        assert!(
+            self.last_stable_offset() <= self.high_watermark,
+            "the LSO is above the high watermark"
+        );
         match &self.role {
             Role::Idle => {}
             Role::Leader(leader) => {
-                assert!(self.log.last_epoch() == self.leader_epoch, "a leader opens its epoch");
+                assert!(
+                    self.log.last_epoch() == self.leader_epoch,
+                    "the log lacks the leader's epoch"
+                );
                 leader.check(end);
             }
-            Role::Follower(_) => assert!(self.leader != NodeId::NONE, "a follower has a leader"),
+            Role::Follower(_) => {
+                assert!(self.leader != NodeId::NONE, "a follower must have a leader")
+            }
         }
     }
 }

@@ -1,10 +1,10 @@
-//! What a leader knows about a follower, from the follower's fetches.
+//! The leader's state for each follower, derived from its fetches.
 
 use crate::ids::{BrokerEpoch, NodeId, Offset};
 use crate::time::{Duration, Instant};
 
-/// A follower, as its leader sees it. Only fetches in the current leader epoch count, so a new
-/// epoch begins without any knowledge (KIP-320).
+/// The leader's view of a follower. Only fetches in the current leader epoch count, so each epoch
+/// starts with empty state (KIP-320).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Remote {
     pub node: NodeId,
@@ -12,17 +12,18 @@ pub(super) struct Remote {
     pub end: Offset,
     /// The follower's log start, [`Offset::NONE`] before its first fetch.
     pub log_start: Offset,
-    /// The broker epoch in the last fetch (KIP-903); none before the first one.
+    /// The broker epoch in the last fetch (KIP-903), or `None` before the first fetch.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// When the last fetch came, and the leader's LEO at that time.
+    /// The time of the last fetch. `leader_end` is the leader's LEO at that time.
     last_fetch: Option<Instant>,
     leader_end: Offset,
-    /// When the follower last had the whole log of the leader; none if never.
+    /// The last time that the follower was fully caught up, if ever.
     caught_up: Option<Instant>,
 }
 
 impl Remote {
-    /// A follower that has not fetched yet. A member of the ISR gets some time for that.
+    /// Creates the state for a follower that has not yet fetched. An ISR member counts as caught up
+    /// now, which gives it time for its first fetch.
     pub fn new(node: NodeId, in_isr: bool, now: Instant) -> Self {
         Remote {
             node,
@@ -35,7 +36,7 @@ impl Remote {
         }
     }
 
-    /// A fetch at `end` arrived while the leader's LEO was `leader_end`.
+    /// Records a fetch at offset `end` that arrived while the leader's LEO was `leader_end`.
     pub fn fetched(
         &mut self,
         now: Instant,
@@ -47,8 +48,8 @@ impl Remote {
         if end >= leader_end {
             self.caught_up = self.caught_up.max(Some(now));
         } else if end >= self.leader_end {
-            // The follower has everything that the leader had at its last fetch: it keeps up, under
-            // load.
+            // The follower has everything that the leader had at the previous fetch, so it is
+            // keeping up under continuous load.
             self.caught_up = self.caught_up.max(self.last_fetch);
         }
         self.end = end;
@@ -58,7 +59,7 @@ impl Remote {
         self.broker_epoch = Some(broker_epoch);
     }
 
-    /// Whether the follower keeps up: it has the whole log now, or had it within `max_lag`.
+    /// Returns whether the follower has the whole log now, or had it within `max_lag`.
     pub fn is_caught_up(&self, leader_end: Offset, now: Instant, max_lag: Duration) -> bool {
         self.end == leader_end || self.caught_up.is_some_and(|at| now.since(at) <= max_lag)
     }
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_holds_everything_is_never_out_of_sync() {
+    fn a_follower_with_the_whole_log_is_never_out_of_sync() {
         let mut remote = Remote::new(NodeId(2), false, at(0));
         fetched(&mut remote, 1, 10, 10);
         assert!(remote.is_caught_up(Offset(10), at(1_000), LAG));

@@ -1,4 +1,4 @@
-//! New metadata makes a replica a leader, a follower, or neither.
+//! Role changes: new metadata makes a replica a leader, a follower or idle.
 
 use alloc::sync::Arc;
 
@@ -12,11 +12,11 @@ use crate::replica::leader::Leader;
 use crate::replica::{Context, Replica, Role};
 
 impl Replica {
-    /// Takes the role that the metadata gives this replica: leader, follower or neither.
+    /// Applies the partition's metadata, and becomes leader, follower or idle accordingly.
     ///
-    /// Ignored while the image does not know this incarnation of the broker
-    /// ([`Context::knows_this_incarnation`]): apply every partition again once it does. Metadata
-    /// that is older than the applied one is ignored, too.
+    /// Does nothing while the image lacks this incarnation of the broker
+    /// ([`Context::knows_this_incarnation`]); apply every partition again once it has it. Also
+    /// ignores metadata that is older than what was already applied.
     pub fn apply(&mut self, ctx: &Context<'_>, image: &PartitionImage, out: &mut Effects) {
         if !ctx.knows_this_incarnation()
             || image.partition_epoch < self.partition_epoch
@@ -26,8 +26,8 @@ impl Replica {
         }
         self.replicas = Arc::clone(&image.replicas);
         if image.partition_epoch == self.partition_epoch {
-            // The answer to an AlterPartition has said this already. A later proposal is still
-            // pending: this image does not settle it.
+            // An AlterPartition response already delivered this state. This image does not resolve
+            // any later proposal.
             self.update_followers(ctx);
             self.advance_high_watermark(ctx, out);
             return;
@@ -46,7 +46,7 @@ impl Replica {
         }
     }
 
-    /// This broker no longer hosts the partition: the replica neither leads nor follows.
+    /// Makes the replica idle, because this broker no longer hosts the partition.
     pub fn stop(&mut self, out: &mut Effects) {
         self.leader = NodeId::NONE;
         self.idle(out);
@@ -65,10 +65,10 @@ impl Replica {
             leader.settle(Arc::clone(&image.isr));
             self.update_followers(ctx);
         } else {
-            assert!(new_epoch, "a change of leader is a new leader epoch");
+            assert!(new_epoch, "a leader change requires a new leader epoch");
             let start = self.log.end_offset();
-            // KIP-101: the log notes the new epoch at once, so that followers with longer logs of
-            // older epochs find out where to truncate.
+            // KIP-101: record the new epoch immediately, so that followers with extra records from
+            // older epochs can find where to truncate.
             self.log.assign_epoch(self.leader_epoch, out);
             let isr = Arc::clone(&image.isr);
             let leader = Leader::new(ctx, start, isr, &self.replicas);
@@ -96,8 +96,8 @@ impl Replica {
             leader_epoch: self.leader_epoch,
             leader: self.leader,
         });
-        // KIP-101: a follower must not truncate to its high watermark, which may be behind. It asks
-        // the leader where the logs diverge.
+        // KIP-101: a follower must not truncate to its high watermark, which may be stale. The
+        // leader reports where the logs diverge.
         if ctx.defects.has(Defect::TruncateToHw) {
             self.truncate(self.high_watermark, out);
         }

@@ -16,34 +16,34 @@ use crate::replica::leader::Leader;
 use crate::replica::{Budget, Context, Reader, Replica, Role};
 use crate::time::Timestamp;
 
-/// How a fetcher's position fits the leader's log.
+/// How a fetcher's position relates to the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Position {
     /// The fetcher's log is a prefix of this one.
     Within,
     /// The logs diverge at this epoch and offset (KIP-595).
     PartsAt(LogPoint),
-    /// The fetch only asked whether the logs diverge, and they do not.
+    /// The fetch was only a divergence check, and the logs do not diverge.
     LookedUp,
 }
 
-/// What a fetch has met when it arrived, which is all that its answer needs beside the log.
+/// The state captured when a fetch arrives. The response is built from this and the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arrival {
     position: Result<Position, ErrorCode>,
-    /// As in Kafka, the log is read first. So a follower learns from its next fetch what this one
-    /// has committed.
+    /// The high watermark before this fetch was recorded. As in Kafka, a follower therefore sees
+    /// what this fetch committed only in its next response.
     high_watermark: Offset,
 }
 
-/// Whether a follower's fetch only asks where the logs diverge. Since KIP-595 every fetch is
-/// checked, so this is only for the defect: it brings back the separate lookup, once per leader
+/// Returns whether a follower's fetch is only a divergence check. Since KIP-595 every fetch is
+/// checked, so this exists only for the defect, which restores the separate lookup once per leader
 /// epoch.
 pub(super) fn is_lookup(ctx: &Context<'_>, ask: &FetchPartition) -> bool {
     ctx.defects.has(Defect::UnfencedTruncationLookup) && ask.last_fetched_epoch != LeaderEpoch::NONE
 }
 
-/// Whether a follower's position says how much of this log it has.
+/// Returns whether a follower's fetch offset shows how much of this log it has.
 fn counts(ctx: &Context<'_>, position: Position) -> bool {
     match position {
         Position::Within => true,
@@ -55,8 +55,8 @@ fn counts(ctx: &Context<'_>, position: Position) -> bool {
 }
 
 impl Replica {
-    /// Answers a fetch when it arrives, and takes note of a follower's position. If there are too
-    /// few bytes the request may wait, and [`Self::read`] answers it later.
+    /// Records a follower's position and builds the response to a newly arrived fetch. If it has
+    /// too few bytes, the request may be delayed and completed later with [`Self::read`].
     pub fn fetch(
         &mut self,
         ctx: &Context<'_>,
@@ -71,7 +71,7 @@ impl Replica {
         answer
     }
 
-    /// The first half of [`Self::fetch`]: takes note of a follower's position.
+    /// The first half of [`Self::fetch`]: validates the fetch and records a follower's position.
     pub(crate) fn arrive(
         &mut self,
         ctx: &Context<'_>,
@@ -89,19 +89,19 @@ impl Replica {
         arrival
     }
 
-    /// What a fetch meets now, without any note taken of it.
+    /// Validates a fetch against the current state, without recording it.
     pub(crate) fn look(&self, ctx: &Context<'_>, ask: &FetchPartition, reader: Reader) -> Arrival {
         let position = self.check_fetch(ctx, ask, reader);
         Arrival { position, high_watermark: self.high_watermark }
     }
 
-    /// Whether the answer would have neither records nor an error, so that it need not be made for
-    /// a fetch that may wait.
+    /// Returns whether the response would have neither records nor an error. If so, it need not be
+    /// built for a fetch that can be delayed.
     pub(crate) fn is_idle(&self, arrival: Arrival, ask: &FetchPartition, reader: Reader) -> bool {
         arrival.position == Ok(Position::Within) && ask.fetch_offset >= self.end_for(reader)
     }
 
-    /// Answers a fetch that has waited. The follower's position was noted when the fetch arrived.
+    /// Builds the response to a delayed fetch. The follower's position was recorded on arrival.
     #[must_use]
     pub fn read(
         &self,
@@ -115,8 +115,8 @@ impl Replica {
         answer
     }
 
-    /// The second half of [`Self::fetch`]. It fills in a blank answer, which is too large to be
-    /// copied for each partition of each fetch.
+    /// The second half of [`Self::fetch`]. Fills in a blank response, which is too large to copy
+    /// for every partition of every fetch.
     pub(crate) fn answer(
         &self,
         ctx: &Context<'_>,
@@ -148,7 +148,7 @@ impl Replica {
         }
     }
 
-    /// The offset up to which a fetcher may read.
+    /// Returns the offset below which this reader may read.
     fn end_for(&self, reader: Reader) -> Offset {
         match reader {
             Reader::Replica(..) => self.log.end_offset(),
@@ -156,13 +156,13 @@ impl Replica {
         }
     }
 
-    /// The offset up to which clients may read.
+    /// Returns the offset below which consumers may read.
     fn readable_end(&self, isolation: Isolation) -> Offset {
         match isolation {
             Isolation::ReadUncommitted => self.high_watermark,
             Isolation::ReadCommitted => {
                 let stable = self.last_stable_offset();
-                // The offset itself must not be read: it is the first unstable record (Redpanda
+                // The record at the LSO is the first unstable one and must not be read (Redpanda
                 // #3036).
                 if self.log.config().defects.has(Defect::LsoOffByOne) {
                     return stable.next().min(self.high_watermark);
@@ -197,7 +197,7 @@ impl Replica {
         }
         if error == ErrorCode::OffsetOutOfRange {
             answer.high_watermark = self.high_watermark;
-            // The end of this log. Kafka's followers have to ask for it by ListOffsets.
+            // Include this log's end. Kafka's followers request it with ListOffsets instead.
             if matches!(reader, Reader::Replica(..)) {
                 answer.diverging = Some(self.log.end_point());
                 if ctx.config.replica_fetch_producer_state {
@@ -211,7 +211,7 @@ impl Replica {
         }
     }
 
-    /// Checks whether a fetch may be served, and how its position fits this log.
+    /// Validates a fetch, and returns how its position relates to this log.
     fn check_fetch(
         &self,
         ctx: &Context<'_>,
@@ -219,7 +219,7 @@ impl Replica {
         reader: Reader,
     ) -> Result<Position, ErrorCode> {
         let follows = matches!(reader, Reader::Replica(..));
-        // KIP-320: a follower must fetch in the present leader epoch.
+        // KIP-320: a follower must fetch in the current leader epoch.
         let current = if follows && ctx.defects.has(Defect::HwNoFollowerEpoch) {
             LeaderEpoch::NONE
         } else {
@@ -245,7 +245,8 @@ impl Replica {
         if ask.fetch_offset < start || (parting.is_none() && ask.fetch_offset > end) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        // A member of the ISR has all that is committed, and nothing else is ever deleted.
+        // An ISR member is exempt: it has all committed records, and only committed records are
+        // deleted.
         if let Reader::Replica(node, _) = reader
             && self.cannot_compare(ask)
             && !leader.isr().committed().contains(&node)
@@ -259,9 +260,9 @@ impl Replica {
         })
     }
 
-    /// Whether a follower's records end where this log starts, in an epoch that was deleted here.
-    /// Nothing shows any more whether they diverge. If they do, the follower has the wrong state of
-    /// their producers, such as a transaction that no marker will end.
+    /// Returns whether a follower's log ends where this log starts, in an epoch that was deleted
+    /// here. Divergence can then no longer be detected. A diverged follower would keep wrong
+    /// producer state, such as a transaction that no marker will end.
     fn cannot_compare(&self, ask: &FetchPartition) -> bool {
         ask.fetch_offset == self.log.start_offset()
             && ask.log_start_offset < ask.fetch_offset
@@ -270,8 +271,7 @@ impl Replica {
                 .is_some_and(|oldest| ask.last_fetched_epoch < oldest.epoch)
     }
 
-    /// Where the fetcher's log, with that last epoch and end, diverges from this one, if it does
-    /// (KIP-595).
+    /// Returns the point at which the fetcher's log diverges from this one, if it does (KIP-595).
     fn parting(
         &self,
         ctx: &Context<'_>,
@@ -289,27 +289,27 @@ impl Replica {
         Ok(parts.then_some(end))
     }
 
-    /// The end of the largest epoch at or below `asked` in this leader's log.
+    /// Returns the largest epoch at or below `asked` in this leader's log, with its end offset.
     fn lookup(
         &self,
         ctx: &Context<'_>,
         current: LeaderEpoch,
         asked: LeaderEpoch,
     ) -> Result<LogPoint, ErrorCode> {
-        // KIP-320: a leader that was replaced may still have to truncate its own log.
+        // KIP-320: a deposed leader may still have to truncate its own log.
         if !ctx.defects.has(Defect::UnfencedTruncationLookup) {
             self.fence(current)?;
         }
         self.leading()?;
         let end = self.log.end_offset_for(asked);
-        // KIP-279: for an epoch that this log does not have, the answer is the next one below.
+        // KIP-279: if this log lacks the epoch, return the next lower one.
         if ctx.defects.has(Defect::TruncateSingleEpochLookup) {
             return Ok(LogPoint { epoch: asked, offset: end.offset });
         }
         Ok(end)
     }
 
-    /// Checks the leader epoch that a request names against this replica's (KIP-320).
+    /// Checks a request's leader epoch against this replica's (KIP-320).
     fn fence(&self, current: LeaderEpoch) -> Result<(), ErrorCode> {
         if current == LeaderEpoch::NONE || current == self.leader_epoch {
             Ok(())
@@ -327,7 +327,7 @@ impl Replica {
         }
     }
 
-    /// Answers OffsetForLeaderEpoch: where an epoch ends (KIP-320).
+    /// Serves OffsetForLeaderEpoch: returns the end offset of an epoch (KIP-320).
     #[must_use]
     pub fn epoch_end(&self, ctx: &Context<'_>, ask: &EpochPartition) -> EpochEnd {
         let (error, end) = match self.lookup(ctx, ask.current_leader_epoch, ask.leader_epoch) {
@@ -343,9 +343,9 @@ impl Replica {
         }
     }
 
-    /// Answers ListOffsets for a client. A search by time begins at the batch that holds `from`,
-    /// and uses the index only: it gives a batch's greatest timestamp and first offset, not the
-    /// exact record.
+    /// Serves ListOffsets. A timestamp search starts at the batch that contains `from` and uses
+    /// only the index. It returns a batch's maximum timestamp and base offset, not the exact
+    /// record.
     #[must_use]
     pub fn list_offset(
         &self,
@@ -402,12 +402,12 @@ impl Replica {
         }
     }
 
-    /// Deletes the records before an offset ([`Offset::NONE`]: all that are committed). Gives the
-    /// offset that [`Self::low_watermark`] has to reach before the request is done.
+    /// Deletes the records before an offset, or all committed records for [`Offset::NONE`]. Returns
+    /// the offset that [`Self::low_watermark`] must reach to complete the request.
     ///
     /// # Errors
-    /// `NOT_LEADER_OR_FOLLOWER`, `OFFSET_OUT_OF_RANGE`, `POLICY_VIOLATION` if the topic does not
-    /// delete.
+    /// `NOT_LEADER_OR_FOLLOWER`, `OFFSET_OUT_OF_RANGE`, or `POLICY_VIOLATION` if the topic is only
+    /// compacted.
     pub fn delete_records(
         &mut self,
         before: Offset,
@@ -428,8 +428,8 @@ impl Replica {
         Ok(before)
     }
 
-    /// The low watermark: the lowest log start of all live replicas. None if this broker does not
-    /// lead.
+    /// Returns the low watermark: the lowest log start offset of all live replicas. Returns `None`
+    /// if this broker is not the leader.
     #[must_use]
     pub fn low_watermark(&self, ctx: &Context<'_>) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };

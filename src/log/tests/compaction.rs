@@ -1,4 +1,4 @@
-//! Of each key the newest record stays, at its offset.
+//! Compaction keeps the newest record of each key at its offset.
 
 use super::*;
 use crate::record::{Compression, open_batch, records, verify};
@@ -26,12 +26,14 @@ fn with_segments(records: &str, batches: &[Bytes]) -> (Log, Disk) {
     (log, disk)
 }
 
-/// Runs a whole compaction; the disk gives `per_load` batches at a time.
+/// Runs a whole compaction. Each load returns `per_load` batches.
 fn run(log: &mut Log, disk: &mut Disk, wall: i64, per_load: usize) {
     let mut out = Effects::new();
     log.compact(log.end_offset(), &mut out);
     while log.is_compacting() {
-        let Some(Effect::Load { from, .. }) = out.as_slice().last() else { panic!("a load") };
+        let Some(Effect::Load { from, .. }) = out.as_slice().last() else {
+            panic!("expected a Load effect")
+        };
         let from = *from;
         disk.apply(&mut out);
         // The batch that holds `from`, or the one before a gap.
@@ -43,10 +45,10 @@ fn run(log: &mut Log, disk: &mut Disk, wall: i64, per_load: usize) {
     disk.apply(&mut out);
     let sizes: Vec<_> = disk.batches.iter().map(Bytes::len).collect();
     let known: Vec<_> = log.batches().map(|batch| usize::try_from(batch.size).unwrap()).collect();
-    assert_eq!(sizes, known, "the index knows what is on disk");
+    assert_eq!(sizes, known, "the index matches the disk");
 }
 
-/// Offset, key and value of everything on disk.
+/// Returns the offset, key and value of every record on disk.
 fn content(disk: &Disk) -> Vec<(i64, Bytes, Option<Bytes>)> {
     let all = disk.batches.iter().flat_map(|batch| {
         verify(batch).unwrap();
@@ -85,10 +87,10 @@ fn the_newest_record_of_each_key_stays_at_its_offset() {
         assert_eq!((range.from, range.to), (Offset(0), Offset(7)));
         let recovered = disk.recover(log.config().clone(), &mut Effects::new());
         assert_eq!(recovered.end_point(), log.end_point());
-        assert_eq!(recovered.start_offset(), Offset(0), "who has read up to 2 goes on at 3");
+        assert_eq!(recovered.start_offset(), Offset(0), "the log start offset is unchanged");
         let mut out = Effects::new();
         log.compact(log.end_offset(), &mut out);
-        assert!(out.is_empty(), "nothing new");
+        assert!(out.is_empty(), "there is nothing new to compact");
     }
 }
 
@@ -128,7 +130,7 @@ fn the_last_batch_that_is_compacted_stays_without_records() {
 }
 
 #[test]
-fn a_tombstone_stays_for_a_while() {
+fn a_tombstone_is_kept_until_its_delete_horizon() {
     let (mut log, mut disk) = filled(&[
         keyed(&[("a", Some("1")), ("b", Some("1"))]),
         keyed(&[("a", None), ("c", Some("1"))]),
@@ -138,7 +140,7 @@ fn a_tombstone_stays_for_a_while() {
     let kept = [row(1, "b", Some("1")), row(2, "a", None), row(3, "c", Some("1"))];
     assert_eq!(content(&disk)[..3], kept);
     let timestamps: Vec<_> = records(&disk.batches[1]).unwrap();
-    assert_eq!(timestamps[0].timestamp, Timestamp(5), "also behind a delete horizon");
+    assert_eq!(timestamps[0].timestamp, Timestamp(5), "a delete horizon preserves timestamps");
     for (wall, keeps) in [(149, true), (150, false)] {
         let more: [Bytes; 2] =
             [keyed(&[("d", Some("2"))]), keyed(&[("e", None), ("e", None), ("e", None)])];
@@ -192,7 +194,7 @@ fn a_truncation_stops_a_compaction() {
 }
 
 #[test]
-fn bytes_that_are_not_the_index_s_are_not_rewritten() {
+fn bytes_that_do_not_match_the_index_are_not_rewritten() {
     let (mut log, disk) = filled(&[
         keyed(&[("a", Some("1")), ("a", Some("2"))]),
         keyed(&[("a", Some("3")), ("a", Some("4"))]),
@@ -236,7 +238,7 @@ fn compressed_batches_are_compacted_and_stay_compressed() {
 }
 
 #[test]
-fn a_copy_of_a_compacted_log_knows_where_each_leader_epoch_ends() {
+fn a_replica_of_a_compacted_log_has_the_same_leader_epochs() {
     let batch = keyed(&[("a", Some("1"))]);
     let (mut log, mut disk) = filled(std::slice::from_ref(&batch));
     let mut out = Effects::new();

@@ -1,9 +1,9 @@
-//! A producer's batches: once, in order, without a gap (KIP-98).
+//! A producer's batches are appended once, in order and without gaps (KIP-98).
 
 use super::*;
 use crate::message::transaction::TransactionVersion;
 
-/// The sequence numbers, wrapping after 7, with some rules broken.
+/// Returns a log with these defects, whose sequence numbers wrap after 7.
 fn log_with(defects: &[Defect]) -> Log {
     let defects = defects.iter().fold(Defects::NONE, |all, defect| all.with(*defect));
     new(LogConfig { sequence_max: 7, defects, ..LogConfig::default() })
@@ -20,7 +20,7 @@ fn with_history(defects: &[Defect], sequences: &[i32]) -> Log {
 const OUT_OF_ORDER: Result<(i64, bool), ErrorCode> = Err(ErrorCode::OutOfOrderSequenceNumber);
 
 #[test]
-fn a_batch_is_the_next_a_duplicate_or_refused() {
+fn a_batch_is_appended_deduplicated_or_rejected() {
     // After sequences 0..6 at offsets 0..6.
     for (epoch, sequence, count, expected) in [
         (3, 6, 1, Ok((6, false))),
@@ -41,7 +41,7 @@ fn a_batch_is_the_next_a_duplicate_or_refused() {
 }
 
 #[test]
-fn a_producer_that_nobody_remembers_may_begin_anywhere() {
+fn an_unknown_producer_may_start_at_any_sequence() {
     assert_eq!(lead(&mut log_with(&[]), 0, &sent(3, 5, 1)), Ok((0, false)));
 }
 
@@ -54,7 +54,7 @@ fn sequences_wrap_to_zero() {
 }
 
 #[test]
-fn each_rule_can_be_broken() {
+fn each_defect_breaks_its_rule() {
     if !cfg!(feature = "defects") {
         return;
     }
@@ -72,7 +72,7 @@ fn each_rule_can_be_broken() {
 }
 
 #[test]
-fn a_follower_that_leads_later_knows_what_it_copied() {
+fn a_new_leader_deduplicates_batches_it_replicated() {
     for (defect, expected) in
         [(None, Ok((0, true))), (Some(Defect::ProducerStateNotReplicated), Ok((1, false)))]
     {
@@ -98,7 +98,11 @@ fn a_truncated_batch_is_no_duplicate() {
         let mut log = with_history(defect.as_slice(), &[0, 1, 2, 3]);
         log.truncate(Offset(2), &mut Effects::new());
         assert_eq!(lead(&mut log, 1, &sent(3, 2, 1)), expected, "{defect:?}");
-        assert_eq!(lead(&mut log, 1, &sent(3, 0, 1)), Ok((0, true)), "what stayed is known");
+        assert_eq!(
+            lead(&mut log, 1, &sent(3, 0, 1)),
+            Ok((0, true)),
+            "remaining batches are still deduplicated"
+        );
     }
 }
 
@@ -117,7 +121,7 @@ fn a_long_truncation_rewinds_to_a_mark() {
 }
 
 #[test]
-fn idle_producers_are_forgotten() {
+fn idle_producers_expire() {
     let mut log = with_history(&[], &[0]);
     let expiration = crate::time::millis(log.config().producer_id_expiration);
     log.retain(now(expiration + 4), Offset(1), &mut Effects::new());
@@ -127,7 +131,7 @@ fn idle_producers_are_forgotten() {
 }
 
 #[test]
-fn who_was_fenced_is_known_after_a_restart_though_the_marker_was_trimmed() {
+fn a_producer_stays_fenced_after_a_restart_if_its_marker_was_trimmed() {
     let (mut disk, mut out) = (Disk::default(), Effects::new());
     let mut log = log_with(&[]);
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), &mut out).unwrap();
@@ -196,18 +200,22 @@ fn transactions_hold_back_the_last_stable_offset() {
         commit: true,
     };
     let both = log.append_control(now(9), LeaderEpoch(0), both, &mut Effects::new());
-    assert_eq!(both.err(), Some(ErrorCode::InvalidProducerEpoch), "Kafka looks there first");
+    assert_eq!(
+        both.err(),
+        Some(ErrorCode::InvalidProducerEpoch),
+        "Kafka checks the producer epoch first"
+    );
     lead(&mut log, 0, &transactional(2)).unwrap();
     end(&mut log, 4, true).unwrap();
     assert_eq!(log.aborted(Offset(0), Offset(9)).count(), 1);
     log.truncate(Offset(2), &mut Effects::new());
     log.check_all();
-    assert_eq!(log.last_stable_offset(Offset(2)), Offset(1), "open again");
+    assert_eq!(log.last_stable_offset(Offset(2)), Offset(1), "the transaction is open again");
     assert_eq!(log.aborted(Offset(0), Offset(9)).count(), 0);
 }
 
 #[test]
-fn a_copy_that_began_anew_forgets_batches_that_its_leader_has_replaced() {
+fn a_reset_log_drops_producer_state_of_batches_that_the_leader_replaced() {
     let (mut log, out) = (log_with(&[]), &mut Effects::new());
     log.append_as_leader(now(0), LeaderEpoch(0), &transactional(0), out).unwrap();
     log.reset_with(Offset(1), log.producers().clone(), out);

@@ -1,4 +1,4 @@
-//! Random lives of a log against a plain model of its disk.
+//! Random operations on a log, compared with a simple model of its disk.
 
 use proptest::prelude::*;
 
@@ -6,7 +6,7 @@ use super::*;
 use crate::record::BatchHeader;
 
 #[derive(Clone, Debug)]
-enum Act {
+enum Action {
     Append { records: i32, numbered: bool },
     NextEpoch,
     Truncate(prop::sample::Index),
@@ -16,33 +16,33 @@ enum Act {
     Fork,
 }
 
-fn act() -> impl Strategy<Value = Act> {
+fn act() -> impl Strategy<Value = Action> {
     let index = any::<prop::sample::Index>;
     prop_oneof![
         12 => (1..4, any::<bool>())
-            .prop_map(|(records, numbered)| Act::Append { records, numbered }),
-        3 => Just(Act::NextEpoch),
-        2 => index().prop_map(Act::Truncate),
-        1 => index().prop_map(Act::Trim),
-        1 => Just(Act::Retain),
-        2 => Just(Act::Crash),
-        1 => Just(Act::Fork),
+            .prop_map(|(records, numbered)| Action::Append { records, numbered }),
+        3 => Just(Action::NextEpoch),
+        2 => index().prop_map(Action::Truncate),
+        1 => index().prop_map(Action::Trim),
+        1 => Just(Action::Retain),
+        2 => Just(Action::Crash),
+        1 => Just(Action::Fork),
     ]
 }
 
 /// A log, its disk and its only producer.
 #[derive(Clone)]
-struct Life {
+struct Model {
     log: Log,
     disk: Disk,
     epoch: i32,
     clock: i64,
 }
 
-impl Life {
+impl Model {
     fn new() -> Self {
         let set = [("segment.records", "5"), ("retention.ms", "15")];
-        Life { log: new(config(&set)), disk: Disk::default(), epoch: 0, clock: 0 }
+        Model { log: new(config(&set)), disk: Disk::default(), epoch: 0, clock: 0 }
     }
 
     fn offset(&self, index: prop::sample::Index) -> Offset {
@@ -68,35 +68,35 @@ impl Life {
         assert_eq!(appended.map(|appended| appended.base), Ok(end));
     }
 
-    fn act(&mut self, act: &Act) {
+    fn act(&mut self, act: &Action) {
         let mut out = Effects::new();
         match act {
-            Act::Append { records, numbered } => self.append(*records, *numbered, &mut out),
-            Act::NextEpoch => {
+            Action::Append { records, numbered } => self.append(*records, *numbered, &mut out),
+            Action::NextEpoch => {
                 self.epoch += 1;
                 self.log.assign_epoch(LeaderEpoch(self.epoch), &mut out);
             }
-            Act::Truncate(to) => {
+            Action::Truncate(to) => {
                 let to = self.offset(*to);
                 self.log.truncate(to, &mut out);
             }
-            Act::Trim(to) => {
+            Action::Trim(to) => {
                 let to = self.offset(*to);
                 self.log.trim(to, &mut out);
             }
-            Act::Retain => self.log.retain(now(self.clock), self.log.end, &mut out),
-            Act::Crash => {
+            Action::Retain => self.log.retain(now(self.clock), self.log.end, &mut out),
+            Action::Crash => {
                 let recovered = self.disk.recover(self.log.config().clone(), &mut out);
                 self.compare(&recovered);
                 self.log = recovered;
             }
-            Act::Fork => {}
+            Action::Fork => {}
         }
         self.disk.apply(&mut out);
         self.check();
     }
 
-    /// What a crash of the process must not change.
+    /// Checks the state that must survive a process crash.
     fn compare(&self, recovered: &Log) {
         let live = &self.log;
         assert_eq!(recovered.end, live.end);
@@ -126,7 +126,7 @@ impl Life {
         let known: Vec<_> =
             log.batches().map(|batch| (batch.base, batch.last, batch.epoch, size(batch))).collect();
         assert_eq!(stored, known);
-        // Readers step over everything from the start to the end, without a gap.
+        // Reads cover the log from start to end without gaps.
         let mut next = log.start;
         while let Some(range) = log.read(next, log.end, 200, true) {
             assert!(range.from <= next && next < range.to);
@@ -141,15 +141,15 @@ impl Life {
 
 proptest! {
     #[test]
-    fn a_log_is_what_its_disk_holds_through_crashes_and_forks(
+    fn a_log_matches_its_disk_through_crashes_and_forks(
         acts in proptest::collection::vec(act(), 1..60),
     ) {
-        let mut life = Life::new();
+        let mut model = Model::new();
         let mut forks = Vec::new();
         for act in &acts {
-            life.act(act);
-            if matches!(act, Act::Fork) {
-                forks.push(life.clone());
+            model.act(act);
+            if matches!(act, Action::Fork) {
+                forks.push(model.clone());
             }
         }
         for fork in forks {
@@ -164,12 +164,12 @@ proptest! {
         flips in proptest::collection::vec((any::<prop::sample::Index>(), 0..8_u32), 0..3),
         lost_file: Option<prop::sample::Index>,
     ) {
-        let mut life = Life::new();
+        let mut model = Model::new();
         for act in &acts {
-            life.act(act);
+            model.act(act);
         }
-        let mut disk = life.disk.clone();
-        // Where a batch begins, only that batch says, and no checksum covers it.
+        let mut disk = model.disk.clone();
+        // Do not corrupt base offsets: no checksum covers them.
         let mut unprotected = Vec::new();
         for batch in &disk.batches {
             unprotected.extend((0..batch.len()).map(|byte| byte < 8));
@@ -192,13 +192,13 @@ proptest! {
             disk.files.remove(lost.index(disk.files.len()));
         }
         let mut out = Effects::new();
-        let mut log = disk.recover(life.log.config().clone(), &mut out);
-        prop_assert!(log.end <= life.log.end.max(log.start));
+        let mut log = disk.recover(model.log.config().clone(), &mut out);
+        prop_assert!(log.end <= model.log.end.max(log.start));
         for found in log.batches() {
             let same = |was: &BatchMeta| (was.base, was.last) == (found.base, found.last);
-            prop_assert!(life.log.batches().any(same));
+            prop_assert!(model.log.batches().any(same));
         }
-        // And it goes on from there.
+        // The recovered log accepts appends.
         let end = log.end;
         prop_assert_eq!(lead(&mut log, 1 << 30, &data(1, 5)), Ok((end.0, false)));
     }

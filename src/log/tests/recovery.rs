@@ -1,8 +1,9 @@
-//! Whatever survived a crash, what is whole and good is a log again.
+//! Recovery turns the valid data that survived a crash into a working log.
 
 use super::*;
 
-/// A log with three epochs, a producer and a trimmed start, its disk, and older checkpoints of it.
+/// Returns a log with three epochs, a producer and a trimmed start, its disk, and earlier states of
+/// the disk.
 fn sample(defects: Defects) -> (Log, Disk, Vec<Disk>) {
     let mut disk = Disk::default();
     let mut older = Vec::new();
@@ -67,7 +68,7 @@ fn checkpoints_may_be_missing_old_or_damaged() {
 }
 
 #[test]
-fn a_checkpoint_that_is_trusted_blindly_is_wrong() {
+fn trusting_a_stale_checkpoint_restores_the_wrong_state() {
     if !cfg!(feature = "defects") {
         return;
     }
@@ -109,8 +110,8 @@ fn a_torn_tail_is_cut_off() {
     }
     if cfg!(feature = "defects") {
         let defects = Defects::NONE.with(Defect::TornTailNoCrc);
-        assert_eq!(torn(defects, 64).0.end_point(), point(2, 12), "taken for whole");
-        assert_eq!(torn(defects, 60).0.end_point(), point(2, 11), "not even a header");
+        assert_eq!(torn(defects, 64).0.end_point(), point(2, 12), "the torn batch is accepted");
+        assert_eq!(torn(defects, 60).0.end_point(), point(2, 11), "the header is incomplete");
     }
 }
 
@@ -118,7 +119,7 @@ fn a_torn_tail_is_cut_off() {
 fn a_flipped_bit_ends_the_log_before_it() {
     let (live, disk, _) = sample(Defects::NONE);
     let size = disk.batches[0].len();
-    // The CRC does not cover base offset and epoch; a wrong base offset shows all the same.
+    // The CRC does not cover the base offset and epoch. A wrong base offset is still detected.
     for byte in (0..12).chain(16..size) {
         for chunked in [false, true] {
             let mut disk = disk.clone();
@@ -165,7 +166,7 @@ fn gaps_of_a_compaction_survive_a_change_of_policy() {
     }
 }
 
-/// A log of a partition after a clean shutdown, and a disk that has its mark.
+/// Returns a checkpointed log and its disk. If `clean`, the disk has the clean shutdown marker.
 fn shut_down(clean: bool) -> (Log, Disk) {
     let mut disk = Disk::default();
     let mut out = Effects::new();
@@ -183,7 +184,7 @@ fn shut_down(clean: bool) -> (Log, Disk) {
 }
 
 #[test]
-fn after_a_clean_shutdown_what_rots_is_not_cut_off() {
+fn corruption_after_a_clean_shutdown_is_not_truncated() {
     for rotten in 0..4 {
         for byte in 16..sent(0, 0, 2).len() {
             for clean in [false, true] {
@@ -195,7 +196,7 @@ fn after_a_clean_shutdown_what_rots_is_not_cut_off() {
                 let kept = if clean { 8 } else { i64::try_from(rotten).unwrap() * 2 };
                 assert_eq!(log.end_offset(), Offset(kept), "byte {byte} of batch {rotten}");
                 if clean {
-                    assert_eq!(log.producers(), live.producers(), "the snapshot knows them");
+                    assert_eq!(log.producers(), live.producers(), "the snapshot has the producers");
                 }
             }
         }
@@ -203,7 +204,7 @@ fn after_a_clean_shutdown_what_rots_is_not_cut_off() {
 }
 
 #[test]
-fn a_clean_shutdown_vouches_for_nothing_that_came_later() {
+fn a_clean_shutdown_does_not_cover_later_batches() {
     let (live, mut disk) = shut_down(true);
     let mut torn = stamp(&data(1, 5), Offset(8), LeaderEpoch(1)).to_vec();
     *torn.last_mut().unwrap() ^= 1;
@@ -213,7 +214,7 @@ fn a_clean_shutdown_vouches_for_nothing_that_came_later() {
 }
 
 #[test]
-fn a_start_beyond_the_end_begins_again_there() {
+fn a_start_offset_beyond_the_end_resets_the_log() {
     let (live, mut disk, older) = sample(Defects::NONE);
     disk.batches.clone_from(&older[2].batches);
     let mut out = Effects::new();
@@ -238,13 +239,17 @@ fn producers_of_removed_batches_come_from_the_snapshot() {
     let mut recovered = disk.recover(config(&[]), &mut out);
     assert_eq!(lead(&mut recovered, 1, &sent(0, 0, 1)), Ok((0, true)));
     recovered.truncate(Offset(3), &mut out);
-    assert_eq!(lead(&mut recovered, 1, &sent(0, 0, 1)), Ok((0, true)), "rewound, not forgotten");
+    assert_eq!(
+        lead(&mut recovered, 1, &sent(0, 0, 1)),
+        Ok((0, true)),
+        "the producer state survives a truncation"
+    );
     disk.files.clear();
     let mut forgetful = disk.recover(config(&[]), &mut out);
     assert_eq!(lead(&mut forgetful, 1, &sent(0, 0, 1)), Ok((4, false)));
 }
 
-/// A log of one batch of an open transaction, and its disk with a snapshot that says so.
+/// Returns a log with one batch of an open transaction, and its disk with a matching snapshot.
 fn in_a_transaction() -> (Log, Disk) {
     let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     let mut builder = Builder::new().producer(ProducerId(1), ProducerEpoch(0), 0).transactional();
@@ -256,7 +261,7 @@ fn in_a_transaction() -> (Log, Disk) {
 }
 
 #[test]
-fn a_transaction_that_a_power_loss_has_taken_does_not_come_back_after_a_trim() {
+fn a_transaction_lost_in_a_power_loss_does_not_reappear_after_a_trim() {
     let ((_, mut disk), mut out) = (in_a_transaction(), Effects::new());
     disk.batches.clear();
     let mut log = disk.recover(config(&[]), &mut out);
@@ -310,7 +315,7 @@ fn a_trim_that_did_not_reach_the_disk_is_made_again() {
 }
 
 #[test]
-fn a_log_whose_disk_failed_takes_no_more() {
+fn a_log_whose_disk_failed_rejects_appends() {
     for defect in [None, Some(Defect::AppendAfterIoError)] {
         if defect.is_some() && !cfg!(feature = "defects") {
             continue;
@@ -372,7 +377,8 @@ fn a_deleted_batch_does_not_hide_the_earlier_epoch_of_the_next() {
     log.append_as_follower(now(0), &[older], &mut out).unwrap();
     disk.apply(&mut out);
     assert_eq!(disk.recover(config(&[]), &mut Effects::new()).end_point(), point(0, 2));
-    // Nor with a checkpoint that still has its epoch (`swarm`, seed 12509837, with conduct).
+    // The same holds if the checkpoint still has the deleted epoch (`swarm`, seed 12509837, with
+    // conformance checks).
     *disk.files.iter_mut().find(|file| is_epochs(file)).unwrap() = old;
     assert_eq!(disk.recover(config(&[]), &mut out).end_point(), point(0, 2));
 }
@@ -393,7 +399,7 @@ fn a_log_ends_before_an_earlier_epoch_if_a_deletion_was_undone() {
     disk.batches.insert(0, first);
     let headers = disk.batches.iter().flat_map(|batch| essence(batch).unwrap()).copied().collect();
     let files = Survived { files, logs: vec![] };
-    // A driver hands on the batches, or only their headers.
+    // A driver supplies either the batches or only their headers.
     for (headers, chunks) in [(Bytes::new(), disk.batches), (headers, vec![])] {
         let survived = SurvivedLog { log: ID, name: Arc::clone(log.name()), headers, chunks };
         let mut out = Effects::new();
@@ -420,7 +426,7 @@ fn a_crash_leaves_no_batch_with_a_damaged_epoch_among_others() {
 fn a_reset_keeps_its_producers_though_a_power_loss_brings_the_old_batches_back() {
     let mut leader = new(config(&[]));
     lead(&mut leader, 1, &sent(1, 0, 2)).unwrap();
-    // The old batches end before the new start, at it, or behind it.
+    // The old batches end before, at or after the new start.
     for old in 1..=3 {
         let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
         for sequence in 0..old {
@@ -458,7 +464,7 @@ fn a_reset_is_done_again_if_an_old_batch_comes_back_that_reaches_over_the_start(
 }
 
 #[test]
-fn a_log_that_has_lost_all_after_its_start_knows_the_producers_before_it() {
+fn a_log_that_lost_all_batches_after_its_start_keeps_earlier_producers() {
     let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     for batch in [data(1, 5), sent(0, 0, 1), sent(0, 1, 1)] {
         log.append_as_leader(now(0), LeaderEpoch(0), &batch, &mut out).unwrap();
@@ -474,7 +480,7 @@ fn a_log_that_has_lost_all_after_its_start_knows_the_producers_before_it() {
 }
 
 #[test]
-fn batches_that_a_power_loss_has_brought_back_are_known_by_their_epoch() {
+fn batches_restored_by_a_power_loss_are_detected_by_their_epoch() {
     let (mut log, mut disk, mut out) = (new(config(&[])), Disk::default(), Effects::new());
     let at = |base, epoch| stamp(&data(1, 5), Offset(base), LeaderEpoch(epoch));
     log.append_as_follower(now(0), &[at(0, 0), at(1, 2), at(2, 2)], &mut out).unwrap();

@@ -17,7 +17,7 @@ fn filled(set: &[(&str, &str)], batches: i64) -> (Log, Disk) {
 }
 
 #[test]
-fn old_segments_go_whole_and_only_below_the_high_watermark() {
+fn only_whole_segments_below_the_high_watermark_expire() {
     // Segments: (10, 20) (30, 40) (50, 60) (70).
     for (wall, high_watermark, start) in [
         (119, 7, 0),
@@ -53,7 +53,7 @@ fn a_log_that_is_too_large_loses_its_oldest_segments() {
 }
 
 #[test]
-fn the_last_batch_stays_as_the_witness_of_the_end() {
+fn the_last_batch_is_kept_to_preserve_the_end_offset() {
     let (mut log, mut disk) = filled(&[("retention.ms", "100")], 7);
     let mut out = Effects::new();
     log.retain(now(1000), Offset(7), &mut out);
@@ -99,7 +99,7 @@ fn records_can_be_deleted_from_the_middle_of_a_batch() {
 }
 
 #[test]
-fn memory_does_not_grow_once_retention_bites() {
+fn retention_bounds_memory_use() {
     let mut log = new(config(&[("segment.records", "50"), ("retention.ms", "100")]));
     let mut out = Effects::new();
     for index in 0..20_000_i32 {
@@ -120,7 +120,7 @@ fn memory_does_not_grow_once_retention_bites() {
 }
 
 #[test]
-fn a_copy_whose_records_are_all_deleted_takes_the_batch_that_its_leader_starts_in() {
+fn a_fully_trimmed_follower_accepts_the_batch_that_spans_the_leader_s_start() {
     let (mut log, mut out) = (new(config(&[])), Effects::new());
     lead(&mut log, 0, &data(3, 5)).unwrap();
     let leaders = [stamp(&data(4, 5), Offset(2), LeaderEpoch(1))];

@@ -1,4 +1,4 @@
-//! What a leader believes of a client's batch.
+//! A leader's validation of a client's batch.
 
 use alloc::string::ToString;
 
@@ -9,7 +9,7 @@ use crate::record::{
     BatchHeader, Codecs, Compression, HEADER_BYTES, open, records, repack, verify,
 };
 
-/// Turns each byte around, behind the codec's number.
+/// A fake codec: writes the codec id, then every byte inverted.
 const CODECS: Codecs = Codecs {
     compress: |compression, _level, records| {
         let number = u8::try_from(compression.number().unwrap()).unwrap();
@@ -38,8 +38,8 @@ fn three() -> Bytes {
     builder.build()
 }
 
-/// The same records under another header.
-fn claiming(batch: &Bytes, claim: impl FnOnce(&mut BatchHeader)) -> Bytes {
+/// Returns the same records with a modified header.
+fn with_header(batch: &Bytes, claim: impl FnOnce(&mut BatchHeader)) -> Bytes {
     let mut header = verify(batch).unwrap();
     claim(&mut header);
     repack(&header, header.compression(), &batch[HEADER_BYTES..])
@@ -51,7 +51,7 @@ pub fn packed(batch: &Bytes, compression: Compression) -> Bytes {
     repack(&header, compression, &records)
 }
 
-/// What is stored of a batch that comes when the broker's clock says so.
+/// Appends a batch at wall-clock time `wall`, and returns it as stored.
 fn stored(log: &mut Log, wall: i64, batch: &Bytes) -> Result<(BatchHeader, Bytes), ErrorCode> {
     let mut out = Effects::new();
     log.append_as_leader(now(wall), LeaderEpoch(3), batch, &mut out)?;
@@ -59,15 +59,15 @@ fn stored(log: &mut Log, wall: i64, batch: &Bytes) -> Result<(BatchHeader, Bytes
         let Effect::Append { batch, .. } = effect else { return None };
         Some(batch)
     });
-    let batch = appended.expect("it is new");
-    Ok((verify(&batch).expect("a good CRC"), batch))
+    let batch = appended.expect("the batch is not a duplicate");
+    Ok((verify(&batch).expect("the CRC is valid"), batch))
 }
 
 #[test]
 fn the_greatest_timestamp_is_that_of_the_records() {
     for claimed in [-1, 0, 1_000, i64::MAX] {
-        let lie = claiming(&three(), |header| header.max_timestamp = Timestamp(claimed));
-        for batch in [lie.clone(), packed(&lie, Compression::Lz4)] {
+        let forged = with_header(&three(), |header| header.max_timestamp = Timestamp(claimed));
+        for batch in [forged.clone(), packed(&forged, Compression::Lz4)] {
             let (header, _) = stored(&mut log(&[]), 5_000, &batch).unwrap();
             assert_eq!(header.max_timestamp, Timestamp(3_000), "{claimed}");
         }
@@ -88,8 +88,8 @@ fn timestamps_must_be_near_the_broker_s_clock_unless_it_sets_them() {
         (vec![before, by_broker], 9_000, None),
         (vec![by_broker], -hour, None),
     ] {
-        let answer = stored(&mut log(&set), wall, &three());
-        assert_eq!(answer.err(), error, "{set:?} at {wall}");
+        let result = stored(&mut log(&set), wall, &three());
+        assert_eq!(result.err(), error, "{set:?} at {wall}");
     }
     let mut timeless = Builder::new();
     timeless.append(Timestamp::NONE, None, Some(b"x"));
@@ -97,7 +97,7 @@ fn timestamps_must_be_near_the_broker_s_clock_unless_it_sets_them() {
 }
 
 #[test]
-fn what_no_retry_mends_is_an_invalid_record() {
+fn non_retriable_errors_are_invalid_record() {
     let good = three();
     let mut old = good.to_vec();
     old[16] = 1;
@@ -112,9 +112,9 @@ fn what_no_retry_mends_is_an_invalid_record() {
         ([&good[..], &good].concat().into(), ErrorCode::InvalidRecord),
         (old.into(), ErrorCode::InvalidRecord),
         (flipped.into(), ErrorCode::CorruptMessage),
-        (claiming(&good, |header| header.base_offset = Offset(7)), ErrorCode::InvalidRecord),
-        (claiming(&good, |header| header.record_count = 2), ErrorCode::InvalidRecord),
-        (claiming(&good, |header| header.last_offset_delta = 3), ErrorCode::InvalidRecord),
+        (with_header(&good, |header| header.base_offset = Offset(7)), ErrorCode::InvalidRecord),
+        (with_header(&good, |header| header.record_count = 2), ErrorCode::InvalidRecord),
+        (with_header(&good, |header| header.last_offset_delta = 3), ErrorCode::InvalidRecord),
         (twice, ErrorCode::InvalidRecord),
         (repack(&verify(&good).unwrap(), Compression::Zstd, b"garbage"), ErrorCode::InvalidRecord),
     ] {
@@ -126,12 +126,12 @@ fn what_no_retry_mends_is_an_invalid_record() {
 
 #[test]
 fn a_batch_has_to_fit_a_segment() {
-    let answer = stored(&mut log(&[("segment.bytes", "80")]), 5_000, &three());
-    assert_eq!(answer.err(), Some(ErrorCode::RecordListTooLarge));
+    let result = stored(&mut log(&[("segment.bytes", "80")]), 5_000, &three());
+    assert_eq!(result.err(), Some(ErrorCode::RecordListTooLarge));
 }
 
 #[test]
-fn a_topic_says_how_its_batches_are_compressed() {
+fn the_topic_determines_the_compression() {
     let plain = three();
     for (name, target) in [
         ("producer", Compression::Snappy),
@@ -150,7 +150,7 @@ fn a_topic_says_how_its_batches_are_compressed() {
 }
 
 #[test]
-fn records_are_numbered_as_old_clients_do_not() {
+fn records_of_old_clients_get_consecutive_offsets() {
     let record = |value: &[u8]| {
         let mut builder = Builder::new();
         builder.append(Timestamp(1_000), None, Some(value));
@@ -166,21 +166,21 @@ fn records_are_numbered_as_old_clients_do_not() {
 }
 
 proptest! {
-    /// Whatever its header claims, a batch is refused, or stored with a header that is true.
+    /// Whatever its header contains, a batch is either rejected or stored with a correct header.
     #[test]
-    fn no_claim_is_believed(
+    fn no_header_field_is_trusted(
         base in -1_i64..2, last in 0_i32..5, count in 0_i32..5, max: i64, attributes in 0_i16..64,
         compressed: bool,
     ) {
-        let plain = claiming(&three(), |header| {
+        let plain = with_header(&three(), |header| {
             header.base_offset = Offset(base);
             header.last_offset_delta = last;
             header.record_count = count;
             header.max_timestamp = Timestamp(max);
-            // Not a word of compression: that is told truly, or the CRC would be another one.
+            // Clear the compression bits: they must match the actual encoding.
             header.attributes = attributes & !7;
         });
-        let lie = if compressed {
+        let forged = if compressed {
             let records = (CODECS.compress)(Compression::Zstd, None, &plain[HEADER_BYTES..]);
             let header = BatchHeader::parse(&plain);
             let Ok(header) = header else { return Ok(()) };
@@ -188,9 +188,9 @@ proptest! {
         } else {
             plain
         };
-        if let Ok((header, _)) = stored(&mut log(&[]), 5_000, &lie) {
-            let told = (header.base_offset, header.last_offset_delta, header.record_count);
-            prop_assert_eq!(told, (Offset(0), 2, 3));
+        if let Ok((header, _)) = stored(&mut log(&[]), 5_000, &forged) {
+            let actual = (header.base_offset, header.last_offset_delta, header.record_count);
+            prop_assert_eq!(actual, (Offset(0), 2, 3));
             prop_assert_eq!(header.max_timestamp, Timestamp(3_000));
             prop_assert!(!header.is_control() && !header.is_log_append_time());
         }

@@ -1,5 +1,4 @@
-//! The transition table of an ISR with a change under way, and what the controller's errors mean to
-//! it, as the code has them.
+//! A snapshot test of the state transitions of a pending ISR change.
 
 use std::fmt::Write as _;
 use std::format;
@@ -52,7 +51,7 @@ const TRIGGERS: &[Trigger] = &[
     ("metadata: only broker 1", |isr| isr.settle([NodeId(1)].into())),
 ];
 
-/// Each by the real machine, from a settled ISR of brokers 1 and 2.
+/// Returns the start states, each reached through real transitions from an ISR of brokers 1 and 2.
 fn starts() -> [(&'static str, Isr); 7] {
     let made = |steps: &[fn(&mut Isr)]| {
         let mut isr = Isr::new([1, 2].map(NodeId).into());
@@ -71,7 +70,7 @@ fn starts() -> [(&'static str, Isr); 7] {
     ]
 }
 
-fn told(isr: &Isr) -> String {
+fn describe(isr: &Isr) -> String {
     let list = |nodes: &[NodeId]| {
         let nodes: alloc::vec::Vec<String> = nodes.iter().map(|node| format!("{node}")).collect();
         nodes.join(" ")
@@ -93,12 +92,13 @@ fn told(isr: &Isr) -> String {
 fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, start) in starts() {
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String cannot fail");
         for (what, trigger) in TRIGGERS {
             let mut isr = start.clone();
             trigger(&mut isr);
-            if told(&isr) != told(&start) {
-                writeln!(table, "  {what:<28} -> {}", told(&isr)).expect("text grows");
+            if describe(&isr) != describe(&start) {
+                writeln!(table, "  {what:<28} -> {}", describe(&isr))
+                    .expect("writing to a String cannot fail");
             }
         }
     }

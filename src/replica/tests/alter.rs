@@ -1,8 +1,8 @@
-//! Proposals of a leader, and what answers make of them.
+//! A leader's ISR proposals and its handling of the responses.
 
 use super::*;
 
-/// Broker 1 leads, 2 is in the ISR with it, 3 is not; all logs hold one record.
+/// Returns a cluster with leader 1 and ISR 1, 2. Both ISR members have one record.
 fn without_3(world: &World) -> [Host; 3] {
     let [mut b1, mut b2, b3] = world.cluster();
     let mut image = partition(1, 1, &[1, 2]);
@@ -20,7 +20,7 @@ fn a_follower_that_caught_up_is_proposed_with_the_incarnation_that_fetched() {
     let world = World::new(1);
     let [mut b1, _, mut b3] = without_3(&world);
     b3.pull(&world, &mut b1);
-    assert_eq!(b1.proposal(&world), None, "it holds nothing yet");
+    assert_eq!(b1.proposal(&world), None, "broker 3 has not caught up");
     b3.pull(&world, &mut b1);
     assert!(b1.replica.take_changes().proposal);
     let expected = AlterPartition {
@@ -34,7 +34,7 @@ fn a_follower_that_caught_up_is_proposed_with_the_incarnation_that_fetched() {
     };
     let sent = b1.proposal(&world);
     assert_eq!(sent, Some(expected));
-    assert_eq!(b1.proposal(&world), None, "one in flight");
+    assert_eq!(b1.proposal(&world), None, "a proposal is already in flight");
     assert_eq!(b1.isr(), (nodes(&[1, 2]), nodes(&[1, 2, 3])));
     b1.answer(&world, &sent.unwrap(), ErrorCode::None);
     assert_eq!(b1.isr(), (nodes(&[1, 2, 3]), nodes(&[1, 2, 3])));
@@ -50,11 +50,11 @@ fn while_a_join_is_pending_the_joiner_counts() {
     world.pass(100);
     b1.put(&world, "b");
     b2.catch_up(&world, &mut b1);
-    assert_eq!(b1.hw(), 1, "3 may be in the ISR by now, however late it is");
+    assert_eq!(b1.hw(), 1, "broker 3 may be in the ISR, even though it lags");
 }
 
 #[test]
-fn who_is_fenced_shutting_down_or_gone_is_not_proposed() {
+fn a_fenced_stopping_or_unregistered_broker_is_not_proposed() {
     let cases: [fn(&mut World); 3] = [
         |world| world.broker(3).fenced = true,
         |world| world.broker(3).in_controlled_shutdown = true,
@@ -84,7 +84,7 @@ fn an_incarnation_that_the_metadata_does_not_know_is_not_proposed() {
 }
 
 #[test]
-fn a_new_leader_lets_nobody_in_below_the_offset_at_which_it_began() {
+fn a_follower_below_the_epoch_start_offset_is_not_proposed() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = without_3(&world);
     b2.pull(&world, &mut b1);
@@ -92,13 +92,13 @@ fn a_new_leader_lets_nobody_in_below_the_offset_at_which_it_began() {
     assert_eq!((b2.replica.epoch_start(), b2.hw()), (Some(Offset(1)), 1));
     let mut b3 = world.host(3);
     b3.apply(&world, &partition(2, 2, &[2]));
-    // Its high watermark may be stale: take it away.
+    // Simulate a stale high watermark by dropping it.
     b2.replica = Replica::recover(ID, b2.replica.log().clone(), None);
     b2.apply(&world, &partition(2, 3, &[2, 1]));
     b3.apply(&world, &partition(2, 3, &[2, 1]));
     assert_eq!((b2.replica.epoch_start(), b2.hw()), (Some(Offset(1)), 0));
     b3.pull(&world, &mut b2);
-    assert_eq!(b2.proposal(&world), None, "3 holds nothing, the high watermark is 0");
+    assert_eq!(b2.proposal(&world), None, "broker 3 is below the epoch start offset");
     b3.pull(&world, &mut b2);
     assert!(b2.proposal(&world).is_some());
 }
@@ -122,13 +122,13 @@ fn a_follower_that_stays_behind_is_proposed_to_leave_and_counts_until_then() {
     let members: Vec<NodeId> = sent.new_isr.iter().map(|(node, _)| *node).collect();
     assert_eq!(members, nodes(&[1, 2]));
     assert_eq!(b1.isr(), (nodes(&[1, 2, 3]), nodes(&[1, 2, 3])));
-    assert_eq!(b1.hw(), 0, "3 is in the ISR until the controller says otherwise");
+    assert_eq!(b1.hw(), 0, "broker 3 counts until the controller removes it");
     b1.answer(&world, &sent, ErrorCode::None);
     assert_eq!((b1.hw(), b1.isr().0), (1, nodes(&[1, 2])));
 }
 
 #[test]
-fn who_holds_everything_never_leaves_however_silent() {
+fn an_idle_follower_with_the_whole_log_stays_in_the_isr() {
     let mut world = World::new(1);
     let [mut b1, mut b2, mut b3] = world.cluster();
     b2.catch_up(&world, &mut b1);
@@ -138,7 +138,7 @@ fn who_holds_everything_never_leaves_however_silent() {
     assert_eq!(b1.proposal(&world), None);
 }
 
-/// A leader with a proposal to take 3 in, sent.
+/// Returns a leader with an in-flight proposal to add broker 3.
 fn joining(world: &World) -> (Host, Host, AlterPartition) {
     let [mut b1, _, mut b3] = without_3(world);
     b3.catch_up(world, &mut b1);
@@ -147,7 +147,7 @@ fn joining(world: &World) -> (Host, Host, AlterPartition) {
 }
 
 #[test]
-fn a_refusal_rolls_back_and_the_next_fetch_tries_again() {
+fn a_rejection_rolls_back_and_the_next_fetch_proposes_again() {
     for error in [ErrorCode::IneligibleReplica, ErrorCode::OperationNotAttempted] {
         let world = World::new(1);
         let (mut b1, mut b3, sent) = joining(&world);
@@ -160,7 +160,7 @@ fn a_refusal_rolls_back_and_the_next_fetch_tries_again() {
 }
 
 #[test]
-fn newer_metadata_is_waited_for_and_settles_it() {
+fn a_stale_proposal_is_resolved_by_newer_metadata() {
     for error in [
         ErrorCode::UnknownTopicOrPartition,
         ErrorCode::UnknownTopicId,
@@ -185,7 +185,7 @@ fn newer_metadata_is_waited_for_and_settles_it() {
 }
 
 #[test]
-fn other_errors_and_silence_send_the_same_again_after_a_rest() {
+fn other_errors_and_lost_responses_retry_after_a_backoff() {
     for error in [
         ErrorCode::NotController,
         ErrorCode::StaleBrokerEpoch,
@@ -202,13 +202,13 @@ fn other_errors_and_silence_send_the_same_again_after_a_rest() {
         world.now.mono = deadline;
         b1.tick(&world);
         assert!(b1.replica.take_changes().proposal);
-        assert!(b1.replica.deadline() > Some(world.now.mono), "no wake without end");
+        assert!(b1.replica.deadline() > Some(world.now.mono), "the deadline must advance");
         assert_eq!(b1.proposal(&world), Some(sent));
     }
 }
 
 #[test]
-fn an_answer_to_what_metadata_has_settled_is_ignored() {
+fn a_response_to_a_resolved_proposal_is_ignored() {
     let world = World::new(1);
     let (mut b1, _, sent) = joining(&world);
     let mut image = partition(1, 1, &[1, 2]);
@@ -220,7 +220,7 @@ fn an_answer_to_what_metadata_has_settled_is_ignored() {
 }
 
 #[test]
-fn the_image_of_an_answer_that_came_first_leaves_the_next_proposal_pending() {
+fn metadata_for_an_earlier_response_leaves_the_next_proposal_pending() {
     let mut world = World::new(1);
     let (mut b1, mut b3, sent) = joining(&world);
     b1.answer(&world, &sent, ErrorCode::None);
@@ -232,7 +232,7 @@ fn the_image_of_an_answer_that_came_first_leaves_the_next_proposal_pending() {
     b1.tick(&world);
     let second = b1.proposal(&world).unwrap();
     assert_eq!(second.partition_epoch, PartitionEpoch(12));
-    // The metadata is as far as the first answer.
+    // The metadata reflects only the first response.
     let mut image = partition(1, 1, &[1, 2, 3]);
     image.partition_epoch = PartitionEpoch(12);
     b1.apply(&world, &image);

@@ -1,4 +1,4 @@
-//! What a follower asks for, appends and cuts.
+//! A follower's fetches, appends and truncations.
 
 use super::*;
 use crate::ids::{LogPoint, ProducerEpoch, ProducerId, TopicRef};
@@ -8,7 +8,7 @@ fn point(epoch: i32, offset: i64) -> LogPoint {
 }
 
 #[test]
-fn it_asks_from_its_log_end_with_its_last_epoch() {
+fn it_fetches_from_its_log_end_with_its_last_epoch() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();
     assert_eq!(b1.ask(&world), None, "a leader fetches nothing");
@@ -38,7 +38,7 @@ fn its_high_watermark_is_the_leaders_but_not_above_its_own_end() {
     answer.high_watermark = Offset(7);
     assert_eq!(b2.take(&world, &ask, &answer), Fetched::Progress);
     assert_eq!((b2.leo(), b2.hw()), (1, 1));
-    // It may fall: the leader's own may have been stale when it began.
+    // The high watermark may decrease, because a new leader's value may be stale.
     let ask = b2.ask(&world).unwrap();
     let answer = b1.serve(&world, (b2.node, b2.epoch), &ask);
     assert_eq!(b2.take(&world, &ask, &answer), Fetched::Idle);
@@ -49,7 +49,7 @@ fn its_high_watermark_is_the_leaders_but_not_above_its_own_end() {
 }
 
 #[test]
-fn who_begins_behind_deleted_records_may_know_their_producers() {
+fn a_follower_that_starts_after_deleted_records_can_fetch_their_producer_state() {
     for known in [false, true] {
         let mut world = World::new(1);
         world.config.replica_fetch_producer_state = known;
@@ -106,22 +106,22 @@ fn a_tail_that_the_leader_cannot_compare_any_more_is_kept_only_if_it_is_committe
 }
 
 #[test]
-fn an_answer_to_an_old_question_changes_nothing() {
+fn a_stale_response_is_ignored() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();
     b1.put(&world, "a");
     let ask = b2.ask(&world).unwrap();
     let answer = b1.serve(&world, (b2.node, b2.epoch), &ask);
     assert_eq!(b2.take(&world, &ask, &answer), Fetched::Progress);
-    assert_eq!(b2.take(&world, &ask, &answer), Fetched::Stale, "the log has moved on");
+    assert_eq!(b2.take(&world, &ask, &answer), Fetched::Stale, "the log has grown");
     let ask = b2.ask(&world).unwrap();
     let answer = b1.serve(&world, (b2.node, b2.epoch), &ask);
     b2.apply(&world, &partition(1, 2, &[1, 2, 3]));
-    assert_eq!(b2.take(&world, &ask, &answer), Fetched::Stale, "so has the epoch");
+    assert_eq!(b2.take(&world, &ask, &answer), Fetched::Stale, "the leader epoch has changed");
 }
 
 #[test]
-fn an_answer_that_comes_twice_does_not_cut_a_log_that_grew_back() {
+fn a_duplicate_response_does_not_truncate_a_log_that_grew_back() {
     let world = World::new(1);
     let [mut b1, mut b2, mut b3] = world.cluster();
     b1.put(&world, "a");
@@ -142,7 +142,7 @@ fn an_answer_that_comes_twice_does_not_cut_a_log_that_grew_back() {
 }
 
 #[test]
-fn a_follower_that_led_without_commit_cuts_what_it_alone_has() {
+fn a_former_leader_truncates_its_uncommitted_records() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();
     b1.put(&world, "a");
@@ -187,7 +187,7 @@ fn an_epoch_without_a_record_does_not_stop_it() {
     b1.put(&world, "a");
     b2.catch_up(&world, &mut b1);
     b2.apply(&world, &partition(2, 2, &[1, 2, 3]));
-    // 2 leads, appends nothing, and 1 comes back without having heard of it.
+    // Broker 2 leads without appending, then broker 1 leads again without having seen that epoch.
     b1.apply(&world, &partition(1, 3, &[1, 2, 3]));
     b2.apply(&world, &partition(1, 3, &[1, 2, 3]));
     b3.apply(&world, &partition(1, 3, &[1, 2, 3]));
@@ -197,7 +197,7 @@ fn an_epoch_without_a_record_does_not_stop_it() {
 }
 
 #[test]
-fn where_to_cut_is_the_end_of_the_epoch_that_both_know() {
+fn the_truncation_point_is_the_end_of_the_last_common_epoch() {
     // The follower's epochs: 1 from 0, 3 from 4, 5 from 6; it ends at 8.
     let world = World::new(1);
     let mut host = world.host(1);
@@ -208,7 +208,7 @@ fn where_to_cut_is_the_end_of_the_epoch_that_both_know() {
         }
     }
     let table = [
-        // The leader's answer, and where that cuts.
+        // The leader's response, and the expected truncation offset.
         (point(5, 7), 7),
         (point(5, 9), 8),
         (point(4, 7), 6),
@@ -225,7 +225,7 @@ fn where_to_cut_is_the_end_of_the_epoch_that_both_know() {
 }
 
 #[test]
-fn damaged_records_are_not_appended_and_asked_for_again_later() {
+fn corrupt_records_are_not_appended_and_are_fetched_again() {
     let mut world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();
     b1.put(&world, "a");
@@ -260,7 +260,7 @@ fn a_batch_of_an_impossible_epoch_is_not_appended() {
         let mut copy = b2.clone();
         let fetched = copy.take(&world, &ask, &answer);
         if epoch == 0 {
-            assert_eq!(fetched, Fetched::Progress, "an older epoch may well come first");
+            assert_eq!(fetched, Fetched::Progress, "the first batch may have an older epoch");
         } else {
             assert!(matches!(fetched, Fetched::BackOff(_)));
             assert_eq!(copy.leo(), 0);
@@ -276,9 +276,9 @@ fn an_error_backs_off() {
     assert_eq!(b2.pull(&world, &mut b1), Fetched::BackOff(ErrorCode::UnknownLeaderEpoch));
     assert_eq!(b2.ask(&world), None);
     assert_eq!(b2.replica.deadline(), Some(world.now.mono + Duration::from_secs(1)));
-    // A new epoch has no part in it.
+    // A new leader epoch clears the backoff.
     b2.apply(&world, &partition(1, 3, &[1, 2, 3]));
-    let ask = b2.ask(&world).expect("at once");
+    let ask = b2.ask(&world).expect("no backoff");
     let ctx = b2.ctx(&world);
     b2.replica.fetch_failed(&ctx, &ask);
     assert_eq!(b2.ask(&world), None);
@@ -301,7 +301,7 @@ fn a_follower_left_behind_by_deletions_begins_again_at_the_leaders_start() {
     assert_eq!((b3.leo(), b3.hw()), (2, 2));
     b3.catch_up(&world, &mut b1);
     assert_eq!((b3.leo(), b3.hw()), (3, 3));
-    // One that was not behind trims.
+    // A follower that was caught up only trims.
     b2.catch_up(&world, &mut b1);
     assert_eq!(b2.replica.log().start_offset(), Offset(2));
 }

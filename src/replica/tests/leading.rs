@@ -20,7 +20,7 @@ fn a_record_is_committed_once_the_whole_isr_holds_it() {
     b2.catch_up(&world, &mut b1);
     assert_eq!((b1.hw(), b1.acked(&world, 1)), (0, None));
     b3.pull(&world, &mut b1);
-    assert_eq!(b1.hw(), 0, "sent to 3, not known to be there");
+    assert_eq!(b1.hw(), 0, "broker 3 has not yet confirmed the record");
     b1.replica.take_changes();
     b3.pull(&world, &mut b1);
     assert_eq!((b1.hw(), b1.acked(&world, 1)), (1, Some(Ok(()))));
@@ -34,13 +34,13 @@ fn a_record_is_committed_once_the_whole_isr_holds_it() {
             leads: true
         })
     );
-    assert_eq!(b3.hw(), 0, "the log was read before the fetch counted");
+    assert_eq!(b3.hw(), 0, "the response was built before the fetch was recorded");
     b3.pull(&world, &mut b1);
-    assert_eq!(b3.hw(), 1, "the next answer tells");
+    assert_eq!(b3.hw(), 1, "the next response has the new high watermark");
 }
 
 #[test]
-fn acks_all_is_refused_below_the_minimum_and_acks_one_is_not() {
+fn only_acks_all_is_rejected_below_min_isr() {
     let world = World::new(2);
     let mut b1 = world.host(1);
     b1.apply(&world, &partition(1, 1, &[1]));
@@ -51,7 +51,7 @@ fn acks_all_is_refused_below_the_minimum_and_acks_one_is_not() {
 }
 
 #[test]
-fn an_isr_that_only_an_answer_told_commits_nothing_if_metadata_is_awaited() {
+fn an_isr_from_a_response_alone_commits_nothing_if_metadata_is_awaited() {
     for awaits in [false, true] {
         let mut world = World::new(1);
         world.config.replica_commit_awaits_metadata = awaits;
@@ -84,7 +84,7 @@ fn the_minimum_is_never_more_than_the_replicas() {
 }
 
 #[test]
-fn an_isr_that_shrank_after_the_commit_is_told_at_completion() {
+fn an_isr_that_shrank_after_the_commit_is_reported_at_completion() {
     let world = World::new(2);
     let [mut b1, mut b2, mut b3] = world.cluster();
     b1.append(&world, Acks::All, "a").unwrap();
@@ -105,7 +105,7 @@ fn a_follower_about_to_join_is_waited_for() {
     image.partition_epoch = PartitionEpoch(11);
     b1.apply(&world, &image);
     b1.put(&world, "a");
-    // 3 is as far as the leader, but its joining is refused: it may still come.
+    // Broker 3 has caught up. Its ISR expansion is rejected, but it may still join.
     b3.pull(&world, &mut b1);
     b3.pull(&world, &mut b1);
     let sent = b1.proposal(&world).unwrap();
@@ -117,7 +117,7 @@ fn a_follower_about_to_join_is_waited_for() {
 }
 
 #[test]
-fn an_early_answer_of_an_earlier_incarnation_counts_for_nothing() {
+fn a_fetch_from_an_earlier_incarnation_is_rejected() {
     let mut world = World::new(1);
     let [mut b1, mut b2, mut b3] = world.cluster();
     b1.put(&world, "a");
@@ -129,7 +129,7 @@ fn an_early_answer_of_an_earlier_incarnation_counts_for_nothing() {
     assert_eq!(answer.error, ErrorCode::NotLeaderOrFollower);
     assert_eq!(answer.current_leader, Some((NodeId(1), LeaderEpoch(1))));
     assert_eq!(b1.hw(), 0);
-    // Even before the metadata tells: a newer incarnation was heard of.
+    // The same holds before the metadata arrives, once a newer incarnation has fetched.
     world.register(3, 30);
     let newer = FetchPartition { fetch_offset: Offset(0), ..late.clone() };
     b1.serve(&world, (NodeId(3), BrokerEpoch(31)), &newer);
@@ -146,7 +146,7 @@ fn the_high_watermark_never_falls_at_a_leader() {
     b2.catch_up(&world, &mut b1);
     b3.catch_up(&world, &mut b1);
     assert_eq!(b1.hw(), 1);
-    // A duplicate from before.
+    // A duplicate of an earlier fetch.
     b1.serve(&world, (b2.node, b2.epoch), &early);
     b1.put(&world, "b");
     assert_eq!(b1.hw(), 1);

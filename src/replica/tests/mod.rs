@@ -1,4 +1,5 @@
-//! One rule a test: replicas of one partition on brokers 1 to 3, with messages carried by hand.
+//! Each test checks one rule, using replicas of one partition on brokers 1 to 3. The tests deliver
+//! messages manually.
 
 mod alter;
 mod following;
@@ -37,7 +38,7 @@ const ID: PartitionId = PartitionId { topic: TopicId::ZERO, partition: 0 };
 const CONSUMER: Reader = Reader::Consumer(Isolation::ReadUncommitted);
 const BUDGET: Budget = Budget { bytes: 1 << 20, at_least_one: true };
 
-/// Brokers 1, 2 and 3 in incarnations 10, 20 and 30, and what they agree on.
+/// The shared state of brokers 1, 2 and 3, whose broker epochs are 10, 20 and 30.
 struct World {
     now: Now,
     image: Image,
@@ -84,7 +85,7 @@ impl World {
         self.image.brokers.insert(NodeId(node), broker);
     }
 
-    /// The partition as the newest metadata has it.
+    /// Puts the partition into the metadata image.
     fn know(&mut self, partition: &PartitionImage) {
         let partitions = [Arc::new(partition.clone())].into();
         let topic = TopicImage { name: "t".into(), partitions, config: Arc::default() };
@@ -113,7 +114,7 @@ impl World {
         }
     }
 
-    /// All three, led by broker 1 in epoch 1, all in the ISR.
+    /// Returns three hosts, all in the ISR, with broker 1 as leader in epoch 1.
     fn cluster(&self) -> [Host; 3] {
         let mut hosts = [1, 2, 3].map(|node| self.host(node));
         for host in &mut hosts {
@@ -123,7 +124,7 @@ impl World {
     }
 }
 
-/// Leader epoch and partition epoch are the same in most tests.
+/// Returns a partition image whose partition epoch is ten times its leader epoch.
 fn partition(leader: i32, epoch: i32, isr: &[i32]) -> PartitionImage {
     let none: Arc<[NodeId]> = Arc::new([]);
     PartitionImage {
@@ -150,7 +151,7 @@ fn batch(value: &str) -> Bytes {
     builder.build()
 }
 
-/// One broker: its replica, its disk, and what it noted.
+/// One broker: its replica, its disk and its events.
 #[derive(Clone)]
 struct Host {
     node: NodeId,
@@ -172,7 +173,7 @@ impl Host {
         }
     }
 
-    /// Carries out what the replica did to its log, and checks it.
+    /// Executes the replica's effects and checks its invariants.
     fn settle(&mut self, mut out: Effects) {
         for effect in out.drain() {
             if let Effect::Append { batch, .. } = effect {
@@ -202,7 +203,7 @@ impl Host {
         appended
     }
 
-    /// Appends and gives the offset.
+    /// Appends a record and returns its offset.
     fn put(&mut self, world: &World, value: &str) -> i64 {
         self.append(world, Acks::Leader, value).unwrap().base.0
     }
@@ -211,7 +212,7 @@ impl Host {
         self.replica.fetch_request(&self.ctx(world))
     }
 
-    /// Answers a follower's fetch, with the records themselves in it.
+    /// Serves a follower's fetch, with the records inlined in the response.
     fn serve(
         &mut self,
         world: &World,
@@ -249,15 +250,14 @@ impl Host {
         fetched
     }
 
-    /// One fetch from `leader`, there and back.
+    /// Performs one fetch round trip to `leader`.
     fn pull(&mut self, world: &World, leader: &mut Host) -> Fetched {
-        let ask = self.ask(world).expect("a follower that may fetch");
+        let ask = self.ask(world).expect("the follower is ready to fetch");
         let answer = leader.serve(world, (self.node, self.epoch), &ask);
         self.take(world, &ask, &answer)
     }
 
-    /// Fetches until the leader has seen that nothing is missing, and once more to hear what that
-    /// committed.
+    /// Fetches until caught up, then once more to receive the new high watermark.
     fn catch_up(&mut self, world: &World, leader: &mut Host) {
         for _ in 0..10 {
             if self.pull(world, leader) == Fetched::Idle {
@@ -265,7 +265,7 @@ impl Host {
                 return;
             }
         }
-        panic!("no end in sight: {:?}", self.replica);
+        panic!("the follower did not catch up: {:?}", self.replica);
     }
 
     fn tick(&mut self, world: &World) {
@@ -280,7 +280,7 @@ impl Host {
         self.replica.isr_proposal(&ctx)
     }
 
-    /// The controller's answer to a proposal: accepted in the next partition epoch, or refused.
+    /// Delivers the controller's response: accepted with the next partition epoch, or rejected.
     fn answer(&mut self, world: &World, sent: &AlterPartition, error: ErrorCode) {
         let altered = AlteredPartition {
             partition: ID,
@@ -323,7 +323,7 @@ impl Host {
         (view.committed.to_vec(), view.maximal.to_vec())
     }
 
-    /// Each stored batch as its leader epoch and its one record's value.
+    /// Returns the leader epoch and the record value of each stored batch.
     fn content(&self) -> Vec<(i32, Bytes)> {
         let each = self.batches.iter().map(|batch| {
             let header = BatchHeader::parse(batch).unwrap();
