@@ -1,7 +1,7 @@
-//! What checkers may observe beside the effects themselves. A note never changes what a machine
-//! does.
+//! Events that state machines emit for checkers, in addition to their effects. An event (also
+//! called a note) never changes a machine's behavior.
 //!
-//! Appends, truncations and messages need no note: the driver sees them as effects.
+//! Appends, truncations and messages need no event, because the driver sees them as effects.
 
 use alloc::sync::Arc;
 
@@ -16,142 +16,142 @@ use crate::ids::{
 use crate::op::{Outcome, Rebalance, SendRecord};
 use crate::time::Duration;
 
-/// An observation. Kept small: it shares a cache line with the other effects.
+/// An observable event. It is kept small because it shares a cache line with the other effects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// This broker starts to lead a partition; `start` is its leader-epoch start offset (LESO).
+    /// This broker became a partition's leader. `start` is the leader epoch start offset (LESO).
     LeaderStarted { partition: PartitionId, leader_epoch: LeaderEpoch, start: Offset },
-    /// This broker starts to follow, in a new leader epoch.
+    /// This broker became a follower in a new leader epoch.
     FollowerStarted { partition: PartitionId, leader_epoch: LeaderEpoch, leader: NodeId },
-    /// This broker no longer hosts the partition, or it has no leader.
+    /// This broker no longer hosts the partition, or the partition has no leader.
     ReplicaStopped { partition: PartitionId },
     /// A replica's high watermark moved.
     HighWatermark {
         partition: PartitionId,
         leader_epoch: LeaderEpoch,
         offset: Offset,
-        /// Whether this replica leads.
+        /// Whether this replica is the leader.
         leads: bool,
     },
-    /// The leader's view of the ISR changed; see [`IsrView`].
+    /// The leader's view of the ISR changed. See [`IsrView`].
     Isr { partition: PartitionId, view: Arc<IsrView> },
-    /// A broker learned its epoch from the controller.
+    /// A broker received its broker epoch from the controller.
     Registered { epoch: BrokerEpoch },
-    /// A broker was fenced or unfenced, by its own image.
+    /// A broker's own metadata image now shows it as fenced or unfenced.
     Fenced { fenced: bool },
     /// A broker has applied the metadata log up to and including `offset`.
     MetadataApplied { offset: Offset, state: u64 },
-    /// Raft: this node's durable epoch and vote, once durable.
+    /// Raft: this node's epoch and vote became durable.
     Voted { epoch: QuorumEpoch, for_node: NodeId },
-    /// Raft: a role began.
+    /// Raft: this node changed its role.
     RoleChanged { epoch: QuorumEpoch, role: RaftRole, leader: NodeId },
-    /// Raft: the high watermark that this node knows.
+    /// Raft: this node's high watermark moved.
     QuorumHighWatermark { epoch: QuorumEpoch, offset: Offset, leads: bool },
-    /// Raft: a snapshot was taken or loaded; the log starts at its end.
+    /// Raft: a snapshot was created or loaded. The log starts where the snapshot ends.
     Snapshot { point: LogPoint, loaded: bool },
-    /// A controller has applied committed records up to and including `offset`; `state` is a hash
-    /// of its image.
+    /// A controller has applied the committed records up to and including `offset`. `state` is a
+    /// hash of its metadata image.
     StateApplied { offset: Offset, state: u64 },
-    /// The controller answers a request that rests on the records below `offset`; those below
+    /// The controller sent a response that depends on the records below `offset`. The records below
     /// `committed` are committed.
     ControllerReplied { offset: Offset, committed: Offset },
-    /// Transaction coordinator: a transition of one transactional id.
+    /// Transaction coordinator: a transactional id changed its state.
     Transaction(Arc<TransactionNote>),
-    /// Group coordinator: what a group has become.
+    /// Group coordinator: a group changed.
     Group(Arc<GroupNote>),
     /// Group coordinator: an offset was committed.
     OffsetCommitted(Arc<OffsetNote>),
-    /// An application, or the store beside it: what it has done.
+    /// An action of an application or its external store.
     Application(Arc<ApplicationNote>),
-    /// A consumer that has no place in a partition asks for one, or gets it.
+    /// A consumer without a position in a partition requested or received a reset offset.
     Reset(Arc<ResetNote>),
-    /// A rare branch was reached: proves that runs get there.
+    /// A coverage point was reached.
     Sometimes(Mark),
-    /// A setting of Kafka's that does nothing here was given to a topic, to brokers or to a group.
+    /// A Kafka setting that has no effect here was set on a topic, a broker or a group.
     SettingWithoutEffect { name: Arc<str> },
-    /// A voter of the quorum finds this damaged on its disk, and does not start.
+    /// A quorum voter found corrupt data on its disk and does not start. `what` names the data.
     Damaged { what: &'static str },
 }
 
-/// A rare branch that is worth proof that some run reaches it.
+/// A coverage point: a rare code path that some run is expected to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum Mark {
-    /// Recovery cut off what follows the last whole batch.
+    /// Log recovery truncated the data after the last complete batch.
     TornTailCut,
-    /// A follower cut records that its leader does not have (KIP-101, KIP-279).
+    /// A follower truncated records that its leader does not have (KIP-101, KIP-279).
     DivergenceTruncated,
-    /// A follower began again where its leader's log begins: what came between is deleted.
+    /// A follower restarted at its leader's log start offset, because the records in between were
+    /// deleted.
     FollowerReset,
-    /// A leader refused a follower's fetch for its leader epoch (KIP-320).
+    /// A leader rejected a follower's fetch because of its leader epoch (KIP-320).
     FetchFenced,
-    /// A follower fetched a batch that is damaged, and did not append it.
+    /// A follower fetched a corrupt batch and did not append it.
     CorruptFetched,
-    /// A leader refused a damaged batch.
+    /// A leader rejected a corrupt batch.
     CorruptRefused,
-    /// A leader acknowledged a batch again that its log had already (KIP-98).
+    /// A leader acknowledged a duplicate batch that was already in its log (KIP-98).
     DuplicateAnswered,
-    /// A batch with acks=all was appended, and then the ISR was too small for it.
+    /// A batch was appended with `acks=all`, and the ISR then became too small.
     NotEnoughReplicasAfterAppend,
-    /// A produce request waited for its replicas until its time was up.
+    /// A Produce request timed out while waiting for replicas.
     ProduceTimedOut,
-    /// The controller refused a member that a leader wanted in its ISR, and the leader took the
-    /// proposal back (KIP-497).
+    /// The controller rejected an ISR expansion, and the leader rolled it back (KIP-497).
     IsrExpandRolledBack,
-    /// The controller refused a fenced broker, or another incarnation, for an ISR (KIP-841,
-    /// KIP-903).
+    /// The controller refused to add a fenced broker, or one with a stale broker epoch, to an ISR
+    /// (KIP-841, KIP-903).
     IneligibleReplica,
-    /// The controller refused a change of an ISR that has changed since (KIP-497).
+    /// The controller rejected an ISR change that was based on a stale ISR (KIP-497).
     StaleIsrRefused,
-    /// A member of the ELR was elected: the ISR was empty (KIP-966).
+    /// An eligible leader replica (ELR) was elected because the ISR was empty (KIP-966).
     ElrElected,
-    /// The last known leader was elected: ISR and ELR were empty (KIP-966).
+    /// The last known leader was elected because the ISR and the ELR were empty (KIP-966).
     LastLeaderElected,
-    /// A replica from outside of ISR and ELR was elected, as the topic allows.
+    /// An unclean leader election chose a replica outside the ISR and the ELR.
     UncleanElected,
-    /// A partition lost its leader, and nobody could take its place.
+    /// A partition lost its leader, and no replica could be elected.
     Leaderless,
-    /// A controller lost its leadership before what it had decided was committed, and refused the
-    /// requests that it had decided.
+    /// A controller lost its leadership before its records were committed, and failed the requests
+    /// that depended on them.
     DecisionDropped,
-    /// A broker's registration was refused while another incarnation was alive (KIP-631).
+    /// A broker's registration was rejected because another incarnation was still alive (KIP-631).
     RegistrationRefused,
-    /// A quorum leader resigned because it heard of no majority (check-quorum).
+    /// A quorum leader resigned because it lost contact with the majority (check quorum).
     CheckQuorumResigned,
-    /// A voter refused a pre-vote (KIP-996).
+    /// A voter rejected a pre-vote (KIP-996).
     PreVoteRefused,
-    /// A node of the quorum cut metadata records that its leader does not have.
+    /// A quorum node truncated metadata records that its leader does not have.
     MetadataTruncated,
-    /// A node of the quorum loaded a snapshot from its leader (KIP-630).
+    /// A quorum node loaded a snapshot from its leader (KIP-630).
     SnapshotLoaded,
-    /// A producer sends a batch again that was refused as out of order.
+    /// A producer retried a batch that was rejected as out of order.
     OutOfOrderRetried,
-    /// A producer sends the records of a batch that was too large for its topic in two.
+    /// A producer split a batch that was too large for its topic.
     BatchSplit,
-    /// A producer started its numbers over, under a higher epoch (KIP-360).
+    /// A producer bumped its epoch and reset its sequence numbers (KIP-360).
     ProducerEpochBumped,
-    /// The epochs of a producer id ran out, and its transactional id went on with another one.
+    /// A producer id ran out of epochs, and its transactional id received a new producer id.
     ProducerIdRotated,
-    /// A producer gave a batch up whose delivery timeout was over (KIP-91).
+    /// A producer failed a batch because its delivery timeout expired (KIP-91).
     BatchExpired,
-    /// A consumer learned that the log it had read was cut below its position (KIP-320).
+    /// A consumer detected that the log was truncated below its position (KIP-320).
     ConsumerTruncated,
-    /// A consumer's position was not in the log any more.
+    /// A consumer's position was out of range.
     ConsumerReset,
 }
 
 impl Mark {
     pub const ALL: &'static [Mark] = Mark::VARIANTS;
 
-    /// The name that reports and scenarios use.
+    /// Returns the name used in reports and scenarios.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.into_str()
     }
 }
 
-/// A leader's ISR: what the controller has confirmed, and with pending changes the largest it may
-/// be.
+/// A leader's view of the ISR. `committed` is confirmed by the controller. `maximal` is the largest
+/// ISR that pending changes could produce.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IsrView {
     pub leader_epoch: LeaderEpoch,
@@ -181,15 +181,17 @@ pub enum TransactionState {
     CompleteCommit,
     CompleteAbort,
     Dead,
-    /// In memory only: a new producer is about to abort what its predecessor left open.
+    /// A new producer is about to abort its predecessor's open transaction. This state is never
+    /// written to the log.
     PrepareEpochFence,
 }
 
 impl TransactionState {
-    /// All, by the numbers that they have in the log: a variant's place is its number there.
+    /// All states. The index of a state is its number in the log.
     pub const ALL: &'static [TransactionState] = TransactionState::VARIANTS;
 
-    /// Whether the transaction is committed or aborted, while markers are told so.
+    /// Returns `Some(true)` while commit markers are being written, `Some(false)` while abort
+    /// markers are, and `None` otherwise.
     #[must_use]
     pub const fn decision(self) -> Option<bool> {
         match self {
@@ -204,15 +206,15 @@ impl TransactionState {
         }
     }
 
-    /// Kafka's name.
+    /// Returns Kafka's name for the state.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.into_str()
     }
 }
 
-/// One transition, noted twice: when its record is appended to the coordinator's log, and when that
-/// is committed.
+/// A state transition. It is emitted twice: when its record is appended to the coordinator's log,
+/// and when that record is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TransactionNote {
     pub transactional_id: Arc<str>,
@@ -220,21 +222,21 @@ pub struct TransactionNote {
     pub producer_epoch: ProducerEpoch,
     pub from: TransactionState,
     pub to: TransactionState,
-    /// The partition of `__transaction_state`, and where the record is.
+    /// The partition of `__transaction_state` that holds the record at `offset`.
     pub shard: i32,
     pub offset: Offset,
-    /// The leader epoch in which the coordinator serves.
+    /// The leader epoch of the coordinator's partition.
     pub coordinator_epoch: LeaderEpoch,
     pub committed: bool,
-    /// Who is in the transaction.
+    /// The partitions in the transaction.
     pub partitions: Arc<[(TopicName, i32)]>,
 }
 
-/// A group as the coordinator's committed log has it.
+/// A group's state according to the coordinator's committed log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GroupNote {
     pub group: Arc<str>,
-    /// The generation of a classic group, the group epoch of a KIP-848 one.
+    /// The generation of a classic group, or the group epoch of a KIP-848 group.
     pub generation: i32,
     pub shard: i32,
     pub coordinator_epoch: LeaderEpoch,
@@ -247,74 +249,75 @@ pub struct GroupMemberNote {
     /// The generation, or the member epoch.
     pub epoch: i32,
     pub assigned: Arc<[(TopicName, i32)]>,
-    /// What it was told to give up and may still hold.
+    /// The partitions that are being revoked and that the member may still own.
     pub revoking: Arc<[(TopicName, i32)]>,
 }
 
-/// A committed offset, noted when its record (or its transaction's marker) is committed.
+/// A committed offset. It is emitted when its record, or its transaction's marker, is committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct OffsetNote {
     pub group: Arc<str>,
     pub topic: TopicName,
-    /// The topic's incarnation; [`TopicId::ZERO`] if the record does not say.
+    /// The topic id, or [`TopicId::ZERO`] if the record has none.
     pub topic_id: TopicId,
     pub partition: i32,
-    /// [`Offset::NONE`]: removed.
+    /// The committed offset, or [`Offset::NONE`] if it was deleted.
     pub offset: Offset,
     pub member: Arc<str>,
     pub generation: i32,
-    /// The transaction that it was part of.
+    /// The producer id and epoch, if the offset was committed in a transaction.
     pub producer: Option<(ProducerId, ProducerEpoch)>,
     pub shard: i32,
-    /// Where in the coordinator's log.
+    /// The offset in the coordinator's log.
     pub at: Offset,
-    /// The leader epoch in which the coordinator serves.
+    /// The leader epoch of the coordinator's partition.
     pub coordinator_epoch: LeaderEpoch,
 }
 
-/// Where a consumer is to begin that has no place in a partition: nothing was committed, or what
-/// was is not in the log any more.
+/// An offset reset of a consumer. The partition has no committed offset, or the offset is out of
+/// range.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ResetNote {
     pub topic: TopicName,
     pub partition: i32,
     pub to: OffsetReset,
-    /// [`Offset::NONE`]: it asks.
+    /// The new position, or [`Offset::NONE`] when the request is sent.
     pub offset: Offset,
 }
 
-/// What an application has done.
+/// An action of an application.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ApplicationNote {
-    /// The effects of a record are made: what it emits is accepted, the store has answered. With
-    /// exactly-once, the transaction that holds them is about to be committed.
+    /// A record is fully processed: its output is acknowledged and the store has responded. With
+    /// exactly-once delivery, its transaction is about to be committed.
     Processed { group: Arc<str>, topic: TopicName, partition: i32, offset: Offset },
-    /// The store has changed these balances in one unit.
+    /// The store changed these balances atomically.
     Applied(AppliedNote),
-    /// A message goes round once more, for the `attempt`th time.
+    /// A message was scheduled for retry number `attempt`.
     Retried { group: Arc<str>, id: Arc<str>, attempt: u32 },
-    /// A message is given up, and lies in the dead-letter topic.
+    /// A message was sent to the dead-letter topic.
     DeadLettered { group: Arc<str>, id: Arc<str> },
-    /// A message or request that was taken care of before.
+    /// A message or request had already been handled.
     Duplicate { group: Arc<str>, id: Arc<str> },
-    /// A record's value is none of the application's format.
+    /// A record's value could not be decoded in the application's format.
     Malformed(MalformedNote),
-    /// A record was emitted to a topic that is not there.
+    /// A record was emitted to a topic that does not exist.
     Astray(AstrayNote),
-    /// The state of a partition was read again from its changelog.
+    /// The state of a partition was restored from its changelog.
     Restored(RestoredNote),
-    /// What a rebalance did to the process.
+    /// A rebalance changed the process's assignment.
     Rebalanced { group: Arc<str>, change: Arc<Rebalance> },
-    /// What was emitted for a record was not accepted.
+    /// The send of an output record failed.
     Unsent(UnsentNote),
-    /// A processor has looked at a record. Noted by whoever watches it: the simulator.
+    /// A processor was invoked on a record. The simulator emits this note, not the application.
     Worked(WorkedNote),
-    /// What the process has counted since it noted this last.
+    /// The counts since the process last emitted this note.
     Counters { group: Arc<str>, counters: Counters },
 }
 
 impl ApplicationNote {
-    /// Whether it is said for the reader of a report alone, as what it says shows elsewhere.
+    /// Returns whether the note exists only for human-readable reports. Its information is also
+    /// available elsewhere.
     #[must_use]
     pub fn is_aside(&self) -> bool {
         matches!(
@@ -326,20 +329,20 @@ impl ApplicationNote {
     }
 }
 
-/// The state of one partition, as a changelog was read for it.
+/// The state of one partition after it was restored from a changelog.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RestoredNote {
     /// The application process.
     pub by: Arc<str>,
     pub changelog: TopicName,
     pub partition: i32,
-    /// Everything below was read.
+    /// The changelog offset up to which records were read (exclusive).
     pub upto: Offset,
-    /// Of the state that came of it: [`digest`](crate::client::app::processor::digest).
+    /// The [`digest`](crate::client::app::processor::digest) of the restored state.
     pub digest: u64,
 }
 
-/// One look of a processor at a record, and what it asked for.
+/// One invocation of a processor on a record, with the actions that it requested.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WorkedNote {
     pub group: Arc<str>,
@@ -347,92 +350,93 @@ pub struct WorkedNote {
     pub partition: i32,
     pub offset: Offset,
     pub key: Option<Bytes>,
-    /// From 1.
+    /// The attempt number, starting at 1.
     pub attempt: u32,
     pub emitted: Arc<[SendRecord]>,
-    /// The record is not done, and comes again after that time.
+    /// The redelivery delay, if the record is not done.
     pub again_after: Option<Duration>,
 }
 
-/// A send of an application that came to nothing.
+/// A failed send of an application's output record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UnsentNote {
-    /// The record that it was made of.
+    /// The topic of the input record. `partition` and `offset` also refer to the input.
     pub topic: TopicName,
     pub partition: i32,
     pub offset: Offset,
-    /// The topic that it was for.
+    /// The destination topic.
     pub to: TopicName,
     pub outcome: Outcome,
 }
 
-/// A record whose value cannot be read.
+/// A record whose value cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MalformedNote {
     pub group: Arc<str>,
     pub topic: TopicName,
     pub partition: i32,
     pub offset: Offset,
-    /// The format that was expected.
+    /// The name of the expected format.
     pub format: Arc<str>,
     pub reason: Arc<str>,
 }
 
-/// What was emitted for a record goes nowhere.
+/// An output record whose destination topic does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AstrayNote {
     pub group: Arc<str>,
     pub topic: TopicName,
     pub partition: i32,
     pub offset: Offset,
-    /// Where it was to go.
+    /// The destination topic.
     pub to: TopicName,
 }
 
 /// One atomic change of an external store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AppliedNote {
-    /// The request that it was for.
+    /// The id of the request.
     pub id: Arc<str>,
-    /// The application process that asked for it.
+    /// The application process that sent the request.
     pub by: Arc<str>,
-    /// A number was written over, whatever it was, instead of changed.
+    /// Whether the request set a value unconditionally instead of applying a delta.
     pub overwrites: bool,
     pub changes: Arc<[AppliedChange]>,
 }
 
-/// What became of one key.
+/// The change to one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AppliedChange {
     pub key: Arc<str>,
     pub delta: i64,
-    /// The number after it.
+    /// The value after the change.
     pub balance: i64,
 }
 
-/// What an application counts.
+/// An application's counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counters {
-    /// Records sent and accepted.
+    /// Output records that were acknowledged.
     pub published: u64,
     /// Records polled.
     pub received: u64,
-    /// Records whose effects are made; with exactly-once, in a transaction that is to be committed.
+    /// Records that were fully processed. With exactly-once delivery, they are counted when the
+    /// commit of their transaction starts.
     pub processed: u64,
     /// Attempts that failed.
     pub failed: u64,
-    /// Messages sent round once more.
+    /// Messages that were scheduled for a retry.
     pub retried: u64,
     pub dead_lettered: u64,
     pub duplicates: u64,
-    /// How often no more was polled, since all room for records was taken.
+    /// The number of times polling paused because the buffer was full.
     pub paused: u64,
-    /// The most records that were in work at once.
+    /// The highest number of records in progress at the same time.
     pub busiest: u64,
 }
 
 impl Counters {
-    /// Adds what was counted meanwhile.
+    /// Merges the counts in `more` into these.
     pub fn add(&mut self, more: &Counters) {
         let Counters {
             published,

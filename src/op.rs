@@ -1,4 +1,4 @@
-//! What an application asks of a client process, and what comes back.
+//! The calls that an application makes to a client, and their outcomes.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,18 +10,20 @@ use crate::ids::{LeaderEpoch, Offset, TopicName};
 use crate::message::{Request, Response};
 use crate::time::{Duration, Timestamp};
 
-/// One call into a client process.
+/// A call to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Op {
-    /// Producer: sends one record. Answered by [`Outcome::Sent`], or by [`Outcome::Failed`].
+    /// Producer: sends one record. Returns [`Outcome::Sent`], [`Outcome::Failed`] or
+    /// [`Outcome::Unknown`].
     Send(SendRecord),
-    /// Producer: sends everything buffered at once; answered when nothing is left unanswered.
+    /// Producer: sends all buffered records immediately. Returns when all earlier sends have
+    /// completed.
     Flush,
     /// Consumer: consumes exactly these partitions from now on (KIP-62's `assign`).
     Assign(Vec<(TopicName, i32)>),
-    /// Consumer: takes up to `max_records` records; with 0, only changes of its membership.
-    /// Answered at once if some are buffered, otherwise when some arrive or after `timeout` with
-    /// none. One poll at a time.
+    /// Consumer: returns up to `max_records` records. With 0, it reports only rebalances. Returns
+    /// immediately if records are buffered, otherwise when records arrive or `timeout` expires.
+    /// Only one poll may be pending at a time.
     Poll {
         max_records: usize,
         timeout: Duration,
@@ -41,36 +43,35 @@ pub enum Op {
         topic: TopicName,
         partition: i32,
     },
-    /// Consumer: joins its group and consumes the partitions of these topics that the group
-    /// assigns. Changes of the assignment come as [`Outcome::Rebalanced`] of a poll.
+    /// Consumer: joins the group and consumes the assigned partitions of these topics. Polls report
+    /// assignment changes as [`Outcome::Rebalanced`].
     Subscribe(Vec<TopicName>),
-    /// Consumer: leaves its group.
+    /// Consumer: leaves the group.
     Unsubscribe,
-    /// Consumer: commits these positions for its group, or all that it has polled; answered once
-    /// the coordinator has answered. That is Kafka's `commitSync`, or `commitAsync` if the
+    /// Consumer: commits these positions or, with `None`, the positions after all polled records.
+    /// Returns when the coordinator responds. This is Kafka's `commitSync`, or `commitAsync` if the
     /// application does not wait.
     Commit(Option<Vec<Position>>),
-    /// Consumer: reads the committed offsets of these partitions. Answered by
-    /// [`Outcome::Committed`].
+    /// Consumer: fetches the committed offsets of these partitions. Returns [`Outcome::Committed`].
     Committed(Vec<(TopicName, i32)>),
-    /// Producer: takes its transactional id. That fences the last producer with this id, and ends
-    /// its open transaction. Once, before the first transaction.
+    /// Producer: initializes the transactional id. This fences the previous producer with that id
+    /// and ends its open transaction. Call it once, before the first transaction.
     InitTransactions,
-    /// Producer: the sends from here on are one transaction.
+    /// Producer: begins a transaction that contains all following sends.
     BeginTransaction,
-    /// Producer: commits a consumer's positions with the transaction (KIP-447).
+    /// Producer: commits a consumer's offsets as part of the transaction (KIP-447).
     SendOffsets {
         positions: Vec<Position>,
         group: GroupMetadata,
     },
-    /// Producer: ends the transaction, once every send of it is answered. Fails, without effect,
-    /// if one of them failed: then it can only be aborted.
+    /// Producer: commits the transaction once all its sends have completed. If a send failed, the
+    /// commit fails without effect and the transaction can only be aborted.
     CommitTransaction,
     AbortTransaction,
-    /// Admin: one request; the client finds the right broker, follows redirects and retries.
+    /// Admin: sends one request. The client finds the right broker, follows redirects and retries.
     Admin(Request),
-    /// Closes the client. A producer flushes first. A consumer waits for its commits for one
-    /// request timeout; calls that are open then end with NETWORK_EXCEPTION.
+    /// Closes the client. A producer flushes first. A consumer waits up to one request timeout for
+    /// its commits. Calls that are still pending then fail with NETWORK_EXCEPTION.
     Close,
 }
 
@@ -78,22 +79,22 @@ pub enum Op {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SendRecord {
     pub topic: TopicName,
-    /// A fixed partition; otherwise the producer's partitioner picks.
+    /// The partition. With `None`, the producer's partitioner chooses it.
     pub partition: Option<i32>,
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
     pub headers: Vec<(Arc<str>, Option<Bytes>)>,
-    /// When it was made; otherwise when the producer takes it.
+    /// The creation time. With `None`, the producer uses the time at which it buffers the record.
     pub timestamp: Option<Timestamp>,
 }
 
-/// Where [`Op::Seek`] goes.
+/// The target of [`Op::Seek`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum SeekTo {
     Earliest,
     Latest,
     Offset(Offset),
-    /// The first record at or after that time.
+    /// The first record at or after this timestamp.
     Time(Timestamp),
 }
 
@@ -102,56 +103,57 @@ pub enum SeekTo {
 pub struct Position {
     pub topic: TopicName,
     pub partition: i32,
-    /// The next record to read.
+    /// The offset of the next record to read.
     pub offset: Offset,
-    /// Of the last record read, [`LeaderEpoch::NONE`] if unknown.
+    /// The leader epoch of the last record read, or [`LeaderEpoch::NONE`] if it is unknown.
     pub leader_epoch: LeaderEpoch,
     pub metadata: Option<Arc<str>>,
 }
 
-/// A consumer's membership in its group. Offsets that carry it are refused once the membership is
-/// over (KIP-447).
+/// Identifies a consumer's group membership. Offset commits that carry it are rejected once the
+/// membership has ended (KIP-447).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct GroupMetadata {
     pub group: Arc<str>,
-    /// Empty outside of a membership.
+    /// The member id. Empty if the consumer is not a member.
     pub member: Arc<str>,
     pub instance: Option<Arc<str>>,
-    /// Generation or member epoch; -1 outside of a membership.
+    /// The generation or member epoch. -1 if the consumer is not a member.
     pub generation: i32,
 }
 
-/// What a rebalance changes for one member.
+/// A change of one member's assignment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Rebalance {
-    /// These partitions must be given up. The member still holds them until its next poll, so it
-    /// can commit what it has done.
+    /// These partitions are being revoked. The member owns them until its next poll, so it can
+    /// still commit their offsets.
     Revoked(Vec<(TopicName, i32)>),
-    /// These partitions are lost: another member may have them, and no commit for them is accepted.
+    /// These partitions are lost. Another member may own them, and commits for them are rejected.
     Lost(Vec<(TopicName, i32)>),
-    /// These partitions are new here, with the membership that they come with.
+    /// These partitions are newly assigned, under the given membership.
     Assigned(Vec<(TopicName, i32)>, GroupMetadata),
 }
 
-/// The answer to a call.
+/// The result of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// The call has succeeded.
+    /// The call succeeded.
     Done,
-    /// A record was accepted, by as many replicas as `acks` says. Offset [`Offset::NONE`] with
-    /// acks=0.
+    /// A record was acknowledged as `acks` requires. With `acks=0`, the offset is [`Offset::NONE`].
     Sent { partition: i32, offset: Offset, timestamp: Timestamp },
-    /// The call failed and surely had no effect.
+    /// The call failed and definitely had no effect.
     Failed(ErrorCode),
-    /// The call failed and may have had its effect: a timeout, or an error after the append.
+    /// The call failed but may have taken effect, for example after a timeout or an error that
+    /// followed the append.
     Unknown(ErrorCode),
-    /// Records in offset order per partition, possibly none.
+    /// The polled records, in offset order within each partition. May be empty.
     Polled(Arc<[ConsumedRecord]>),
-    /// Instead of records: the member's assignment has changed. One change at a time, in order.
+    /// Returned by a poll instead of records when the assignment has changed. Changes are reported
+    /// one at a time, in order.
     Rebalanced(Arc<Rebalance>),
-    /// What is committed, partition by partition as asked; [`Offset::NONE`] for nothing.
+    /// The committed offsets, in request order. A partition without one has [`Offset::NONE`].
     Committed(Arc<[Position]>),
-    /// The broker's answer to an admin request.
+    /// The broker's response to an admin request.
     Answered(Arc<Response>),
 }
 

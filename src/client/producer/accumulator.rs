@@ -1,5 +1,5 @@
-//! Records that are not acknowledged yet: their queues, the memory that they take, and the calls
-//! that wait for them or for memory.
+//! Holds the unacknowledged records: their queues, their memory usage, and the pending flushes and
+//! blocked sends.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -18,15 +18,15 @@ pub(crate) struct Accumulator {
     topics: Vec<Topic>,
     by_name: BTreeMap<TopicName, usize>,
     pub queues: Vec<Queue>,
-    /// Bytes of all batches.
+    /// The total size of all batches in bytes.
     used: usize,
     /// The number of the next record.
     next_record: u64,
-    /// Numbers the calls, so that a flush knows which sends came before it.
+    /// A counter that orders calls, so that a flush waits only for earlier sends.
     next_ticket: u64,
-    /// Whether its batches are parts of transactions.
+    /// Whether the batches are transactional.
     transactional: bool,
-    /// Sends that wait for metadata or memory, oldest first.
+    /// Sends that are waiting for metadata or memory, oldest first.
     pub waiting: VecDeque<Waiting>,
     pub flushes: Vec<Flush>,
 }
@@ -35,11 +35,11 @@ pub(crate) struct Accumulator {
 pub(crate) struct Topic {
     pub name: TopicName,
     pub spread: Spread,
-    /// Index of each partition's queue.
+    /// The index of each partition's queue.
     queues: Vec<Option<usize>>,
 }
 
-/// A send that cannot be taken yet.
+/// A send that is blocked on metadata or memory.
 #[derive(Clone, Debug)]
 pub(crate) struct Waiting {
     pub call: CallId,
@@ -50,19 +50,19 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     pub fn record(&self) -> &SendRecord {
-        let Op::Send(record) = &*self.op else { panic!("only sends wait") };
+        let Op::Send(record) = &*self.op else { panic!("a waiting call must be a send") };
         record
     }
 }
 
-/// A flush returns when no record with a smaller ticket is left.
+/// A pending flush. It returns when no record with a smaller ticket is left.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Flush {
     pub call: CallId,
     pub ticket: u64,
 }
 
-/// A record with its partition.
+/// A record whose partition has been chosen.
 pub(crate) struct Placed<'a> {
     pub call: CallId,
     pub ticket: u64,
@@ -72,12 +72,12 @@ pub(crate) struct Placed<'a> {
     pub partition: i32,
 }
 
-/// What an append changed.
+/// The effect of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Appended {
-    /// The record has begun a new batch, which has a deadline.
+    /// The record started a new batch, which needs a timer.
     pub new_batch: bool,
-    /// A batch is full, and can be sent.
+    /// A batch is full and can be sent.
     pub full: bool,
 }
 
@@ -91,7 +91,7 @@ impl Accumulator {
         self.next_ticket
     }
 
-    /// The index of a topic, and whether it was just added.
+    /// Returns the index of a topic, and whether it was just added.
     pub fn topic(&mut self, name: &TopicName) -> (usize, bool) {
         if let Some(index) = self.by_name.get(name) {
             return (*index, false);
@@ -107,12 +107,12 @@ impl Accumulator {
         &mut self.topics[index]
     }
 
-    /// The topic that a queue belongs to.
+    /// Returns the topic that a queue belongs to.
     pub fn topic_of(&self, queue: &Queue) -> &TopicName {
         &self.topics[queue.topic].name
     }
 
-    /// The leader of a queue's partition, if one is known.
+    /// Returns the leader of a queue's partition, if it is known.
     #[inline]
     pub fn leader_of(&mut self, queue: usize, metadata: &Metadata) -> Option<Leader> {
         let Queue { topic, partition, leader, .. } = &mut self.queues[queue];
@@ -124,7 +124,7 @@ impl Accumulator {
     }
 
     fn queue(&mut self, topic: usize, partition: i32) -> usize {
-        let index = usize::try_from(partition).expect("the partitioner gives a partition");
+        let index = usize::try_from(partition).expect("the partition is not negative");
         let slots = &mut self.topics[topic].queues;
         if slots.len() <= index {
             slots.resize(index + 1, None);
@@ -138,7 +138,7 @@ impl Accumulator {
         queue
     }
 
-    /// Puts a record into the last batch of its partition, or into a new one.
+    /// Appends a record to the last batch of its partition, or to a new batch.
     pub fn append(
         &mut self,
         now: Instant,
@@ -156,7 +156,7 @@ impl Accumulator {
             self.used += batch.size;
             queue.batches.push_back(batch);
         }
-        let batch = queue.batches.back_mut().expect("a batch with room is there");
+        let batch = queue.batches.back_mut().expect("the queue has an open batch");
         let Placed { call, ticket, record, timestamp, size, partition: _ } = *placed;
         batch.append(call, ticket, record, timestamp, size);
         self.next_record += 1;
@@ -164,17 +164,17 @@ impl Accumulator {
         Appended { new_batch, full: crowded || batch.is_full(limit) }
     }
 
-    /// A batch has left its queue: frees its memory.
+    /// Frees the memory of a batch that has left its queue.
     pub fn release(&mut self, batch: &Batch) {
         self.used -= batch.size;
     }
 
-    /// Batches with a smaller ticket are sent without lingering.
+    /// Returns the ticket of the latest flush. Batches with a smaller ticket do not linger.
     pub fn hurry_below(&self) -> u64 {
         self.flushes.iter().map(|flush| flush.ticket).max().unwrap_or(0)
     }
 
-    /// Takes out the completed flushes.
+    /// Removes the completed flushes and returns their calls.
     pub fn flushed(&mut self) -> Vec<CallId> {
         if self.flushes.is_empty() {
             return Vec::new();
@@ -198,6 +198,6 @@ impl Accumulator {
             queue.check(idempotent);
             used += queue.batches.iter().map(|batch| batch.size).sum::<usize>();
         }
-        assert_eq!(self.used, used, "memory is counted");
+        assert_eq!(self.used, used, "used memory must equal the size of all batches");
     }
 }

@@ -10,7 +10,7 @@ use crate::op::SendRecord;
 use crate::record::{Builder, HEADER_BYTES, Record, advance_sequence, records, varint};
 use crate::time::{Instant, Timestamp};
 
-/// A batch, from its first record to its acknowledgement.
+/// A batch, from its first record until it is acknowledged or fails.
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
     /// The number of the first record. The producer numbers all records, so the halves of a split
@@ -23,38 +23,39 @@ pub(crate) struct Batch {
     pub calls: Vec<(CallId, Timestamp)>,
     pub created: Instant,
     pub state: State,
-    /// How often the batch was sent.
+    /// The number of times the batch was sent.
     pub attempts: u32,
-    /// A broker may have appended the batch: an answer is missing, or does not say.
+    /// Whether a broker may have appended the batch, because a response was missing or ambiguous.
     pub doubt: bool,
     /// The sequence number, once an idempotent producer has sent the batch.
     pub number: Option<Number>,
-    /// Bytes that the batch takes of `buffer.memory`.
+    /// The bytes of `buffer.memory` that the batch uses.
     pub size: usize,
-    /// The epoch of the leader to which the batch was sent last.
+    /// The epoch of the leader that the batch was last sent to.
     pub sent_to: LeaderEpoch,
 }
 
-/// How large a batch may get.
+/// The maximum size of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limit {
     pub bytes: usize,
     pub records: usize,
 }
 
-/// How many batches need distinct sequence numbers at a time: a partition remembers the last five
-/// to recognise duplicates (KAFKA-5494), and at most five more are in flight.
+/// How many batches need distinct sequence numbers at the same time. A partition keeps the last
+/// five to detect duplicates (KAFKA-5494), and up to five more are in flight.
 const NUMBERED: u32 = 10;
 
 impl Limit {
-    /// If sequence numbers wrap around early, batches must be small. Otherwise a new batch could
-    /// get the numbers of one that the partition still remembers, and pass for its duplicate.
+    /// Computes the limit. If sequence numbers wrap around early, batches must be small. Otherwise
+    /// a new batch could reuse the numbers of one that the partition still tracks, and be dropped
+    /// as a duplicate.
     pub fn new(batch_size: u32, sequence_max: i32) -> Self {
         let numbers = sequence_max.unsigned_abs() + 1;
         let records = (numbers / NUMBERED).max(1);
         Limit {
-            bytes: usize::try_from(batch_size).expect("32 bits fit"),
-            records: usize::try_from(records).expect("32 bits fit"),
+            bytes: usize::try_from(batch_size).expect("a u32 fits in a usize"),
+            records: usize::try_from(records).expect("a u32 fits in a usize"),
         }
     }
 }
@@ -67,18 +68,18 @@ enum Data {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Never sent, or to be renumbered after a gap. Not to be sent before this instant.
+    /// Never sent, or waiting to be renumbered after a gap. Must not be sent before `not_before`.
     Waiting {
         not_before: Instant,
     },
     InFlight,
-    /// To be sent again with the same sequence number. Not before this instant.
+    /// Waiting for a retry with the same sequence number, at or after `not_before`.
     Retry {
         not_before: Instant,
     },
 }
 
-/// The first sequence number of a batch, and the session in which it counts (KIP-98).
+/// The base sequence of a batch, and the producer id and epoch that it belongs to (KIP-98).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Number {
     pub session: Session,
@@ -109,7 +110,7 @@ impl Batch {
         }
     }
 
-    /// Whether a record of `size` bytes fits. An empty batch takes a record of any size.
+    /// Returns whether a record of `size` bytes fits. An empty batch accepts a record of any size.
     pub fn has_room(&self, size: usize, limit: Limit) -> bool {
         match &self.data {
             Data::Open(builder) => {
@@ -120,7 +121,7 @@ impl Batch {
         }
     }
 
-    /// Whether the batch has reached the limit.
+    /// Returns whether the batch is sealed or has reached the limit.
     pub fn is_full(&self, limit: Limit) -> bool {
         match &self.data {
             Data::Open(builder) => {
@@ -130,7 +131,7 @@ impl Batch {
         }
     }
 
-    /// Bytes of the batch itself.
+    /// Returns the encoded size of the batch in bytes.
     pub fn wire_size(&self) -> usize {
         match &self.data {
             Data::Open(builder) => builder.size(),
@@ -146,7 +147,7 @@ impl Batch {
         timestamp: Timestamp,
         size: usize,
     ) {
-        let Data::Open(builder) = &mut self.data else { panic!("only an open batch grows") };
+        let Data::Open(builder) = &mut self.data else { panic!("cannot append to a sealed batch") };
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         builder.append_with_headers(timestamp, key, value, &record.headers);
         self.calls.push((call, timestamp));
@@ -154,7 +155,7 @@ impl Batch {
         self.size += size;
     }
 
-    /// Closes the batch for more records.
+    /// Closes the batch to further records.
     pub fn seal(&mut self) {
         if let Data::Open(builder) = &mut self.data {
             self.data = Data::Sealed(core::mem::take(builder).build());
@@ -162,23 +163,23 @@ impl Batch {
     }
 
     pub fn count(&self) -> i32 {
-        i32::try_from(self.calls.len()).expect("a batch is small")
+        i32::try_from(self.calls.len()).expect("the record count fits in an integer")
     }
 
     pub fn is_in_flight(&self) -> bool {
         self.state == State::InFlight
     }
 
-    /// Marks a batch that is given up while it is in flight: a broker may still append it.
+    /// Marks a batch that fails while in flight, because a broker may still append it.
     #[must_use]
     pub fn in_doubt_if_sent(mut self) -> Self {
         self.doubt |= self.is_in_flight();
         self
     }
 
-    /// Gives the batch its sequence number.
+    /// Assigns the batch its sequence number.
     pub fn assign(&mut self, number: Number) {
-        assert!(self.number.is_none(), "a batch is numbered once in a session");
+        assert!(self.number.is_none(), "the batch already has a sequence number");
         self.number = Some(number);
         let Number { session: Session { id, epoch }, base } = number;
         match &mut self.data {
@@ -186,27 +187,27 @@ impl Batch {
                 builder.set_producer(id, epoch, base);
                 self.seal();
             }
-            // Only after a gap, which is rare.
+            // Renumbering after a gap. This is rare.
             Data::Sealed(bytes) => {
-                let records = records(bytes).expect("the producer built it itself");
+                let records = records(bytes).expect("the producer's own batch is valid");
                 *bytes = packed(&records, Some(number), self.transactional);
             }
         }
     }
 
-    /// Splits a batch that is too large for the broker. The halves keep the sequence numbers and
-    /// the age of the whole, and count as never sent.
+    /// Splits a batch that is too large for the broker. The halves keep the original sequence
+    /// numbers and creation time, and start with zero attempts.
     pub fn halve(mut self, max: i32, defects: Defects) -> [Batch; 2] {
-        let all = records(&self.bytes()).expect("the producer built it itself");
+        let all = records(&self.bytes()).expect("the producer's own batch is valid");
         let (half, size) = (all.len() / 2, self.size / 2);
-        assert!(half > 0, "one record is not parted");
+        assert!(half > 0, "cannot split a single record");
         let calls = self.calls.split_off(half);
         let behind = |number: Number| {
-            let by = i32::try_from(half).expect("a batch is small");
+            let by = i32::try_from(half).expect("the record count fits in an integer");
             Number { base: advance_sequence(number.base, by, max, defects), ..number }
         };
         let second = Batch {
-            id: self.id + u64::try_from(half).expect("a batch is small"),
+            id: self.id + u64::try_from(half).expect("the record count fits in an integer"),
             calls,
             size: self.size - size,
             number: self.number.map(behind),
@@ -225,10 +226,10 @@ impl Batch {
         [part(first, &all[..half]), part(second, &all[half..])]
     }
 
-    /// The bytes to send.
+    /// Seals the batch and returns its encoded bytes.
     pub fn bytes(&mut self) -> Bytes {
         self.seal();
-        let Data::Sealed(bytes) = &self.data else { panic!("it was just sealed") };
+        let Data::Sealed(bytes) = &self.data else { panic!("the batch was just sealed") };
         bytes.clone()
     }
 }
@@ -237,7 +238,7 @@ fn builder(transactional: bool) -> Builder {
     if transactional { Builder::new().transactional() } else { Builder::new() }
 }
 
-/// Packs records of an old batch into a new one.
+/// Encodes records from an existing batch as a new batch.
 fn packed(records: &[Record], number: Option<Number>, transactional: bool) -> Bytes {
     let mut builder = builder(transactional);
     if let Some(Number { session: Session { id, epoch }, base }) = number {
@@ -248,7 +249,7 @@ fn packed(records: &[Record], number: Option<Number>, transactional: bool) -> By
             .headers
             .iter()
             .map(|(key, value)| {
-                (core::str::from_utf8(key).expect("a header's key was a string"), value.clone())
+                (core::str::from_utf8(key).expect("header keys are UTF-8"), value.clone())
             })
             .collect();
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
@@ -257,12 +258,12 @@ fn packed(records: &[Record], number: Option<Number>, transactional: bool) -> By
     builder.build()
 }
 
-/// An upper bound for the bytes that a record takes in a batch, after Kafka's own estimate.
+/// Returns an upper bound for a record's size in a batch, based on Kafka's estimate.
 pub(crate) fn size_of(record: &SendRecord) -> usize {
-    /// Length, attributes and both deltas.
+    /// The length, the attributes, and the timestamp and offset deltas.
     const OVERHEAD: usize = 21;
     let field = |length: usize| {
-        varint::size(i64::try_from(length).expect("a size in memory fits")) + length
+        varint::size(i64::try_from(length).expect("a length fits in an i64")) + length
     };
     let optional = |bytes: &Option<Bytes>| bytes.as_ref().map_or(1, |bytes| field(bytes.len()));
     let headers = record.headers.iter().map(|(key, value)| field(key.len()) + optional(value));

@@ -1,14 +1,13 @@
-//! The producer: takes one record a call, sends the records in batches, and returns each call with
-//! the outcome of its record.
+//! The producer. It accepts one record per call, sends the records in batches, and completes each
+//! call with the outcome of its record.
 //!
-//! - [`partitioner`]: which partition a record goes to: by Kafka's murmur2 of its key, sticky,
-//!   round robin, or by the application's own function.
-//! - `accumulator`: unsent batches, the memory that they take, and calls that wait for memory.
-//! - `queue`: the batches of one partition in order and, for an idempotent producer, their sequence
-//!   numbers.
-//! - `restart`: sequence numbers start over after a gap.
-//! - `sender`: requests, answers, retries, delivery timeout.
-//! - `transaction`: begin, commit and abort, with the requests to the coordinators.
+//! - [`partitioner`] chooses a record's partition: by Kafka's murmur2 hash of the key, sticky,
+//!   round robin, or with a custom function.
+//! - `accumulator` holds the unacknowledged batches, tracks their memory, and queues blocked sends.
+//! - `queue` orders the batches of one partition and assigns sequence numbers for idempotence.
+//! - `restart` resets the sequence numbers after a gap.
+//! - `sender` handles requests, responses, retries and the delivery timeout.
+//! - `transaction` implements begin, commit and abort, with the requests to the coordinators.
 
 mod accumulator;
 mod batch;
@@ -39,34 +38,33 @@ use crate::op::{Op, Outcome, SendRecord};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
 
-/// What a producer is started with.
+/// The parameters for starting a producer.
 #[derive(Clone, Debug)]
 pub struct ProducerSetup {
     pub client_id: Arc<str>,
-    /// Where to ask for the cluster's brokers first; any one that lives is enough.
+    /// The bootstrap servers. One reachable server is enough.
     pub bootstrap: Arc<[Endpoint]>,
     pub config: ProducerConfig,
     pub defects: Defects,
-    /// The application's own partitioner: gets a record and the number of partitions, and gives the
-    /// record's partition.
+    /// A custom partitioner. It receives a record and the partition count, and returns the
+    /// partition.
     pub partitioner: Option<fn(&SendRecord, i32) -> i32>,
-    /// With an id, records are sent in transactions, and an older producer with the same id is
-    /// fenced (KIP-98).
+    /// If set, records are sent in transactions, and an older producer with the same id is fenced
+    /// (KIP-98).
     pub transactional_id: Option<Arc<str>>,
-    /// The space of its connections: [`crate::client::SPACE`], unless the process has several
-    /// clients.
+    /// The connection space. Use [`crate::client::SPACE`] unless the process has several clients.
     pub space: u8,
 }
 
 impl ProducerSetup {
-    /// Whether its sends are idempotent.
+    /// Returns whether the producer is idempotent.
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         self.config.is_idempotent()
     }
 }
 
-/// A producer process.
+/// A producer client.
 #[derive(Clone, Debug)]
 pub struct Producer {
     setup: Arc<ProducerSetup>,
@@ -74,14 +72,14 @@ pub struct Producer {
     network: Network<Sent>,
     accumulator: Accumulator,
     identity: Identity,
-    /// All sequence numbers are about to start over: nothing new is sent until every request in
-    /// flight is answered.
+    /// Whether all sequence numbers are about to be reset. Nothing new is sent until all in-flight
+    /// requests complete.
     restarting: bool,
-    /// Only with a transactional id.
+    /// Set only with a transactional id.
     transaction: Option<Transaction>,
-    /// The queue with which the next request starts, so that each partition gets its turn.
+    /// The queue that the next request starts with. It rotates so that no partition starves.
     turn: usize,
-    /// A send waits for memory, so batches are sent without lingering.
+    /// Whether a send is waiting for memory. If so, batches are sent without lingering.
     memory_short: bool,
     closing: Option<Closing>,
     closed: bool,
@@ -91,7 +89,7 @@ pub struct Producer {
 /// The producer id and epoch of an idempotent producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Identity {
-    /// Not idempotent.
+    /// The producer is not idempotent.
     NotNeeded,
     Wanted {
         not_before: Instant,
@@ -100,26 +98,26 @@ enum Identity {
     Asked {
         failures: u32,
     },
-    /// The transaction's coordinator will give one.
+    /// Waiting for the transaction coordinator to assign one.
     Awaited,
     Held(Session),
 }
 
-/// A call to close.
+/// A pending close call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Closing {
     call: CallId,
     flushed: bool,
-    /// The close waits no longer than this for the end of a transaction.
+    /// When the close stops waiting for the transaction to end.
     until: Instant,
 }
 
-/// Whether a record went into a batch.
+/// The result of trying to append a record to a batch.
 enum Taken {
     Appended(Appended),
-    /// Not yet: the metadata lacks the topic or the partition.
+    /// The send must wait because the topic or partition is missing from the metadata.
     NoMetadata,
-    /// Not yet: the buffer is full.
+    /// The send must wait because the buffer is full.
     NoMemory,
     Refused(ErrorCode),
 }
@@ -130,7 +128,7 @@ impl Producer {
         &self.setup
     }
 
-    /// Starts without a connection; the first step dials.
+    /// Creates the producer. It connects in its first step.
     #[must_use]
     pub fn start(setup: &Arc<ProducerSetup>, seed: [u8; 32], now: Now, _out: &mut Effects) -> Self {
         let config = &setup.config;
@@ -237,8 +235,8 @@ impl Producer {
             return fail(call, error, out);
         }
         let ticket = self.accumulator.ticket();
-        // A send must not overtake one that waits for the same topic, nor take the memory that
-        // another one waits for.
+        // A send must not overtake a waiting send to the same topic, or take memory that another
+        // send is waiting for.
         let blocked = self.accumulator.waiting.iter().any(|waiting| {
             let topic = &waiting.record().topic;
             *topic == record.topic || self.network.metadata.topic(topic).is_some()
@@ -273,7 +271,7 @@ impl Producer {
         }
     }
 
-    /// Puts a record into a batch, if its partition is known and there is memory.
+    /// Appends a record to a batch, if its partition is known and memory is available.
     fn take(&mut self, now: Now, call: CallId, ticket: u64, record: &SendRecord) -> Taken {
         let config = &self.setup.config;
         let size = size_of(record);
@@ -291,7 +289,8 @@ impl Producer {
             }
             return Taken::NoMetadata;
         };
-        let count = i32::try_from(topic.partitions.len()).expect("partitions are few");
+        let count =
+            i32::try_from(topic.partitions.len()).expect("the partition count fits in an i32");
         let known = 0..count;
         if record.partition.is_some_and(|partition| partition < 0) {
             return Taken::Refused(ErrorCode::UnknownTopicOrPartition);
@@ -322,7 +321,8 @@ impl Producer {
         }
     }
 
-    /// Puts the waiting records into batches, in order, and fails those that have waited too long.
+    /// Appends the waiting records to batches in order, and fails those that exceeded
+    /// `max.block.ms`.
     fn admit(&mut self, now: Now, out: &mut Effects) {
         self.memory_short = false;
         if self.accumulator.waiting.is_empty() {
@@ -358,7 +358,7 @@ impl Producer {
         self.accumulator.waiting = waiting;
     }
 
-    /// Does everything that the last input has made possible, and sets the next wake-up.
+    /// Performs all work that is possible now and schedules the next wake-up.
     fn work(&mut self, now: Now, out: &mut Effects) {
         self.expire_batches(now.mono, out);
         self.admit(now, out);
@@ -376,7 +376,8 @@ impl Producer {
         self.wake = earliest([next_send, closes, expiry, waiting, network]);
     }
 
-    /// Returns the completed flushes. Gives the time at which a pending close must end.
+    /// Completes finished flush and close calls. Returns the deadline of a close that is still
+    /// waiting for a transaction.
     fn finish_flushes(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         for call in self.accumulator.flushed() {
             match &mut self.closing {
@@ -395,29 +396,29 @@ impl Producer {
         None
     }
 
-    /// Takes over a leader epoch that another client has heard of. Leaders of older epochs no
-    /// longer count.
+    /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
+    /// from then on.
     pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
         self.network.note_epoch(topic, partition, heard);
     }
 
-    /// The leaders that this producer has heard of.
+    /// Returns the producer's cached metadata.
     pub(crate) fn metadata(&self) -> &Metadata {
         &self.network.metadata
     }
 
-    /// The group coordinator that has taken the last offsets of a transaction.
+    /// Returns the group coordinator that accepted the last transactional offset commit.
     pub(crate) fn group_coordinator(&self) -> Option<NodeId> {
         self.transaction.as_ref()?.group.as_ref()?.node()
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken: a bug of ours.
+    /// Panics if an invariant is violated, which is a bug in this crate.
     pub fn check(&self) {
         self.accumulator.check(self.identity != Identity::NotNeeded);
-        assert!(!self.closed || self.accumulator.is_empty(), "a closed producer holds nothing");
+        assert!(!self.closed || self.accumulator.is_empty(), "a closed producer must be empty");
         if let Some(transaction) = &self.transaction {
             transaction.check();
         }

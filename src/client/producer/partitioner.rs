@@ -1,4 +1,4 @@
-//! Chooses the partition of a record that names none.
+//! Chooses the partition of a record that does not specify one.
 
 use alloc::vec::Vec;
 
@@ -7,8 +7,8 @@ use crate::config::Partitioner;
 use crate::ids::NodeId;
 use crate::rng::Rng;
 
-/// Kafka's murmur2, bit for bit (`org.apache.kafka.common.utils.Utils.murmur2`), so that every
-/// client's producers send a key to the same partition.
+/// Computes Kafka's murmur2 hash (`org.apache.kafka.common.utils.Utils.murmur2`) bit for bit, so
+/// that a key goes to the same partition as with other Kafka producers.
 #[must_use]
 pub fn murmur2(data: &[u8]) -> u32 {
     const M: u32 = 0x5bd1_e995;
@@ -34,17 +34,17 @@ pub fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// The partition of a key, in a topic with so many partitions.
+/// Returns the partition of a key in a topic with this partition count.
 #[must_use]
 pub fn partition_of_key(key: &[u8], partitions: i32) -> i32 {
     let positive = i32::try_from(murmur2(key) & 0x7fff_ffff).expect("31 bits fit");
     positive % partitions
 }
 
-/// How a topic's records are spread over its partitions.
+/// The partitioner state of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Spread {
-    /// The sticky partition (KIP-480), and how many bytes have gone to it (KIP-794).
+    /// The sticky partition (KIP-480) and the number of bytes sent to it (KIP-794).
     sticky: Option<(i32, u32)>,
     turn: u64,
 }
@@ -60,7 +60,8 @@ impl Spread {
         topic: &TopicMetadata,
         rng: &mut Rng,
     ) -> i32 {
-        let count = i32::try_from(topic.partitions.len()).expect("partitions are few");
+        let count =
+            i32::try_from(topic.partitions.len()).expect("the partition count fits in an integer");
         match (how, key) {
             (Partitioner::Murmur2, Some(key)) => partition_of_key(key, count),
             (Partitioner::Murmur2, None) | (Partitioner::Sticky, _) => {
@@ -70,13 +71,14 @@ impl Spread {
                 let available = available(topic);
                 let turn = self.turn;
                 self.turn = turn.wrapping_add(1);
-                let len = u64::try_from(available.len()).expect("partitions are few");
+                let len =
+                    u64::try_from(available.len()).expect("the partition count fits in an integer");
                 available[usize::try_from(turn % len).expect("an index fits usize")]
             }
         }
     }
 
-    /// Stays with one partition for about the bytes of a batch, and then changes to another.
+    /// Uses one partition for about one batch of bytes, then switches to another.
     fn stick(&mut self, size: u32, batch_size: u32, topic: &TopicMetadata, rng: &mut Rng) -> i32 {
         if let Some((partition, bytes)) = &mut self.sticky
             && *bytes < batch_size
@@ -97,7 +99,7 @@ impl Spread {
     }
 }
 
-/// The partitions that have a leader; all partitions if none has.
+/// Returns the partitions that have a leader, or all partitions if none has one.
 fn available(topic: &TopicMetadata) -> Vec<i32> {
     let all = (0..).zip(&topic.partitions);
     let led: Vec<i32> =
@@ -113,7 +115,7 @@ mod tests {
 
     /// From Kafka's own `UtilsTest.testMurmur2`.
     #[test]
-    fn murmur2_is_kafkas() {
+    fn murmur2_matches_kafka() {
         for (text, hash) in [
             ("21", -973_932_308),
             ("foobar", -790_332_482),
@@ -132,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn round_robin_visits_every_partition_that_is_led() {
+    fn round_robin_visits_every_partition_with_a_leader() {
         let (mut spread, mut rng) = (Spread::default(), Rng::from_number(1));
         let topic = topic(&[1, -1, 2]);
         let picks: Vec<i32> = (0..4)
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_decides_alone_also_where_nobody_leads() {
+    fn key_determines_the_partition_even_without_a_leader() {
         let (mut spread, mut rng) = (Spread::default(), Rng::from_number(1));
         let topic = topic(&[-1, -1, -1, -1]);
         let pick = spread.pick(Partitioner::Murmur2, Some(b"foobar"), 5, 10, &topic, &mut rng);

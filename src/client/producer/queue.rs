@@ -1,13 +1,13 @@
-//! The batches of one partition, in the order in which the application has sent their records, with
-//! their sequence numbers.
+//! The batches of one partition in send order, with their sequence numbers. A session is one
+//! producer id and epoch.
 //!
-//! After Kafka's `TransactionManager` and `RecordAccumulator`, with two deliberate differences:
-//! - After a gap Kafka renumbers every unfinished batch. Here, a batch that a broker may have
-//!   appended under its old number is given up, with an unknown outcome. So no record of a session
-//!   is ever appended twice.
-//! - The first batch of a session is sent alone until it is acknowledged. A leader that does not
-//!   know a producer takes any first number (KIP-360). So while the first batch is on its way to a
-//!   deposed leader, the new leader would take the second batch before it.
+//! Modeled on Kafka's `TransactionManager` and `RecordAccumulator`, with two deliberate
+//! differences:
+//! - After a gap, Kafka renumbers every unfinished batch. Here, a batch that a broker may have
+//!   appended under its old number fails with an unknown outcome, so no record is appended twice.
+//! - The first batch of a session is sent alone until it is acknowledged. A leader without state
+//!   for a producer accepts any first sequence number (KIP-360). While the first batch is in flight
+//!   to a former leader, the new leader could otherwise append the second batch first.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -21,46 +21,47 @@ use crate::time::{Duration, Instant};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Queue {
-    /// Index of the topic in the accumulator.
+    /// The index of the topic in the accumulator.
     pub topic: usize,
     pub partition: i32,
     pub batches: VecDeque<Batch>,
     pub leader: Cached<Option<Leader>>,
-    /// The session that the last numbers belong to; none before the first.
+    /// The session of the latest sequence numbers, or `None` before the first batch.
     session: Option<Session>,
     /// The next sequence number in that session.
     next: i32,
     /// The last acknowledged sequence number in that session.
     last_acked: Option<i32>,
-    /// The partition misses records from before the oldest batch here: the numbers must start over
-    /// once nothing is in flight.
+    /// Whether the partition is missing records that precede the oldest queued batch. The sequence
+    /// numbers must be reset once nothing is in flight.
     gap: bool,
-    /// A numbered batch was given up: no new numbers until it is clear whether that has left a gap.
+    /// Whether a numbered batch failed. No new numbers are assigned until it is known whether that
+    /// left a gap.
     unresolved: bool,
 }
 
 /// Which of a partition's batches may be sent next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// KIP-98: up to `in_flight` numbered batches at a time; none while the producer has no
-    /// session. Batches on their way to a deposed leader count, too. (Kafka mutes a partition for
-    /// that: `guaranteeMessageOrder`.)
+    /// KIP-98: up to `in_flight` numbered batches at a time, and none while the producer has no
+    /// session. Batches in flight to a former leader count too. (Kafka mutes the partition for
+    /// this: `guaranteeMessageOrder`.)
     ///
-    /// A batch that is sent again goes alone, unless `at_once` is set.
+    /// A retried batch is sent alone unless `at_once` is set.
     Idempotent { session: Option<Session>, in_flight: usize, at_once: bool },
     /// One batch in flight, so that nothing can overtake a retry (KAFKA-3197).
     OneInFlight,
-    /// Several batches in flight, without sequence numbers. A failed batch goes to the front of the
-    /// queue, so of two failed batches the later one is sent first.
+    /// Several batches in flight, without sequence numbers. A failed batch moves to the front of
+    /// the queue, so if two fail, the later one is retried first.
     Unordered,
 }
 
-/// When a batch is ready to be sent although it is not full.
+/// The conditions under which a batch stops lingering.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Readiness {
     pub linger: Duration,
     pub limit: Limit,
-    /// Batches with a smaller ticket are ready, because of a flush.
+    /// Batches with a smaller ticket are ready because of a flush.
     pub tickets_below: u64,
 }
 
@@ -68,9 +69,9 @@ pub(crate) struct Readiness {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
     pub index: usize,
-    /// It must not be sent before this instant.
+    /// The earliest time at which the batch may be sent.
     pub sendable: Instant,
-    /// From this instant on it no longer lingers for more records.
+    /// The time at which the batch stops lingering for more records.
     pub ready: Instant,
 }
 
@@ -89,7 +90,7 @@ impl Queue {
         }
     }
 
-    /// The batch that may be sent next, if any.
+    /// Returns the batch that may be sent next, if any.
     #[inline(always)]
     pub fn candidate(&self, order: Order, readiness: Readiness) -> Option<Candidate> {
         if self.batches.is_empty() {
@@ -121,28 +122,28 @@ impl Queue {
             return None;
         }
         let first = self.batches.front()?;
-        // A batch that is sent again goes alone, before all later ones.
+        // A retried batch is sent alone, before all later ones.
         if matches!(first.state, State::Retry { .. }) {
             return Some(0);
         }
         let numbered = self.batches.iter().take_while(|batch| batch.is_in_flight()).count();
         let next = self.batches.get(numbered)?;
-        // A new session begins when no batch of the old one is in flight. Until its first batch is
-        // acknowledged, only one batch may be in flight: after that, every later leader knows the
-        // session.
+        // A new session starts when no batch of the old one is in flight. Only one batch may be in
+        // flight until the first is acknowledged. After that, every later leader has the session's
+        // state.
         let is_known = self.session == Some(session) && self.last_acked.is_some();
         let free = if is_known { in_flight } else { 1 };
         let is_free = match next.state {
             State::Waiting { .. } => !self.unresolved && numbered < free,
-            // The halves of a session's first batch go one by one, too.
+            // The halves of a session's first batch are also sent one at a time.
             State::Retry { .. } => at_once && self.last_acked.is_some() && numbered < in_flight,
             State::InFlight => false,
         };
         is_free.then_some(numbered)
     }
 
-    /// The batch that expires first, with its index. That is the first one, unless failed batches
-    /// are brought forward.
+    /// Returns the batch that expires first, with its index. That is the first in the queue, unless
+    /// failed batches are moved to the front.
     #[inline(always)]
     pub fn oldest(&self, order: Order) -> Option<(usize, &Batch)> {
         let first = self.batches.front()?;
@@ -154,28 +155,28 @@ impl Queue {
         }
     }
 
-    /// Moves a failed batch to the front. Gives its new index.
+    /// Moves a failed batch to the front and returns its new index.
     pub fn bring_forward(&mut self, index: usize) -> usize {
-        let batch = self.batches.remove(index).expect("the caller found it");
+        let batch = self.batches.remove(index).expect("the caller passes a valid index");
         self.batches.push_front(batch);
         0
     }
 
     /// Splits a batch that is too large for the broker.
     pub fn halve(&mut self, index: usize, max: i32, defects: Defects) {
-        let batch = self.batches.remove(index).expect("the caller found it");
+        let batch = self.batches.remove(index).expect("the caller passes a valid index");
         for part in batch.halve(max, defects).into_iter().rev() {
             self.batches.insert(index, part);
         }
     }
 
-    /// Gives a batch its sequence number, if it has none yet.
+    /// Assigns a sequence number to a batch that has none.
     pub fn number(&mut self, index: usize, session: Session, max: i32, defects: Defects) {
         if self.batches[index].number.is_some() {
             return;
         }
         if self.session != Some(session) {
-            assert!(index == 0, "a session starts with nothing in flight");
+            assert!(index == 0, "a session must start with nothing in flight");
             self.session = Some(session);
             self.next = 0;
             self.last_acked = None;
@@ -192,7 +193,7 @@ impl Queue {
 
     /// Removes an acknowledged batch.
     pub fn acknowledged(&mut self, index: usize, max: i32, defects: Defects) -> Batch {
-        let batch = self.batches.remove(index).expect("the caller found it");
+        let batch = self.batches.remove(index).expect("the caller passes a valid index");
         if let Some(number) = batch.number
             && self.session == Some(number.session)
         {
@@ -202,48 +203,48 @@ impl Queue {
         batch
     }
 
-    /// Removes a batch that is given up. If that may leave a gap before later batches,
-    /// [`Self::settle`] finds out. No other batch is sent with its numbers in this session
-    /// (KIP-360), even if it was refused: should a copy of it be appended, the other would pass for
-    /// a repetition.
+    /// Removes a failed batch. [`Self::settle`] later determines whether it left a gap. No other
+    /// batch is sent with its sequence numbers in this session (KIP-360), even if it was rejected.
+    /// If a delayed copy of it were appended, the other batch would be dropped as a duplicate.
     pub fn given_up(&mut self, index: usize) -> Batch {
-        let batch = self.batches.remove(index).expect("the caller found it");
+        let batch = self.batches.remove(index).expect("the caller passes a valid index");
         if let Some(number) = batch.number
             && self.session == Some(number.session)
         {
             let last = self.batches.get(index).is_none_or(|next| next.number.is_none());
             if last && !batch.doubt && batch.transactional {
-                // No gap is left, and the abort of its transaction ends the session.
+                // No gap remains, and aborting the transaction ends the session.
                 self.next = number.base;
             } else {
                 self.unresolved = true;
-                // The rest of a split batch must not be the first of its session: a leader that
-                // does not know the session takes any number, and would not find the gap.
+                // The rest of a split batch must not become the first of its session. A leader
+                // without state for the session accepts any sequence number, so it would not detect
+                // the gap.
                 self.gap |= !last && self.last_acked.is_none();
             }
         }
         batch
     }
 
-    /// A broker has answered OUT_OF_ORDER_SEQUENCE_NUMBER. For the first batch in the queue that
-    /// means that records before it are missing for good. For a later one it only means that an
-    /// earlier batch has not arrived yet.
+    /// Handles OUT_OF_ORDER_SEQUENCE_NUMBER. For the first batch in the queue, it means that
+    /// earlier records are permanently missing. For a later batch, it only means that an earlier
+    /// one has not arrived yet.
     pub fn out_of_order(&mut self, index: usize) {
         self.gap |= index == 0;
     }
 
-    /// A broker no longer knows the session, or knows a newer one.
+    /// Records that a broker has lost the session's state or has a newer session.
     pub fn session_lost(&mut self) {
         self.gap = true;
     }
 
-    /// Whether a batch is in flight.
+    /// Returns whether a batch is in flight.
     pub fn is_busy(&self) -> bool {
         self.batches.iter().any(Batch::is_in_flight)
     }
 
-    /// Whether the numbers must start over in a new epoch. False while a batch is in flight. If
-    /// true, the reason is cleared.
+    /// Returns whether the sequence numbers must be reset in a new epoch, and if so clears the
+    /// cause. Returns `false` while a batch is in flight.
     pub fn settle(&mut self, max: i32, defects: Defects) -> bool {
         if self.is_busy() {
             return false;
@@ -262,11 +263,11 @@ impl Queue {
         false
     }
 
-    /// Starts the sequence numbers over. Batches that may be in the log under their old number are
-    /// given up and returned; the others get new numbers. With [`SequenceRestart::All`] no batch is
-    /// given up.
+    /// Resets the sequence numbers. Removes and returns the batches that may be in the log under
+    /// their old number. The others are renumbered. With [`SequenceRestart::All`], no batch is
+    /// removed.
     pub fn start_over(&mut self, how: SequenceRestart) -> Vec<Batch> {
-        assert!(!self.is_busy(), "only when nothing is in flight");
+        assert!(!self.is_busy(), "a reset requires that nothing is in flight");
         let mut given_up = Vec::new();
         for mut batch in core::mem::take(&mut self.batches) {
             if batch.number.is_some() && batch.doubt && how == SequenceRestart::Partition {
@@ -283,7 +284,7 @@ impl Queue {
         given_up
     }
 
-    /// Removes the batches that were never sent, or all of them.
+    /// Removes and returns the batches that were never sent, or all batches if `all` is set.
     pub fn drop_batches(&mut self, all: bool) -> Vec<Batch> {
         let is_dropped = |batch: &Batch| all || batch.number.is_none();
         if !self.batches.iter().any(is_dropped) {
@@ -295,7 +296,7 @@ impl Queue {
         dropped.into_iter().map(Batch::in_doubt_if_sent).collect()
     }
 
-    /// The producer has a new session: the sequence numbers start over.
+    /// Resets the sequence state for a new session.
     pub fn begin_anew(&mut self) {
         self.session = None;
         self.next = 0;
@@ -304,7 +305,7 @@ impl Queue {
         self.unresolved = false;
     }
 
-    /// Continues after the last acknowledged number, as if no later one had been used.
+    /// Continues after the last acknowledged sequence number, as if no later one had been used.
     pub fn reuse_numbers(&mut self, max: i32, defects: Defects) {
         self.next = self.last_acked.map_or(0, |last| advance_sequence(last, 1, max, defects));
         self.gap = false;
@@ -316,15 +317,15 @@ impl Queue {
         let mut last = None;
         let mut fresh = false;
         for batch in &self.batches {
-            assert!(!batch.calls.is_empty(), "no batch is empty");
+            assert!(!batch.calls.is_empty(), "a batch must not be empty");
             if idempotent {
-                assert!(last < Some(batch.id), "batches stand in the order of their sends");
+                assert!(last < Some(batch.id), "batches must be in send order");
                 last = Some(batch.id);
                 let numbered = batch.number.is_some();
-                assert!(!(fresh && numbered), "numbered batches stand before the others");
+                assert!(!(fresh && numbered), "numbered batches must precede unnumbered ones");
                 fresh |= !numbered;
                 let unsent = matches!(batch.state, State::Waiting { .. });
-                assert!(numbered != unsent, "what was sent is numbered");
+                assert!(numbered != unsent, "a batch is numbered exactly when it has been sent");
             }
         }
     }

@@ -1,5 +1,4 @@
-//! Sequence numbers start over after a gap that no retry can fill: those of one partition, or of
-//! all.
+//! Resets the sequence numbers of one partition or of all after a gap that no retry can fill.
 
 use crate::client::producer::batch::Session;
 use crate::client::producer::queue::Queue;
@@ -12,15 +11,16 @@ use crate::machine::Effects;
 use crate::time::Instant;
 
 impl Producer {
-    /// Whether a gap in one partition restarts the numbers of all (`producer.sequence.restart`).
-    /// Then the producer also sends failed batches again all at once: a later one may arrive first,
-    /// and find a gap. It is never so with transactions, which are aborted after a gap.
+    /// Returns whether a gap in one partition resets the sequence numbers of all
+    /// (`producer.sequence.restart`). In that mode the producer also retries failed batches
+    /// concurrently, so a later one may arrive first and hit a gap. Always `false` for a
+    /// transactional producer, which aborts after a gap.
     pub(super) fn restarts_all(&self) -> bool {
         let how = self.setup.config.sequence_restart;
         how == SequenceRestart::All && self.transaction.is_none()
     }
 
-    /// Starts a partition's sequence numbers over if a gap is left.
+    /// Resets a partition's sequence numbers if a gap remains.
     pub(super) fn settle(&mut self, index: usize, out: &mut Effects) {
         let Identity::Held(session) = self.identity else { return };
         let (max, defects) = (self.setup.config.sequence_max, self.setup.defects);
@@ -34,7 +34,7 @@ impl Producer {
         }
         let queue = &mut self.accumulator.queues[index];
         let given_up = if self.transaction.is_some() {
-            // The transaction is aborted, and after that its coordinator gives the next epoch.
+            // The transaction is aborted, and the coordinator then assigns the next epoch.
             queue.drop_batches(true)
         } else {
             let given_up = queue.start_over(SequenceRestart::Partition);
@@ -46,7 +46,7 @@ impl Producer {
         }
     }
 
-    /// Starts all sequence numbers over, once nothing is in flight.
+    /// Resets all sequence numbers once nothing is in flight.
     fn restart_all(&mut self, session: Session, out: &mut Effects) {
         if !self.restarting || self.accumulator.queues.iter().any(Queue::is_busy) {
             return;
@@ -55,13 +55,13 @@ impl Producer {
         self.bump(session, out);
         for queue in &mut self.accumulator.queues {
             let given_up = queue.start_over(SequenceRestart::All);
-            assert!(given_up.is_empty(), "all of it is sent again");
+            assert!(given_up.is_empty(), "a full reset retries every batch");
             queue.begin_anew();
         }
     }
 
-    /// A producer without transactions raises its epoch itself: brokers accept any higher one
-    /// (KIP-360).
+    /// Bumps the epoch locally, which a non-transactional producer may do because brokers accept
+    /// any higher epoch (KIP-360). Requests a new producer id if the epoch overflows.
     fn bump(&mut self, session: Session, out: &mut Effects) {
         self.identity = match session.epoch.0.checked_add(1) {
             Some(epoch) => Identity::Held(Session { id: session.id, epoch: ProducerEpoch(epoch) }),

@@ -1,4 +1,4 @@
-//! Sends batches, and handles the answers: acknowledge, retry or give up.
+//! Sends batches and handles the responses by acknowledging, retrying or failing each batch.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,10 +21,10 @@ use crate::message::{Records, Request, Response};
 use crate::op::Outcome;
 use crate::time::{Duration, Instant, Timestamp, earliest};
 
-/// What a request carried.
+/// The tag of an in-flight request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Sent {
-    /// Batches by queue and id, in the order of the request.
+    /// The queue index and id of each batch, in request order.
     Produce(Vec<(usize, u64)>),
     InitProducerId,
     Transaction(Step),
@@ -41,10 +41,10 @@ impl Producer {
             | Identity::Wanted { .. }
             | Identity::Asked { .. }
             | Identity::Awaited => Order::Idempotent { session: None, in_flight, at_once },
-            // Without sequence numbers, later batches in flight overtake a retry.
+            // Without sequence numbers, later in-flight batches overtake a retry.
             Identity::NotNeeded if in_flight > 1 => Order::Unordered,
             // KAFKA-3197: with one batch in flight per connection, a partition whose leader has
-            // moved can have two.
+            // moved can have two in flight.
             Identity::NotNeeded if self.setup.defects.has(Defect::ReorderInflight) => {
                 Order::Unordered
             }
@@ -64,7 +64,7 @@ impl Producer {
         }
     }
 
-    /// Whether the end of a transaction waits for unsent records.
+    /// Returns whether a transaction is committing or aborting, and so is waiting for its records.
     fn is_ending(&self) -> bool {
         self.transaction.as_ref().is_some_and(Transaction::is_ending)
     }
@@ -76,14 +76,15 @@ impl Producer {
     }
 
     fn max_in_flight(&self) -> usize {
-        let configured = usize::try_from(self.setup.config.max_in_flight).expect("32 bits fit");
-        // KAFKA-5494: a broker remembers five batches of a producer.
+        let configured =
+            usize::try_from(self.setup.config.max_in_flight).expect("a u32 fits in a usize");
+        // KAFKA-5494: a broker tracks the last five batches of a producer.
         let limit = if self.identity == Identity::NotNeeded { usize::MAX } else { 5 };
         configured.clamp(1, limit)
     }
 
-    /// Sends everything that may be sent now. Gives the time at which more may be sent, if no
-    /// answer comes first.
+    /// Sends everything that may be sent now. Returns when more may be sent, unless a response
+    /// arrives first.
     pub(super) fn drain(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let mut next = self.ensure_identity(now, out);
         let (order, readiness) = (self.order(), self.readiness());
@@ -119,15 +120,15 @@ impl Producer {
         if !has_sent {
             return earliest([next, later]);
         }
-        // The batches after those just sent may still linger or back off.
+        // The batches after those just sent may still be lingering or backing off.
         let queues = self.accumulator.queues.iter().filter(|queue| !queue.batches.is_empty());
         let left = queues.filter_map(|queue| queue.candidate(order, readiness));
         let later = left.map(|candidate| candidate.ready).filter(|ready| *ready > now);
         earliest([next, later.min()])
     }
 
-    /// Sends one request with a batch for each partition that the broker leads; false if no batch
-    /// is ready. Once one batch is ready, the others go with it although they could linger.
+    /// Sends one request with one batch for each partition that the broker leads. Returns `false`
+    /// if no batch is ready. Once one batch is ready, lingering batches are sent with it.
     fn send_to(
         &mut self,
         now: Instant,
@@ -136,7 +137,8 @@ impl Producer {
         readiness: Readiness,
         out: &mut Effects,
     ) -> bool {
-        let limit = usize::try_from(self.setup.config.max_request_size).expect("32 bits fit");
+        let limit =
+            usize::try_from(self.setup.config.max_request_size).expect("a u32 fits in a usize");
         let count = self.accumulator.queues.len();
         let (mut picked, mut size, mut any_ready) = (Vec::new(), 0, false);
         let first = self.turn % count;
@@ -148,8 +150,8 @@ impl Producer {
             let Some(leader) = leader.filter(|leader| leader.node == node) else { continue };
             let bytes = self.accumulator.queues[index].batches[candidate.index].wire_size();
             let fits = picked.is_empty() || size + bytes <= limit;
-            // A ready batch counts even if lingering ones have filled the request. Otherwise it
-            // would wait for them, with nothing to wake the producer for it.
+            // A ready batch counts even if lingering batches have filled the request. Otherwise it
+            // would wait for them without a timer to wake the producer.
             any_ready |= candidate.ready <= now;
             if candidate.sendable <= now && fits {
                 size += bytes;
@@ -164,8 +166,8 @@ impl Producer {
         true
     }
 
-    /// Sends one request with these batches, each given by its queue, its index there, and the
-    /// leader epoch.
+    /// Sends one request with these batches. Each is identified by its queue, its index in the
+    /// queue and the leader epoch.
     fn send_batches(
         &mut self,
         now: Instant,
@@ -191,12 +193,16 @@ impl Producer {
             let records = Records::Inline([batch.bytes()].into());
             let partition = queue.partition;
             let name = self.accumulator.topic_of(&self.accumulator.queues[queue_index]);
-            let topic = self.network.metadata.topic(name).expect("a leader is known");
+            let topic = self
+                .network
+                .metadata
+                .topic(name)
+                .expect("a topic with a leader is in the metadata");
             partitions.push(ProducePartition { topic: topic.reference(name), partition, records });
         }
         let timeout = self.setup.config.request_timeout;
         if let Some(transaction) = &mut self.transaction {
-            // Version 2: the broker adds the partition to the transaction.
+            // In transaction version 2, the broker adds the partition to the transaction.
             transaction.begun = true;
         }
         let transaction = self.transaction.as_ref();
@@ -215,18 +221,18 @@ impl Producer {
         }
     }
 
-    /// acks=0: a sent batch counts as acknowledged.
+    /// Acknowledges sent batches immediately, for `acks=0`.
     fn forget(&mut self, sent: &[(usize, u64)], out: &mut Effects) {
         for (queue, id) in sent {
             let queue = &mut self.accumulator.queues[*queue];
-            let index = queue.position(*id).expect("it was just sent");
-            let batch = queue.batches.remove(index).expect("it was just found");
+            let index = queue.position(*id).expect("the batch was just sent");
+            let batch = queue.batches.remove(index).expect("the index was just found");
             let partition = queue.partition;
             self.succeed(&batch, partition, Offset::NONE, Timestamp::NONE, out);
         }
     }
 
-    /// Asks for a producer id if the producer needs one. Gives the time of the next try.
+    /// Requests a producer id if one is needed. Returns the time of the next attempt.
     fn ensure_identity(&mut self, now: Instant, out: &mut Effects) -> Option<Instant> {
         let Identity::Wanted { not_before, failures } = self.identity else { return None };
         if not_before > now {
@@ -252,7 +258,7 @@ impl Producer {
         let InitProducerIdResponse { error, producer_id: id, producer_epoch: epoch } = *response;
         if error.is_ok() {
             self.identity = Identity::Held(Session { id, epoch });
-            // A gap that was found without a producer id still keeps its partition waiting.
+            // A gap that was detected while there was no producer id still blocks its partition.
             for queue in 0..self.accumulator.queues.len() {
                 self.settle(queue, out);
             }
@@ -284,12 +290,12 @@ impl Producer {
         } else if let Sent::Transaction(step) = sent {
             self.transaction_answered(now, step, response, out);
         } else {
-            // The answer does not fit the request: it counts as none.
+            // Treat a response of the wrong type as missing.
             self.unanswered(now, [sent].into(), out);
         }
     }
 
-    /// Requests whose connection broke or that were not answered in time.
+    /// Handles requests that timed out or lost their connection.
     pub(super) fn unanswered(&mut self, now: Instant, requests: Vec<Sent>, out: &mut Effects) {
         for sent in requests {
             match sent {
@@ -355,7 +361,8 @@ impl Producer {
         self.refused(now, queue, id, error, doubt, out);
     }
 
-    /// Sending a batch has failed. With `doubt` the broker may have appended it nevertheless.
+    /// Handles a failed attempt to send a batch. `doubt` means that the broker may have appended
+    /// it.
     fn refused(
         &mut self,
         now: Instant,
@@ -372,7 +379,7 @@ impl Producer {
         let unordered = self.order() == Order::Unordered;
         let retries = self.setup.config.retries;
         let queue = &mut self.accumulator.queues[queue_index];
-        // The batch was given up before this answer came.
+        // The batch had already failed before this response arrived.
         let Some(index) = queue.position(id) else { return self.settle(queue_index, out) };
         let index = if unordered { queue.bring_forward(index) } else { index };
         let batch = &mut queue.batches[index];
@@ -386,7 +393,7 @@ impl Producer {
         let session_lost =
             matches!(error, ErrorCode::UnknownProducerId | ErrorCode::InvalidProducerEpoch);
         let numbers = session_lost || error == ErrorCode::OutOfOrderSequenceNumber;
-        // In a transaction, a batch that has only arrived too early is sent again; a gap aborts the
+        // In a transaction, a batch that only arrived too early is retried. A real gap aborts the
         // transaction.
         let renumbered = match &self.transaction {
             Some(_) => numbers && !session_lost && index > 0,
@@ -408,7 +415,7 @@ impl Producer {
         let name = self.accumulator.topic_of(&self.accumulator.queues[queue_index]);
         let partition = self.accumulator.queues[queue_index].partition;
         let leader = self.network.metadata.leader(name, partition);
-        // KIP-951: if a new leader is known already, there is no need to wait.
+        // KIP-951: skip the backoff if a new leader is already known.
         let moved = leader.is_some_and(|leader| leader.epoch > sent_to);
         let wait = if moved { Duration::ZERO } else { self.retry_backoff(attempts - 1) };
         let batch = &mut self.accumulator.queues[queue_index].batches[index];
@@ -416,7 +423,7 @@ impl Producer {
         self.settle(queue_index, out);
     }
 
-    /// Gives up batches that are past their delivery timeout, in flight or not (KIP-91).
+    /// Fails batches that have exceeded the delivery timeout, even if they are in flight (KIP-91).
     pub(super) fn expire_batches(&mut self, now: Instant, out: &mut Effects) {
         let (timeout, order) = (self.setup.config.delivery_timeout, self.order());
         for index in 0..self.accumulator.queues.len() {
@@ -438,7 +445,7 @@ impl Producer {
         }
     }
 
-    /// When the next batch reaches its delivery timeout.
+    /// Returns when the next batch reaches its delivery timeout.
     pub(super) fn next_expiry(&self) -> Option<Instant> {
         let order = self.order();
         let oldest = self.accumulator.queues.iter().filter_map(|queue| queue.oldest(order));

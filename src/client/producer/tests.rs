@@ -1,4 +1,4 @@
-//! The producer on a scripted cluster: what it sends, and what it says became of each record.
+//! Tests of the producer's requests and record outcomes on a scripted cluster.
 
 mod halves;
 mod order;
@@ -67,12 +67,13 @@ fn to_partition(partition: i32, value: &'static str) -> Op {
     })
 }
 
-/// The batches of a produce request: partition, producer epoch, base sequence, records.
+/// Returns the partition, producer epoch, base sequence and record count of each batch in a Produce
+/// request.
 fn batches(asked: &Asked) -> Vec<(i32, i16, i32, i32)> {
     let Request::Produce(request) = &*asked.request else { panic!("{:?}", asked.request) };
     let batch = |partition: &crate::message::produce::ProducePartition| {
-        let [bytes] = partition.records.chunks() else { panic!("one batch") };
-        let header: BatchHeader = verify(bytes).expect("a good batch");
+        let [bytes] = partition.records.chunks() else { panic!("expected one batch") };
+        let header: BatchHeader = verify(bytes).expect("the batch is valid");
         let BatchHeader { producer_epoch, base_sequence, record_count, .. } = header;
         (partition.partition, producer_epoch.0, base_sequence, record_count)
     };
@@ -113,7 +114,7 @@ fn send_alone(script: &mut Script<Producer>, call: u64) -> Asked {
     script.asked()
 }
 
-/// A producer whose session the partition's leaders know: its first record is acknowledged.
+/// Returns a producer whose first record is acknowledged, so the leader has its session.
 fn known(config: ProducerConfig) -> Script<Producer> {
     let mut script = producer(config, &[(1, 3)]);
     let first = send_alone(&mut script, 0);
@@ -123,7 +124,7 @@ fn known(config: ProducerConfig) -> Script<Producer> {
 }
 
 #[test]
-fn records_linger_for_company_and_each_learns_its_offset() {
+fn records_linger_into_one_batch_and_each_gets_its_offset() {
     let mut script = producer(config(), &[(1, 3)]);
     script.call(1, record("a"));
     script.call(2, record("b"));
@@ -137,16 +138,16 @@ fn records_linger_for_company_and_each_learns_its_offset() {
 }
 
 #[test]
-fn an_idle_producer_sleeps_until_its_metadata_is_old() {
+fn idle_producer_sleeps_until_its_metadata_expires() {
     let mut script = producer(config(), &[(1, 3)]);
     let asked = send_alone(&mut script, 1);
     script.answer(&asked, ok(0));
-    let sleeps = script.machine.deadline().expect("metadata grows old").since(script.now.mono);
+    let sleeps = script.machine.deadline().expect("the metadata expires").since(script.now.mono);
     assert!(sleeps > secs(290), "{sleeps:?}");
 }
 
 #[test]
-fn batches_to_one_broker_share_a_request_once_one_must_go() {
+fn batches_to_one_broker_share_a_request_once_one_is_ready() {
     let mut script = producer(config(), &[(1, 3), (2, 3), (1, 3)]);
     script.call(1, to_partition(0, "a"));
     script.pass(ms(4));
@@ -155,13 +156,13 @@ fn batches_to_one_broker_share_a_request_once_one_must_go() {
     script.pass(ms(1));
     let asked = script.asked();
     assert_eq!(batches(&asked), [(0, 0, 0, 1), (2, 0, 0, 1)]);
-    assert!(script.unanswered.is_empty(), "broker 2 has nothing that must go");
+    assert!(script.unanswered.is_empty(), "no batch for broker 2 is ready");
     script.pass(ms(4));
     assert_eq!(script.asked().node, 2);
 }
 
 #[test]
-fn a_full_batch_goes_at_once() {
+fn full_batch_is_sent_immediately() {
     let mut small = config();
     small.batch_size = 200;
     let mut script = producer(small, &[(1, 3)]);
@@ -173,7 +174,7 @@ fn a_full_batch_goes_at_once() {
 }
 
 #[test]
-fn batches_are_short_where_numbers_end_soon() {
+fn small_sequence_range_limits_the_batch_size() {
     let mut short = config();
     short.sequence_max = 29;
     let mut script = producer(short, &[(1, 3)]);
@@ -194,29 +195,29 @@ fn five_requests_are_in_flight_and_numbered_without_a_gap() {
     assert_eq!(bases, [1, 2, 3, 4, 5]);
     script.call(6, record("x"));
     script.pass(ms(100));
-    assert!(script.unanswered.is_empty(), "the sixth waits");
+    assert!(script.unanswered.is_empty(), "the sixth batch waits");
     script.answer(&asked.remove(0), ok(1));
     assert_eq!(batches(&script.asked()), [(0, 0, 6, 1)]);
 }
 
 #[test]
-fn a_sessions_first_batch_goes_alone_until_it_is_acknowledged() {
+fn first_batch_of_a_session_is_sent_alone() {
     let mut script = producer(config(), &[(1, 3)]);
     let first = send_alone(&mut script, 1);
     script.metadata = crate::client::testing::metadata(&[(2, 4)]);
     script.machine.network.request_refresh();
     script.call(2, record("x"));
     script.pass(secs(1));
-    assert!(script.unanswered.is_empty(), "leader 2 knows nothing of it and would take number 1");
+    assert!(script.unanswered.is_empty(), "leader 2 has no state and would accept sequence 1");
     script.answer(&first, ok(0));
     let second = script.asked();
     assert_eq!((second.node, batches(&second)), (2, vec![(0, 0, 1, 1)]));
 }
 
-// If a deposed leader's refusal of the first batch is lost, the new leader must not get the second
-// batch before the first one is sent again.
+// If a former leader's rejection of the first batch is lost, the new leader must not receive the
+// second batch before the retry of the first.
 #[test]
-fn one_in_flight_is_one_a_partition_whoever_leads_it() {
+fn in_flight_limit_holds_across_a_leader_change() {
     let mut single = config();
     single.max_in_flight = 1;
     let mut script = known(single);
@@ -232,7 +233,7 @@ fn one_in_flight_is_one_a_partition_whoever_leads_it() {
 }
 
 #[test]
-fn a_lost_connection_sends_the_same_numbers_again_in_order_and_one_at_a_time() {
+fn lost_connection_retries_in_order_with_the_same_sequences() {
     let mut script = known(config());
     let first = send_alone(&mut script, 1);
     send_alone(&mut script, 2);
@@ -240,7 +241,7 @@ fn a_lost_connection_sends_the_same_numbers_again_in_order_and_one_at_a_time() {
     script.pass(secs(1));
     let again = script.asked();
     assert_eq!(batches(&again), [(0, 0, 1, 1)]);
-    assert!(script.unanswered.is_empty(), "the second waits for the first");
+    assert!(script.unanswered.is_empty(), "the second batch waits for the first");
     script.answer(&again, ok(10));
     let second = script.asked();
     assert_eq!(batches(&second), [(0, 0, 2, 1)]);
@@ -249,7 +250,7 @@ fn a_lost_connection_sends_the_same_numbers_again_in_order_and_one_at_a_time() {
 }
 
 #[test]
-fn a_batch_behind_the_missing_one_is_out_of_order_and_comes_again() {
+fn out_of_order_batch_after_a_failed_one_is_retried() {
     let mut script = known(config());
     let first = send_alone(&mut script, 1);
     let second = send_alone(&mut script, 2);
@@ -263,7 +264,7 @@ fn a_batch_behind_the_missing_one_is_out_of_order_and_comes_again() {
 }
 
 #[test]
-fn a_gap_before_the_head_bumps_the_epoch_and_renumbers_what_was_refused() {
+fn gap_bumps_the_epoch_and_renumbers_rejected_batches() {
     let mut script = known(config());
     let second = send_alone(&mut script, 2);
     let third = send_alone(&mut script, 3);
@@ -273,13 +274,13 @@ fn a_gap_before_the_head_bumps_the_epoch_and_renumbers_what_was_refused() {
     script.pass(secs(1));
     let again = script.asked();
     assert_eq!(batches(&again), [(0, 1, 0, 1)]);
-    assert!(script.unanswered.is_empty(), "the first of its session goes alone");
+    assert!(script.unanswered.is_empty(), "the first batch of a session is sent alone");
     script.answer(&again, ok(1));
     assert_eq!(batches(&script.asked()), [(0, 1, 1, 1)]);
 }
 
 #[test]
-fn a_gap_gives_up_what_may_be_in_the_log_under_its_old_number() {
+fn gap_fails_batches_that_may_have_been_appended() {
     let mut script = known(config());
     let second = send_alone(&mut script, 2);
     script.hang_up(second.conn);
@@ -296,7 +297,7 @@ fn a_gap_gives_up_what_may_be_in_the_log_under_its_old_number() {
 }
 
 #[test]
-fn a_batch_in_doubt_that_times_out_costs_an_epoch() {
+fn expired_in_flight_batch_bumps_the_epoch() {
     let mut script = known(config());
     send_alone(&mut script, 2);
     script.pass(secs(11));
@@ -308,7 +309,7 @@ fn a_batch_in_doubt_that_times_out_costs_an_epoch() {
 }
 
 #[test]
-fn a_batch_behind_one_given_up_keeps_its_number_and_may_prove_that_nothing_is_missing() {
+fn later_acknowledgment_proves_that_an_expired_batch_left_no_gap() {
     let mut patient = config();
     patient.request_timeout = secs(60);
     let mut script = known(patient);
@@ -319,13 +320,13 @@ fn a_batch_behind_one_given_up_keeps_its_number_and_may_prove_that_nothing_is_mi
     assert_eq!(script.take_returned(), [(1, Outcome::Unknown(ErrorCode::RequestTimedOut))]);
     script.call(3, record("x"));
     script.pass(ms(5));
-    assert!(script.unanswered.is_empty(), "no new number while one is unresolved");
+    assert!(script.unanswered.is_empty(), "no batch is numbered while a gap is possible");
     script.answer(&second, ok(2));
-    assert_eq!(batches(&script.asked()), [(0, 0, 3, 1)], "the first was appended after all");
+    assert_eq!(batches(&script.asked()), [(0, 0, 3, 1)], "the first batch was appended");
 }
 
 #[test]
-fn what_was_never_sent_fails_surely() {
+fn unsent_record_fails_definitely() {
     let mut script = producer(config(), &[(-1, 3)]);
     script.call(1, record("a"));
     script.pass(secs(11));
@@ -336,7 +337,7 @@ fn what_was_never_sent_fails_surely() {
 #[test]
 fn an_unknown_topic_fails_after_max_block() {
     let mut script = producer(config(), &[(1, 3)]);
-    let Op::Send(mut send) = record("a") else { panic!("built so") };
+    let Op::Send(mut send) = record("a") else { panic!("expected a send") };
     send.topic = "nowhere".into();
     script.call(1, Op::Send(send));
     script.pass(ms(2_990));
@@ -346,7 +347,7 @@ fn an_unknown_topic_fails_after_max_block() {
 }
 
 #[test]
-fn a_topic_that_is_refused_for_good_fails_at_once() {
+fn permanent_topic_error_fails_sends_immediately() {
     for error in [ErrorCode::InvalidTopicException, ErrorCode::TopicAuthorizationFailed] {
         let mut script = producer(config(), &[(1, 3)]);
         let mut refused = script.metadata.topics[0].clone();
@@ -354,7 +355,7 @@ fn a_topic_that_is_refused_for_good_fails_at_once() {
         refused.error = error;
         script.metadata.topics.push(refused);
         for call in [1, 2] {
-            let Op::Send(mut record) = record("a") else { panic!("it sends") };
+            let Op::Send(mut record) = record("a") else { panic!("expected a send") };
             record.topic = "no topic!".into();
             script.call(call, Op::Send(record));
         }
@@ -366,7 +367,7 @@ fn a_topic_that_is_refused_for_good_fails_at_once() {
 }
 
 #[test]
-fn a_refusal_that_no_retry_can_turn_fails_and_costs_an_epoch() {
+fn non_retriable_error_fails_the_batch_and_bumps_the_epoch() {
     let mut script = producer(config(), &[(1, 3)]);
     let first = send_alone(&mut script, 1);
     script.answer(&first, no(ErrorCode::MessageTooLarge));
@@ -375,7 +376,7 @@ fn a_refusal_that_no_retry_can_turn_fails_and_costs_an_epoch() {
 }
 
 #[test]
-fn the_numbers_of_a_refused_batch_that_times_out_go_to_no_other() {
+fn sequences_of_an_expired_rejected_batch_are_not_reused() {
     let mut script =
         known(ProducerConfig { retry_backoff: secs(20), retry_backoff_max: secs(20), ..config() });
     let refused = send_alone(&mut script, 2);
@@ -387,15 +388,19 @@ fn the_numbers_of_a_refused_batch_that_times_out_go_to_no_other() {
 }
 
 #[test]
-fn a_gap_that_is_found_without_a_producer_id_is_closed_with_the_next() {
+fn gap_found_without_a_producer_id_is_resolved_by_the_next_id() {
     let mut script = producer(config(), &[(1, 3), (1, 3)]);
-    let Identity::Held(session) = &mut script.machine.identity else { panic!("it has an id") };
+    let Identity::Held(session) = &mut script.machine.identity else {
+        panic!("expected a producer id")
+    };
     session.epoch.0 = i16::MAX;
     script.call(1, to_partition(0, "a"));
     script.call(2, to_partition(1, "b"));
     script.pass(secs(1));
     let both = script.asked();
-    let Response::Produce(mut answer) = no(ErrorCode::MessageTooLarge) else { panic!("a Produce") };
+    let Response::Produce(mut answer) = no(ErrorCode::MessageTooLarge) else {
+        panic!("expected a Produce response")
+    };
     answer.partitions.push(ProducedPartition { partition: 1, ..answer.partitions[0].clone() });
     script.answer(&both, Response::Produce(answer));
     script.call(3, to_partition(1, "c"));
@@ -404,7 +409,7 @@ fn a_gap_that_is_found_without_a_producer_id_is_closed_with_the_next() {
 }
 
 #[test]
-fn an_error_after_the_append_leaves_it_open() {
+fn error_after_the_append_gives_an_unknown_outcome() {
     let mut once = config();
     once.retries = 1;
     let mut script = producer(once, &[(1, 3)]);
@@ -435,11 +440,13 @@ fn acks_0_is_done_when_it_is_sent() {
     let mut script = producer(none, &[(1, 3)]);
     send_alone(&mut script, 1);
     assert_eq!(script.returned, [(1, sent(-1))]);
-    assert!(script.machine.deadline().expect("old metadata").since(script.now.mono) > secs(200));
+    assert!(
+        script.machine.deadline().expect("the metadata expires").since(script.now.mono) > secs(200)
+    );
 }
 
 #[test]
-fn with_acks_0_a_broker_that_hangs_up_is_sent_no_more_before_metadata_is_new() {
+fn with_acks_0_a_closed_connection_refreshes_the_metadata() {
     let mut none = config();
     none.acks = AcksSetting::None;
     let mut script = producer(none, &[(1, 3)]);
@@ -464,12 +471,12 @@ fn a_full_buffer_makes_sends_wait_and_then_fail() {
     script.answer(&asked, ok(0));
     assert_eq!(script.returned.len(), usize::try_from(taken).expect("few"));
     script.pass(ms(5));
-    assert_eq!(script.unanswered.len(), 1, "those that waited come next");
+    assert_eq!(script.unanswered.len(), 1, "the blocked sends are next");
     script.machine.check();
 }
 
 #[test]
-fn a_flush_hurries_and_returns_last() {
+fn flush_skips_the_linger_and_returns_last() {
     let mut lazy = config();
     lazy.linger = secs(1);
     let mut script = producer(lazy, &[(1, 3)]);

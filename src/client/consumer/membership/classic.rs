@@ -1,4 +1,4 @@
-//! A member of the classic protocol: it joins, syncs, and sends heartbeats until the next
+//! A member of the classic protocol. It joins, syncs, and sends heartbeats until the next
 //! rebalance.
 
 use alloc::sync::Arc;
@@ -23,22 +23,22 @@ use crate::time::{Instant, earliest};
 #[derive(Clone, Debug)]
 pub(super) struct Classic {
     topics: Vec<TopicName>,
-    /// The member id; empty until the coordinator has given one.
+    /// The member id. Empty until the coordinator assigns one.
     member: Arc<str>,
-    /// -1 while the member is in no generation.
+    /// The current generation, or -1 if there is none.
     generation: i32,
     state: State,
-    /// The member joins again as soon as it may.
+    /// Whether the member must rejoin as soon as possible.
     rejoin: bool,
-    /// The generation that assigned the partitions which the member holds.
+    /// The generation in which the member's partitions were assigned.
     holds_since: i32,
-    /// The member has claimed these partitions in every generation since, up to this one.
+    /// The last of the consecutive generations in which the member claimed these partitions.
     claimed_until: i32,
-    /// For the sticky assignor: the last assignment, and its generation.
+    /// For the sticky assignor: the last assignment and its generation.
     memory: Option<(Vec<Partition>, i32)>,
-    /// If the member leads: how many partitions each topic had when it assigned them.
+    /// For the group leader: the partition count of each topic at the time of the assignment.
     led_by: Option<Counts>,
-    /// If the member leads: the topics of all members.
+    /// For the group leader: the topics of all members.
     extra_topics: Vec<TopicName>,
     beat: Beat,
     not_before: Instant,
@@ -48,21 +48,22 @@ pub(super) struct Classic {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Joins as soon as the application knows which partitions are lost.
+    /// Ready to join once the application has been notified of lost partitions.
     Joining,
     JoinSent,
-    /// The member leads, and waits for metadata of all topics that the members want.
+    /// The member is the group leader and is waiting for the metadata of all subscribed topics.
     Assigning(Vec<JoinedMember>),
     Syncing(Vec<(Arc<str>, Bytes)>),
     SyncSent,
-    /// Has an assignment. Takes it once the application has given up what is not in it.
+    /// The member has an assignment, and applies it once the application has released the revoked
+    /// partitions.
     Reconciling(Partitions),
     Stable,
-    /// The member does not join again until the application subscribes anew.
+    /// The member does not rejoin until the application subscribes again.
     Failed(ErrorCode),
 }
 
-/// When the next heartbeat is due.
+/// The heartbeat schedule.
 #[derive(Clone, Copy, Debug)]
 struct Beat {
     at: Instant,
@@ -130,8 +131,8 @@ impl Classic {
             self.rejoin |= self.led_by.as_ref().is_some_and(outdated);
         }
         if self.state == State::Stable && self.rejoin {
-            // An eager assignor takes all partitions away before the member joins; a cooperative
-            // one only those that move (KIP-429).
+            // An eager assignor revokes all partitions before the member joins. A cooperative one
+            // revokes only those that move (KIP-429).
             if !ctx.assignor().is_cooperative() && holding.is_settled() {
                 let all = holding.owned().clone();
                 holding.give_up(&all);
@@ -149,7 +150,7 @@ impl Classic {
         }
     }
 
-    /// Whether the member is in a generation, and so must send heartbeats.
+    /// Returns whether the member is in a generation and must send heartbeats.
     fn beats(&self) -> bool {
         match self.state {
             State::Assigning(_)
@@ -161,8 +162,8 @@ impl Classic {
         }
     }
 
-    /// [`super::Membership::is_confirmed_by`]: JoinGroup does not count, for the log gets a
-    /// generation only with its assignment.
+    /// See [`super::Membership::is_confirmed_by`]. JoinGroup confirms nothing, because a generation
+    /// is written to the log only together with its assignment.
     pub fn is_confirmed_by(&self, sent: Sent) -> bool {
         sent.round == self.round
             && match sent.what {
@@ -172,9 +173,9 @@ impl Classic {
             }
     }
 
-    /// [`super::Membership::shall_confirm`]: a heartbeat goes out at once, unless the last ones
-    /// have failed, or the member is to join again: a group that rebalances confirms no heartbeat,
-    /// however often it is asked. A member without a generation holds nothing to confirm.
+    /// See [`super::Membership::shall_confirm`]. Schedules an immediate heartbeat, unless
+    /// heartbeats are failing or the member must rejoin: a rebalancing group confirms no heartbeat.
+    /// A member without a generation has nothing to confirm.
     pub fn shall_confirm(&mut self, now: Instant) -> bool {
         if self.standing().is_ok() && self.beat.failures == 0 && !self.rejoin {
             self.beat.at = self.beat.at.min(now);
@@ -220,7 +221,7 @@ impl Classic {
             self.state = State::SyncSent;
             return self.ask_sync(ctx, assignments);
         }
-        assert!(self.is_beat_due(ctx.now), "somebody looked whether something is wanted");
+        assert!(self.is_beat_due(ctx.now), "the caller checked that a request is due");
         self.beat = Beat {
             at: ctx.now + ctx.setup.config.heartbeat_interval,
             in_flight: true,
@@ -253,7 +254,7 @@ impl Classic {
             member: self.member.clone(),
             instance: ctx.group.instance.clone(),
             client_id: ctx.setup.client_id.clone(),
-            // The broker fills it in.
+            // The broker fills in the host.
             client_host: Arc::default(),
             session_timeout: config.session_timeout,
             rebalance_timeout: config.rebalance_timeout(),
@@ -327,7 +328,7 @@ impl Classic {
     fn joined(&mut self, ctx: &Context<'_>, holding: &mut Holding, response: &JoinGroupResponse) {
         self.member.clone_from(&response.member);
         if response.error == ErrorCode::MemberIdRequired {
-            // KIP-394: the member joins again under the id that it has just got.
+            // KIP-394: rejoin with the member id that was just assigned.
             self.state = State::Joining;
             return;
         }
@@ -354,8 +355,7 @@ impl Classic {
         }
         self.extra_topics = leader::topics(&response.members);
         if response.skip_assignment {
-            // KIP-814: a static leader is back after a restart, and its last assignment still
-            // stands.
+            // KIP-814: a static leader has restarted, and its last assignment is still valid.
             self.led_by = Some(leader::counts(&response.members, ctx));
             self.state = State::Syncing(Vec::new());
         } else {
@@ -363,10 +363,11 @@ impl Classic {
         }
     }
 
-    /// A static member that joins too late stays in its group (KIP-345), but what it holds may go
-    /// to others. If it kept its partitions (KIP-429), it would read on from its old positions, and
-    /// commit them in the new generation. A group of KIP-848 has no leader: its epochs may leap,
-    /// and it moves nothing that a member has not given up.
+    /// Returns whether a static member skipped a generation. A static member that joins too late
+    /// stays in the group (KIP-345), but its partitions may be reassigned. If it kept them
+    /// (KIP-429), it would continue from its old positions and commit them in the new generation. A
+    /// KIP-848 group, which has no leader, is exempt: its epochs can skip, and it never moves a
+    /// partition that the member has not released.
     fn has_missed_round(&self, ctx: &Context<'_>, response: &JoinGroupResponse) -> bool {
         let has_leapt = response.generation > self.claimed_until.saturating_add(1);
         has_leapt && ctx.group.instance.is_some() && !response.leader.is_empty()
@@ -380,21 +381,22 @@ impl Classic {
         let given = target.len();
         target.retain(|(topic, _)| self.topics.contains(topic));
         let leaving: Partitions = holding.owned().difference(&target).cloned().collect();
-        // KIP-429: another member gets what this one gives up in the next rebalance, so this one
-        // joins again. It does so, too, if the leader has assigned a topic that it no longer wants.
+        // KIP-429: revoked partitions are assigned in the next rebalance, so this member must
+        // rejoin. It also rejoins if the leader assigned a topic that it no longer subscribes to.
         self.rejoin |= !leaving.is_empty() || target.len() < given;
         self.rejoin |= embedded::is_interim(&response.assignment);
         holding.give_up(&leaving);
         self.state = State::Reconciling(target);
     }
 
-    /// Takes the answer to a heartbeat.
+    /// Handles a Heartbeat response.
     fn heard(&mut self, ctx: &mut Context<'_>, holding: &mut Holding, error: ErrorCode) {
         if error.is_ok() {
             self.beat.failures = 0;
         } else if error == ErrorCode::RebalanceInProgress {
             self.beat.failures = 0;
-            // While the member joins or syncs, the answer to that request says what to do.
+            // While the member is joining or syncing, the response to that request takes
+            // precedence.
             self.rejoin |= matches!(self.state, State::Stable | State::Reconciling(_));
         } else if is_put_out(error) {
             self.lose(holding, error);
@@ -405,14 +407,13 @@ impl Classic {
         }
     }
 
-    /// JoinGroup or SyncGroup was refused: joins again later, unless no retry can help.
+    /// Handles a JoinGroup or SyncGroup error. Rejoins after a backoff unless the error is fatal.
     fn refused_round(&mut self, ctx: &mut Context<'_>, holding: &mut Holding, error: ErrorCode) {
         if is_put_out(error) {
             self.lose(holding, error);
             self.join_later(ctx);
         } else if error == ErrorCode::RebalanceInProgress {
-            // The member keeps its partitions, and the generation in which it got them
-            // (KAFKA-13419).
+            // The member keeps its partitions and the generation that assigned them (KAFKA-13419).
             self.join_later(ctx);
         } else if is_passing(error) {
             self.join_elsewhere(ctx);
@@ -421,8 +422,8 @@ impl Classic {
         }
     }
 
-    /// [`super::Membership::refused`]. While the member joins or syncs the refusal says nothing:
-    /// the generation may have changed already, and the answer says so.
+    /// See [`super::Membership::refused`]. The error is ignored while the member is joining or
+    /// syncing. The generation may already have changed, which that response will report.
     pub fn refused(&mut self, by: &GroupMetadata, error: ErrorCode, holding: &mut Holding) {
         let current = by.member == self.member && by.generation == self.generation;
         if !current || !matches!(self.state, State::Stable | State::Reconciling(_)) {
@@ -437,7 +438,7 @@ impl Classic {
         }
     }
 
-    /// The group has gone on without this member: it has lost its partitions, and joins again.
+    /// Handles removal from the group: the member loses its partitions and rejoins.
     fn lose(&mut self, holding: &mut Holding, error: ErrorCode) {
         holding.lose();
         if error != ErrorCode::IllegalGeneration {
@@ -462,8 +463,8 @@ impl Classic {
         self.failures = self.failures.saturating_add(1);
     }
 
-    /// The next coordinator may be another. It knows only the generations that had an assignment,
-    /// and gives the numbers of later ones out again.
+    /// Schedules a rejoin that may reach a different coordinator. That coordinator has only the
+    /// generations that had an assignment, and reuses the numbers of later ones.
     fn join_elsewhere(&mut self, ctx: &mut Context<'_>) {
         self.claimed_until = self.holds_since;
         self.join_later(ctx);
@@ -474,7 +475,7 @@ impl Classic {
         self.beat.failures = self.beat.failures.saturating_add(1);
     }
 
-    /// [`super::Membership::leave_request`].
+    /// See [`super::Membership::leave_request`].
     pub fn leave_request(&self, ctx: &Context<'_>) -> Option<Request> {
         if self.member.is_empty() || ctx.group.instance.is_some() {
             return None;
@@ -485,7 +486,7 @@ impl Classic {
     }
 }
 
-/// Whether the coordinator no longer knows the group, the member or its generation.
+/// Returns whether the coordinator no longer recognizes the group, the member or its generation.
 fn is_put_out(error: ErrorCode) -> bool {
     matches!(
         error,

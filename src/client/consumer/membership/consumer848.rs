@@ -1,4 +1,4 @@
-//! A member of the KIP-848 protocol: it sends heartbeats, and the answers bring its assignment.
+//! A member of the KIP-848 protocol. It sends heartbeats, and the responses carry its assignment.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -16,33 +16,35 @@ use crate::message::consumer_group::{
 use crate::message::{Request, Response};
 use crate::time::{Duration, Instant};
 
-/// The member epoch that says: this member leaves for good.
+/// The member epoch with which a member leaves permanently.
 const LEAVE: i32 = -1;
-/// The member epoch that says: this static member leaves and will be back.
+/// The member epoch with which a static member leaves temporarily.
 const AWAY: i32 = -2;
-/// After this many brief heartbeats one carries all fields, and so asks for the whole assignment.
-/// The coordinator tells a change only once, and may have told it to a late heartbeat whose answer
-/// nobody reads. Within one epoch nothing else shows that, and the new partitions would lie idle.
+/// After this many incremental heartbeats, the member sends a full one, which requests the whole
+/// assignment. The coordinator reports a change only once, possibly in the response to a delayed
+/// heartbeat that the member never reads. Within one epoch nothing else reveals the change, so the
+/// new partitions would not be consumed.
 const BRIEF_IN_A_ROW: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Consumer848 {
-    /// Shared with what was reported: every step compares them, and an `Arc` equals itself at once.
+    /// Shared with `reported`. Every step compares the two, which is fast for the same `Arc`.
     topics: Arc<Vec<TopicName>>,
-    /// The member id, which the client makes once for all its memberships, as Kafka's does. So a
-    /// delayed request to leave, sent by one membership, may end the next one.
+    /// The member id. Like Kafka's client, the consumer generates it once for all its memberships.
+    /// A delayed leave request from one membership may therefore end the next one.
     member: Arc<str>,
-    /// The member epoch; 0 while the member joins.
+    /// The member epoch, or 0 while the member is joining.
     epoch: i32,
     state: State,
-    /// The newest assignment, until the member has all of it.
+    /// The latest assignment, until it is fully applied.
     target: Option<TopicPartitions>,
-    /// The ids of the topics whose partitions the member holds.
+    /// The ids of the topics whose partitions the member owns.
     ids: BTreeMap<TopicName, TopicId>,
-    /// What the coordinator has last acknowledged; none: the next heartbeat must carry all fields.
+    /// The state that the coordinator last acknowledged. With `None`, the next heartbeat is a full
+    /// one.
     reported: Option<Reported>,
     in_flight: Option<Reported>,
-    /// Heartbeats since the last one that carried all fields.
+    /// The number of heartbeats since the last full one.
     brief_beats: u32,
     interval: Duration,
     at: Instant,
@@ -62,10 +64,10 @@ pub(super) enum State {
 struct Reported {
     epoch: i32,
     owned: Arc<Partitions>,
-    /// [`Consumer848::untaken`]
+    /// See [`Consumer848::untaken`].
     untaken: Vec<(TopicId, i32)>,
     topics: Arc<Vec<TopicName>>,
-    /// The heartbeat checks the assignment: [`BRIEF_IN_A_ROW`].
+    /// Whether this is a periodic full heartbeat (see [`BRIEF_IN_A_ROW`]).
     is_check: bool,
 }
 
@@ -104,8 +106,8 @@ impl Consumer848 {
         }
     }
 
-    /// Moves the member towards its assignment: it gives partitions up first, and takes the new
-    /// ones after that.
+    /// Reconciles the member with its assignment. It revokes partitions first and then adds the new
+    /// ones.
     pub fn drive(&mut self, ctx: &Context<'_>, holding: &mut Holding) {
         let Some(target) = &self.target else { return };
         if self.state != State::Member || !holding.is_settled() {
@@ -129,8 +131,8 @@ impl Consumer848 {
         holding.grant(partitions, ctx.metadata_of(&self.member, self.epoch));
     }
 
-    /// The assignment by topic names, and the ids of these topics. Topics that the metadata lacks
-    /// are left out.
+    /// Returns the assignment by topic name, and the ids of those topics. Omits topics that are
+    /// missing from the metadata.
     fn named(
         &self,
         target: &TopicPartitions,
@@ -154,13 +156,13 @@ impl Consumer848 {
         self.ids.iter().find(|(_, held)| **held == id).map(|(name, _)| name)
     }
 
-    /// [`super::Membership::is_confirmed_by`].
+    /// See [`super::Membership::is_confirmed_by`].
     pub fn is_confirmed_by(&self, sent: Sent) -> bool {
         sent.round == self.round
     }
 
-    /// [`super::Membership::shall_confirm`]: a heartbeat goes out at once, unless the last ones
-    /// have failed.
+    /// See [`super::Membership::shall_confirm`]. Schedules an immediate heartbeat, unless
+    /// heartbeats are failing.
     pub fn shall_confirm(&mut self, now: Instant) -> bool {
         if self.failures == 0 {
             self.at = self.at.min(now);
@@ -168,15 +170,15 @@ impl Consumer848 {
         self.state == State::Member
     }
 
-    /// The next heartbeat goes to another coordinator, so it carries all fields, and the answer
-    /// brings the whole assignment. A heartbeat that is due because of a change stays due: without
-    /// `reported`, `is_news` no longer sees the change.
+    /// Makes the next heartbeat a full one, because it goes to another coordinator. The response
+    /// then carries the whole assignment. A heartbeat that is due because of a change must stay
+    /// due, since `is_news` cannot detect the change without `reported`.
     pub fn moved(&mut self, due: Option<Instant>) {
         self.at = due.map_or(self.at, |due| due.min(self.at));
         self.reported = None;
     }
 
-    /// Whether the assignment names a topic that the metadata lacks.
+    /// Returns whether the assignment contains a topic that is missing from the metadata.
     pub fn is_lost(&self, metadata: &Metadata) -> bool {
         let target = self.target.iter().flatten();
         target.into_iter().any(|(id, _)| self.name_of(*id, metadata).is_none())
@@ -190,9 +192,10 @@ impl Consumer848 {
                 || reported.topics != self.topics)
     }
 
-    /// The partitions that are assigned and that the member has yet to take, as it cannot name
-    /// their topic or gives others up first. It reports them as its own: the coordinator may give
-    /// away at once what a heartbeat lacks, and the member may take them before it hears of that.
+    /// Returns the assigned partitions that the member has not added yet, because their topic name
+    /// is unknown or a revocation comes first. The member reports them as owned. Otherwise the
+    /// coordinator could reassign them immediately, and the member could start consuming them
+    /// before it receives that change.
     fn untaken(&self, holding: &Holding) -> Vec<(TopicId, i32)> {
         let mut untaken = Vec::new();
         for (id, partitions) in self.target.iter().flatten() {
@@ -203,7 +206,7 @@ impl Consumer848 {
         untaken
     }
 
-    /// When the next heartbeat is due; none while the member must not send one.
+    /// Returns when the next heartbeat is due, or `None` while the member must not send one.
     fn due(&self, holding: &Holding) -> Option<Instant> {
         let ready = match self.state {
             State::Joining => holding.is_settled(),
@@ -213,7 +216,7 @@ impl Consumer848 {
         if !ready || self.in_flight.is_some() {
             return None;
         }
-        // A change of what the member holds goes out at once: others may wait for these partitions.
+        // Report an ownership change immediately. Other members may be waiting for the partitions.
         Some(if self.is_news(holding) && self.failures == 0 { Instant::ZERO } else { self.at })
     }
 
@@ -226,7 +229,7 @@ impl Consumer848 {
     }
 
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
-        assert!(self.wants(ctx.now, holding), "somebody looked whether something is wanted");
+        assert!(self.wants(ctx.now, holding), "the caller checked that a request is due");
         let (owned, untaken) = (holding.owned().clone(), self.untaken(holding));
         let is_check = self.brief_beats >= BRIEF_IN_A_ROW && self.target.is_none();
         let topics = self.topics.clone();
@@ -234,8 +237,8 @@ impl Consumer848 {
         let reported = self.reported.as_ref().filter(|_| self.state == State::Member && !is_check);
         let config = &ctx.setup.config;
         let all = reported.is_none();
-        // A late heartbeat may bring an old subscription back, and no answer says so. But that
-        // moves the member's epoch.
+        // A delayed heartbeat can restore an old subscription, and no response reports that. It
+        // does change the member epoch, so resend the subscription after an epoch change.
         let may_be_undone = |it: &Reported| ctx.has_resubscribed && it.epoch != now.epoch;
         let request = ConsumerGroupHeartbeatRequest {
             rebalance_timeout: all.then_some(config.rebalance_timeout()),
@@ -265,7 +268,7 @@ impl Consumer848 {
             instance: ctx.group.instance.clone(),
             rack: None,
             client_id: ctx.setup.client_id.clone(),
-            // The broker fills it in.
+            // The broker fills in the host.
             client_host: Arc::default(),
             rebalance_timeout: None,
             subscribed_topics: None,
@@ -278,7 +281,7 @@ impl Consumer848 {
     fn by_id(&self, report: &Reported) -> TopicPartitions {
         let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
         for (topic, partition) in report.owned.iter() {
-            let id = self.ids.get(topic).expect("what is held was given by its topic's id");
+            let id = self.ids.get(topic).expect("every owned topic has a recorded id");
             topics.entry(*id).or_default().insert(*partition);
         }
         for (id, partition) in &report.untaken {
@@ -320,7 +323,8 @@ impl Consumer848 {
         self.state = State::Member;
         let moved = response.member_epoch != self.epoch;
         self.epoch = response.member_epoch;
-        // The application hears nothing of a check that finds what the member has.
+        // If a periodic full heartbeat confirms the current assignment, do not notify the
+        // application.
         let checked = self.reported.as_ref().filter(|it| it.is_check).map(|it| self.by_id(it));
         if let Some(target) = &response.assignment
             && checked.as_ref() != Some(target)
@@ -335,14 +339,15 @@ impl Consumer848 {
     fn refused(&mut self, ctx: &mut Context<'_>, holding: &mut Holding, error: ErrorCode) {
         let put_out = matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch);
         if put_out {
-            // The member joins again, and holds nothing.
+            // The member rejoins without any partitions.
             self.lose(holding);
             self.at = ctx.now;
         } else if is_passing(error) {
             self.beat_later(ctx);
         } else {
-            // For example UNRELEASED_INSTANCE_ID: another member has this `group.instance.id` and
-            // has not left. Kafka's client gives up, too: the application has to subscribe again.
+            // For example UNRELEASED_INSTANCE_ID: another member still uses this
+            // `group.instance.id`. As with Kafka's client, the error is fatal and the application
+            // must subscribe again.
             self.lose(holding);
             self.state = State::Failed(error);
         }
@@ -354,7 +359,8 @@ impl Consumer848 {
         }
     }
 
-    /// The coordinator may or may not have got the heartbeat, so the next one carries all fields.
+    /// Schedules a retry. The coordinator may or may not have received the heartbeat, so the next
+    /// one is a full one.
     fn beat_later(&mut self, ctx: &mut Context<'_>) {
         self.reported = None;
         self.at = ctx.now + ctx.backoff(self.failures);
@@ -374,11 +380,11 @@ impl Consumer848 {
         self.failures = 0;
     }
 
-    /// [`super::Membership::leave_request`].
+    /// See [`super::Membership::leave_request`].
     pub fn leave_request(&self, ctx: &Context<'_>) -> Option<Request> {
         let epoch = if ctx.group.instance.is_some() { AWAY } else { LEAVE };
         match self.state {
-            // The coordinator may know a joining member already.
+            // The coordinator may already have registered a joining member.
             State::Joining | State::Member => {
                 Some(Request::ConsumerGroupHeartbeat(self.heartbeat(ctx, epoch)))
             }

@@ -1,5 +1,5 @@
 //! Kafka's ConsumerProtocol: the subscriptions and assignments that consumers exchange through
-//! their coordinator. Reads versions 0 to 3; writes subscriptions in version 3 and assignments in
+//! their coordinator. Reads versions 0 to 3. Writes subscriptions in version 3 and assignments in
 //! version 0.
 
 use alloc::collections::BTreeMap;
@@ -14,20 +14,20 @@ use crate::record::schema::{Corrupt, Reader, Writer};
 /// The protocol type of consumers.
 pub(crate) const PROTOCOL_TYPE: &str = "consumer";
 
-/// The topics that a member wants, and the partitions that it has (ConsumerProtocolSubscription).
+/// A member's subscribed topics and owned partitions (ConsumerProtocolSubscription).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subscription {
-    /// Sorted.
+    /// The subscribed topics, sorted.
     pub topics: Vec<TopicName>,
-    /// The partitions that the member holds, and the generation that assigned them; -1 if unknown.
+    /// The owned partitions. `generation` is the generation that assigned them, or -1 if unknown.
     pub owned: Vec<Partition>,
     pub generation: i32,
-    /// Bytes of the assignor's own.
+    /// Assignor-specific data.
     pub user_data: Option<Bytes>,
 }
 
 impl Subscription {
-    /// Version 3.
+    /// Encodes the subscription in version 3.
     pub fn encode(&self) -> Bytes {
         let mut out = Writer::new();
         out.i16(3);
@@ -46,8 +46,10 @@ impl Subscription {
         out.finish().into()
     }
 
+    /// Decodes a subscription of any version.
+    ///
     /// # Errors
-    /// `Corrupt`, if the bytes are no subscription.
+    /// Returns `Corrupt` if the bytes are not a valid subscription.
     pub fn decode(bytes: &[u8]) -> Result<Self, Corrupt> {
         let mut reader = Reader::new(bytes);
         let version = reader.i16()?;
@@ -68,8 +70,8 @@ impl Subscription {
     }
 }
 
-/// The user data of the sticky assignor: the last assignment and its generation. Its members hold
-/// nothing when they join, so `owned` does not say it.
+/// Encodes the sticky assignor's user data: the last assignment and its generation. Its members own
+/// no partitions when they join, so `owned` cannot carry this.
 pub(crate) fn encode_memory(had: &[Partition], generation: i32) -> Bytes {
     let mut out = Writer::new();
     write_partitions(&mut out, had);
@@ -77,10 +79,10 @@ pub(crate) fn encode_memory(had: &[Partition], generation: i32) -> Bytes {
     out.finish().into()
 }
 
-/// Reads what [`encode_memory`] has written.
+/// Decodes the output of [`encode_memory`].
 ///
 /// # Errors
-/// `Corrupt`, if the bytes are no such user data.
+/// Returns `Corrupt` if the bytes are not valid user data.
 pub(crate) fn decode_memory(bytes: &[u8]) -> Result<(Vec<Partition>, i32), Corrupt> {
     let mut reader = Reader::new(bytes);
     let had = read_partitions(&mut reader)?;
@@ -88,7 +90,7 @@ pub(crate) fn decode_memory(bytes: &[u8]) -> Result<(Vec<Partition>, i32), Corru
     Ok((had, reader.i32().unwrap_or(-1)))
 }
 
-/// A member's assignment (ConsumerProtocolAssignment, version 0).
+/// Encodes a member's assignment (ConsumerProtocolAssignment, version 0).
 pub(crate) fn encode_assignment(partitions: &[Partition]) -> Bytes {
     let mut out = Writer::new();
     out.i16(0);
@@ -97,10 +99,10 @@ pub(crate) fn encode_assignment(partitions: &[Partition]) -> Bytes {
     out.finish().into()
 }
 
-/// The user data of an assignment after which its member has to join again.
+/// The user data of an assignment after which the member must rejoin.
 const REJOIN: &[u8] = b"rejoin";
 
-/// An assignment that tells its member to join again. Kafka's consumers pass over its user data.
+/// Encodes an assignment that makes the member rejoin. Kafka's consumers ignore its user data.
 pub(crate) fn encode_interim_assignment(partitions: &[Partition]) -> Bytes {
     let mut out = Writer::new();
     out.i16(0);
@@ -109,7 +111,7 @@ pub(crate) fn encode_interim_assignment(partitions: &[Partition]) -> Bytes {
     out.finish().into()
 }
 
-/// Whether [`encode_interim_assignment`] has written these bytes.
+/// Returns whether these bytes were written by [`encode_interim_assignment`].
 pub(crate) fn is_interim(bytes: &[u8]) -> bool {
     let mut reader = Reader::new(bytes);
     let partitions = reader.i16().and_then(|_| read_partitions(&mut reader));
@@ -117,10 +119,10 @@ pub(crate) fn is_interim(bytes: &[u8]) -> bool {
     user_data.is_ok_and(|data| data.as_deref() == Some(REJOIN))
 }
 
-/// Reads an assignment of any version. No bytes mean no partitions.
+/// Decodes an assignment of any version. Empty input means no partitions.
 ///
 /// # Errors
-/// `Corrupt`, if the bytes are no assignment.
+/// Returns `Corrupt` if the bytes are not a valid assignment.
 pub fn decode_assignment(bytes: &[u8]) -> Result<Vec<Partition>, Corrupt> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -172,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_subscription_is_what_kafka_writes_and_survives() {
+    fn subscription_matches_kafka_and_round_trips() {
         let subscription = Subscription {
             topics: vec!["t".into()],
             owned: vec![("t".into(), 1)],
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interim_assignment_says_so_and_reads_as_any_other() {
+    fn interim_assignment_is_marked_and_decodes_normally() {
         let partitions = vec![("t".into(), 1)];
         let interim = encode_interim_assignment(&partitions);
         assert!(is_interim(&interim));
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn old_versions_tell_less() {
+    fn version_0_subscription_has_no_owned_partitions() {
         let v0 = [0, 0, 0, 0, 0, 2, 0, 1, b'u', 0, 1, b't', 0, 0, 0, 1, 9];
         let read = Subscription::decode(&v0).expect("version 0");
         assert_eq!(read.topics, ["t".into(), "u".into()]);
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn assignments_and_memories_survive() {
+    fn assignments_and_user_data_round_trip() {
         let partitions = vec![("t".into(), 1), ("t".into(), 3), ("u".into(), 0)];
         assert_eq!(decode_assignment(&encode_assignment(&partitions)), Ok(partitions.clone()));
         assert_eq!(decode_assignment(&[]), Ok(vec![]));

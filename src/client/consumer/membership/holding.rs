@@ -1,9 +1,8 @@
-//! The partitions that a member holds, as the group sees it and as the application knows it.
+//! Tracks the partitions that a member owns, and which of them were reported to the application.
 //!
-//! The application learns of changes from its polls, one change a poll. A partition that the group
-//! revokes stays with the member until the application has polled once more. A lost partition is
-//! gone before the application hears of it. A new partition is the application's once a poll has
-//! announced it.
+//! Each poll reports at most one change. A revoked partition stays with the member until the
+//! application polls again after the notification. A lost partition is gone before the application
+//! is notified. A new partition belongs to the application once a poll has reported it.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -14,24 +13,25 @@ use crate::op::{GroupMetadata, Rebalance};
 
 pub(crate) type Partitions = BTreeSet<Partition>;
 
-/// The partitions of one member, and what the application has yet to learn of them.
+/// The partitions of one member, and the changes not yet reported to the application.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Holding {
-    /// The partitions that the group gives this member. No other member has them. Copies share
-    /// the set until it changes, so that they are compared at once after every step.
+    /// The partitions that the group assigned to this member alone. Clones share the set until it
+    /// changes, so the comparison after every step is cheap.
     owned: Arc<Partitions>,
-    /// The partitions that the application believes to hold.
+    /// The partitions that were reported to the application as assigned.
     known: Arc<Partitions>,
-    /// The partitions of `owned` that the member must give up, and that the application knows.
+    /// The partitions of `known` that are being revoked.
     revoking: Partitions,
     revocation: Revocation,
-    /// Partitions that the member has lost, and the application does not know it yet.
+    /// Lost partitions that have not been reported to the application yet.
     lost: Partitions,
-    /// The application may still work on revoked partitions that the member has lost meanwhile.
+    /// Whether the application may still be processing revoked partitions that have since been
+    /// lost.
     may_still_work: bool,
-    /// The newest membership, if no poll has announced it yet.
+    /// The latest group metadata, if no poll has reported it yet.
     membership: Option<GroupMetadata>,
-    /// How often the member has lost all its partitions.
+    /// The number of times the member has lost all its partitions.
     losses: u64,
 }
 
@@ -39,11 +39,11 @@ pub(crate) struct Holding {
 enum Revocation {
     #[default]
     None,
-    /// The next poll announces it.
+    /// The next poll reports the revocation.
     Wanted,
-    /// A poll has announced it. The application may still work on the partitions.
+    /// A poll has reported it. The application may still be processing the partitions.
     Announced,
-    /// The application has polled again: it is done with the partitions.
+    /// The application has polled again, so it is done with the partitions.
     Acknowledged,
 }
 
@@ -52,35 +52,36 @@ impl Holding {
         &self.owned
     }
 
-    /// Whether the member waits for no poll: the application has given up what was revoked, and
-    /// knows what is lost.
+    /// Returns whether the application has released all revoked partitions and been notified of all
+    /// lost ones.
     pub fn is_settled(&self) -> bool {
         self.revocation == Revocation::None && self.lost.is_empty() && !self.may_still_work
     }
 
-    /// Whether the application is done with the revoked partitions, so that [`Self::release`] can
-    /// follow.
+    /// Returns whether the application is done with the revoked partitions, so that
+    /// [`Self::release`] can be called.
     pub fn is_acknowledged(&self) -> bool {
         self.revocation == Revocation::Acknowledged
     }
 
-    /// The group assigns exactly these partitions, in this membership.
+    /// Sets the member's assignment and the group metadata that it belongs to.
     pub fn grant(&mut self, partitions: Partitions, membership: GroupMetadata) {
-        assert!(self.is_settled(), "what is given up is given up first");
+        assert!(self.is_settled(), "revocations must complete before a new assignment");
         let lacking = self.known.difference(&partitions).next();
-        assert!(lacking.is_none(), "what the application holds is taken from it by its leave");
+        assert!(lacking.is_none(), "a partition that the application holds must be revoked first");
         self.owned = Arc::new(partitions);
         self.membership = Some(membership);
     }
 
-    /// The member keeps its partitions in a new epoch.
+    /// Updates the group metadata after an epoch change that kept the assignment.
     pub fn renew(&mut self, membership: GroupMetadata) {
         self.membership = Some(membership);
     }
 
-    /// The group revokes these partitions. Those that no poll has announced yet go at once.
+    /// Starts revoking these partitions. Those that no poll has reported yet are dropped
+    /// immediately.
     pub fn give_up(&mut self, partitions: &Partitions) {
-        assert!(self.revocation == Revocation::None, "one revocation at a time");
+        assert!(self.revocation == Revocation::None, "only one revocation may be in progress");
         let leaving: Partitions = self.owned.intersection(partitions).cloned().collect();
         for partition in leaving {
             if self.known.contains(&partition) {
@@ -94,14 +95,14 @@ impl Holding {
         }
     }
 
-    /// The member has lost everything: the group has gone on without it.
+    /// Marks all partitions as lost because the member was removed from the group.
     pub fn lose(&mut self) {
         self.lost.extend(core::mem::take(&mut self.known).iter().cloned());
         if self.revocation >= Revocation::Announced {
-            // Until its next poll the application takes the partitions for its own. If the group
-            // assigned them anew before that, it would commit its old positions for them.
+            // Until its next poll, the application treats the partitions as its own. If they were
+            // reassigned to it before then, it would commit its old positions.
             self.may_still_work |= self.revocation == Revocation::Announced;
-            // A poll has already announced that these are revoked.
+            // A poll has already reported these as revoked.
             for partition in &self.revoking {
                 self.lost.remove(partition);
             }
@@ -113,18 +114,19 @@ impl Holding {
         self.losses += 1;
     }
 
-    /// The application has unsubscribed or closes: the member holds nothing any more.
+    /// Drops all partitions because the application unsubscribed or is closing.
     pub fn clear(&mut self) {
         *self = Holding { losses: self.losses + 1, ..Holding::default() };
     }
 
-    /// How often the member has lost all its partitions. What was begun at a lower count was meant
-    /// for an earlier membership.
+    /// Returns the number of times the member has lost all its partitions. An operation started at
+    /// a lower count belongs to an earlier membership.
     pub fn losses(&self) -> u64 {
         self.losses
     }
 
-    /// The application polls: it is done with the partitions that the last poll revoked.
+    /// Handles a poll, which implies that the application is done with the partitions that the
+    /// previous poll revoked.
     pub fn polled(&mut self) {
         self.may_still_work = false;
         if self.revocation == Revocation::Announced {
@@ -132,9 +134,9 @@ impl Holding {
         }
     }
 
-    /// Gives up the revoked partitions.
+    /// Releases the revoked partitions.
     pub fn release(&mut self) {
-        assert!(self.is_acknowledged(), "the application goes first");
+        assert!(self.is_acknowledged(), "the application must acknowledge the revocation first");
         for partition in core::mem::take(&mut self.revoking) {
             Arc::make_mut(&mut self.owned).remove(&partition);
             Arc::make_mut(&mut self.known).remove(&partition);
@@ -142,12 +144,12 @@ impl Holding {
         self.revocation = Revocation::None;
     }
 
-    /// Whether the next poll announces a revocation.
+    /// Returns whether the next poll reports a revocation.
     pub fn shall_revoke(&self) -> bool {
         self.lost.is_empty() && self.revocation == Revocation::Wanted
     }
 
-    /// The change that the next poll announces.
+    /// Returns the next change to report in a poll, and marks it as reported.
     pub fn notice(&mut self) -> Option<Rebalance> {
         if !self.lost.is_empty() {
             return Some(Rebalance::Lost(core::mem::take(&mut self.lost).into_iter().collect()));
@@ -165,17 +167,24 @@ impl Holding {
         Some(Rebalance::Assigned(new, membership))
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// Panics if an invariant is violated.
     pub fn check(&self) {
         let is_right = self.known == self.owned || self.known.is_subset(&self.owned);
-        assert!(is_right, "it believes no more than what it has");
-        assert!(self.revoking.is_subset(&self.known), "it gives up what it knows of");
+        assert!(is_right, "reported partitions must be owned");
+        assert!(
+            self.revoking.is_subset(&self.known),
+            "partitions being revoked must have been reported"
+        );
         let revokes = self.revocation != Revocation::None;
-        assert_eq!(revokes, !self.revoking.is_empty(), "a revocation is of something");
-        assert!(self.lost.is_disjoint(&self.known), "what is lost is not held");
+        assert_eq!(
+            revokes,
+            !self.revoking.is_empty(),
+            "a revocation must have partitions, and vice versa"
+        );
+        assert!(self.lost.is_disjoint(&self.known), "a lost partition must not be held");
     }
 }
 
@@ -195,7 +204,7 @@ mod tests {
         GroupMetadata { group: "g".into(), member: "m".into(), instance: None, generation }
     }
 
-    /// A member that holds these partitions, and whose application knows it.
+    /// Returns a member that owns these partitions and has reported them.
     fn holding(partitions: &[i32]) -> Holding {
         let mut holding = Holding::default();
         holding.grant(set(partitions), membership(1));
@@ -204,11 +213,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_up_is_held_until_the_poll_after_the_notice() {
+    fn revoked_partition_is_owned_until_the_poll_after_the_notice() {
         let mut holding = holding(&[0, 1]);
         holding.give_up(&set(&[1, 7]));
         holding.polled();
-        assert!(!holding.is_acknowledged(), "it was not told yet");
+        assert!(!holding.is_acknowledged(), "the revocation has not been reported yet");
         assert_eq!(holding.notice(), Some(Rebalance::Revoked(list(&[1]))));
         assert!(holding.owned().contains(&("t".into(), 1)) && holding.notice().is_none());
         holding.polled();
@@ -218,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_hears_of_what_came_and_went_between_two_polls() {
+    fn partition_assigned_and_revoked_between_polls_is_not_reported() {
         let mut holding = holding(&[0]);
         holding.grant(set(&[0, 1]), membership(2));
         holding.give_up(&set(&[1]));
@@ -228,14 +237,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_is_told_once_and_before_what_is_new() {
+    fn lost_partitions_are_reported_once_and_before_new_ones() {
         let mut holding = holding(&[0, 1, 2]);
         holding.give_up(&set(&[2]));
         holding.notice();
         holding.lose();
         assert!(holding.owned().is_empty() && !holding.is_settled());
-        assert_eq!(holding.notice(), Some(Rebalance::Lost(list(&[0, 1]))), "2 is given up");
-        assert!(!holding.is_settled(), "its application may still work on 2");
+        assert_eq!(holding.notice(), Some(Rebalance::Lost(list(&[0, 1]))), "2 is revoked");
+        assert!(!holding.is_settled(), "the application may still be processing partition 2");
         holding.polled();
         holding.grant(set(&[1]), membership(5));
         assert_eq!(holding.notice(), Some(Rebalance::Assigned(list(&[1]), membership(5))));

@@ -1,4 +1,4 @@
-//! The leader of a classic group assigns the partitions for all members.
+//! The assignment logic that runs on the leader of a classic group.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -12,14 +12,14 @@ use crate::client::consumer::assignor::{Assignor, Counts, Member};
 use crate::ids::TopicName;
 use crate::message::group::JoinedMember;
 
-/// The topics that any member subscribes to, sorted.
+/// Returns the topics that any member subscribes to, sorted.
 pub(super) fn topics(members: &[JoinedMember]) -> Vec<TopicName> {
     let all: BTreeSet<TopicName> =
         members.iter().flat_map(|member| subscription(member).topics).collect();
     all.into_iter().collect()
 }
 
-/// How many partitions each of these topics has. Topics that do not exist are left out.
+/// Returns the partition count of each subscribed topic. Omits topics that do not exist.
 pub(super) fn counts(members: &[JoinedMember], ctx: &Context<'_>) -> Counts {
     let known = topics(members).into_iter().filter_map(|topic| {
         let count = count(&topic, ctx)?;
@@ -30,16 +30,16 @@ pub(super) fn counts(members: &[JoinedMember], ctx: &Context<'_>) -> Counts {
 
 fn count(topic: &TopicName, ctx: &Context<'_>) -> Option<i32> {
     let known = ctx.metadata.topic(topic)?;
-    Some(i32::try_from(known.partitions.len()).expect("partitions are numbered"))
+    Some(i32::try_from(known.partitions.len()).expect("the partition count fits in an i32"))
 }
 
-/// Whether one of these topics has appeared, or has more partitions, since the leader assigned
-/// them.
+/// Returns whether one of these topics was created or changed its partition count since the
+/// assignment.
 pub(super) fn is_outdated(counts: &Counts, topics: &[TopicName], ctx: &Context<'_>) -> bool {
     topics.iter().any(|topic| count(topic, ctx).is_some_and(|now| counts.get(topic) != Some(&now)))
 }
 
-/// Gives each member's assignment as bytes, and the partition counts that the assignor used.
+/// Returns each member's encoded assignment, and the partition counts that the assignor used.
 pub(super) fn assign(
     members: &[JoinedMember],
     ctx: &Context<'_>,
@@ -48,9 +48,10 @@ pub(super) fn assign(
     let members: Vec<Member> = members.iter().map(|joined| member(joined, assignor)).collect();
     let assigned = assignor.assign(&members, &counts, ctx.setup.defects);
     let encoded = assigned.into_iter().map(|(id, partitions)| {
-        // KIP-429: what a member gives up is assigned only after it has joined again. A static one
-        // may restart before that, and get this assignment once more without a rebalance (KIP-345).
-        // It no longer knows that it has given something up, so the assignment has to say it.
+        // KIP-429: a revoked partition is assigned only after its owner has rejoined. A static
+        // member may restart before that and receive this assignment again without a rebalance
+        // (KIP-345). It then has no record of the revocation, so the assignment itself must make it
+        // rejoin.
         let gives_up = |member: &Member| member.owned.iter().any(|it| !partitions.contains(it));
         let is_interim = assignor.is_cooperative()
             && members.iter().any(|it| it.id == id && it.instance.is_some() && gives_up(it));
@@ -72,7 +73,7 @@ fn member(joined: &JoinedMember, assignor: Assignor) -> Member {
     Member { id, instance, topics, owned, generation }
 }
 
-/// The subscription of a member; an empty one if its bytes make no sense.
+/// Decodes a member's subscription. Returns an empty one if it is malformed.
 fn subscription(member: &JoinedMember) -> Subscription {
     Subscription::decode(&member.subscription).unwrap_or_default()
 }

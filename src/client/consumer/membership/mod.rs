@@ -1,10 +1,11 @@
-//! A consumer's membership in its group, in either protocol: what it asks the coordinator, and what
-//! follows from the answers. The connections are not here.
+//! A consumer's group membership under either protocol. It builds the requests to the coordinator
+//! and handles the responses. It does not manage connections.
 //!
-//! - `holding`: which partitions the member holds, and which of them its application knows.
-//! - `classic`: all members join at once, and their leader assigns the partitions.
-//! - `consumer848`: the coordinator assigns the partitions (KIP-848).
-//! - `embedded`: the bytes that members of the classic protocol exchange through the coordinator.
+//! - `holding` tracks the partitions that the member owns and those reported to the application.
+//! - `classic` is the classic protocol: all members join together and the group leader assigns the
+//!   partitions.
+//! - `consumer848` is the KIP-848 protocol: the coordinator assigns the partitions.
+//! - `embedded` encodes the data that classic members exchange through the coordinator.
 
 mod classic;
 mod consumer848;
@@ -33,20 +34,20 @@ use classic::Classic;
 use consumer848::Consumer848;
 use holding::Holding;
 
-/// What a membership may use of its consumer during one call.
+/// The consumer state that a membership can access during one call.
 pub(crate) struct Context<'a> {
     pub now: Instant,
     pub setup: &'a ConsumerSetup,
     pub group: &'a GroupSetup,
     pub metadata: &'a Metadata,
-    /// Whether a broker has answered for all topics that the consumer asks about.
+    /// Whether a Metadata response has covered all topics that the consumer requested.
     pub has_all_topics: bool,
-    /// Whether requests with an earlier subscription of this consumer may still be on their way.
+    /// Whether requests with an earlier subscription of this consumer may still be in flight.
     pub has_resubscribed: bool,
     pub rng: &'a mut Rng,
-    /// How many memberships this consumer has begun.
+    /// The number of memberships that this consumer has started.
     pub rounds: &'a mut u64,
-    /// The consumer's member id in the KIP-848 protocol, once it has made one.
+    /// The consumer's member id in the KIP-848 protocol, once it has generated one.
     pub member: &'a mut Option<Arc<str>>,
 }
 
@@ -74,10 +75,10 @@ impl Context<'_> {
     }
 }
 
-/// A request without an answer yet.
+/// The tag of an in-flight membership request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sent {
-    /// Answers that carry an older round are ignored.
+    /// Responses from an older round are ignored.
     round: u64,
     what: What,
 }
@@ -94,7 +95,7 @@ enum What {
 pub(crate) struct Outgoing {
     pub request: Request,
     pub sent: Sent,
-    /// How long the answer may take; none: as long as `request.timeout.ms` says.
+    /// The request timeout, or `None` for `request.timeout.ms`.
     pub patience: Option<Duration>,
 }
 
@@ -102,22 +103,21 @@ pub(crate) struct Outgoing {
 enum Protocol {
     Classic(Classic),
     Consumer(Consumer848),
-    /// The application did not poll in time, so the member has left. The next poll joins again
-    /// (KIP-62).
+    /// The application did not poll in time, so the member left. The next poll rejoins (KIP-62).
     Away,
 }
 
-/// The membership of a consumer that has subscribed.
+/// The membership of a subscribed consumer.
 #[derive(Clone, Debug)]
 pub(crate) struct Membership {
     topics: Vec<TopicName>,
-    /// Whether the metadata has all of them.
+    /// Whether all subscribed topics are in the metadata.
     are_known: Cached<bool>,
     protocol: Protocol,
-    /// The application must poll before this time; none while a poll waits for its answer.
+    /// The deadline for the next poll, or `None` while a poll is pending.
     poll_by: Option<Instant>,
-    /// Without `heartbeat.while.working`: when the last poll was answered. Until the next poll the
-    /// member sends only what was due by then.
+    /// When the last poll returned, if `heartbeat.while.working` is off. Until the next poll, the
+    /// member sends only the requests that were due by then.
     silent_since: Option<Instant>,
 }
 
@@ -144,7 +144,7 @@ impl Membership {
         };
     }
 
-    /// The topics of the subscription, sorted.
+    /// Returns the subscribed topics, sorted.
     pub fn topics(&self) -> &[TopicName] {
         &self.topics
     }
@@ -159,8 +159,7 @@ impl Membership {
         self.are_known = Cached::default();
     }
 
-    /// The application polls. If the member has left because the last poll was too long ago, it
-    /// joins again.
+    /// Handles the start of a poll. Rejoins if the member left after `max.poll.interval.ms`.
     pub fn polled(&mut self, ctx: &mut Context<'_>) {
         self.poll_by = None;
         self.silent_since = None;
@@ -169,14 +168,14 @@ impl Membership {
         }
     }
 
-    /// The poll was answered: the application must poll again within `max.poll.interval.ms`.
+    /// Handles the end of a poll. The application must poll again within `max.poll.interval.ms`.
     pub fn poll_answered(&mut self, ctx: &Context<'_>) {
         self.poll_by = Some(ctx.now + ctx.setup.config.max_poll_interval);
         self.silent_since = (!ctx.setup.config.heartbeat_while_working).then_some(ctx.now);
     }
 
-    /// Takes the steps that need no answer. If the application has not polled in time, gives the
-    /// request with which the member leaves.
+    /// Advances the membership as far as possible without a response. Returns the leave request if
+    /// the application did not poll in time.
     pub fn drive(&mut self, ctx: &Context<'_>, holding: &mut Holding) -> Option<Request> {
         if self.poll_by.is_some_and(|at| at <= ctx.now) {
             self.poll_by = None;
@@ -193,7 +192,7 @@ impl Membership {
         None
     }
 
-    /// Whether there is a request to send to the coordinator now.
+    /// Returns whether a request to the coordinator is due.
     pub fn wants(&self, now: Instant, holding: &Holding) -> bool {
         let now = self.silent_since.map_or(now, |since| since.min(now));
         match &self.protocol {
@@ -203,15 +202,15 @@ impl Membership {
         }
     }
 
-    /// Gives the request to send to the coordinator.
+    /// Returns the request to send to the coordinator.
     ///
     /// # Panics
-    /// If nothing is [wanted](Self::wants).
+    /// Panics if [`Self::wants`] is `false`.
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.ask(ctx, holding),
             Protocol::Consumer(consumer) => consumer.ask(ctx, holding),
-            Protocol::Away => panic!("a member that is away asks nothing"),
+            Protocol::Away => panic!("a member that has left sends no requests"),
         }
     }
 
@@ -229,7 +228,7 @@ impl Membership {
         }
     }
 
-    /// The request will have no answer: tries again later.
+    /// Schedules a retry of a request that timed out or lost its connection.
     pub fn unanswered(&mut self, ctx: &mut Context<'_>, sent: Sent) {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.unanswered(ctx, sent),
@@ -238,8 +237,8 @@ impl Membership {
         }
     }
 
-    /// Whether a coordinator that answers this request without an error surely knows which
-    /// partitions this member holds.
+    /// Returns whether a successful response to this request proves that the coordinator has this
+    /// member's current assignment.
     pub fn is_confirmed_by(&self, sent: Sent) -> bool {
         match &self.protocol {
             Protocol::Classic(classic) => classic.is_confirmed_by(sent),
@@ -248,18 +247,18 @@ impl Membership {
         }
     }
 
-    /// The next request goes to a different coordinator than the last. `due`: a request is due
-    /// already, since that time.
+    /// Signals that the next request goes to a different coordinator. If a request is already due,
+    /// `due` is the time at which it became due.
     pub fn moved(&mut self, due: Option<Instant>) {
         if let Protocol::Consumer(consumer) = &mut self.protocol {
             consumer.moved(due);
         }
     }
 
-    /// Whether the coordinator must confirm this member's partitions before the member asks it for
-    /// committed offsets. A coordinator that was replaced may still answer, and with old offsets:
-    /// it has missed later commits for these partitions. But it cannot confirm them, for it has
-    /// missed their assignment, too.
+    /// Returns whether the coordinator must confirm this member's assignment before the member
+    /// fetches committed offsets from it. A former coordinator may still respond with stale
+    /// offsets, because it missed the later commits. It also missed the assignment, so it cannot
+    /// confirm it.
     pub fn shall_confirm(&mut self, now: Instant) -> bool {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.shall_confirm(now),
@@ -268,19 +267,20 @@ impl Membership {
         }
     }
 
-    /// The coordinator has refused a commit in the name of this member.
+    /// Handles an offset commit of this member that the coordinator rejected.
     pub fn refused(&mut self, by: &GroupMetadata, error: ErrorCode, holding: &mut Holding) {
         match &mut self.protocol {
             Protocol::Classic(classic) => classic.refused(by, error, holding),
-            // The answers to its heartbeats say the same.
+            // Heartbeat responses report the same condition.
             Protocol::Consumer(_) | Protocol::Away => {}
         }
     }
 
-    /// The member and generation that a commit names.
+    /// Returns the member id and generation to send with a commit.
     ///
     /// # Errors
-    /// REBALANCE_IN_PROGRESS while the member joins; otherwise the error that ended the membership.
+    /// Returns REBALANCE_IN_PROGRESS while the member is joining, or else the error that ended the
+    /// membership.
     pub fn standing(&self, ctx: &Context<'_>) -> Result<GroupMetadata, ErrorCode> {
         let (member, generation) = match &self.protocol {
             Protocol::Classic(classic) => classic.standing()?,
@@ -290,13 +290,13 @@ impl Membership {
         Ok(ctx.metadata_of(member, generation))
     }
 
-    /// The member id and epoch that OffsetFetch names in the KIP-848 protocol.
+    /// Returns the member id and epoch to send with OffsetFetch in the KIP-848 protocol.
     pub fn fetches_as(&self) -> Option<(Arc<str>, i32)> {
         let Protocol::Consumer(consumer) = &self.protocol else { return None };
         consumer.standing().ok().map(|(member, epoch)| (member.clone(), epoch))
     }
 
-    /// The error after which the member does not join again by itself.
+    /// Returns the fatal error, if any, after which the member does not rejoin on its own.
     pub fn failure(&self) -> Option<ErrorCode> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.failure(),
@@ -305,8 +305,8 @@ impl Membership {
         }
     }
 
-    /// The request with which the member leaves; none for a static member of the classic protocol,
-    /// which does not tell the coordinator (KIP-345).
+    /// Returns the request to leave the group, if one is needed. A static member of the classic
+    /// protocol sends none (KIP-345).
     pub fn leave_request(&self, ctx: &Context<'_>) -> Option<Request> {
         match &self.protocol {
             Protocol::Classic(classic) => classic.leave_request(ctx),
@@ -315,7 +315,8 @@ impl Membership {
         }
     }
 
-    /// Topics that the leader of a classic group must know to assign them, beside its own.
+    /// Returns the topics of all members if this member leads a classic group. The leader needs
+    /// their metadata to assign them.
     pub fn extra_topics(&self) -> &[TopicName] {
         match &self.protocol {
             Protocol::Classic(classic) => classic.extra_topics(),
@@ -323,7 +324,7 @@ impl Membership {
         }
     }
 
-    /// Whether the member misses a topic in the metadata.
+    /// Returns whether a subscribed or assigned topic is missing from the metadata.
     pub fn wants_metadata(&mut self, metadata: &Metadata) -> bool {
         let unknown = !self.are_known.get(metadata, || metadata.has_all(&self.topics));
         let lost = match &self.protocol {
@@ -333,7 +334,7 @@ impl Membership {
         unknown || lost
     }
 
-    /// When [`Self::wants`] has a request, if no answer and no poll comes first.
+    /// Returns when the next request is due, unless a response or a poll comes first.
     pub fn deadline(&self, holding: &Holding) -> Option<Instant> {
         let protocol = match &self.protocol {
             Protocol::Classic(classic) => classic.deadline(holding),
@@ -343,18 +344,19 @@ impl Membership {
         protocol.filter(|at| self.silent_since.is_none_or(|since| *at <= since))
     }
 
-    /// When the member leaves unless the application polls.
+    /// Returns when the member leaves the group unless the application polls.
     pub fn poll_by(&self) -> Option<Instant> {
         self.poll_by
     }
 }
 
-/// Whether the same request may succeed later.
+/// Returns whether the same request may succeed later.
 fn is_passing(error: ErrorCode) -> bool {
     is_retriable(error) || error == ErrorCode::UnknownServerError
 }
 
-/// The error in an answer of the group APIs. Any other answer counts as a broken connection.
+/// Returns the error code of a group API response. Any other response is treated as a network
+/// error.
 pub(crate) fn error_of(response: &Response) -> ErrorCode {
     if let Response::JoinGroup(response) = response {
         response.error

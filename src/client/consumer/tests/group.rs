@@ -1,4 +1,4 @@
-//! One member of a group on a scripted coordinator: what it asks, and what its application is told.
+//! Tests of one member's requests and rebalance notifications with a scripted coordinator.
 
 use alloc::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(super) fn settings() -> ConsumerConfig {
     ConsumerConfig { auto_commit_interval: secs(1), ..earliest_first() }
 }
 
-/// A member that has subscribed to `orders`, which has two partitions, and found its coordinator.
+/// Returns a member that has subscribed to `orders` (two partitions) and found its coordinator.
 pub(super) fn member_with(
     config: ConsumerConfig,
     instance: Option<&str>,
@@ -70,11 +70,11 @@ pub(super) fn as_member(generation: i32) -> GroupMetadata {
     GroupMetadata { group: "g".into(), member: "m1".into(), instance: None, generation }
 }
 
-/// The oldest request of an API, among those without an answer.
+/// Removes and returns the oldest pending request that matches.
 pub(super) fn asked_of(script: &mut Script<Consumer>, is_it: fn(&Request) -> bool) -> Sent {
     let at = script.unanswered.iter().position(|asked| is_it(&asked.request));
-    let at = at.unwrap_or_else(|| panic!("not asked: {:?}", script.unanswered));
-    script.unanswered.remove(at).expect("just found")
+    let at = at.unwrap_or_else(|| panic!("not sent: {:?}", script.unanswered));
+    script.unanswered.remove(at).expect("wrong API")
 }
 
 fn is_asked(script: &Script<Consumer>, is_it: fn(&Request) -> bool) -> bool {
@@ -111,10 +111,10 @@ fn is_leave(request: &Request) -> bool {
 
 fn subscription(asked: &Sent) -> Subscription {
     let Request::JoinGroup(request) = &*asked.request else { panic!("{asked:?}") };
-    Subscription::decode(&request.protocols[0].1).expect("a subscription")
+    Subscription::decode(&request.protocols[0].1).expect("valid subscription")
 }
 
-/// An answer to JoinGroup that names a leader other than the member.
+/// Builds a JoinGroup response in which another member is the leader.
 pub(super) fn joined(error: ErrorCode, generation: i32, strategy: &str) -> Response {
     Response::JoinGroup(JoinGroupResponse {
         error,
@@ -161,16 +161,16 @@ fn stored(error: ErrorCode, offsets: &[(i32, i64)]) -> Response {
     Response::OffsetFetch(OffsetFetchResponse { groups: vec![group] })
 }
 
-/// Polls, and takes what the application is told.
+/// Polls and returns the rebalance notification, if any.
 pub(super) fn told(script: &mut Script<Consumer>) -> Option<Rebalance> {
     script.call(77, Op::Poll { max_records: 9, timeout: Duration::ZERO });
     script.machine.check();
     let returned = script.take_returned();
-    let outcome = returned.into_iter().find(|(call, _)| *call == 77).expect("answered at once").1;
+    let outcome = returned.into_iter().find(|(call, _)| *call == 77).expect("poll returns").1;
     if let Outcome::Rebalanced(change) = outcome { Some((*change).clone()) } else { None }
 }
 
-/// Joins and syncs in a generation, with these partitions.
+/// Completes JoinGroup and SyncGroup with this generation and assignment.
 pub(super) fn round(
     script: &mut Script<Consumer>,
     generation: i32,
@@ -183,7 +183,7 @@ pub(super) fn round(
     script.answer(&asked, synced(ErrorCode::None, partitions));
 }
 
-/// A member that holds these and reads them from 5 on.
+/// Assigns these partitions to the member, each with committed offset 5.
 pub(super) fn holding(
     mut script: Script<Consumer>,
     strategy: &str,
@@ -198,7 +198,7 @@ pub(super) fn holding(
     script
 }
 
-/// The next heartbeat is answered so.
+/// Responds to the next heartbeat with `error`.
 fn beat(script: &mut Script<Consumer>, error: ErrorCode) {
     script.pass(secs(3));
     let asked = asked_of(script, is_beat);
@@ -206,7 +206,7 @@ fn beat(script: &mut Script<Consumer>, error: ErrorCode) {
 }
 
 #[test]
-fn a_member_joins_under_the_name_that_it_is_given_and_leads_if_it_is_told_to() {
+fn member_rejoins_with_its_assigned_id_and_acts_as_leader() {
     let mut script = member(AssignmentStrategy::Range);
     let asked = asked_of(&mut script, is_join);
     script.answer(&asked, joined(ErrorCode::MemberIdRequired, -1, "range"));
@@ -222,14 +222,14 @@ fn a_member_joins_under_the_name_that_it_is_given_and_leads_if_it_is_told_to() {
     assert_eq!(told, [assigned("m1", 0), assigned("m2", 1)]);
 }
 
-/// What a member tells the group when it leads, after `m1` and `m2` have joined under `protocol`.
+/// Makes the member the leader of `m1` and `m2`, and returns the assignments that it sends.
 fn leads(script: &mut Script<Consumer>, protocol: &str) -> Vec<(Arc<str>, Bytes)> {
     let asked = asked_of(script, is_join);
-    let Request::JoinGroup(request) = &*asked.request else { panic!("just found") };
+    let Request::JoinGroup(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!(&*request.protocols[0].0, protocol);
     let subscription = request.protocols[0].1.clone();
     let Response::JoinGroup(mut answer) = joined(ErrorCode::None, 1, protocol) else {
-        panic!("built so")
+        panic!("wrong API")
     };
     let member = |member: &str| JoinedMember {
         member: member.into(),
@@ -239,13 +239,13 @@ fn leads(script: &mut Script<Consumer>, protocol: &str) -> Vec<(Arc<str>, Bytes)
     (answer.leader, answer.members) = ("m1".into(), vec![member("m1"), member("m2")]);
     script.answer(&asked, Response::JoinGroup(answer));
     let asked = asked_of(script, is_sync);
-    let Request::SyncGroup(request) = &*asked.request else { panic!("just found") };
+    let Request::SyncGroup(request) = &*asked.request else { panic!("wrong API") };
     let told = request.assignments.clone();
     script.answer(&asked, synced(ErrorCode::None, &[]));
     told
 }
 
-/// Everything to the member whose id sorts last.
+/// Assigns all partitions to the member whose id sorts last.
 fn to_the_last(members: &[assignor::Member], counts: &assignor::Counts) -> assignor::Assignments {
     let all = counts.iter();
     let all = all.flat_map(|(topic, count)| (0..*count).map(|at| (topic.clone(), at)));
@@ -254,7 +254,7 @@ fn to_the_last(members: &[assignor::Member], counts: &assignor::Counts) -> assig
 }
 
 #[test]
-fn a_leader_assigns_as_its_application_has_it() {
+fn leader_uses_the_custom_assignor() {
     let group = GroupSetup { id: "g".into(), instance: None, assignor: Some(to_the_last) };
     let mut script = member_of(group, settings(), Defects::NONE);
     let told = leads(&mut script, "custom");
@@ -265,11 +265,11 @@ fn a_leader_assigns_as_its_application_has_it() {
 }
 
 #[test]
-fn offsets_that_a_transaction_may_change_are_waited_for() {
+fn unstable_offsets_are_fetched_again() {
     let mut script = member(AssignmentStrategy::Range);
     round(&mut script, 1, "range", &[0]);
     let asked = asked_of(&mut script, is_offset_fetch);
-    let Request::OffsetFetch(request) = &*asked.request else { panic!("just found") };
+    let Request::OffsetFetch(request) = &*asked.request else { panic!("wrong API") };
     assert!(request.require_stable);
     script.answer(&asked, stored(ErrorCode::UnstableOffsetCommit, &[(0, -1)]));
     assert!(script.unanswered.is_empty(), "{:?}", script.unanswered);
@@ -290,13 +290,13 @@ fn without_a_committed_offset_the_policy_decides() {
 }
 
 #[test]
-fn an_eager_member_gives_up_everything_and_commits_before_it_rejoins() {
+fn eager_member_revokes_all_and_commits_before_it_rejoins() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0, 1]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
-    assert!(!is_asked(&script, is_join), "its application has not given up");
+    assert!(!is_asked(&script, is_join), "the revocation is pending");
     assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[0, 1]))));
     assert_eq!(told(&mut script), None);
-    assert!(!is_asked(&script, is_join), "its commit has no answer");
+    assert!(!is_asked(&script, is_join), "the commit is pending");
     let asked = asked_of(&mut script, is_commit);
     script.answer(&asked, committed(ErrorCode::None, &[0, 1]));
     let asked = asked_of(&mut script, is_join);
@@ -319,11 +319,11 @@ fn a_cooperative_member_keeps_what_does_not_move() {
     script.answer(&asked, committed(ErrorCode::None, &[0, 1]));
     assert_eq!(told(&mut script), Some(Rebalance::Assigned(vec![], as_member(2))));
     let claim = subscription(&asked_of(&mut script, is_join));
-    assert_eq!((claim.owned, claim.generation), (orders(&[0]), 2), "the round that gives 1 away");
+    assert_eq!((claim.owned, claim.generation), (orders(&[0]), 2), "the round that moves 1");
 }
 
 #[test]
-fn a_claim_is_as_old_as_the_assignment_that_it_rests_on() {
+fn owned_partitions_carry_the_generation_of_their_assignment() {
     let name = "cooperative-sticky";
     let mut script = holding(member(AssignmentStrategy::CooperativeSticky), name, &[0]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
@@ -336,7 +336,7 @@ fn a_claim_is_as_old_as_the_assignment_that_it_rests_on() {
 }
 
 #[test]
-fn a_static_member_that_has_missed_a_generation_has_lost_what_it_held() {
+fn static_member_that_missed_a_generation_loses_its_partitions() {
     let (name, strategy) = ("cooperative-sticky", AssignmentStrategy::CooperativeSticky);
     let config = ConsumerConfig { partition_assignment_strategy: strategy, ..settings() };
     let mut script = member_with(config, Some("s"), Defects::NONE);
@@ -347,30 +347,30 @@ fn a_static_member_that_has_missed_a_generation_has_lost_what_it_held() {
     beat(&mut script, ErrorCode::RebalanceInProgress);
     let asked = asked_of(&mut script, is_join);
     script.answer(&asked, joined(ErrorCode::None, 3, name));
-    assert!(!is_asked(&script, is_sync), "another member may have had it in generation 2");
+    assert!(!is_asked(&script, is_sync), "the partition may have moved in generation 2");
     assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     assert!(subscription(&asked_of(&mut script, is_join)).owned.is_empty());
 }
 
 #[test]
-fn a_member_that_the_group_has_forgotten_loses_all_before_it_joins_again() {
+fn unknown_member_loses_its_partitions_before_it_rejoins() {
     let mut script =
         holding(member(AssignmentStrategy::CooperativeSticky), "cooperative-sticky", &[0]);
     beat(&mut script, ErrorCode::UnknownMemberId);
-    assert!(!is_asked(&script, is_join), "its application does not know yet");
+    assert!(!is_asked(&script, is_join), "the loss has not been reported yet");
     assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     let asked = asked_of(&mut script, is_join);
-    let Request::JoinGroup(request) = &*asked.request else { panic!("just found") };
+    let Request::JoinGroup(request) = &*asked.request else { panic!("wrong API") };
     assert!(request.member.is_empty() && subscription(&asked).owned.is_empty());
 }
 
 #[test]
-fn a_forgotten_member_joins_again_only_when_its_application_has_let_go() {
+fn unknown_member_rejoins_only_after_the_next_poll() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
     assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
     beat(&mut script, ErrorCode::UnknownMemberId);
-    assert!(!is_asked(&script, is_join), "its application still works on it");
+    assert!(!is_asked(&script, is_join), "the application is still processing");
     let position = Position {
         topic: "orders".into(),
         partition: 0,
@@ -385,7 +385,7 @@ fn a_forgotten_member_joins_again_only_when_its_application_has_let_go() {
 }
 
 #[test]
-fn a_fenced_static_member_is_told_and_goes_on_no_more() {
+fn fenced_static_member_fails_and_does_not_rejoin() {
     let script = member_with(settings(), Some("s"), Defects::NONE);
     let mut script = script;
     round(&mut script, 1, "range", &[]);
@@ -397,12 +397,12 @@ fn a_fenced_static_member_is_told_and_goes_on_no_more() {
 }
 
 #[test]
-fn a_commit_of_an_old_generation_fails_and_one_at_the_wrong_broker_is_tried_again() {
+fn commit_fails_on_illegal_generation_and_retries_on_not_coordinator() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     let mut moved = script.clone();
     script.call(5, Op::Commit(None));
     let asked = asked_of(&mut script, is_commit);
-    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+    let Request::OffsetCommit(request) = &*asked.request else { panic!("wrong API") };
     let by = &request.committer;
     assert_eq!((&*by.member, by.generation, request.partitions[0].offset), ("m1", 1, Offset(5)));
     script.answer(&asked, committed(ErrorCode::IllegalGeneration, &[0]));
@@ -417,7 +417,7 @@ fn a_commit_of_an_old_generation_fails_and_one_at_the_wrong_broker_is_tried_agai
 }
 
 #[test]
-fn a_commit_to_be_tried_again_waits_for_the_end_of_the_round() {
+fn commit_retry_waits_for_the_rebalance() {
     let name = "cooperative-sticky";
     let config = ConsumerConfig {
         partition_assignment_strategy: AssignmentStrategy::CooperativeSticky,
@@ -431,15 +431,15 @@ fn a_commit_to_be_tried_again_waits_for_the_end_of_the_round() {
     script.answer(&asked, committed(ErrorCode::CoordinatorLoadInProgress, &[0]));
     beat(&mut script, ErrorCode::RebalanceInProgress);
     script.pass(secs(5));
-    assert!(!is_asked(&script, is_commit), "it has no generation to commit in");
+    assert!(!is_asked(&script, is_commit), "a commit needs a generation");
     round(&mut script, 2, name, &[0]);
     let asked = asked_of(&mut script, is_commit);
-    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+    let Request::OffsetCommit(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!(request.committer.generation, 2);
 }
 
 #[test]
-fn a_late_worker_may_commit_what_its_member_no_longer_holds() {
+fn application_may_commit_an_unassigned_partition() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     let position = Position {
         topic: "orders".into(),
@@ -450,21 +450,21 @@ fn a_late_worker_may_commit_what_its_member_no_longer_holds() {
     };
     script.call(5, Op::Commit(Some(vec![position])));
     let asked = asked_of(&mut script, is_commit);
-    let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+    let Request::OffsetCommit(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!(request.partitions[0].partition, 1);
 }
 
-/// What a member is told that its group has committed in epoch 4, while it knows of epoch 3.
+/// Builds an OffsetFetch response with leader epoch 4. The member's metadata has epoch 3.
 fn newer(offset: i64) -> Response {
     let Response::OffsetFetch(mut answer) = stored(ErrorCode::None, &[(0, offset)]) else {
-        panic!("built so")
+        panic!("wrong API")
     };
     answer.groups[0].partitions[0].leader_epoch = LeaderEpoch(4);
     Response::OffsetFetch(answer)
 }
 
 #[test]
-fn a_leader_older_than_what_the_group_has_committed_is_not_asked() {
+fn leader_older_than_the_committed_epoch_is_ignored() {
     let mut script = member(AssignmentStrategy::Range);
     round(&mut script, 1, "range", &[0]);
     let asked = asked_of(&mut script, is_offset_fetch);
@@ -490,27 +490,28 @@ fn an_offset_is_committed_with_the_newest_epoch_that_was_read() {
         let mut script = script.clone();
         script.call(6, Op::Commit(Some(vec![Position { leader_epoch: given, ..bare(6) }])));
         let asked = asked_of(&mut script, is_commit);
-        let Request::OffsetCommit(request) = &*asked.request else { panic!("just found") };
+        let Request::OffsetCommit(request) = &*asked.request else { panic!("wrong API") };
         assert_eq!(request.partitions[0].leader_epoch, LeaderEpoch(sent));
     }
 }
 
-/// An offset of partition 0, as an application names it.
+/// Returns a position in partition 0 without a leader epoch.
 fn bare(offset: i64) -> Position {
     let (offset, leader_epoch) = (Offset(offset), LeaderEpoch::NONE);
     Position { topic: "orders".into(), partition: 0, offset, leader_epoch, metadata: None }
 }
 
-/// The epochs that these offsets are committed with.
+/// Returns the leader epochs that these offsets would be committed with.
 fn epochs_for<const N: usize>(script: &Script<Consumer>, offsets: [i64; N]) -> [i32; N] {
     let mut positions = offsets.map(bare);
     script.machine.add_epochs(&mut positions);
     positions.map(|position| position.leader_epoch.0)
 }
 
-/// librdkafka compares epochs first: after a newer one it would commit nothing of the records' own.
+/// librdkafka compares epochs first, so after a newer epoch it would commit no offsets with the
+/// records' own epoch.
 #[test]
-fn an_old_record_is_committed_with_its_own_epoch_and_not_its_leader_s() {
+fn commit_uses_the_record_epoch_and_not_the_current_one() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     let fetch = asked_of(&mut script, is_fetch);
     assert_eq!(fetched_from(&fetch), [(0, 5, 3)]);
@@ -531,23 +532,23 @@ fn an_offset_beyond_all_that_was_read_is_committed_without_an_epoch() {
 }
 
 #[test]
-fn one_offset_in_the_balance_holds_up_all_that_were_asked_for_with_it() {
+fn one_unstable_offset_delays_the_whole_request() {
     let mut script = member(AssignmentStrategy::Range);
     round(&mut script, 1, "range", &[0, 1]);
     let asked = asked_of(&mut script, is_offset_fetch);
     let Response::OffsetFetch(mut answer) = stored(ErrorCode::None, &[(0, 5), (1, 6)]) else {
-        panic!("built so")
+        panic!("wrong API")
     };
     answer.groups[0].partitions[1].error = ErrorCode::UnstableOffsetCommit;
     script.answer(&asked, Response::OffsetFetch(answer));
     assert!(!is_asked(&script, is_fetch));
     script.pass(ms(150));
     let asked = asked_of(&mut script, is_offset_fetch);
-    let Request::OffsetFetch(request) = &*asked.request else { panic!("just found") };
+    let Request::OffsetFetch(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!(request.groups[0].partitions.as_ref().map(Vec::len), Some(2));
 }
 
-/// The coordinator is another broker, as a commit learns.
+/// Moves the coordinator to broker 2. The member detects this through a commit.
 fn coordinator_moves(script: &mut Script<Consumer>) {
     script.call(5, Op::Commit(None));
     let asked = asked_of(script, is_commit);
@@ -565,7 +566,7 @@ fn coordinator_moves(script: &mut Script<Consumer>) {
 }
 
 #[test]
-fn a_new_coordinator_confirms_the_generation_before_it_is_asked_for_offsets() {
+fn new_coordinator_confirms_the_generation_before_offset_fetch() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     coordinator_moves(&mut script);
     script.call(6, Op::Committed(orders(&[0])));
@@ -577,7 +578,7 @@ fn a_new_coordinator_confirms_the_generation_before_it_is_asked_for_offsets() {
 }
 
 #[test]
-fn a_member_does_not_press_a_group_that_rebalances_for_a_confirmation() {
+fn no_extra_heartbeats_are_sent_during_a_rebalance() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     coordinator_moves(&mut script);
     script.call(6, Op::Committed(orders(&[0])));
@@ -588,7 +589,7 @@ fn a_member_does_not_press_a_group_that_rebalances_for_a_confirmation() {
 }
 
 #[test]
-fn a_new_coordinator_is_told_what_a_member_holds_before_it_is_asked_for_offsets() {
+fn new_coordinator_gets_a_full_heartbeat_before_offset_fetch() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
     for assignment in [Some(&[0][..]), None] {
@@ -601,14 +602,14 @@ fn a_new_coordinator_is_told_what_a_member_holds_before_it_is_asked_for_offsets(
     script.call(6, Op::Committed(orders(&[0])));
     assert!(!is_asked(&script, is_offset_fetch), "{:?}", script.unanswered);
     let asked = asked_of(&mut script, is_beat);
-    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("just found") };
+    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("wrong API") };
     assert!(asked.node == 2 && request.owned.is_some(), "{request:?}");
     script.answer(&asked, led(1, Some(&[0])));
     assert_eq!(asked_of(&mut script, is_offset_fetch).node, 2);
 }
 
 #[test]
-fn what_is_committed_is_answered_partition_by_partition() {
+fn committed_offsets_are_returned_in_request_order() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     script.call(5, Op::Committed(orders(&[1, 0])));
     let asked = asked_of(&mut script, is_offset_fetch);
@@ -620,8 +621,7 @@ fn what_is_committed_is_answered_partition_by_partition() {
     assert_eq!(offsets, [(1, Offset::NONE), (0, Offset(7))]);
 }
 
-/// The offset that the poll after a delivery commits by itself, and the one that the delivering
-/// poll does.
+/// Returns the offsets auto-committed by the poll after a delivery and by the delivering poll.
 fn auto_committed(defects: Defects) -> (Option<i64>, Option<i64>) {
     let script = member_with(settings(), None, defects);
     let mut script = holding(script, "range", &[0]);
@@ -630,7 +630,7 @@ fn auto_committed(defects: Defects) -> (Option<i64>, Option<i64>) {
     script.answer(&fetch, fetched(ErrorCode::None, vec![batch(5, 3, &["a", "b"])]));
     let offset = |script: &mut Script<Consumer>| {
         let at = script.unanswered.iter().position(|asked| is_commit(&asked.request))?;
-        let asked = script.unanswered.remove(at).expect("just found");
+        let asked = script.unanswered.remove(at).expect("wrong API");
         let Request::OffsetCommit(request) = &*asked.request else { return None };
         script.answer(&asked, committed(ErrorCode::None, &[0]));
         Some(request.partitions[0].offset.0)
@@ -649,7 +649,7 @@ fn a_poll_commits_what_earlier_polls_have_delivered() {
 }
 
 #[test]
-fn autocommit_latest_poll_commits_what_is_just_being_delivered() {
+fn autocommit_latest_poll_defect_commits_at_delivery() {
     let broken = Defects::NONE.with(Defect::AutocommitLatestPoll);
     if broken.has(Defect::AutocommitLatestPoll) {
         assert_eq!(auto_committed(broken), (None, Some(7)));
@@ -657,11 +657,11 @@ fn autocommit_latest_poll_commits_what_is_just_being_delivered() {
 }
 
 #[test]
-fn whoever_closes_commits_and_says_so_unless_it_will_be_back() {
+fn close_commits_and_leaves_unless_the_member_is_static() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     script.call(5, Op::Close);
     let asked = asked_of(&mut script, is_commit);
-    assert!(!is_asked(&script, is_leave), "it commits as a member");
+    assert!(!is_asked(&script, is_leave), "the commit precedes the leave");
     script.answer(&asked, committed(ErrorCode::None, &[0]));
     let asked = asked_of(&mut script, is_leave);
     assert_eq!(script.take_returned(), []);
@@ -689,7 +689,7 @@ fn a_member_whose_application_does_not_poll_leaves_until_it_does() {
 }
 
 #[test]
-fn an_answer_to_an_earlier_membership_means_nothing_to_the_next() {
+fn response_for_an_earlier_membership_is_ignored() {
     let mut script = member(AssignmentStrategy::Range);
     let first = asked_of(&mut script, is_join);
     script.call(1, Op::Unsubscribe);
@@ -697,7 +697,7 @@ fn an_answer_to_an_earlier_membership_means_nothing_to_the_next() {
     assert_eq!(script.take_returned(), [(1, Outcome::Done), (2, Outcome::Done)]);
     let second = asked_of(&mut script, is_join);
     script.answer(&first, joined(ErrorCode::None, 2, "range"));
-    assert!(!is_asked(&script, is_sync), "it left that generation");
+    assert!(!is_asked(&script, is_sync), "the member left that generation");
     script.answer(&second, joined(ErrorCode::None, 3, "range"));
     assert!(is_asked(&script, is_sync));
 }
@@ -717,7 +717,7 @@ pub(super) fn led(epoch: i32, assignment: Option<&[i32]>) -> Response {
 }
 
 #[test]
-fn a_member_that_is_led_says_what_it_holds_once_it_has_given_up() {
+fn kip848_member_reports_its_partitions_after_a_revocation() {
     let config = ConsumerConfig {
         group_protocol: GroupProtocol::Consumer,
         enable_auto_commit: false,
@@ -739,7 +739,7 @@ fn a_member_that_is_led_says_what_it_holds_once_it_has_given_up() {
     let Some(Rebalance::Assigned(given, _)) = told(&mut script) else { panic!("assigned") };
     assert_eq!(given, orders(&[0, 1]));
     script.answer(&asked, led(1, Some(&[0])));
-    assert!(!is_asked(&script, is_beat), "its application has not given up");
+    assert!(!is_asked(&script, is_beat), "the revocation is pending");
     assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[1]))));
     told(&mut script);
     let asked = asked_of(&mut script, is_beat);
@@ -750,21 +750,21 @@ fn a_member_that_is_led_says_what_it_holds_once_it_has_given_up() {
 }
 
 #[test]
-fn a_member_that_is_led_does_not_give_up_what_it_may_still_take() {
+fn kip848_member_reports_pending_partitions_as_owned() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
     let asked = asked_of(&mut script, is_beat);
-    let Response::ConsumerGroupHeartbeat(mut answer) = led(1, None) else { panic!("built so") };
+    let Response::ConsumerGroupHeartbeat(mut answer) = led(1, None) else { panic!("wrong API") };
     let of_unknown_topic = Some(vec![(crate::ids::Uuid([9; 4]), vec![0, 1])]);
     answer.assignment.clone_from(&of_unknown_topic);
     script.answer(&asked, Response::ConsumerGroupHeartbeat(answer));
     let asked = asked_of(&mut script, is_beat);
-    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("just found") };
+    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!(request.owned, of_unknown_topic);
 }
 
 #[test]
-fn a_member_that_is_put_out_begins_anew_under_its_name_with_empty_hands() {
+fn fenced_kip848_member_rejoins_with_its_id_and_no_partitions() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
     let name = |asked: &Sent| {
@@ -776,13 +776,13 @@ fn a_member_that_is_put_out_begins_anew_under_its_name_with_empty_hands() {
     script.answer(&asked, led(1, Some(&[0])));
     told(&mut script);
     let asked = asked_of(&mut script, is_beat);
-    let Response::ConsumerGroupHeartbeat(mut fenced) = led(0, None) else { panic!("built so") };
+    let Response::ConsumerGroupHeartbeat(mut fenced) = led(0, None) else { panic!("wrong API") };
     fenced.error = ErrorCode::FencedMemberEpoch;
     script.answer(&asked, Response::ConsumerGroupHeartbeat(fenced));
     assert!(!is_asked(&script, is_beat));
     assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     let asked = asked_of(&mut script, is_beat);
-    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("just found") };
+    let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!((request.member_epoch, &request.owned), (0, &Some(vec![])));
     assert_eq!(name(&asked), own);
 }

@@ -1,5 +1,4 @@
-//! A consumer that is refused its coordinator or its topic, closes with calls open, or has a late
-//! request taken for its last word.
+//! Tests of authorization failures, closing with pending calls, and delayed heartbeats.
 
 use super::group::*;
 use super::*;
@@ -9,7 +8,7 @@ use crate::message::coordinator::{FindCoordinatorResponse, FoundCoordinator};
 use crate::op::Rebalance;
 
 #[test]
-fn a_poll_that_fails_for_want_of_a_coordinator_has_to_be_followed_in_time() {
+fn max_poll_interval_applies_after_a_failed_poll() {
     let config = ConsumerConfig { max_poll_interval: secs(10), ..settings() };
     let mut script = holding(member_with(config, None, Defects::NONE), "range", &[0]);
     script.call(5, Op::Commit(None));
@@ -28,10 +27,10 @@ fn a_poll_that_fails_for_want_of_a_coordinator_has_to_be_followed_in_time() {
 }
 
 #[test]
-fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
+fn changed_subscription_is_resent_in_each_new_epoch() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
-    // Answers the next heartbeat with an epoch, and gives the number of topics that it names.
+    // Responds to the next heartbeat with `epoch`, and returns the number of topics in the request.
     let names = |script: &mut Script<Consumer>, epoch| {
         let asked = asked_of(script, is_beat);
         script.answer(&asked, led(epoch, None));
@@ -40,7 +39,7 @@ fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
     };
     assert_eq!(names(&mut script, 1), Some(1));
     script.pass(secs(5));
-    assert_eq!(names(&mut script, 1), None, "it has had no other");
+    assert_eq!(names(&mut script, 1), None, "the subscription has never changed");
     script.call(1, Op::Subscribe(vec!["notes".into(), "orders".into()]));
     assert_eq!(names(&mut script, 1), Some(2));
     script.call(2, Op::Subscribe(vec!["orders".into()]));
@@ -52,12 +51,12 @@ fn a_member_that_has_changed_its_subscription_names_it_in_each_new_epoch() {
 }
 
 #[test]
-fn a_member_finds_out_what_only_a_late_heartbeat_was_told() {
+fn periodic_full_heartbeat_recovers_a_missed_assignment() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
-    // Answers heartbeats as a coordinator does that has told this assignment already. Gives how
-    // many came before a full one.
-    let brief_ones = |script: &mut Script<Consumer>, assignment: &[i32]| {
+    // Responds like a coordinator that has already sent this assignment once. Returns the number of
+    // incremental heartbeats before a full one.
+    let incremental_beats = |script: &mut Script<Consumer>, assignment: &[i32]| {
         (0..20).find(|_| {
             if !script.unanswered.iter().any(|asked| is_beat(&asked.request)) {
                 script.pass(secs(5));
@@ -69,15 +68,15 @@ fn a_member_finds_out_what_only_a_late_heartbeat_was_told() {
             is_full
         })
     };
-    assert_eq!(brief_ones(&mut script, &[]), Some(0), "it joins");
+    assert_eq!(incremental_beats(&mut script, &[]), Some(0), "the first heartbeat is full");
     assert!(matches!(told(&mut script), Some(Rebalance::Assigned(..))));
-    assert_eq!(brief_ones(&mut script, &[1]), Some(9));
+    assert_eq!(incremental_beats(&mut script, &[1]), Some(9));
     let Some(Rebalance::Assigned(given, _)) = told(&mut script) else { panic!("assigned") };
     assert_eq!(given, orders(&[1]));
 }
 
 #[test]
-fn a_consumer_that_closes_answers_the_calls_that_are_open() {
+fn close_completes_pending_calls() {
     let mut script = holding(member_with(settings(), None, Defects::NONE), "range", &[0]);
     script.call(5, Op::Committed(orders(&[0])));
     script.call(6, Op::Commit(None));
@@ -95,7 +94,7 @@ fn a_consumer_that_closes_answers_the_calls_that_are_open() {
 }
 
 #[test]
-fn records_that_wait_are_dropped_when_their_topic_is_refused() {
+fn buffered_records_are_dropped_on_topic_authorization_failure() {
     let (mut script, fetch) = standing(earliest_first(), 0, 3);
     script.answer(&fetch, fetched(ErrorCode::None, vec![batch(0, 3, &["a"])]));
     script.metadata = metadata(&[(-1, 4)]);

@@ -1,10 +1,10 @@
-//! Members that behave as those of other clients do.
+//! Tests of the settings that emulate other Kafka clients.
 
 use super::group::*;
 use super::*;
 use crate::op::Rebalance;
 
-/// A member of these settings that holds partition 0, and has been handed records 5 and 6 of it.
+/// Returns a member with this configuration that has polled records 5 and 6 of partition 0.
 fn at_work(config: ConsumerConfig) -> Script<Consumer> {
     let mut script = holding(member_with(config, None, Defects::NONE), "range", &[0]);
     let fetch = asked_of(&mut script, is_fetch);
@@ -14,7 +14,7 @@ fn at_work(config: ConsumerConfig) -> Script<Consumer> {
     script
 }
 
-/// The offset that is being committed.
+/// Returns the offset in the pending commit.
 fn commits(script: &Script<Consumer>) -> Option<i64> {
     let asked = script.unanswered.iter().find(|asked| is_commit(&asked.request))?;
     let Request::OffsetCommit(request) = &*asked.request else { return None };
@@ -22,7 +22,7 @@ fn commits(script: &Script<Consumer>) -> Option<i64> {
 }
 
 #[test]
-fn in_the_background_what_was_given_is_committed_while_the_application_works_on_it() {
+fn background_commit_includes_records_in_progress() {
     for (auto_commit_in_background, commit) in [(false, None), (true, Some(7))] {
         let config = ConsumerConfig { auto_commit_in_background, ..settings() };
         let mut script = at_work(config);
@@ -32,13 +32,13 @@ fn in_the_background_what_was_given_is_committed_while_the_application_works_on_
 }
 
 #[test]
-fn a_timer_commits_nothing_twice_and_nothing_for_a_member_that_has_left() {
+fn background_commits_do_not_overlap_and_stop_after_leaving() {
     let config = ConsumerConfig { auto_commit_in_background: true, ..settings() };
     let mut script = at_work(config);
     script.pass(ms(1_500));
     let asked = asked_of(&mut script, is_commit);
     script.pass(secs(3));
-    assert_eq!(commits(&script), None, "one at a time");
+    assert_eq!(commits(&script), None, "only one commit is in flight");
     script.answer(&asked, committed(ErrorCode::None, &[0]));
     let asked = asked_of(&mut script, is_commit);
     script.call(5, Op::Unsubscribe);
@@ -48,7 +48,7 @@ fn a_timer_commits_nothing_twice_and_nothing_for_a_member_that_has_left() {
 }
 
 #[test]
-fn a_member_that_does_not_commit_before_it_rejoins_only_gives_up() {
+fn commit_before_rejoin_can_be_disabled() {
     for (commit_before_rejoin, commit) in [(true, Some(7)), (false, None)] {
         let config =
             ConsumerConfig { commit_before_rejoin, auto_commit_interval: secs(60), ..settings() };
@@ -60,12 +60,12 @@ fn a_member_that_does_not_commit_before_it_rejoins_only_gives_up() {
         told(&mut script);
         assert_eq!(commits(&script), commit, "{commit_before_rejoin}");
         let joins = script.unanswered.iter().any(|asked| is_join(&asked.request));
-        assert_eq!(joins, !commit_before_rejoin, "who commits waits for the answer");
+        assert_eq!(joins, !commit_before_rejoin, "the join waits for the commit");
     }
 }
 
 #[test]
-fn who_beats_only_while_it_polls_is_not_heard_of_during_its_work() {
+fn poll_driven_member_sends_no_heartbeats_between_polls() {
     for (heartbeat_while_working, beats) in [(true, true), (false, false)] {
         let config = ConsumerConfig { heartbeat_while_working, ..settings() };
         let mut script = at_work(config);
@@ -75,12 +75,12 @@ fn who_beats_only_while_it_polls_is_not_heard_of_during_its_work() {
         };
         assert_eq!(is_heard(&script), beats, "{heartbeat_while_working}");
         poll(2, &mut script, 9);
-        assert!(is_heard(&script), "it polls again");
+        assert!(is_heard(&script), "a poll resumes heartbeats");
     }
 }
 
 #[test]
-fn who_beats_only_while_it_polls_does_so_between_two_records_that_it_has() {
+fn poll_driven_member_heartbeats_on_a_poll_of_buffered_records() {
     let config = ConsumerConfig { heartbeat_while_working: false, ..settings() };
     let mut script = holding(member_with(config, None, Defects::NONE), "range", &[0]);
     let fetch = asked_of(&mut script, is_fetch);
@@ -89,13 +89,13 @@ fn who_beats_only_while_it_polls_does_so_between_two_records_that_it_has() {
         poll(call, &mut script, 1);
         assert_eq!(polled(&mut script), is(&[record]));
         let is_heard = script.unanswered.iter().any(|asked| is_beat(&asked.request));
-        assert_eq!(is_heard, call == 2, "ten seconds after the first");
+        assert_eq!(is_heard, call == 2, "only the poll ten seconds later sends a heartbeat");
         script.pass(secs(10));
     }
 }
 
 #[test]
-fn a_round_waits_as_long_as_the_member_says() {
+fn join_group_carries_the_configured_rebalance_timeout() {
     for (rebalance_timeout, told) in [(Duration::ZERO, secs(300)), (secs(60), secs(60))] {
         let config = ConsumerConfig { rebalance_timeout, ..settings() };
         let mut script = member_with(config, None, Defects::NONE);

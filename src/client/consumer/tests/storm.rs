@@ -1,6 +1,6 @@
-//! Consumers that join, leave, are slow and lose connections, with a real group coordinator. No two
-//! members whose commits it would accept hold the same partition, and in the end every partition
-//! has an owner.
+//! Randomized tests with a real group coordinator. Consumers join, leave, stall and lose
+//! connections. No two members whose commits the coordinator would accept may own the same
+//! partition, and every partition must eventually have an owner.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -17,62 +17,62 @@ use crate::rng::Rng;
 
 const PARTITIONS: usize = 4;
 
-/// What an application knows.
+/// An application's view of its assignment.
 #[derive(Default)]
 struct App {
     held: BTreeSet<(TopicName, i32)>,
     giving_up: BTreeSet<(TopicName, i32)>,
     waits: bool,
-    /// Takes its time before it polls again.
-    dawdles: bool,
+    /// Whether the application has stalled and does not poll.
+    stalled: bool,
     closing: bool,
 }
 
 struct Client {
     machine: Consumer,
     app: App,
-    /// Inputs in the order in which they will come.
+    /// Pending inputs, in delivery order.
     inbox: VecDeque<Input>,
-    /// Requests in the order in which they will reach the coordinator.
+    /// Pending requests, in the order in which they reach the coordinator.
     outbox: VecDeque<(ConnId, CorrelationId, Arc<Request>)>,
     calls: u64,
 }
 
-struct Storm {
+struct Simulation {
     rig: Rig,
     rng: Rng,
     setup: ConsumerConfig,
     clients: Vec<Option<Client>>,
-    /// Requests that the coordinator has not answered, by its numbers.
+    /// The requests pending at the coordinator, by request number.
     asked: BTreeMap<u32, (usize, ConnId, CorrelationId)>,
-    lives: u64,
+    incarnations: u64,
     defects: Defects,
-    /// A partition that two of them held at once.
+    /// A partition that two members owned at the same time.
     shared: Option<(TopicName, i32)>,
 }
 
-impl Storm {
+impl Simulation {
     fn new(seed: u64, setup: ConsumerConfig, defects: Defects) -> Self {
         let (rig, rng) = (Rig::new(), Rng::from_number(seed));
-        let mut storm = Storm {
+        let mut simulation = Simulation {
             rig,
             rng,
             setup,
             clients: Vec::new(),
             asked: BTreeMap::new(),
-            lives: 0,
+            incarnations: 0,
             defects,
             shared: None,
         };
         for at in 0..4 {
-            storm.clients.push(None);
-            storm.start(at);
+            simulation.clients.push(None);
+            simulation.start(at);
         }
-        storm
+        simulation
     }
 
     fn start(&mut self, at: usize) {
-        self.lives += 1;
+        self.incarnations += 1;
         let instance = (at == 0).then(|| "static".into());
         let setup = Arc::new(ConsumerSetup {
             client_id: std::format!("k{at}").into(),
@@ -83,7 +83,7 @@ impl Storm {
             space: 1,
         });
         let mut out = Effects::new();
-        let seed = [u8::try_from(self.lives % 251).expect("below 251"); 32];
+        let seed = [u8::try_from(self.incarnations % 251).expect("below 251"); 32];
         let machine = Consumer::start(&setup, seed, self.rig.now, &mut out);
         let (inbox, outbox) = (VecDeque::from([Input::Wake]), VecDeque::new());
         let app = App::default();
@@ -136,11 +136,14 @@ impl Storm {
                 Rebalance::Revoked(list) => app.giving_up = list.iter().cloned().collect(),
                 Rebalance::Lost(list) => {
                     let mut all = list.iter();
-                    assert!(all.all(|lost| app.held.remove(lost)), "it loses what it had");
+                    assert!(all.all(|lost| app.held.remove(lost)), "a lost partition was not held");
                 }
                 Rebalance::Assigned(list, _) => {
                     let mut all = list.iter().cloned();
-                    assert!(all.all(|new| app.held.insert(new)), "it gets what it had not");
+                    assert!(
+                        all.all(|new| app.held.insert(new)),
+                        "a new partition was already held"
+                    );
                 }
             }
             let commits = self.rng.chance(1, 2);
@@ -150,30 +153,30 @@ impl Storm {
         } else if matches!(outcome, Outcome::Polled(_)) {
             app.waits = false;
         } else if outcome == Outcome::Failed(ErrorCode::UnreleasedInstanceId) {
-            // Kafka's client gives up then, and the application is started again.
+            // The error is fatal for Kafka's client, so restart the application.
             self.start(at);
         }
     }
 
-    /// The application polls again.
+    /// Makes the application poll.
     fn poll(&mut self, at: usize) {
         let Some(client) = &mut self.clients[at] else { return };
         let app = &mut client.app;
-        if app.waits || app.dawdles || app.closing {
+        if app.waits || app.stalled || app.closing {
             return;
         }
         for gone in core::mem::take(&mut app.giving_up) {
-            assert!(app.held.remove(&gone), "it gives up what it has");
+            assert!(app.held.remove(&gone), "a revoked partition was not held");
         }
         app.waits = true;
         self.call(at, Op::Poll { max_records: 10, timeout: secs(1) });
     }
 
-    /// The oldest request of a client reaches the cluster.
+    /// Delivers a client's oldest request to the cluster.
     fn reach(&mut self, at: usize) {
         let Some(client) = &mut self.clients[at] else { return };
         let Some((conn, correlation, request)) = client.outbox.pop_front() else { return };
-        let Some(response) = elsewhere(&request) else {
+        let Some(response) = broker_response(&request) else {
             let number = self.rig.send((*request).clone());
             self.asked.insert(number, (at, conn, correlation));
             return;
@@ -182,7 +185,7 @@ impl Storm {
         client.inbox.push_back(Input::Response { conn, correlation, response });
     }
 
-    /// What the coordinator has answered is on its way.
+    /// Moves the coordinator's responses to the clients' inboxes.
     fn answers(&mut self) {
         for (number, response) in core::mem::take(&mut self.rig.answers) {
             let Some((at, conn, correlation)) = self.asked.remove(&number) else { continue };
@@ -192,7 +195,7 @@ impl Storm {
         }
     }
 
-    /// A connection of a client breaks, with all that is on it.
+    /// Closes one of a client's connections and drops its messages.
     fn break_connection(&mut self, at: usize) {
         let Some(client) = &mut self.clients[at] else { return };
         let asked =
@@ -216,8 +219,8 @@ impl Storm {
         }
     }
 
-    /// The members whose commits the coordinator would accept, with the partitions that their
-    /// applications hold.
+    /// Records any partition that is owned by two members whose commits the coordinator would
+    /// accept.
     fn check(&mut self) {
         let now = self.rig.now.mono;
         let mut holders: BTreeMap<(TopicName, i32), usize> = BTreeMap::new();
@@ -253,7 +256,7 @@ impl Storm {
             2 => self.break_connection(at),
             3 => {
                 if let Some(client) = &mut self.clients[at] {
-                    client.app.dawdles = !client.app.dawdles;
+                    client.app.stalled = !client.app.stalled;
                 }
             }
             4 if self.rng.chance(1, 3) => self.rig.fail_over(),
@@ -268,12 +271,12 @@ impl Storm {
         self.answers();
     }
 
-    /// Nothing fails any more.
-    fn calm_down(&mut self, rounds: usize) {
+    /// Runs the stabilization phase, without faults.
+    fn stabilize(&mut self, rounds: usize) {
         for at in 0..self.clients.len() {
             match &mut self.clients[at] {
                 Some(client) if client.app.closing => self.clients[at] = None,
-                Some(client) => client.app.dawdles = false,
+                Some(client) => client.app.stalled = false,
                 None => {}
             }
             if self.clients[at].is_none() {
@@ -313,28 +316,29 @@ fn found() -> Response {
     Response::FindCoordinator(FindCoordinatorResponse { coordinators: [found].into() })
 }
 
-/// Whether two members held a partition at once. If not, every member has partitions in the end.
+/// Returns whether two members ever owned a partition at the same time. If not, asserts that every
+/// member ends up with a partition.
 fn is_shared(setup: &ConsumerConfig, defects: Defects, seed: u64) -> bool {
-    let mut storm = Storm::new(seed, setup.clone(), defects);
+    let mut simulation = Simulation::new(seed, setup.clone(), defects);
     for _ in 0..1_500 {
-        storm.step();
+        simulation.step();
     }
-    storm.calm_down(400);
-    if storm.shared.is_some() {
+    simulation.stabilize(400);
+    if simulation.shared.is_some() {
         return true;
     }
-    for client in storm.clients.iter().flatten() {
-        assert_eq!(client.app.held.len(), 1, "{seed}: everybody has a part");
+    for client in simulation.clients.iter().flatten() {
+        assert_eq!(client.app.held.len(), 1, "{seed}: every member owns one partition");
     }
     let held: BTreeSet<(TopicName, i32)> =
-        storm.clients.iter().flatten().flat_map(|client| client.app.held.clone()).collect();
+        simulation.clients.iter().flatten().flat_map(|client| client.app.held.clone()).collect();
     assert_eq!(held.len(), PARTITIONS, "{seed}: {held:?}");
     false
 }
 
-fn rage(setup: &ConsumerConfig, seeds: u64) {
+fn assert_exclusive(setup: &ConsumerConfig, seeds: u64) {
     for seed in 0..seeds {
-        assert!(!is_shared(setup, Defects::NONE, seed), "{seed}: held by two at once");
+        assert!(!is_shared(setup, Defects::NONE, seed), "{seed}: a partition had two owners");
     }
 }
 
@@ -352,26 +356,26 @@ fn config(protocol: GroupProtocol, strategy: AssignmentStrategy) -> ConsumerConf
 }
 
 #[test]
-fn eager_members_share_in_the_end_and_never_at_once() {
+fn eager_members_converge_without_overlap() {
     for strategy in
         [AssignmentStrategy::Range, AssignmentStrategy::RoundRobin, AssignmentStrategy::Sticky]
     {
-        rage(&config(GroupProtocol::Classic, strategy), 20);
+        assert_exclusive(&config(GroupProtocol::Classic, strategy), 20);
     }
 }
 
 #[test]
-fn cooperative_members_share_in_the_end_and_never_at_once() {
-    rage(&config(GroupProtocol::Classic, AssignmentStrategy::CooperativeSticky), 40);
+fn cooperative_members_converge_without_overlap() {
+    assert_exclusive(&config(GroupProtocol::Classic, AssignmentStrategy::CooperativeSticky), 40);
 }
 
 #[test]
-fn members_that_the_coordinator_leads_share_in_the_end_and_never_at_once() {
-    rage(&config(GroupProtocol::Consumer, AssignmentStrategy::Range), 40);
+fn kip848_members_converge_without_overlap() {
+    assert_exclusive(&config(GroupProtocol::Consumer, AssignmentStrategy::Range), 40);
 }
 
 #[test]
-fn assign_before_revoke_makes_two_hold_the_same() {
+fn assign_before_revoke_defect_causes_overlap() {
     let config = config(GroupProtocol::Classic, AssignmentStrategy::CooperativeSticky);
     let broken = Defects::NONE.with(Defect::AssignBeforeRevoke);
     if broken.has(Defect::AssignBeforeRevoke) {
@@ -379,15 +383,15 @@ fn assign_before_revoke_makes_two_hold_the_same() {
     }
 }
 
-/// What brokers answer that have nothing to do with the group.
-fn elsewhere(request: &Request) -> Option<Response> {
+/// Returns the response to a request that is not for the group coordinator.
+fn broker_response(request: &Request) -> Option<Response> {
     if matches!(request, Request::Metadata(_)) {
         return Some(Response::Metadata(metadata_here()));
     }
     if matches!(request, Request::FindCoordinator(_)) {
         return Some(found());
     }
-    // No leader has anything.
+    // All partitions are empty.
     if matches!(request, Request::Fetch(_)) {
         let nothing = FetchResponse { error: ErrorCode::None, partitions: Vec::new() };
         return Some(Response::Fetch(nothing));

@@ -1,6 +1,5 @@
-//! The transition tables of a member of a group, of the classic protocol and of KIP-848's, as the
-//! code has them: what each trigger makes of it, what it asks then, and what its application is
-//! told.
+//! Snapshots of a group member's transition tables for both protocols, generated from the code.
+//! Each row shows the state, the requests and the rebalance notification after one trigger.
 
 use std::fmt::Write as _;
 use std::format;
@@ -15,12 +14,12 @@ use crate::config::{AssignmentStrategy, GroupProtocol};
 use crate::message::Api;
 use crate::message::group::JoinGroupRequest;
 
-/// Gives whether it could be.
+/// A named event. The function returns whether the event applies to the state.
 type Trigger = (&'static str, fn(&mut Script<Consumer>) -> bool);
 
 const NAME: &str = "cooperative-sticky";
 
-/// Answers a request of that kind, if there is one.
+/// Responds to a matching request, if one is pending.
 fn answer(script: &mut Script<Consumer>, is_it: fn(&Request) -> bool, response: Response) -> bool {
     let waits = script.unanswered.iter().any(|asked| is_it(&asked.request));
     if waits {
@@ -96,7 +95,8 @@ fn starts() -> Vec<(&'static str, Script<Consumer>)> {
     ]
 }
 
-/// What it asks, and what the next two polls tell.
+/// Describes the member's state and pending requests before and after a poll, and the poll's
+/// result.
 fn shown(script: &mut Script<Consumer>) -> String {
     let mut line = String::new();
     for call in 1..3 {
@@ -106,7 +106,8 @@ fn shown(script: &mut Script<Consumer>) -> String {
             Ok(None) => "nobody".into(),
             Err(error) => format!("{error:?}"),
         };
-        write!(line, "{standing}, holds {}", holds.unwrap_or_default()).expect("text grows");
+        write!(line, "{standing}, holds {}", holds.unwrap_or_default())
+            .expect("writing to a String");
         for asked in &script.unanswered {
             let anew = |request: &JoinGroupRequest| request.member.is_empty();
             if matches!(&*asked.request, Request::JoinGroup(request) if anew(request)) {
@@ -125,12 +126,12 @@ fn shown(script: &mut Script<Consumer>) -> String {
                 let owned = request.owned.as_ref().map(|_| owned.sum::<usize>());
                 let owned = owned.map_or("as before".into(), |count| format!("{count}"));
                 write!(line, " +beat in {}, holds {owned}", request.member_epoch)
-                    .expect("text grows");
+                    .expect("writing to a String");
                 continue;
             }
             let api = asked.request.api();
             if let Some((_, name)) = names.iter().find(|(named, _)| *named == api) {
-                write!(line, " +{name}").expect("text grows");
+                write!(line, " +{name}").expect("writing to a String");
             }
         }
         if call == 1 {
@@ -143,7 +144,7 @@ fn shown(script: &mut Script<Consumer>) -> String {
                 _nothing => "nothing".into(),
             };
             let told = told.split(", GroupMetadata").next().unwrap_or_default().replace('"', "");
-            write!(line, "; told {told}; then ").expect("text grows");
+            write!(line, "; told {told}; then ").expect("writing to a String");
         }
     }
     line
@@ -161,13 +162,13 @@ fn lead(script: &mut Script<Consumer>, epoch: i32, assignment: Option<&[i32]>) -
 }
 
 fn refuse(script: &mut Script<Consumer>, error: ErrorCode) -> bool {
-    let Response::ConsumerGroupHeartbeat(mut refused) = led(0, None) else { panic!("built so") };
+    let Response::ConsumerGroupHeartbeat(mut refused) = led(0, None) else { panic!("wrong API") };
     refused.error = error;
     answer(script, is_beat, Response::ConsumerGroupHeartbeat(refused))
 }
 
-/// Of a member of the KIP-848 protocol.
-const LED_TRIGGERS: &[Trigger] = &[
+/// The triggers for a member of the KIP-848 protocol.
+const KIP848_TRIGGERS: &[Trigger] = &[
     ("ok, as before", |s| lead(s, 1, None)),
     ("ok, a later epoch", |s| lead(s, 2, None)),
     ("ok, 0 and 1", |s| lead(s, 1, Some(&[0, 1]))),
@@ -187,7 +188,7 @@ const LED_TRIGGERS: &[Trigger] = &[
     }),
 ];
 
-fn led_starts() -> Vec<(&'static str, Script<Consumer>)> {
+fn kip848_starts() -> Vec<(&'static str, Script<Consumer>)> {
     let config = ConsumerConfig {
         group_protocol: GroupProtocol::Consumer,
         enable_auto_commit: false,
@@ -221,14 +222,14 @@ fn led_starts() -> Vec<(&'static str, Script<Consumer>)> {
 fn table(starts: Vec<(&'static str, Script<Consumer>)>, triggers: &[Trigger]) -> String {
     let mut table = String::from("what it may commit as, what it holds, +what it asks\n");
     for (name, start) in starts {
-        writeln!(table, "{name}").expect("text grows");
+        writeln!(table, "{name}").expect("writing to a String");
         for (what, trigger) in triggers {
             let mut script = start.clone();
             if !trigger(&mut script) {
                 continue;
             }
             script.machine.check();
-            writeln!(table, "  {what:<32} -> {}", shown(&mut script)).expect("text grows");
+            writeln!(table, "  {what:<32} -> {}", shown(&mut script)).expect("writing to a String");
         }
     }
     table
@@ -241,5 +242,5 @@ fn the_transition_table_is_known() {
 
 #[test]
 fn the_transition_table_of_a_member_that_is_led_is_known() {
-    insta::assert_snapshot!(table(led_starts(), LED_TRIGGERS));
+    insta::assert_snapshot!(table(kip848_starts(), KIP848_TRIGGERS));
 }

@@ -1,10 +1,10 @@
-//! Batches that are too large for their topic.
+//! Tests of splitting batches that are too large for their topic.
 
 use super::*;
 use crate::config::SequenceRestart;
 
-/// Answers every request as a broker that takes batches of so many records, until none is left.
-/// Gives what it took: first number and count.
+/// Responds to all requests like a broker that accepts at most `most` records per batch. Returns
+/// the base sequence and record count of each accepted batch.
 fn serve(script: &mut Script<Producer>, most: i32) -> Vec<(i32, i32)> {
     let (mut taken, mut end) = (Vec::new(), 0);
     while !script.unanswered.is_empty() {
@@ -32,7 +32,7 @@ fn full(config: ProducerConfig) -> Script<Producer> {
 }
 
 #[test]
-fn a_batch_that_is_too_large_goes_on_in_halves_under_its_numbers() {
+fn oversized_batch_is_split_and_keeps_its_sequences() {
     let mut script = full(config());
     assert_eq!(serve(&mut script, 2), [(0, 1), (1, 2), (3, 2), (5, 2)]);
     let expected: Vec<(u64, Outcome)> = (0..7).zip((0..7).map(sent)).collect();
@@ -41,7 +41,7 @@ fn a_batch_that_is_too_large_goes_on_in_halves_under_its_numbers() {
 }
 
 #[test]
-fn without_numbers_the_halves_keep_their_order_too() {
+fn split_batch_keeps_its_order_without_idempotence() {
     let plain = ProducerConfig { enable_idempotence: false, max_in_flight: 1, ..config() };
     let mut script = full(plain);
     assert_eq!(serve(&mut script, 3), [(-1, 3), (-1, 2), (-1, 2)]);
@@ -50,7 +50,7 @@ fn without_numbers_the_halves_keep_their_order_too() {
 }
 
 #[test]
-fn no_session_begins_with_the_half_behind_one_that_is_given_up() {
+fn failed_first_half_of_a_session_bumps_the_epoch() {
     for sequence_restart in [SequenceRestart::Partition, SequenceRestart::All] {
         let mut script = producer(ProducerConfig { sequence_restart, ..config() }, &[(1, 3)]);
         script.call(0, record("too large"));
@@ -65,7 +65,7 @@ fn no_session_begins_with_the_half_behind_one_that_is_given_up() {
 }
 
 #[test]
-fn numbers_of_the_halves_wrap() {
+fn sequences_of_split_batches_wrap() {
     let short = ProducerConfig { sequence_max: 39, ..config() };
     let mut script = producer(short, &[(1, 3)]);
     for call in 0..38 {
@@ -81,7 +81,7 @@ fn numbers_of_the_halves_wrap() {
 }
 
 #[test]
-fn what_is_behind_a_batch_that_is_parted_comes_after_it() {
+fn later_batch_stays_behind_a_split_batch() {
     let mut script = known(config());
     script.call(1, record("a"));
     script.call(2, record("b"));

@@ -1,4 +1,4 @@
-//! Sends without idempotence: what overtakes what.
+//! Tests of record ordering without idempotence.
 
 use super::*;
 
@@ -6,11 +6,11 @@ fn plain(max_in_flight: u32) -> ProducerConfig {
     ProducerConfig { enable_idempotence: false, max_in_flight, ..config() }
 }
 
-/// What a produce request carries.
+/// Returns the record values in a Produce request.
 fn values(asked: &Asked) -> Vec<Bytes> {
     let Request::Produce(request) = &*asked.request else { panic!("{:?}", asked.request) };
-    let [bytes] = request.partitions[0].records.chunks() else { panic!("one batch") };
-    let records = crate::record::records(bytes).expect("a good batch");
+    let [bytes] = request.partitions[0].records.chunks() else { panic!("expected one batch") };
+    let records = crate::record::records(bytes).expect("the batch is valid");
     records.into_iter().filter_map(|record| record.value).collect()
 }
 
@@ -49,7 +49,7 @@ fn with_several_in_flight_a_retry_is_overtaken() {
 }
 
 #[test]
-fn of_two_that_come_back_the_later_one_goes_first() {
+fn later_of_two_failed_batches_is_retried_first() {
     let mut script = producer(plain(5), &[(1, 3)]);
     let first = send_value(&mut script, 1, "first");
     send_value(&mut script, 2, "second");
@@ -74,7 +74,8 @@ fn a_batch_expires_in_time_behind_a_later_one() {
     script.machine.check();
 }
 
-/// Whether the second batch goes to the new leader while the first is on its way to the old one.
+/// Returns whether the second batch is sent to the new leader while the first is in flight to the
+/// old one.
 fn overtakes(defects: Defects) -> bool {
     let mut script = producer_with(plain(1), defects, &[(1, 3)]);
     send_alone(&mut script, 1);
@@ -86,7 +87,7 @@ fn overtakes(defects: Defects) -> bool {
 }
 
 #[test]
-fn one_in_flight_is_one_whoever_leads_but_for_the_defect() {
+fn in_flight_limit_spans_leaders_unless_the_defect_is_enabled() {
     assert!(!overtakes(Defects::NONE));
     let defect = Defects::NONE.with(crate::defect::Defect::ReorderInflight);
     assert_eq!(overtakes(defect), cfg!(feature = "defects"));
@@ -102,5 +103,5 @@ fn a_ready_batch_does_not_wait_for_a_lingering_one_that_fills_the_request() {
     assert!(script.unanswered.is_empty());
     script.call(2, to_partition(1, "this value alone is long enough to fill a whole batch"));
     script.pass(ms(5));
-    assert_eq!(script.unanswered.len(), 2, "each goes in a request of its own");
+    assert_eq!(script.unanswered.len(), 2, "each batch has its own request");
 }

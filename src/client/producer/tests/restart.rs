@@ -1,9 +1,9 @@
-//! Whose numbers start over after a gap in one partition.
+//! Tests of which sequence numbers are reset after a gap in one partition.
 
 use super::*;
 use crate::config::SequenceRestart;
 
-/// What is sent to partition 1 after its answer was lost and partition 0 has missed a number.
+/// Returns the retry to partition 1 after its response was lost and partition 0 had a gap.
 fn sent_again(sequence_restart: SequenceRestart) -> (i32, i16, i32, i32) {
     let config = ProducerConfig { sequence_restart, ..config() };
     let mut script = producer(config, &[(1, 3), (2, 3)]);
@@ -25,17 +25,17 @@ fn sent_again(sequence_restart: SequenceRestart) -> (i32, i16, i32, i32) {
     script.pass(secs(1));
     script.machine.check();
     let again = script.unanswered.iter().flat_map(batches);
-    again.into_iter().find(|batch| batch.0 == 1).expect("it is sent again")
+    again.into_iter().find(|batch| batch.0 == 1).expect("the batch is retried")
 }
 
 #[test]
-fn another_partitions_gap_costs_a_record_its_number_only_where_all_start_over() {
-    assert_eq!(sent_again(SequenceRestart::Partition), (1, 0, 1, 1), "a broker knows it again");
-    assert_eq!(sent_again(SequenceRestart::All), (1, 1, 0, 1), "and here it may be there twice");
+fn gap_renumbers_other_partitions_only_with_restart_all() {
+    assert_eq!(sent_again(SequenceRestart::Partition), (1, 0, 1, 1), "a broker can deduplicate it");
+    assert_eq!(sent_again(SequenceRestart::All), (1, 1, 0, 1), "the record may be duplicated");
 }
 
 #[test]
-fn all_numbers_start_over_once_everything_has_come_back() {
+fn restart_all_waits_for_in_flight_requests() {
     let config = ProducerConfig { sequence_restart: SequenceRestart::All, ..config() };
     let mut script = known(config);
     let first = send_alone(&mut script, 1);
@@ -43,7 +43,7 @@ fn all_numbers_start_over_once_everything_has_come_back() {
     script.answer(&second, no(ErrorCode::OutOfOrderSequenceNumber));
     script.call(3, record("x"));
     script.pass(ms(500));
-    assert!(script.unanswered.is_empty(), "the first has no answer yet");
+    assert!(script.unanswered.is_empty(), "the first batch is still in flight");
     script.answer(&first, ok(1));
     script.pass(secs(1));
     assert_eq!(batches(&script.asked()), [(0, 1, 0, 1)]);

@@ -1,5 +1,5 @@
-//! The transition table of a batch and its session, as the code has it: what each answer to the
-//! oldest request in flight, or none, makes of the batches of a partition.
+//! A snapshot of the transition table of a batch and its session, generated from the code. Each row
+//! shows a partition's batches after one result of the oldest in-flight request.
 
 use std::fmt::Write as _;
 use std::format;
@@ -30,7 +30,7 @@ const TRIGGERS: &[Trigger] = &[
     ("delivery time-out", |script, _| script.pass(secs(11))),
 ];
 
-/// With the oldest request in flight.
+/// Returns the start states, each with its oldest in-flight request.
 fn starts() -> Vec<(&'static str, Script<Producer>, Asked)> {
     let mut first = producer(config(), &[(1, 3)]);
     let asked_first = send_alone(&mut first, 1);
@@ -57,7 +57,7 @@ fn starts() -> Vec<(&'static str, Script<Producer>, Asked)> {
     ]
 }
 
-fn told(script: &Script<Producer>) -> String {
+fn describe(script: &Script<Producer>) -> String {
     let identity = match &script.machine.identity {
         Identity::NotNeeded => "no session".into(),
         Identity::Wanted { .. } => "session wanted".into(),
@@ -74,12 +74,12 @@ fn told(script: &Script<Producer>) -> String {
         };
         let number = batch.number.map_or("-".into(), |number| format!("{}", number.base));
         let doubt = if batch.doubt { "?" } else { "" };
-        write!(line, ", {state} {number}{doubt}").expect("text grows");
+        write!(line, ", {state} {number}{doubt}").expect("writing to a String");
     }
     for (call, outcome) in &script.returned {
         let outcome =
             if let Outcome::Sent { .. } = outcome { "ok".into() } else { format!("{outcome:?}") };
-        write!(line, "; call {call} {outcome}").expect("text grows");
+        write!(line, "; call {call} {outcome}").expect("writing to a String");
     }
     line
 }
@@ -89,12 +89,12 @@ fn the_transition_table_is_known() {
     let mut table = String::from("number of a batch: its first sequence, ?: may be appended\n");
     for (name, mut start, asked) in starts() {
         start.returned.clear();
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String");
         for (what, trigger) in TRIGGERS {
             let mut script = start.clone();
             trigger(&mut script, &asked);
             script.machine.check();
-            writeln!(table, "  {what:<30} -> {}", told(&script)).expect("text grows");
+            writeln!(table, "  {what:<30} -> {}", describe(&script)).expect("writing to a String");
         }
     }
     insta::assert_snapshot!(table);

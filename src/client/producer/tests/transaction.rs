@@ -1,4 +1,4 @@
-//! Transactions on a scripted cluster: which coordinator is asked what, and what the calls return.
+//! Tests of a transactional producer's requests and call outcomes on a scripted cluster.
 
 mod offsets;
 mod table;
@@ -61,7 +61,8 @@ pub(super) fn ended(error: ErrorCode, epoch: i16) -> Response {
     })
 }
 
-/// The API, and for EndTxn what and in which epoch.
+/// Returns the broker and a label for a request. EndTxn and InitProducerId labels include the
+/// epoch.
 pub(super) fn name(asked: &Asked) -> (i32, String) {
     let what = if let Request::EndTxn(end) = &*asked.request {
         let what = if end.commit { "commit" } else { "abort" };
@@ -74,21 +75,21 @@ pub(super) fn name(asked: &Asked) -> (i32, String) {
     (asked.node, what)
 }
 
-/// Whoever is asked for a coordinator says broker 2.
+/// Responds to FindCoordinator with broker 2.
 pub(super) fn look_up(script: &mut Script<Producer>, key: &str) {
     let asked = script.asked();
     assert_eq!(name(&asked).1, "FindCoordinator");
     script.answer(&asked, found(key));
 }
 
-/// The oldest request.
+/// Removes the oldest pending request and asserts its broker and label.
 pub(super) fn next(script: &mut Script<Producer>, expected: (i32, &str)) -> Asked {
     let asked = script.asked();
     assert_eq!(name(&asked), (expected.0, expected.1.into()));
     asked
 }
 
-/// Ready, in epoch 0.
+/// Returns an initialized producer with epoch 0.
 pub(super) fn ready(version: TransactionVersion, defects: Defects) -> Script<Producer> {
     let mut script = transactional(version, defects);
     script.call(100, Op::InitTransactions);
@@ -99,7 +100,7 @@ pub(super) fn ready(version: TransactionVersion, defects: Defects) -> Script<Pro
     script
 }
 
-/// In a transaction, with one record in flight.
+/// Returns a producer with an open transaction and one record in flight.
 pub(super) fn open(version: TransactionVersion, defects: Defects) -> (Script<Producer>, Asked) {
     let mut script = ready(version, defects);
     script.call(101, Op::BeginTransaction);
@@ -117,19 +118,19 @@ const V1: TransactionVersion = TransactionVersion::V1;
 const V2: TransactionVersion = TransactionVersion::V2;
 
 #[test]
-fn the_batches_of_a_transaction_say_so() {
+fn batches_of_a_transaction_are_marked_transactional() {
     let (_, produce) = open(V2, Defects::NONE);
-    let Request::Produce(request) = &*produce.request else { panic!("a produce request") };
+    let Request::Produce(request) = &*produce.request else { panic!("expected a Produce request") };
     assert_eq!(request.transactional_id.as_deref(), Some("p1"));
-    let header = verify(&request.partitions[0].records.chunks()[0]).expect("a good batch");
+    let header = verify(&request.partitions[0].records.chunks()[0]).expect("the batch is valid");
     assert!(header.is_transactional());
 }
 
 #[test]
-fn the_end_waits_for_every_record_and_gives_the_next_epoch() {
+fn end_txn_waits_for_every_record_and_bumps_the_epoch() {
     let (mut script, produce) = open(V2, Defects::NONE);
     script.call(102, Op::CommitTransaction);
-    assert!(script.unanswered.is_empty(), "a record has no answer yet");
+    assert!(script.unanswered.is_empty(), "a record is still in flight");
     script.answer(&produce, ok(5));
     let end = next(&mut script, (2, "commit 0"));
     assert_eq!(script.take_returned(), [(1, sent(5))]);
@@ -138,7 +139,7 @@ fn the_end_waits_for_every_record_and_gives_the_next_epoch() {
     script.call(103, Op::BeginTransaction);
     script.call(2, record("b"));
     let second = next(&mut script, (1, "Produce"));
-    assert_eq!(batches(&second), [(0, 1, 0, 1)], "a new epoch, from sequence 0");
+    assert_eq!(batches(&second), [(0, 1, 0, 1)], "the new epoch starts at sequence 0");
 }
 
 #[cfg(feature = "defects")]
@@ -151,7 +152,7 @@ fn with_commit_before_flush_the_end_overtakes_a_record() {
 }
 
 #[test]
-fn version_1_tells_the_coordinator_before_it_sends_and_keeps_its_epoch() {
+fn version_1_adds_partitions_before_it_sends_and_keeps_its_epoch() {
     let (mut script, produce) = open(V1, Defects::NONE);
     script.answer(&produce, ok(5));
     script.call(102, Op::CommitTransaction);
@@ -162,11 +163,11 @@ fn version_1_tells_the_coordinator_before_it_sends_and_keeps_its_epoch() {
     let add = next(&mut script, (2, "AddPartitionsToTxn"));
     script.answer(&add, added(ErrorCode::None));
     let second = next(&mut script, (1, "Produce"));
-    assert_eq!(batches(&second), [(0, 0, 1, 1)], "the same epoch, the next number");
+    assert_eq!(batches(&second), [(0, 0, 1, 1)], "the same epoch and the next sequence");
 }
 
 #[test]
-fn an_enrolment_without_effect_is_tried_again_but_not_for_an_abort() {
+fn failed_add_partitions_is_retried_except_during_an_abort() {
     let mut script = ready(V1, Defects::NONE);
     script.call(100, Op::BeginTransaction);
     script.call(1, record("a"));
@@ -185,11 +186,11 @@ fn an_enrolment_without_effect_is_tried_again_but_not_for_an_abort() {
     script.answer(&add, refused([unknown, other]));
     let dropped = Outcome::Failed(ErrorCode::TransactionAbortable);
     assert_eq!(script.take_returned(), [(100, Outcome::Done), (1, dropped), (102, Outcome::Done)]);
-    assert!(script.unanswered.is_empty(), "the coordinator knows of no transaction");
+    assert!(script.unanswered.is_empty(), "the coordinator has no transaction to abort");
 }
 
 #[test]
-fn an_empty_transaction_is_nobodys_business() {
+fn empty_transaction_sends_no_requests() {
     let mut script = ready(V2, Defects::NONE);
     for (call, end) in [(1, Op::CommitTransaction), (2, Op::AbortTransaction)] {
         script.call(0, Op::BeginTransaction);
@@ -228,7 +229,7 @@ fn a_transaction_that_lost_a_record_can_only_be_aborted() {
 }
 
 #[test]
-fn version_1_gives_up_the_epoch_of_a_record_in_doubt() {
+fn version_1_bumps_the_epoch_after_an_unknown_send() {
     let (mut script, produce) = open(V1, Defects::NONE);
     script.answer(&produce, no(ErrorCode::UnknownServerError));
     script.call(102, Op::AbortTransaction);
@@ -260,11 +261,11 @@ fn with_seq_reuse_after_abort_the_number_in_doubt_is_used_again() {
     let add = next(&mut script, (2, "AddPartitionsToTxn"));
     script.answer(&add, added(ErrorCode::None));
     let second = next(&mut script, (1, "Produce"));
-    assert_eq!(batches(&second), [(0, 0, 0, 1)], "epoch and number of the lost one");
+    assert_eq!(batches(&second), [(0, 0, 0, 1)], "the failed batch's sequence is reused");
 }
 
 #[test]
-fn a_commit_without_an_answer_is_asked_again_until_it_is_given_up() {
+fn commit_without_a_response_is_retried_until_it_times_out() {
     let (mut script, produce) = open(V2, Defects::NONE);
     script.answer(&produce, ok(5));
     script.call(102, Op::CommitTransaction);
@@ -292,7 +293,7 @@ fn a_commit_without_an_answer_is_asked_again_until_it_is_given_up() {
         };
         script.answer(&asked, response);
     }
-    assert_eq!(script.take_returned(), [(104, Outcome::Done)], "taken up again");
+    assert_eq!(script.take_returned(), [(104, Outcome::Done)], "the repeated call completes");
 }
 
 #[test]
@@ -323,7 +324,7 @@ fn a_commit_in_doubt_that_is_fenced_then_stays_in_doubt() {
 }
 
 #[test]
-fn closing_aborts_what_is_open() {
+fn close_aborts_the_open_transaction() {
     let (mut script, produce) = open(V2, Defects::NONE);
     script.call(102, Op::Close);
     script.answer(&produce, ok(5));
@@ -334,7 +335,7 @@ fn closing_aborts_what_is_open() {
 }
 
 #[test]
-fn closing_does_not_wait_for_a_coordinator_for_ever() {
+fn close_times_out_if_the_coordinator_does_not_respond() {
     let (mut script, produce) = open(V2, Defects::NONE);
     script.call(102, Op::Close);
     script.answer(&produce, ok(5));

@@ -1,4 +1,4 @@
-//! What the coordinators' answers mean for a transaction.
+//! Handles the coordinators' responses to transactional requests.
 
 use crate::client::coordinator::{Coordinator, is_elsewhere};
 use crate::client::errors::is_retriable;
@@ -13,18 +13,18 @@ use crate::message::transaction::TransactionVersion;
 use crate::op::Outcome;
 use crate::time::Instant;
 
-/// What to do after an error of a coordinator.
+/// The action to take after an error from a coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     Again,
-    /// Another broker coordinates.
+    /// Find the coordinator again, then retry.
     Elsewhere,
     Abort,
     Fatal,
 }
 
-/// As in Kafka's `TransactionManager`: an error about the producer is fatal to it; one about its
-/// records or its group only aborts the transaction.
+/// Classifies an error as Kafka's `TransactionManager` does. An error about the producer is fatal.
+/// An error about its records or its group only aborts the transaction.
 const fn verdict(step: Step, error: ErrorCode) -> Verdict {
     if is_elsewhere(error) {
         return Verdict::Elsewhere;
@@ -55,23 +55,24 @@ const fn verdict(step: Step, error: ErrorCode) -> Verdict {
     }
 }
 
-/// Whether the error says for sure that neither this request nor an earlier try has had an effect.
+/// Returns whether the error guarantees that neither this request nor an earlier attempt took
+/// effect.
 const fn is_final(error: ErrorCode) -> bool {
     !is_retriable(error) || matches!(error, ErrorCode::ConcurrentTransactions)
 }
 
-/// The error that decides, among those of single partitions.
+/// Returns the most significant of the per-partition errors.
 fn worst(errors: impl Iterator<Item = ErrorCode> + Clone) -> ErrorCode {
     let errors = errors.filter(|error| !error.is_ok());
     let first = errors.clone().next().unwrap_or(ErrorCode::None);
-    // OPERATION_NOT_ATTEMPTED only says that another partition has failed. And an error that aborts
-    // counts before one that only needs a retry.
+    // OPERATION_NOT_ATTEMPTED only means that another partition failed. A non-retriable error takes
+    // precedence over a retriable one.
     let mut reasons = errors.filter(|error| *error != ErrorCode::OperationNotAttempted).peekable();
     let reason = reasons.peek().copied().unwrap_or(first);
     reasons.find(|error| !is_retriable(*error)).unwrap_or(reason)
 }
 
-/// The error in an answer; none if the answer does not fit the request.
+/// Returns the error code of a response, or `None` if the response has the wrong type.
 fn error_of(step: Step, response: &Response) -> Option<ErrorCode> {
     if let (Step::Init, Response::InitProducerId(answer)) = (step, response) {
         return Some(answer.error);
@@ -107,10 +108,10 @@ impl Producer {
             return self.coordinator_found(now, step, response, out);
         }
         let Some(error) = error_of(step, response) else {
-            // The answer does not fit the request: it counts as none.
+            // Treat a response of the wrong type as missing.
             return self.transaction_unanswered(now, step);
         };
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         transaction.in_flight = false;
         if matches!(transaction.state, State::FatalError(_)) {
             return;
@@ -121,14 +122,14 @@ impl Producer {
         if !is_final(error) {
             transaction.in_doubt(step);
         }
-        // Partitions and coordinators have different error codes for a fenced producer.
+        // Partition leaders and coordinators use different error codes for a fenced producer.
         let error = if error == ErrorCode::InvalidProducerEpoch {
             ErrorCode::ProducerFenced
         } else {
             error
         };
         match verdict(step, error) {
-            // An abort does not need a topic that is gone.
+            // An abort does not need to add a deleted topic.
             Verdict::Again
                 if error == ErrorCode::UnknownTopicOrPartition
                     && transaction.state == State::Aborting =>
@@ -152,18 +153,18 @@ impl Producer {
         }
     }
 
-    /// Tries the request again after a backoff.
+    /// Schedules a retry after a backoff.
     fn transaction_again(&mut self, now: Instant) {
         let failures = self.transaction.as_ref().map_or(0, |transaction| transaction.failures);
         let wait = self.retry_backoff(failures);
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         transaction.not_before = now + wait;
         transaction.failures = failures.saturating_add(1);
     }
 
-    /// The request has no answer. It may have had its effect.
+    /// Handles a request that received no response and so may have taken effect.
     pub(in crate::client::producer) fn transaction_unanswered(&mut self, now: Instant, step: Step) {
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         if matches!(step, Step::FindCoordinator | Step::FindGroup) {
             return transaction.coordinator_of(step).unanswered(now, &mut self.rng);
         }
@@ -180,7 +181,7 @@ impl Producer {
         response: &Response,
         out: &mut Effects,
     ) {
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         if matches!(transaction.state, State::FatalError(_)) {
             return;
         }
@@ -195,7 +196,7 @@ impl Producer {
     }
 
     fn transaction_advanced(&mut self, step: Step, response: &Response, out: &mut Effects) {
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         transaction.failures = 0;
         match step {
             Step::Init => {
@@ -221,14 +222,16 @@ impl Producer {
                 }
             }
             Step::End => self.transaction_ended(response, out),
-            Step::FindCoordinator | Step::FindGroup => panic!("taken before"),
+            Step::FindCoordinator | Step::FindGroup => {
+                panic!("coordinator lookups are handled earlier")
+            }
         }
     }
 
     fn transaction_ended(&mut self, response: &Response, out: &mut Effects) {
         let Response::EndTxn(answer) = response else { return };
         let defects = self.setup.defects;
-        let transaction = self.transaction.as_mut().expect("it asked");
+        let transaction = self.transaction.as_mut().expect("the producer is transactional");
         match transaction.version {
             // KIP-890: each transaction has its own epoch.
             TransactionVersion::V2 => {
@@ -238,8 +241,8 @@ impl Producer {
                 self.renew_session();
             }
             TransactionVersion::V1 if transaction.spoilt => {
-                // KIP-360: if a number of this epoch is in a log, the broker takes a new record
-                // with that number for a duplicate.
+                // KIP-360: if a sequence number of this epoch is in a log, the broker would drop a
+                // new record with that number as a duplicate.
                 if defects.has(Defect::SeqReuseAfterAbort) {
                     transaction.ended(out);
                     let max = self.setup.config.sequence_max;
@@ -256,7 +259,7 @@ impl Producer {
 }
 
 impl Transaction {
-    /// A request may have had its effect, or may still have it.
+    /// Records that a request may have taken effect, or may still do so.
     fn in_doubt(&mut self, step: Step) {
         match (step, &mut self.offsets) {
             (Step::CommitOffsets, Some(offsets)) => offsets.doubt = true,
@@ -265,7 +268,7 @@ impl Transaction {
         }
     }
 
-    /// The coordinator that a request goes to, or looks for.
+    /// Returns the coordinator that a request is sent to or looks up.
     fn coordinator_of(&mut self, step: Step) -> &mut Coordinator {
         match (step, &mut self.group) {
             (Step::CommitOffsets | Step::FindGroup, Some(group)) => group,
@@ -298,7 +301,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fenced_producer_is_at_its_end_and_a_fenced_member_is_not() {
+    fn fenced_producer_is_fatal_and_fenced_member_is_abortable() {
         let steps =
             [Step::Init, Step::AddPartitions, Step::AddOffsets, Step::CommitOffsets, Step::End];
         for step in steps {
@@ -319,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinator_that_was_replaced_may_have_decided() {
+    fn coordinator_change_leaves_the_outcome_unknown() {
         assert!(!is_final(ErrorCode::CoordinatorNotAvailable));
         assert!(!is_final(ErrorCode::NotCoordinator));
         assert!(is_final(ErrorCode::ConcurrentTransactions));

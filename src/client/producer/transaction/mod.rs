@@ -1,12 +1,12 @@
-//! Transactions of a producer (KIP-98, KIP-360, KIP-447, KIP-890), after Kafka's
+//! Producer transactions (KIP-98, KIP-360, KIP-447, KIP-890), modeled on Kafka's
 //! `TransactionManager`.
 //!
-//! - `state`: the state of the transaction, and what it waits for.
-//! - `request`: the next request to a coordinator; there is one at a time.
-//! - `answer`: what the answers mean for the transaction.
+//! - `state` holds the state of the transaction and its pending work.
+//! - `request` builds the next request to a coordinator. Only one is in flight at a time.
+//! - `response` handles the responses.
 //!
-//! A call returns after `max.block.ms` at the latest. What it has begun goes on, and the
-//! application can make the same call again to wait for it.
+//! A call returns after at most `max.block.ms`. The operation continues in the background, and the
+//! application can repeat the call to wait for it.
 
 mod answer;
 mod request;
@@ -26,16 +26,16 @@ use crate::time::{Instant, Now};
 
 pub(crate) use state::{Offsets, State, Step, Transaction};
 
-/// The outcome of a failed call. With `doubt` it may have had its effect.
+/// Returns the outcome of a failed call. `doubt` means that it may have taken effect.
 pub(super) fn failed(error: ErrorCode, doubt: bool) -> Outcome {
     if doubt { Outcome::Unknown(error) } else { Outcome::Failed(error) }
 }
 
 impl Transaction {
-    /// Whether a record may be sent now.
+    /// Checks whether a record may be sent now.
     ///
     /// # Errors
-    /// The error for the send.
+    /// Returns the error to fail the send with.
     pub fn takes_sends(&self) -> Result<(), ErrorCode> {
         match self.state {
             State::InTransaction => Ok(()),
@@ -48,10 +48,11 @@ impl Transaction {
         }
     }
 
-    /// Takes a call to begin or to end a transaction.
+    /// Handles a call to initialize, begin, commit or abort. Returns `Ok(None)` if the call is
+    /// pending.
     ///
     /// # Errors
-    /// The error that the call returns at once.
+    /// Returns the error that fails the call immediately.
     fn called(&mut self, op: &Op, call: (CallId, Instant)) -> Result<Option<Outcome>, ErrorCode> {
         if let State::FatalError(error) = self.state {
             return Err(error);
@@ -67,7 +68,7 @@ impl Transaction {
                 State::Aborting
             }
             (Op::CommitTransaction, State::AbortableError(error)) => return Err(error),
-            // The application repeats a call that has timed out.
+            // The application is repeating a call that timed out.
             (Op::InitTransactions, State::Initializing)
             | (Op::CommitTransaction, State::Committing)
             | (Op::AbortTransaction, State::Aborting)
@@ -83,13 +84,13 @@ impl Transaction {
         Ok(None)
     }
 
-    /// The transaction has failed, and can only be aborted.
+    /// Fails the pending calls and enters the state in which the transaction can only be aborted.
     pub fn abortable(&mut self, error: ErrorCode, out: &mut Effects) {
         self.answer_calls(error, out);
         self.enter(State::AbortableError(error));
     }
 
-    /// The producer has failed for good.
+    /// Fails the pending calls and the producer permanently.
     pub fn fatal(&mut self, error: ErrorCode, out: &mut Effects) {
         self.answer_calls(error, out);
         self.enter(State::FatalError(error));
@@ -111,7 +112,7 @@ impl Transaction {
         }
     }
 
-    /// A batch was given up, so its transaction lacks records and must be aborted.
+    /// Handles a failed batch. Its transaction is missing records and must be aborted.
     pub fn lost(&mut self, batch: &Batch, error: ErrorCode, out: &mut Effects) {
         if batch.number.is_some_and(|number| Some(number.session) != self.session) {
             return;
@@ -120,7 +121,7 @@ impl Transaction {
         self.send_failed(error, out);
     }
 
-    /// A send in the transaction has failed.
+    /// Handles a failed send in the transaction.
     pub fn send_failed(&mut self, error: ErrorCode, out: &mut Effects) {
         let fenced =
             matches!(error, ErrorCode::ProducerFenced | ErrorCode::InvalidProducerIdMapping);
@@ -140,7 +141,7 @@ impl Transaction {
 }
 
 impl Producer {
-    /// Takes a call that is about transactions.
+    /// Handles a transactional call.
     pub(super) fn transaction_called(
         &mut self,
         now: Now,
@@ -178,7 +179,7 @@ impl Producer {
         group: &GroupMetadata,
     ) -> Result<Option<Outcome>, ErrorCode> {
         let retry = self.backoff();
-        let transaction = self.transaction.as_mut().expect("the caller looked");
+        let transaction = self.transaction.as_mut().expect("the caller checked for a transaction");
         if transaction.offsets.is_some() {
             return Err(ErrorCode::InvalidRequest);
         }

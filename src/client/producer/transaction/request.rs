@@ -1,4 +1,4 @@
-//! The requests of a transactional producer to its coordinators.
+//! Builds and sends a transactional producer's requests to its coordinators.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,7 +22,7 @@ use crate::op::Outcome;
 use crate::time::{Instant, earliest};
 
 impl Producer {
-    /// Takes the next step of the transaction. Gives the time of the one after, if no answer comes
+    /// Advances the transaction. Returns the time of the next step, unless a response arrives
     /// first.
     pub(in crate::client::producer) fn transact(
         &mut self,
@@ -41,7 +41,7 @@ impl Producer {
         earliest([next, call, offsets])
     }
 
-    /// Returns calls that have timed out. What they have begun goes on.
+    /// Completes calls that have timed out. Their operations continue in the background.
     fn expire_calls(&mut self, now: Instant, out: &mut Effects) {
         let Some(transaction) = &mut self.transaction else { return };
         if let Some((call, until)) = transaction.call
@@ -56,7 +56,7 @@ impl Producer {
         }
     }
 
-    /// Ends a transaction that no coordinator knows of, without a request.
+    /// Ends a transaction locally if it never reached a coordinator.
     fn end_unbegun(&mut self, out: &mut Effects) {
         let idle = self.is_flushed();
         let Some(transaction) = &mut self.transaction else { return };
@@ -71,7 +71,7 @@ impl Producer {
         }
     }
 
-    /// Whether every record of the transaction is acknowledged.
+    /// Returns whether every record of the transaction has completed.
     fn is_flushed(&self) -> bool {
         self.accumulator.is_empty()
     }
@@ -100,7 +100,7 @@ impl Producer {
         (transaction.is_ending() && flushed).then_some(Step::End)
     }
 
-    /// Version 1: partitions whose records wait until the coordinator knows of them.
+    /// Version 1: returns the partitions whose records are waiting for AddPartitionsToTxn.
     fn not_enrolled(&self) -> Vec<(TopicName, i32)> {
         let Some(transaction) = &self.transaction else { return Vec::new() };
         let queues = self.accumulator.queues.iter().filter(|queue| !queue.batches.is_empty());
@@ -135,17 +135,19 @@ impl Producer {
             Step::AddOffsets => transaction.add_offsets(),
             Step::CommitOffsets => transaction.commit_offsets(),
             Step::End => transaction.end(),
-            Step::FindCoordinator | Step::FindGroup => panic!("the coordinator asks for itself"),
+            Step::FindCoordinator | Step::FindGroup => {
+                panic!("`Coordinator` sends its own lookups")
+            }
         };
         transaction.in_flight = true;
         self.network.send(now, node, request, Sent::Transaction(step), out);
         None
     }
 
-    /// Changes to the transaction's new session. All sequence numbers start over.
+    /// Switches to the transaction's new producer id and epoch, and resets all sequence numbers.
     pub(super) fn renew_session(&mut self) {
         let session = self.transaction.as_ref().and_then(|transaction| transaction.session);
-        let session = session.expect("the caller has just got it");
+        let session = session.expect("the caller has just set the session");
         if self.identity != Identity::Held(session) {
             self.identity = Identity::Held(session);
             for queue in &mut self.accumulator.queues {
@@ -157,7 +159,7 @@ impl Producer {
 
 impl Transaction {
     fn session(&self) -> (ProducerId, ProducerEpoch) {
-        let session = self.session.expect("a transaction has a producer id");
+        let session = self.session.expect("an initialized producer has a producer id");
         (session.id, session.epoch)
     }
 
@@ -190,7 +192,7 @@ impl Transaction {
     fn add_offsets(&mut self) -> Request {
         let (producer_id, producer_epoch) = self.session();
         self.begun = true;
-        let offsets = self.offsets.as_ref().expect("a step with offsets");
+        let offsets = self.offsets.as_ref().expect("this step requires pending offsets");
         Request::AddOffsetsToTxn(AddOffsetsToTxnRequest {
             transactional_id: Arc::clone(&self.id),
             producer_id,
@@ -201,9 +203,9 @@ impl Transaction {
 
     fn commit_offsets(&mut self) -> Request {
         let (producer_id, producer_epoch) = self.session();
-        // Version 2: the group's coordinator adds its partition to the transaction.
+        // Version 2: the group coordinator adds its offsets partition to the transaction.
         self.begun = true;
-        let offsets = self.offsets.as_ref().expect("a step with offsets");
+        let offsets = self.offsets.as_ref().expect("this step requires pending offsets");
         let partitions = offsets.positions.iter().map(|position| CommittedPartition {
             topic: TopicRef::Name(position.topic.clone()),
             partition: position.partition,
@@ -238,7 +240,7 @@ impl Transaction {
         })
     }
 
-    /// The transaction has ended: returns the call that waits for that.
+    /// Resets the state after the transaction has ended, and completes the pending call.
     pub fn ended(&mut self, out: &mut Effects) {
         self.forget();
         self.enter(State::Ready);

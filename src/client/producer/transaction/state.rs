@@ -1,4 +1,4 @@
-//! The state of a transactional producer, and what it waits for.
+//! The state of a transactional producer and its pending work.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -25,9 +25,9 @@ pub(crate) enum State {
     InTransaction,
     Committing,
     Aborting,
-    /// The transaction has failed, and can only be aborted.
+    /// The transaction has failed and can only be aborted.
     AbortableError(ErrorCode),
-    /// The producer has failed for good: another one has its transactional id, or may have it.
+    /// The producer has failed permanently. Another producer has or may have its transactional id.
     FatalError(ErrorCode),
 }
 
@@ -40,40 +40,40 @@ pub(crate) struct Transaction {
     pub coordinator: Coordinator,
     /// The coordinator of the group whose offsets were sent last.
     pub group: Option<Coordinator>,
-    /// The producer id and epoch. Kept while the producer asks for a new epoch (KIP-360).
+    /// The producer id and epoch. Kept while the producer requests a new epoch (KIP-360).
     pub session: Option<Session>,
-    /// The application's call that waits for the present state to end, and when it times out.
+    /// The application's call that is waiting for the current state to end, and its deadline.
     pub call: Option<(CallId, Instant)>,
-    /// Whether a request of the present state may have had its effect without an answer.
+    /// Whether a request in the current state may have taken effect without a response.
     pub doubt: bool,
-    /// Whether the coordinator may know of this transaction.
+    /// Whether the transaction may have started on the coordinator.
     pub begun: bool,
-    /// Version 1: partitions of this transaction that the coordinator knows.
+    /// Version 1: the partitions that were added to this transaction.
     pub enrolled: BTreeSet<(TopicName, i32)>,
-    /// Version 1: partitions in an AddPartitionsToTxn without an answer yet.
+    /// Version 1: the partitions in the pending AddPartitionsToTxn request.
     pub enrolling: Vec<(TopicName, i32)>,
     pub offsets: Option<Offsets>,
-    /// A record that was given up may be in a log, with a sequence number of this epoch. The next
-    /// transaction must not use that number again, so it needs a new epoch.
+    /// Whether a failed record may be in a log with a sequence number of this epoch. The next
+    /// transaction must not reuse that number, so it needs a new epoch.
     pub spoilt: bool,
     /// Whether EndTxn was sent. A send that fails after that cannot change the outcome.
     pub ending: bool,
-    /// Version 1: the transaction is aborted, and the producer asks for a new epoch (KIP-360).
+    /// Version 1: whether the producer is requesting a new epoch after an abort (KIP-360).
     pub renewing: bool,
     pub in_flight: bool,
-    /// No request before this instant.
+    /// The end of the retry backoff.
     pub not_before: Instant,
     pub failures: u32,
 }
 
-/// A consumer's positions that are being added to the transaction (KIP-447).
+/// Consumer offsets that are being added to the transaction (KIP-447).
 #[derive(Clone, Debug)]
 pub(crate) struct Offsets {
     pub call: CallId,
     pub until: Instant,
     pub positions: Vec<Position>,
     pub group: GroupMetadata,
-    /// Version 1: whether the transaction's coordinator knows of the group.
+    /// Version 1: whether AddOffsetsToTxn has succeeded.
     pub added: bool,
     pub doubt: bool,
 }
@@ -118,16 +118,16 @@ impl Transaction {
         matches!(self.state, State::Committing | State::Aborting)
     }
 
-    /// Whether unsent records are dropped.
+    /// Returns whether unsent records must be dropped.
     pub fn drops_unsent(&self) -> bool {
         matches!(self.state, State::Aborting | State::AbortableError(_) | State::FatalError(_))
     }
 
-    /// Changes the state. Backoff and doubt start over with it.
+    /// Changes the state, and resets the backoff and `doubt`.
     pub fn enter(&mut self, state: State) {
         assert!(
             !matches!(self.state, State::FatalError(_)),
-            "a fatal error is the end: {state:?} after {:?}",
+            "cannot leave a fatal state: {state:?} after {:?}",
             self.state
         );
         self.state = state;
@@ -136,8 +136,8 @@ impl Transaction {
         self.not_before = Instant::ZERO;
     }
 
-    /// Whether the partition's batches may be sent. In version 1 the coordinator must know of the
-    /// partition first.
+    /// Returns whether the partition's batches may be sent. In version 1, the partition must first
+    /// be added to the transaction.
     pub fn has_enrolled(&self, topic: &TopicName, partition: i32) -> bool {
         match self.version {
             TransactionVersion::V1 => self.enrolled.contains(&(topic.clone(), partition)),
@@ -145,7 +145,7 @@ impl Transaction {
         }
     }
 
-    /// Clears what belonged to the last transaction.
+    /// Clears the state of the last transaction.
     pub fn forget(&mut self) {
         self.begun = false;
         self.spoilt = false;
@@ -164,12 +164,12 @@ impl Transaction {
             | State::AbortableError(_)
             | State::FatalError(_) => true,
         };
-        assert!(open || self.offsets.is_none(), "offsets are part of a transaction");
-        assert!(open || self.enrolling.is_empty(), "so are partitions");
+        assert!(open || self.offsets.is_none(), "offsets require an open transaction");
+        assert!(open || self.enrolling.is_empty(), "added partitions require an open transaction");
         let needs = !matches!(
             self.state,
             State::Uninitialized | State::Initializing | State::FatalError(_)
         );
-        assert!(!needs || self.session.is_some(), "a transaction has a producer id");
+        assert!(!needs || self.session.is_some(), "an initialized producer has a producer id");
     }
 }

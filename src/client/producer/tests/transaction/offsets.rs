@@ -1,4 +1,4 @@
-//! Offsets of a consumer as part of a transaction (KIP-447).
+//! Tests of committing consumer offsets in a transaction (KIP-447).
 
 use super::*;
 use crate::message::commit::TxnOffsetCommitResponse;
@@ -27,7 +27,7 @@ fn committed(error: ErrorCode) -> Response {
     Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions: vec![(topic_ref(), 0, error)] })
 }
 
-/// With the offsets at their group's coordinator.
+/// Returns a producer with a TxnOffsetCommit request in flight.
 fn asked(version: TransactionVersion) -> (Script<Producer>, Asked) {
     let mut script = ready(version, Defects::NONE);
     script.call(101, Op::BeginTransaction);
@@ -73,7 +73,7 @@ fn offsets_of_a_member_that_was_replaced_abort_the_transaction() {
 }
 
 #[test]
-fn offsets_given_up_may_have_arrived() {
+fn timed_out_offsets_have_an_unknown_outcome() {
     let (mut script, _commit) = asked(V2);
     script.pass(secs(4));
     let timed_out = Outcome::Unknown(ErrorCode::RequestTimedOut);

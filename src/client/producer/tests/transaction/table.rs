@@ -1,4 +1,4 @@
-//! The transition table of a transactional producer, as the code has it.
+//! A snapshot of a transactional producer's transition table, generated from the code.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use super::*;
 
 type Trigger = (&'static str, fn(&mut Script<Producer>));
 
-/// Answers the oldest request with this error, whatever it asks.
+/// Responds to the oldest pending request with this error.
 fn refuse(script: &mut Script<Producer>, error: ErrorCode) {
     let Some(asked) = script.unanswered.pop_front() else { return };
     let request = &*asked.request;
@@ -16,7 +16,7 @@ fn refuse(script: &mut Script<Producer>, error: ErrorCode) {
     } else if matches!(request, Request::InitProducerId(_)) {
         identified(error, 5)
     } else {
-        assert!(matches!(request, Request::EndTxn(_)), "no table for {request:?}");
+        assert!(matches!(request, Request::EndTxn(_)), "unexpected request: {request:?}");
         ended(error, 5)
     };
     script.answer(&asked, response);
@@ -69,22 +69,22 @@ fn starts(version: TransactionVersion) -> Vec<(&'static str, Script<Producer>)> 
     ]
 }
 
-/// The oldest request is a record's.
+/// Returns a producer whose oldest pending request is a Produce request.
 fn again(version: TransactionVersion) -> (Script<Producer>, Asked) {
     let (mut script, produce) = open(version, Defects::NONE);
     script.unanswered.push_front(produce.clone());
     (script, produce)
 }
 
-fn told(script: &Script<Producer>) -> String {
-    let transaction = script.machine.transaction.as_ref().expect("a transactional producer");
+fn describe(script: &Script<Producer>) -> String {
+    let transaction = script.machine.transaction.as_ref().expect("the producer is transactional");
     let epoch = transaction.session.map_or(-1, |session| session.epoch.0);
     let mut line = format!("{:?}, epoch {epoch}", transaction.state);
     if transaction.spoilt {
         line.push_str(", spoilt");
     }
     for (call, outcome) in &script.returned {
-        write!(line, "; call {call} {outcome:?}").expect("text grows");
+        write!(line, "; call {call} {outcome:?}").expect("writing to a String");
     }
     line
 }
@@ -95,12 +95,14 @@ fn the_transition_table_is_known() {
     for version in [V1, V2] {
         for (name, mut start) in starts(version) {
             start.returned.clear();
-            writeln!(table, "{version:?} {name}: {}", told(&start)).expect("text grows");
+            writeln!(table, "{version:?} {name}: {}", describe(&start))
+                .expect("writing to a String");
             for (what, trigger) in TRIGGERS {
                 let mut script = start.clone();
                 trigger(&mut script);
                 script.machine.check();
-                writeln!(table, "  {what:<22} -> {}", told(&script)).expect("text grows");
+                writeln!(table, "  {what:<22} -> {}", describe(&script))
+                    .expect("writing to a String");
             }
         }
     }
