@@ -1,4 +1,5 @@
-//! Candidate: has raised the epoch, voted for itself, and asks the other voters.
+//! Candidate: has incremented the epoch, voted for itself, and requests votes from the other
+//! voters.
 
 use crate::machine::Effects;
 use crate::raft::election::Election;
@@ -10,7 +11,8 @@ use crate::time::{Duration, Now};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Candidate {
     pub tally: Tally,
-    /// The election is lost. Waits a random time, so that the next one has a single candidate.
+    /// Whether the election is lost and the node is in a random backoff, which makes a split vote
+    /// less likely next time.
     pub backing_off: bool,
 }
 

@@ -1,4 +1,4 @@
-//! What a voter must never forget: its epoch, and its vote in that epoch (`quorum-state`).
+//! A voter's persistent state: its epoch and its vote in that epoch (`quorum-state`).
 
 use alloc::vec::Vec;
 
@@ -37,7 +37,7 @@ impl Election {
         file.into()
     }
 
-    /// None if the file is damaged.
+    /// Returns `None` if the file is corrupt.
     pub(super) fn decode(file: &[u8]) -> Option<Self> {
         let file: &[u8; SIZE] = file.try_into().ok()?;
         let (body, crc) = file.split_at(SIZE - 4);
@@ -55,7 +55,7 @@ impl Election {
     }
 }
 
-/// The election state, and whether the disk has it. One write is in flight at a time.
+/// The current and the persisted election state. At most one write is in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Ballot {
     current: Election,
@@ -64,7 +64,7 @@ pub(super) struct Ballot {
 }
 
 impl Ballot {
-    /// The state that was on the disk at the start.
+    /// Creates the state from what was on disk at startup.
     pub(super) fn recovered(saved: Election) -> Self {
         Ballot { current: saved, saved, saving: None }
     }
@@ -73,16 +73,16 @@ impl Ballot {
         self.current
     }
 
-    /// What survives a power loss.
+    /// Returns the persisted state.
     pub(super) fn saved(&self) -> Election {
         self.saved
     }
 
     pub(super) fn set(&mut self, election: Election, out: &mut Effects) {
-        assert!(election.epoch >= self.current.epoch, "an epoch never falls");
+        assert!(election.epoch >= self.current.epoch, "the epoch must not decrease");
         let same = election.epoch == self.current.epoch;
         let kept = self.current.voted.is_none() || election.voted == self.current.voted;
-        assert!(!same || kept, "a vote is given once");
+        assert!(!same || kept, "a node votes only once per epoch");
         self.current = election;
         self.save(out);
     }
@@ -95,7 +95,7 @@ impl Ballot {
         }
     }
 
-    /// The write in flight is done: begins the next one, if the state has changed meanwhile.
+    /// Handles a completed write, and starts another if the state has changed since.
     pub(super) fn written(&mut self, out: &mut Effects) {
         let Some(written) = self.saving.take() else { return };
         let before = core::mem::replace(&mut self.saved, written);
@@ -107,15 +107,21 @@ impl Ballot {
         self.save(out);
     }
 
-    /// Whether the present epoch and vote survive a power loss.
+    /// Returns whether the current epoch and vote are persisted.
     pub(super) fn settled(&self) -> bool {
         let (now, disk) = (self.current, self.saved);
         now.epoch == disk.epoch && now.voted == disk.voted
     }
 
     pub(super) fn check(&self) {
-        assert!(self.saved.epoch <= self.current.epoch, "the disk is never ahead");
-        assert!(self.saving.is_some() || self.saved == self.current, "every change is written");
+        assert!(
+            self.saved.epoch <= self.current.epoch,
+            "the persisted epoch is above the current one"
+        );
+        assert!(
+            self.saving.is_some() || self.saved == self.current,
+            "a change is not being persisted"
+        );
     }
 }
 
@@ -124,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_reads_back_and_a_flipped_bit_is_seen() {
+    fn the_file_round_trips_and_a_flipped_bit_is_detected() {
         let voted = Some(ReplicaKey { node: NodeId(2), directory: Uuid([1, 2, 3, u32::MAX]) });
         for election in [
             Election::default(),

@@ -1,4 +1,4 @@
-//! The leader's answers to fetches. If there is nothing new, the fetch waits.
+//! The leader's handling of fetches. A fetch is delayed while there is nothing new to return.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,8 @@ use crate::raft::Raft;
 use crate::raft::role::Role;
 use crate::time::{Instant, Now};
 
-/// A fetch that waits for records, for a higher high watermark, or until its time is up.
+/// A fetch that is delayed until there are new records, the high watermark advances or it times
+/// out.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Parked {
     pub from: ConnId,
@@ -24,7 +25,7 @@ pub(super) struct Parked {
 }
 
 impl Raft {
-    /// The error for a request that only the leader of `epoch` can serve.
+    /// Returns the error code for a request that only the leader of `epoch` can serve.
     pub(super) fn leader_only(&self, epoch: QuorumEpoch) -> ErrorCode {
         if epoch < self.epoch() {
             ErrorCode::FencedLeaderEpoch
@@ -48,10 +49,10 @@ impl Raft {
         let replica = request.replica;
         let stale = |parked: &Parked| parked.from == from && parked.correlation > correlation;
         if self.parked.iter().any(|parked| parked.replica == replica && stale(parked)) {
-            // This is a delayed copy of an older fetch: its answer is not needed.
+            // This is a delayed duplicate of an older fetch, and needs no response.
             return;
         }
-        // A replica has one fetch at a time. An older one came over a connection that has broken.
+        // A replica has one fetch at a time. An older one came from a broken connection.
         self.parked.retain(|parked| parked.replica != replica);
         let error = self.leader_only(request.epoch);
         if !error.is_ok() {
@@ -81,8 +82,8 @@ impl Raft {
         }
     }
 
-    /// Whether the fetcher's log is a prefix of this one. If not, the answer that tells it to
-    /// truncate, or to fetch a snapshot.
+    /// Checks that the fetcher's log is a prefix of this one. If not, returns the response that
+    /// makes it truncate or fetch a snapshot.
     fn validate(
         &self,
         request: &QuorumFetchRequest,
@@ -118,9 +119,9 @@ impl Raft {
         }
     }
 
-    /// The offset up to which a fetcher may read. Voters get what is durable here, since other
-    /// records might be lost and replaced. Observers get what is committed, which saves them a
-    /// second answer for each batch.
+    /// Returns the offset below which a fetcher may read. Voters get flushed records, because
+    /// unflushed ones might be lost and replaced. Observers get committed records, which saves a
+    /// second response per batch.
     fn readable(&self, voter: bool) -> Offset {
         if voter { self.durable_end() } else { self.high_watermark }
     }
@@ -128,7 +129,7 @@ impl Raft {
     fn ready(&self, now: Now, parked: &Parked) -> bool {
         parked.deadline <= now.mono
             || self.readable(parked.voter) > parked.offset
-            // KIP-1166: a new high watermark is sent at once, not with the next records.
+            // KIP-1166: send a new high watermark immediately, without waiting for records.
             || self.high_watermark.min(parked.offset) > parked.high_watermark
     }
 
@@ -139,7 +140,7 @@ impl Raft {
         Self::respond(parked.from, parked.correlation, Response::QuorumFetch(response), out);
     }
 
-    /// Answers the waiting fetches for which there is news, or whose time is up.
+    /// Completes the delayed fetches that have new data or have timed out.
     pub(super) fn complete_parked(&mut self, now: Now, out: &mut Effects) {
         let mut at = 0;
         while at < self.parked.len() {
@@ -152,7 +153,7 @@ impl Raft {
         }
     }
 
-    /// This node no longer leads: refuses the waiting fetches.
+    /// Rejects all delayed fetches, because this node is no longer the leader.
     pub(super) fn turn_away_parked(&mut self, out: &mut Effects) {
         for parked in core::mem::take(&mut self.parked) {
             let response = self.fetch_response(ErrorCode::NotLeaderOrFollower);

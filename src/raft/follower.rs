@@ -1,7 +1,7 @@
-//! Follower: fetches from the leader and appends. Only records that are durable here count.
+//! Follower: fetches from the leader and appends. It reports only flushed records to the leader.
 //!
-//! An observer is a follower whose fetches do not count for the high watermark. It finds the leader
-//! by asking the voters.
+//! An observer is a follower whose fetches do not count toward the high watermark. It discovers the
+//! leader by fetching from the voters in turn.
 
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -22,7 +22,7 @@ use crate::time::{Duration, Instant, Now};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Follower {
     pub leader: NodeId,
-    /// Whether the leader has answered a fetch.
+    /// Whether a fetch from this leader has succeeded.
     pub fetched: bool,
     download: Option<Download>,
 }
@@ -33,21 +33,21 @@ impl Follower {
     }
 }
 
-/// The state of this node's own fetches, which stays when the leader changes.
+/// The state of this node's fetches. It is kept across leader changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Fetcher {
     /// The number of the fetch in flight.
     pub in_flight: Option<u64>,
     counter: u64,
-    /// Failed fetches in a row.
+    /// The number of consecutive failed fetches.
     failures: u32,
     not_before: Instant,
-    /// The voter that an observer asks next.
+    /// The voter that an observer tries next.
     cursor: usize,
 }
 
 impl Raft {
-    /// How long a follower waits for a silent leader. Random, so that not all followers become
+    /// Starts the fetch timeout. It is randomized so that the followers do not all become
     /// candidates at once.
     pub(super) fn start_fetch_timer(&mut self, now: Now) {
         let timeout = self.server.quorum.fetch_timeout;
@@ -55,7 +55,7 @@ impl Raft {
         self.timers.set(Timer::Fetch, now.mono + wait);
     }
 
-    /// The leader has been silent for too long: a voter asks for pre-votes, an observer looks for a
+    /// Handles the fetch timeout: a voter requests pre-votes, and an observer searches for the
     /// leader.
     pub(super) fn fetch_timed_out(&mut self, now: Now, out: &mut Effects) {
         if self.me.is_some() {
@@ -66,7 +66,8 @@ impl Raft {
         }
     }
 
-    /// The offset up to which this node's log is durable, and may count for the high watermark.
+    /// Returns the offset below which this node's log is durable and may count toward the high
+    /// watermark.
     pub(super) fn durable_end(&self) -> Offset {
         // KAFKA-10533: records must be flushed before the fetch offset passes them, and before the
         // leader counts them for itself.
@@ -77,7 +78,7 @@ impl Raft {
         }
     }
 
-    /// Sends the next fetch, if it is time for one.
+    /// Sends the next fetch if one is due.
     pub(super) fn fetch(&mut self, now: Now, out: &mut Effects) {
         let settled = self.vote_counts() && self.durable_end() == self.log.end();
         if self.fetcher.in_flight.is_some() || !settled || self.waits_for_snapshot() {
@@ -143,7 +144,7 @@ impl Raft {
         matches!(&self.role, Role::Follower(follower) if follower.download.is_some())
     }
 
-    /// Takes the answer to the fetch in flight; false if it belongs to another request.
+    /// Completes the in-flight fetch. Returns `false` if `number` is not that fetch.
     fn take_fetch(&mut self, number: u64) -> bool {
         let expected = self.fetcher.in_flight == Some(number);
         if expected {
@@ -152,7 +153,7 @@ impl Raft {
         expected
     }
 
-    /// A fetch has failed: its connection broke, or the answer was useless.
+    /// Handles a fetch whose connection broke or whose response was unusable.
     pub(super) fn fetch_failed(&mut self, now: Now, number: u64, out: &mut Effects) {
         if self.take_fetch(number) {
             self.fetch_again_later(now, out);
@@ -164,7 +165,7 @@ impl Raft {
         self.fetcher.failures = self.fetcher.failures.saturating_add(1);
         self.fetcher.not_before = now.mono + wait;
         if self.me.is_none() {
-            // Another voter may know the leader.
+            // Another voter may have the leader's id.
             self.fetcher.cursor = self.fetcher.cursor.wrapping_add(1);
             if matches!(self.role, Role::Follower(_)) {
                 let epoch = self.epoch();
@@ -173,7 +174,7 @@ impl Raft {
         }
     }
 
-    /// The voter that this observer has asked is silent: asks the next one for the leader.
+    /// Makes an observer try the next voter, because the current one has not responded.
     pub(super) fn ask_next(&mut self, now: Now) {
         self.fetcher.cursor = self.fetcher.cursor.wrapping_add(1);
         self.fetcher.in_flight = None;
@@ -224,13 +225,13 @@ impl Raft {
         }
     }
 
-    /// The logs diverge: truncates to where they may still agree (KIP-595). The next fetch checks
-    /// again.
+    /// Truncates a diverged log to the last point at which it may still match the leader's
+    /// (KIP-595). The next fetch checks again.
     fn diverged(&mut self, now: Now, point: LogPoint, out: &mut Effects) {
         let to = point.offset.min(self.log.end_for(point.epoch).offset);
         if to < self.high_watermark {
-            // Only a quorum that breaks its rules can ask for that.
-            assert!(!self.defects().is_empty(), "what is committed is never truncated");
+            // This can happen only with a defect enabled.
+            assert!(!self.defects().is_empty(), "committed records must not be truncated");
             out.push(Effect::Halt);
             return;
         }
@@ -242,7 +243,7 @@ impl Raft {
         out.note(Event::Sometimes(Mark::MetadataTruncated));
     }
 
-    /// Appends the fetched batches up to the first bad one; false if there was one.
+    /// Appends the fetched batches up to the first invalid one. Returns `false` if there was one.
     fn append_fetched(&mut self, response: &QuorumFetchResponse, out: &mut Effects) -> bool {
         let epoch = LeaderEpoch(self.epoch().0);
         let mut good = true;

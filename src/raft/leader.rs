@@ -1,5 +1,5 @@
-//! Leader: appends records, commits what a majority of the voters has, and resigns when it no
-//! longer hears from a majority.
+//! Leader: appends records, commits those that a majority of voters has, and resigns when a
+//! majority stops fetching.
 
 use alloc::vec::Vec;
 
@@ -24,38 +24,40 @@ use crate::time::{Instant, Now, Timestamp};
 pub(super) struct Leader {
     /// The offset of the LeaderChange that began this epoch.
     pub epoch_start: Offset,
-    /// Whether the state machine knows that this node leads.
+    /// Whether the state machine was notified of this leadership.
     announced: bool,
     since: Instant,
-    /// By the voters' place in the configuration.
+    /// The progress of each voter, by voter index.
     voters: Vec<Progress>,
-    /// Observers that fetch. The leader must know whether one still reads below a snapshot.
+    /// The observers that are fetching. Tracked so that the log is not trimmed while one still
+    /// reads below the snapshot.
     observers: Vec<(ReplicaKey, Progress)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Progress {
-    /// The offset up to which the replica has the log; on a voter that part is durable.
+    /// The replica's log end offset. On a voter, everything below it is durable.
     end: Offset,
-    /// When it last fetched, in this epoch.
+    /// The time of the replica's last fetch in this epoch.
     fetched: Option<Instant>,
-    /// When to send it (another) BeginQuorumEpoch; none while one is in flight.
+    /// When to send the next BeginQuorumEpoch, or `None` while one is in flight.
     tell: Option<Instant>,
     /// The time of its last fetch, and the leader's end offset at that time.
     asked: Option<(Instant, Offset)>,
-    /// When it last had the whole log of the leader.
+    /// The last time that the replica was fully caught up.
     caught_up: Option<Instant>,
 }
 
 impl Progress {
-    /// Takes note of a fetch from `end`, while the leader's log ends at `log_end`.
+    /// Records a fetch at offset `end` while the leader's log ends at `log_end`.
     fn reached(&mut self, now: Instant, end: Offset, log_end: Offset) {
-        // KIP-836: the replica has caught up, with the present end or with that of its last fetch.
+        // KIP-836: the replica is caught up if it reached the current log end, or the log end as of
+        // its previous fetch.
         let with_last = self.asked.filter(|(_, log_end)| end >= *log_end).map(|(at, _)| at);
         let since = if end >= log_end { Some(now) } else { with_last };
         self.caught_up = self.caught_up.max(since);
         self.asked = Some((now, log_end));
-        // A delayed copy of an older fetch must not lower this.
+        // A delayed duplicate of an older fetch must not lower this.
         self.end = self.end.max(end);
     }
 }
@@ -67,8 +69,8 @@ impl Leader {
         Leader { epoch_start, announced: false, since, voters, observers: Vec::new() }
     }
 
-    /// The largest offset that a majority of the voters has reached. The voter `me` is this node,
-    /// at `own`.
+    /// Returns the largest offset that a majority of voters has reached. This node is voter `me`,
+    /// at offset `own`.
     fn majority_end(&self, me: usize, own: Offset) -> Offset {
         let majority = self.voters.len() / 2 + 1;
         let end = |at: usize| if at == me { own } else { self.voters[at].end };
@@ -79,8 +81,8 @@ impl Leader {
         ends.filter(|offset| backed(*offset)).max().unwrap_or(Offset::ZERO)
     }
 
-    /// When this node has last heard from a majority, itself included; none if it is the only
-    /// voter.
+    /// Returns the latest time since which a majority, including this node, has fetched. Returns
+    /// `None` if this is the only voter.
     fn majority_heard(&self, me: usize) -> Option<Instant> {
         let others = self.voters.len() / 2;
         let heard = |at: usize| self.voters[at].fetched.unwrap_or(self.since);
@@ -90,7 +92,7 @@ impl Leader {
         times.iter().rev().nth(others.checked_sub(1)?).copied()
     }
 
-    /// Whether every replica that fetches is past `offset`.
+    /// Returns whether every fetching replica has reached `offset`.
     pub(super) fn all_past(&self, offset: Offset) -> bool {
         let voters = self.voters.iter().filter(|progress| progress.fetched.is_some());
         let observers = self.observers.iter().map(|(_, progress)| progress);
@@ -100,7 +102,7 @@ impl Leader {
 
 impl Raft {
     pub(super) fn become_leader(&mut self, now: Now, out: &mut Effects) {
-        let me = self.me.expect("only a voter leads");
+        let me = self.me.expect("a leader is a voter");
         let was = self.known();
         let granting = match &self.role {
             Role::Candidate(candidate) => {
@@ -129,14 +131,14 @@ impl Raft {
     }
 
     fn append_batch(&mut self, batch: Bytes, out: &mut Effects) -> Offset {
-        let header = BatchHeader::parse(&batch).expect("a batch just built is whole");
+        let header = BatchHeader::parse(&batch).expect("a locally built batch is valid");
         self.log.append(Entry::new(&header, batch), out);
         self.log.flush(out);
         header.last_offset()
     }
 
-    /// Appends one batch of these record values; the offset of the last, or none if this node does
-    /// not lead. Committed once the [`RaftEvent::Committed`] with that offset comes.
+    /// Appends one batch with these record values. Returns the last record's offset, or `None` if
+    /// this node is not the leader. A [`RaftEvent::Committed`] with that offset reports the commit.
     ///
     /// # Panics
     /// If there are no records.
@@ -154,10 +156,10 @@ impl Raft {
         Some(last)
     }
 
-    /// Gives the leadership up, if this node has it (controlled shutdown).
+    /// Resigns if this node is the leader, for example in a controlled shutdown.
     pub fn resign(&mut self, now: Now, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
-        let me = self.me.expect("only a voter leads");
+        let me = self.me.expect("a leader is a voter");
         let mut heirs: Vec<usize> = (0..leader.voters.len()).filter(|at| *at != me).collect();
         heirs.sort_by_key(|at| (core::cmp::Reverse(leader.voters[*at].end), *at));
         let preferred = heirs.iter().map(|at| self.server.voters[*at].key).collect();
@@ -165,11 +167,11 @@ impl Raft {
         self.pump(now, out);
     }
 
-    /// Raises the high watermark to the offset that a majority has reached.
+    /// Advances the high watermark to the offset that a majority has reached.
     pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
         let own = self.durable_end();
         let Role::Leader(leader) = &self.role else { return };
-        let end = leader.majority_end(self.me.expect("only a voter leads"), own);
+        let end = leader.majority_end(self.me.expect("a leader is a voter"), own);
         // KAFKA-12619, Raft figure 8: records of older epochs are committed only together with one
         // of the leader's own epoch.
         let exposed = if self.defects().has(Defect::KraftCommitPriorEpoch) {
@@ -186,7 +188,7 @@ impl Raft {
         self.complete_parked(now, out);
     }
 
-    /// Tells the state machine that this node leads, once the first record of this epoch is
+    /// Notifies the state machine of this leadership once the first record of the epoch is
     /// committed.
     pub(super) fn announce(&mut self) {
         let epoch = self.epoch();
@@ -199,7 +201,7 @@ impl Raft {
         }
     }
 
-    /// Takes note of a replica's fetch in this epoch.
+    /// Records that a replica has fetched in this epoch.
     pub(super) fn heard_from(&mut self, now: Now, replica: ReplicaKey) {
         let at = self.voter_at(replica);
         let tell = now.mono + self.server.quorum.fetch_timeout / 2;
@@ -215,12 +217,12 @@ impl Raft {
         leader.observers.retain(|(key, progress)| {
             *key != replica && progress.fetched.is_some_and(|at| at + patience > now.mono)
         });
-        // [`Self::has_up_to`] sets its position, once the fetch is checked.
+        // `Self::has_up_to` sets the position after the fetch is validated.
         let progress = Progress { fetched: Some(now.mono), end: Offset::ZERO, ..known };
         leader.observers.push((replica, progress));
     }
 
-    /// Notes that a replica has the whole log below `end`. With a voter that may raise the high
+    /// Records that a replica has all records below `end`. For a voter, this may advance the high
     /// watermark.
     pub(super) fn has_up_to(
         &mut self,
@@ -245,7 +247,8 @@ impl Raft {
         self.trim(false, out);
     }
 
-    /// DescribeQuorum: what the leader knows about each replica. Other nodes refuse.
+    /// Serves DescribeQuorum with the progress of each replica. Nodes other than the leader return
+    /// an error.
     #[must_use]
     pub fn describe(&self, now: Now) -> DescribeQuorumResponse {
         let Role::Leader(leader) = &self.role else {
@@ -283,13 +286,13 @@ impl Raft {
     }
 
     fn start_check_quorum(&mut self, now: Now) {
-        // KAFKA-15489: a leader that no longer hears from a majority must resign, even if the
-        // voters still hear it.
+        // KAFKA-15489: a leader must resign if a majority stops fetching, even if its own messages
+        // still reach the voters.
         if self.defects().has(Defect::KraftNoCheckQuorum) {
             return;
         }
         let Role::Leader(leader) = &self.role else { return };
-        let Some(heard) = leader.majority_heard(self.me.expect("only a voter leads")) else {
+        let Some(heard) = leader.majority_heard(self.me.expect("a leader is a voter")) else {
             return;
         };
         let until = heard + self.server.quorum.fetch_timeout * 3 / 2;
@@ -304,7 +307,7 @@ impl Raft {
         }
     }
 
-    /// Sends BeginQuorumEpoch to the voters that do not fetch.
+    /// Sends BeginQuorumEpoch to the voters that are not fetching.
     pub(super) fn begin_epoch(&mut self, now: Now, out: &mut Effects) {
         let (epoch, node) = (self.epoch(), self.key.node);
         for at in 0..self.server.voters.len() {
@@ -345,7 +348,7 @@ impl Raft {
         if error.is_ok() {
             let same = self.learn(now, request.epoch, Some(request.leader), out);
             if same && matches!(self.role, Role::Prospective(_)) {
-                // The silent leader is alive.
+                // The leader that seemed unresponsive is alive.
                 self.stop_asking(now, out);
             }
             if self.me.is_none() || !self.same_replica(request.voter, self.key) {

@@ -1,5 +1,5 @@
-//! The metadata log: the batches since the snapshot, in memory, and how many of them would survive
-//! a power loss.
+//! The metadata log: the batches since the last snapshot, held in memory, and how much of them is
+//! durable.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use crate::ids::{LeaderEpoch, LogId, LogPoint, Offset};
 use crate::machine::{Effect, Effects};
 use crate::record::{BatchError, BatchHeader};
 
-/// How many batches share one `Arc`. A cloned log shares all of them except the newest few.
+/// The number of batches that share one `Arc`. A cloned log shares all but the newest few.
 const SEALED: usize = 32;
 
 /// One batch of the metadata log.
@@ -20,7 +20,8 @@ pub struct Entry {
     pub last: Offset,
     /// The epoch of the leader that appended it.
     pub epoch: LeaderEpoch,
-    /// Whether it is raft's own record (LeaderChange), and not for the state machine.
+    /// Whether this is a Raft control batch (LeaderChange), which the state machine does not
+    /// receive.
     pub control: bool,
     pub batch: Bytes,
 }
@@ -37,7 +38,7 @@ impl Entry {
     }
 }
 
-/// The log of one node. Each change also adds the disk writes to `out`.
+/// One node's log. Each change also pushes the corresponding disk effects to `out`.
 #[derive(Clone, Debug)]
 pub(super) struct QuorumLog {
     id: LogId,
@@ -47,15 +48,15 @@ pub(super) struct QuorumLog {
     open: Vec<Entry>,
     /// The first offset of each epoch in the log.
     epochs: Vec<LogPoint>,
-    /// Everything below survives a power loss.
+    /// All records below this offset are durable.
     flushed: Offset,
-    /// The flush in flight, for which the next one must wait: below this offset, the log is still
-    /// what it was when that was asked for.
+    /// Set while a flush is in flight; the next flush waits for it. Below this offset, the log is
+    /// unchanged since that flush was requested.
     flushing: Option<Offset>,
 }
 
 impl QuorumLog {
-    /// An empty log that starts at `start`.
+    /// Creates an empty log that starts at `start`.
     pub(super) fn new(id: LogId, start: LogPoint) -> Self {
         QuorumLog {
             id,
@@ -84,7 +85,7 @@ impl QuorumLog {
         self.newest().map_or(self.start.offset, |entry| entry.last.next())
     }
 
-    /// The epoch of the last record, and the end offset.
+    /// Returns the epoch of the last record and the log end offset.
     pub(super) fn last(&self) -> LogPoint {
         let epoch = self.newest().map_or(self.start.epoch, |entry| entry.epoch);
         LogPoint { epoch, offset: self.end() }
@@ -94,7 +95,7 @@ impl QuorumLog {
         self.flushed
     }
 
-    /// The batches from the one that holds `from` on.
+    /// Iterates over the batches, starting with the one that contains `from`.
     pub(super) fn entries(&self, from: Offset) -> impl Iterator<Item = &Entry> {
         let chunk = self.sealed.partition_point(|sealed| sealed[sealed.len() - 1].last < from);
         let (skip, open) = match self.sealed.get(chunk) {
@@ -105,7 +106,8 @@ impl QuorumLog {
         sealed.chain(&self.open[open..])
     }
 
-    /// Whole batches from `from` and below `upper`: at least one, then as many as fit `max_bytes`.
+    /// Reads whole batches from `from` and below `upper`, up to `max_bytes`. The first batch is
+    /// returned regardless of its size.
     pub(super) fn read(&self, from: Offset, upper: Offset, max_bytes: u32) -> Vec<Bytes> {
         let mut left = usize::try_from(max_bytes).expect("a u32 fits usize");
         let mut batches = Vec::new();
@@ -122,8 +124,8 @@ impl QuorumLog {
         batches
     }
 
-    /// The largest epoch at or below `epoch`, and its end offset here (KIP-279). An epoch older
-    /// than the log answers with its start.
+    /// Returns the largest epoch at or below `epoch`, and its end offset (KIP-279). For an epoch
+    /// older than the log, returns the log start.
     pub(super) fn end_for(&self, epoch: LeaderEpoch) -> LogPoint {
         let next = self.epochs.partition_point(|start| start.epoch <= epoch);
         let offset = self.epochs.get(next).map_or(self.end(), |start| start.offset);
@@ -134,7 +136,7 @@ impl QuorumLog {
         LogPoint { epoch, offset }
     }
 
-    /// The epoch of the record before `offset`.
+    /// Returns the epoch of the record before `offset`.
     pub(super) fn epoch_before(&self, offset: Offset) -> LeaderEpoch {
         match self.epochs.partition_point(|start| start.offset < offset).checked_sub(1) {
             Some(index) => self.epochs[index].epoch,
@@ -158,9 +160,9 @@ impl QuorumLog {
         self.push(entry);
     }
 
-    /// Takes in a batch that is on disk already.
+    /// Adds a batch that is already on disk.
     pub(super) fn push(&mut self, entry: Entry) {
-        assert!(self.continues(&entry).is_ok(), "a batch continues the log");
+        assert!(self.continues(&entry).is_ok(), "a batch must continue the log");
         if self.last().epoch < entry.epoch || self.epochs.is_empty() {
             self.epochs.push(LogPoint { epoch: entry.epoch, offset: entry.base });
         }
@@ -170,15 +172,15 @@ impl QuorumLog {
         self.open.push(entry);
     }
 
-    /// Asks for everything so far to be made durable, unless that is on its way or done.
+    /// Requests a flush, unless one is in flight or everything is durable.
     pub(super) fn flush(&mut self, out: &mut Effects) {
         if self.flushed < self.end() {
             self.sync(out);
         }
     }
 
-    /// A flush is done. It does not count for what was truncated since, even if the very same
-    /// batches have come again from another leader.
+    /// Handles a completed flush. It does not cover anything truncated since, even if the same
+    /// batches were fetched again from another leader.
     pub(super) fn flushed(&mut self, upto: LogPoint, out: &mut Effects) {
         if let Some(untouched) = self.flushing.take() {
             self.flushed = self.flushed.max(upto.offset.min(untouched));
@@ -186,7 +188,7 @@ impl QuorumLog {
         self.flush(out);
     }
 
-    /// Asks for a flush even if no batch needs one, so that a trim becomes durable.
+    /// Requests a flush even if all batches are durable, to make a trim durable.
     pub(super) fn sync(&mut self, out: &mut Effects) {
         if self.flushing.is_none() {
             self.flushing = Some(self.end());
@@ -194,14 +196,14 @@ impl QuorumLog {
         }
     }
 
-    /// Counts everything as durable. No one relies on the log of an observer.
+    /// Marks everything as durable without flushing. No other node relies on an observer's log.
     pub(super) fn skip_flush(&mut self) {
         self.flushed = self.end();
     }
 
     /// Removes all batches from `to` on, including the one that holds `to`.
     pub(super) fn truncate(&mut self, to: Offset, out: &mut Effects) {
-        assert!(to >= self.start.offset, "truncation stays above the snapshot");
+        assert!(to >= self.start.offset, "cannot truncate below the snapshot");
         if to >= self.end() {
             return;
         }
@@ -220,7 +222,7 @@ impl QuorumLog {
 
     /// Drops the batches below a snapshot's end.
     pub(super) fn trim(&mut self, to: LogPoint, out: &mut Effects) {
-        assert!(to.offset <= self.end(), "a snapshot ends within the log");
+        assert!(to.offset <= self.end(), "a snapshot must end within the log");
         if to.offset <= self.start.offset {
             return;
         }
@@ -243,7 +245,7 @@ impl QuorumLog {
         self.flushed = self.flushed.max(to.offset);
         let next = self.entries(to.offset).next().map(|entry| (entry.epoch, entry.base));
         if let Some((epoch, base)) = next {
-            assert!(base == to.offset, "a snapshot ends between batches");
+            assert!(base == to.offset, "a snapshot must end at a batch boundary");
             if self.epochs.first().is_none_or(|start| start.offset > base) {
                 self.epochs.insert(0, LogPoint { epoch, offset: base });
             }
@@ -251,7 +253,7 @@ impl QuorumLog {
         out.push(Effect::Trim { log: self.id, to: to.offset });
     }
 
-    /// Drops everything and starts again at `start`: a snapshot takes the place of the log.
+    /// Drops all batches and restarts at `start`, when a snapshot replaces the log.
     pub(super) fn reset(&mut self, start: LogPoint, out: &mut Effects) {
         let flushing = self.flushing.and(Some(Offset::ZERO));
         *self = QuorumLog { flushing, ..QuorumLog::new(self.id, start) };
@@ -259,9 +261,9 @@ impl QuorumLog {
     }
 
     pub(super) fn check(&self) {
-        assert!(self.start.offset <= self.flushed, "what is in the snapshot is durable");
-        assert!(self.flushed <= self.end(), "nothing behind the end is durable");
+        assert!(self.start.offset <= self.flushed, "the flushed offset is below the log start");
+        assert!(self.flushed <= self.end(), "the flushed offset is above the log end");
         let in_order = self.epochs.last().is_none_or(|last| last.epoch == self.last().epoch);
-        assert!(in_order, "the epoch cache ends with the log");
+        assert!(in_order, "the last cached epoch differs from the log's");
     }
 }

@@ -1,12 +1,13 @@
-//! KRaft: the metadata quorum (KIP-595), one file per role.
+//! KRaft: the metadata quorum (KIP-595), with one file per role.
 //!
-//! [`Raft`] is one node of it, voter or observer, and no process of its own: controllers and
-//! brokers embed it, route its inputs to it and drain its [`RaftEvent`]s after every step.
+//! [`Raft`] is one voter or observer. It is not a process: controllers and brokers embed it, route
+//! inputs to it and drain its [`RaftEvent`]s after every step.
 //!
-//! Two rules apply everywhere. First, what others may rely on must be durable: the epoch and the
-//! vote before any message of that epoch is sent, and a batch before a voter's fetch offset passes
-//! it, or its leader sends or counts it. Second, a voter is a node with a certain disk: with
-//! another directory id it is only an observer (KIP-853).
+//! Two rules apply throughout. First, state that other nodes rely on must be durable. The epoch and
+//! vote are persisted before any message of that epoch is sent. A batch is flushed before a voter's
+//! fetch offset passes it, and before the leader sends or counts it. Second, a voter is identified
+//! by its node id and directory id. With a different directory id, a node is only an observer
+//! (KIP-853).
 
 mod candidate;
 mod election;
@@ -49,27 +50,27 @@ use crate::raft::snapshot::{Saving, Snapshot};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, Timers};
 
-/// The space of raft's own connections, in controllers and brokers alike.
+/// The connection id space of Raft, in both controllers and brokers.
 const SPACE: u8 = 1;
 
-/// What the state machine has to know, in order. Take these with [`Raft::next_event`].
+/// A notification for the state machine. Drain them in order with [`Raft::next_event`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftEvent {
-    /// This node leads, and the LeaderChange of its epoch is committed. So the state machine has
-    /// applied everything that earlier leaders have committed, and may take decisions.
+    /// This node is the leader, and the LeaderChange record of its epoch is committed. The state
+    /// machine has therefore applied all records of earlier leaders and may append new ones.
     Leading { epoch: QuorumEpoch },
-    /// This node no longer leads. Records that it has appended without a `Committed` may be lost or
-    /// not.
+    /// This node is no longer the leader. Records that it appended without a `Committed` event may
+    /// or may not be lost.
     Resigned { epoch: QuorumEpoch },
     /// Another node leads, or (`None`) no leader is known.
     Following { epoch: QuorumEpoch, leader: Option<NodeId> },
-    /// A batch of data records is committed. Control batches are left out.
+    /// A batch of data records is committed. Control batches are not reported.
     Committed { base: Offset, last: Offset, epoch: QuorumEpoch, batch: Bytes },
-    /// Replace the state by this one, which holds all records below `point.offset`.
+    /// Replace the state with this snapshot, which covers all records below `point.offset`.
     LoadSnapshot { point: LogPoint, state: Bytes },
 }
 
-/// A request without an answer yet.
+/// An in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sent {
     Vote { epoch: QuorumEpoch, pre_vote: bool },
@@ -90,40 +91,40 @@ enum Timer {
 pub struct Raft {
     server: Arc<ServerConfig>,
     key: ReplicaKey,
-    /// This node's place among the voters; none for an observer.
+    /// This node's index among the voters, or `None` for an observer.
     me: Option<usize>,
     rng: Rng,
     log: QuorumLog,
     snapshot: Option<Snapshot>,
     saving_snapshot: Option<Saving>,
-    /// The end of the newest snapshot, as long as the log has records below it.
+    /// The end of the newest snapshot, while the log still has records below it.
     trim_to: Option<LogPoint>,
     ballot: Ballot,
     role: Role,
     /// The leader of the current epoch.
     known_leader: Option<NodeId>,
-    /// The connections to the voters, by their place in the configuration.
+    /// The connections to the voters, by voter index.
     channels: Channels<usize, Sent>,
     timers: Timers<Timer>,
-    /// When a message can be sent that has to wait now.
+    /// When to retry a send that is currently blocked.
     retry: Option<Instant>,
     fetcher: Fetcher,
     high_watermark: Offset,
-    /// The state machine has everything below this offset.
+    /// All records below this offset were delivered to the state machine.
     applied: Offset,
-    /// How many bytes the state machine has got since the last snapshot.
+    /// The bytes delivered to the state machine since the last snapshot.
     unsaved: u64,
     parked: Vec<Parked>,
-    /// Answers to Vote requests, which wait until the vote is durable.
+    /// Vote responses that are held until the vote is durable.
     held: Vec<(ConnId, CorrelationId, Arc<Response>)>,
     events: VecDeque<RaftEvent>,
 }
 
 impl Raft {
-    /// Starts or restarts a node over whatever survived. `key` is the node on its directory; it
-    /// votes if that key is one of `server.voters`. The log keeps its `log` id over restarts. If a
-    /// voter's disk is damaged, the process halts: a voter must not guess how it has voted, or
-    /// which records it has acknowledged.
+    /// Starts a node from the contents of its disk. The node is a voter if `key` is in
+    /// `server.voters`. The `log` id must be the same across restarts. If a voter's disk is
+    /// corrupt, the process halts, because the voter cannot know how it voted or which records it
+    /// acknowledged.
     #[must_use]
     pub fn start(
         server: &Arc<ServerConfig>,
@@ -134,7 +135,7 @@ impl Raft {
         log: LogId,
         out: &mut Effects,
     ) -> Self {
-        assert!(!server.voters.is_empty(), "a cluster has controllers");
+        assert!(!server.voters.is_empty(), "a cluster needs at least one voter");
         let quorum = &server.quorum;
         let mut raft = Raft {
             server: Arc::clone(server),
@@ -173,7 +174,8 @@ impl Raft {
         raft
     }
 
-    /// The next event for the state machine. Take all of them after every call that has `out`.
+    /// Returns the next event for the state machine. Drain all events after every call that takes
+    /// `out`.
     pub fn next_event(&mut self) -> Option<RaftEvent> {
         self.events.pop_front()
     }
@@ -183,7 +185,7 @@ impl Raft {
         self.role.kind()
     }
 
-    /// The leader of the current epoch, as far as this node knows.
+    /// Returns the leader of the current epoch, if known.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         self.known_leader
@@ -194,19 +196,19 @@ impl Raft {
         self.ballot.current().epoch
     }
 
-    /// The high watermark: all records below are committed, as far as this node knows.
+    /// Returns this node's high watermark. All records below it are committed.
     #[must_use]
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
     }
 
-    /// Where the log in memory starts: at the end of a snapshot, or at zero.
+    /// Returns the start of the in-memory log: the end of a snapshot, or zero.
     #[must_use]
     pub fn start_offset(&self) -> Offset {
         self.log.start().offset
     }
 
-    /// The epoch of the last record, and the end of the log.
+    /// Returns the epoch of the last record and the log end offset.
     #[must_use]
     pub fn last(&self) -> LogPoint {
         self.log.last()
@@ -217,31 +219,33 @@ impl Raft {
         self.log.end()
     }
 
-    /// Everything below survives a power loss. For an observer that does not matter.
+    /// Returns the offset below which all records are durable. Observers do not flush and report
+    /// their log end.
     #[must_use]
     pub fn flushed_end(&self) -> Offset {
         self.log.flushed_end()
     }
 
-    /// The epoch and vote that survive a power loss.
+    /// Returns the persisted epoch and vote.
     #[must_use]
     pub fn durable_vote(&self) -> (QuorumEpoch, Option<ReplicaKey>) {
         let saved = self.ballot.saved();
         (saved.epoch, saved.voted)
     }
 
-    /// The end of the newest snapshot.
+    /// Returns the end of the newest snapshot.
     #[must_use]
     pub fn snapshot_point(&self) -> Option<LogPoint> {
         self.snapshot.as_ref().map(|snapshot| snapshot.point)
     }
 
-    /// The batches in memory from the one that holds `from` on, for checkers.
+    /// Returns the in-memory batches, starting with the one that contains `from`. Used by invariant
+    /// checks.
     pub fn entries(&self, from: Offset) -> impl Iterator<Item = &Entry> {
         self.log.entries(from)
     }
 
-    /// Whether this node votes.
+    /// Returns whether this node is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
         self.me.is_some()
@@ -260,21 +264,21 @@ impl Raft {
         backoff(self.server.quorum.retry_backoff)
     }
 
-    /// Whether two keys name the same voter.
+    /// Returns whether two keys identify the same voter.
     fn same_replica(&self, a: ReplicaKey, b: ReplicaKey) -> bool {
-        // KIP-853: a node on a new disk has forgotten its votes and its log.
+        // KIP-853: a node with a new disk has lost its votes and its log.
         if self.defects().has(Defect::KraftAmnesiacVoter) {
             return a.node == b.node;
         }
         a == b
     }
 
-    /// The place of a replica among the voters; none for an observer.
+    /// Returns a replica's voter index, or `None` for an observer.
     fn voter_at(&self, key: ReplicaKey) -> Option<usize> {
         self.server.voters.iter().position(|voter| self.same_replica(voter.key, key))
     }
 
-    /// The error for a request of an old epoch.
+    /// Returns FENCED_LEADER_EPOCH if `epoch` is older than the current epoch.
     fn stale_epoch(&self, epoch: QuorumEpoch) -> crate::error::ErrorCode {
         if epoch < self.epoch() {
             crate::error::ErrorCode::FencedLeaderEpoch
@@ -283,7 +287,7 @@ impl Raft {
         }
     }
 
-    /// Flushes the log if this node votes.
+    /// Flushes the log if this node is a voter.
     fn make_durable(&mut self, out: &mut Effects) {
         if self.me.is_some() {
             self.log.flush(out);
@@ -292,7 +296,7 @@ impl Raft {
         }
     }
 
-    /// Gives the state machine the newly committed batches.
+    /// Delivers newly committed batches to the state machine.
     fn deliver(&mut self) {
         let upto = self.high_watermark;
         for entry in self.log.entries(self.applied) {
@@ -313,29 +317,32 @@ impl Raft {
         self.announce();
     }
 
-    /// Whether the next fetch must wait until a snapshot is written: one from the leader, or this
-    /// node's own before it takes one from the leader.
+    /// Returns whether the next fetch must wait for a snapshot write. That is either a downloaded
+    /// snapshot, or this node's own snapshot while a download is pending.
     fn waits_for_snapshot(&self) -> bool {
         let saving = self.saving_snapshot.as_ref();
         saving.is_some_and(|saving| saving.loaded() || self.downloads())
     }
 
-    /// Internal invariants; called by the simulator after every step.
+    /// Checks internal invariants. The simulator calls this after every step.
     pub fn check(&self) {
         self.log.check();
         self.ballot.check();
         let (start, end) = (self.log.start().offset, self.log.end());
-        assert!(start <= self.high_watermark, "only what is committed is in a snapshot");
-        assert!(self.high_watermark <= end, "what is committed and not here is not known");
-        assert!(self.applied <= self.high_watermark, "only what is committed is applied");
+        assert!(start <= self.high_watermark, "the log starts above the high watermark");
+        assert!(self.high_watermark <= end, "the high watermark is above the log end");
+        assert!(self.applied <= self.high_watermark, "uncommitted records were applied");
         let leads = matches!(self.role, Role::Leader(_));
-        assert!(leads || self.parked.is_empty(), "only a leader keeps fetches waiting");
-        assert!(!leads || self.known_leader == Some(self.key.node), "a leader knows itself");
+        assert!(leads || self.parked.is_empty(), "only a leader may hold delayed fetches");
+        assert!(
+            !leads || self.known_leader == Some(self.key.node),
+            "a leader must be its own known leader"
+        );
         assert!(self.me.is_some() || matches!(self.role, Role::Unattached | Role::Follower(_)));
     }
 }
 
-/// From the retry backoff up to a second.
+/// Returns a backoff that grows from `base` to one second.
 fn backoff(base: crate::time::Duration) -> Backoff {
     Backoff { base, max: base.max(crate::time::Duration::from_secs(1)) }
 }

@@ -1,5 +1,5 @@
-//! Prospective (KIP-996): asks the voters whether they would elect it, before it raises the epoch.
-//! So a node that was cut off does not depose a working leader.
+//! Prospective (KIP-996): requests pre-votes before incrementing the epoch, so that a node that was
+//! partitioned does not depose a working leader.
 
 use crate::machine::Effects;
 use crate::raft::Raft;
@@ -13,7 +13,7 @@ pub(super) struct Prospective {
 }
 
 impl Raft {
-    /// Keeps its epoch, its vote and the known leader.
+    /// Starts a pre-vote. The epoch, the vote and the known leader are unchanged.
     pub(super) fn become_prospective(&mut self, now: Now, out: &mut Effects) {
         let me = self.me.expect("only voters stand for election");
         let was = self.known();
@@ -23,7 +23,7 @@ impl Raft {
         self.count_votes(now, out);
     }
 
-    /// The voters see no need for an election: follows the known leader again, if there is one.
+    /// Abandons the pre-vote, and follows the known leader again if there is one.
     pub(super) fn stop_asking(&mut self, now: Now, out: &mut Effects) {
         let epoch = self.epoch();
         match self.known_leader {

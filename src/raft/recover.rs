@@ -13,11 +13,11 @@ use crate::raft::snapshot::Snapshot;
 use crate::record::{self, BatchError};
 use crate::time::Now;
 
-/// The disk does not have what this node has written there. A voter must not guess the rest.
+/// The named file or log is corrupt. A voter must halt rather than guess its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Damaged(pub &'static str);
 
-/// The batches on the disk, up to the first bad one.
+/// The batches on disk, up to the first invalid one.
 struct Scan {
     entries: Vec<Entry>,
     end: End,
@@ -27,9 +27,9 @@ struct Scan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     Whole,
-    /// In a batch that is cut short: the last write, which no answer has rested on.
+    /// With an incomplete batch from the last write, which was never acknowledged.
     Torn,
-    /// In bytes that an interrupted write cannot leave: records that others rely on may be lost.
+    /// With corruption that an interrupted write cannot cause. Acknowledged records may be lost.
     Rotten,
 }
 
@@ -64,12 +64,13 @@ fn scan(survived: &SurvivedLog) -> Scan {
     Scan { entries, end: End::Whole }
 }
 
-/// A file grows before its data is written.
+/// Returns whether the bytes are all zero, as when a file was extended but its data was not
+/// written.
 fn is_blank(bytes: &[u8]) -> bool {
     bytes.iter().all(|byte| *byte == 0)
 }
 
-/// The log after the snapshot, as far as the disk has it.
+/// Recovers the part of the log that follows the snapshot.
 pub(super) fn recover_log(
     id: LogId,
     survived: Option<&SurvivedLog>,
@@ -92,7 +93,8 @@ pub(super) fn recover_log(
     let first = entries.iter().position(|entry| entry.base >= point.offset);
     let fits = first.is_some_and(|at| entries[at].base == point.offset) || end == point.offset;
     let mut log = QuorumLog::new(id, point);
-    // A lone torn batch may be from before the snapshot, where a truncation to that would miss it.
+    // A lone torn batch may be below the snapshot, where truncating to the snapshot's end would not
+    // remove it.
     let is_only_torn = entries.is_empty() && tail != End::Whole;
     if hole || !fits || end < point.offset || is_only_torn {
         log.reset(point, out);
@@ -106,7 +108,7 @@ pub(super) fn recover_log(
     }
     for entry in entries.into_iter().skip(first.unwrap_or(usize::MAX)) {
         if log.continues(&entry).is_err() {
-            // The log does not fit the snapshot, and the snapshot is committed.
+            // The log conflicts with the snapshot. The snapshot wins, because it is committed.
             log.reset(point, out);
             return Ok(log);
         }
@@ -123,7 +125,7 @@ impl Raft {
         out: &mut Effects,
     ) -> Result<(), Damaged> {
         if let Some(file) = survived.file(FileKey::QuorumState) {
-            // A voter that has forgotten its vote may vote again in the same epoch.
+            // A voter that has lost its vote could vote twice in one epoch.
             self.ballot = Ballot::recovered(Election::decode(file).ok_or(Damaged("quorum-state"))?);
         }
         let voter = self.me.is_some();
@@ -147,15 +149,15 @@ impl Raft {
         Ok(())
     }
 
-    /// The first role of a new process.
+    /// Selects the initial role after startup.
     pub(super) fn first_role(&mut self, now: Now, out: &mut Effects) {
         let saved = self.ballot.current();
         let logged = QuorumEpoch(self.log.last().epoch.0.max(0));
         if logged > saved.epoch {
             self.become_unattached(now, logged, out);
         } else if saved.leads && self.me.is_some() {
-            // KAFKA-10527: a restarted leader may have lost its last records, while other nodes
-            // have them. So it must not go on leading.
+            // KAFKA-10527: a restarted leader may have lost records that other nodes have, so it
+            // must not continue as leader.
             if self.defects().has(Defect::KraftLeaderResumesEpoch) {
                 self.become_leader(now, out);
             } else {

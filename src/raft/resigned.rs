@@ -1,5 +1,5 @@
-//! Resigned: this node has led the epoch, and must not lead it again. It was cut off, shut down or
-//! restarted, and other nodes may have records that it has appended and lost.
+//! Resigned: this node was the leader of the epoch and must not lead it again. It was partitioned,
+//! shut down or restarted, and other nodes may have records that it appended and then lost.
 
 use alloc::vec::Vec;
 
@@ -15,7 +15,7 @@ use crate::time::{Duration, Now};
 pub(super) struct Resigned {
     /// The preferred successors, the most caught up first.
     preferred: Vec<ReplicaKey>,
-    /// The voters that have yet to get EndQuorumEpoch, by their place in the configuration.
+    /// Whether EndQuorumEpoch still has to be sent to each voter, by voter index.
     untold: Vec<bool>,
 }
 
@@ -33,7 +33,7 @@ impl Raft {
         preferred: Vec<ReplicaKey>,
         out: &mut Effects,
     ) {
-        let me = self.me.expect("only a voter has led");
+        let me = self.me.expect("a former leader is a voter");
         let was = self.known();
         self.known_leader = None;
         let resigned = Resigned::new(preferred, self.server.voters.len(), me);
@@ -83,7 +83,8 @@ impl Raft {
         Self::respond(to, correlation, Response::EndQuorumEpoch(response), out);
     }
 
-    /// The leader has resigned: becomes a candidate soon, the first successor at once.
+    /// Shortens the fetch timeout after the leader has resigned. The first preferred successor
+    /// starts an election immediately.
     fn leader_ended(&mut self, now: Now, heir: Option<usize>) {
         let Role::Follower(follower) = &mut self.role else { return };
         follower.fetched = false;

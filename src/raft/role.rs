@@ -16,8 +16,8 @@ use crate::time::{Duration, Now};
 #[derive(Clone, Debug)]
 pub(super) enum Role {
     Resigned(Resigned),
-    /// No leader is known. A voter waits for one, or for its election timeout; an observer asks the
-    /// voters in turn.
+    /// No leader is known. A voter waits for a leader or for its election timeout. An observer
+    /// tries the voters in turn.
     Unattached,
     Prospective(Prospective),
     Candidate(Candidate),
@@ -63,12 +63,12 @@ impl Raft {
         }
     }
 
-    /// The epoch and leader, as answers name them.
+    /// Returns the current epoch and leader, as reported in responses.
     pub(super) fn known(&self) -> Known {
         Known { epoch: self.epoch(), leader: self.known_leader }
     }
 
-    /// Moves on to `epoch`, if that is newer. A new epoch begins without a vote and a known leader.
+    /// Advances to `epoch` if it is newer. A new epoch starts with no vote and no known leader.
     pub(super) fn enter(&mut self, epoch: QuorumEpoch, out: &mut Effects) {
         if epoch > self.epoch() {
             self.known_leader = None;
@@ -84,7 +84,7 @@ impl Raft {
         self.start_election_timer(now);
     }
 
-    /// Votes for a candidate. The answer waits until the vote is durable.
+    /// Votes for a candidate. The response is held until the vote is durable.
     pub(super) fn become_voted(&mut self, now: Now, candidate: ReplicaKey, out: &mut Effects) {
         let was = self.known();
         let epoch = self.epoch();
@@ -100,24 +100,24 @@ impl Raft {
         leader: NodeId,
         out: &mut Effects,
     ) {
-        assert!(leader != self.key.node || self.me.is_none(), "a leader does not follow itself");
+        assert!(leader != self.key.node || self.me.is_none(), "a voter cannot follow itself");
         let was = self.known();
         self.enter(epoch, out);
-        assert!(self.known_leader.is_none_or(|known| known == leader), "one leader in an epoch");
+        assert!(self.known_leader.is_none_or(|known| known == leader), "two leaders in one epoch");
         self.known_leader = Some(leader);
         self.begin(Role::Follower(Follower::new(leader)), was, out);
         self.start_fetch_timer(now);
     }
 
-    /// How long a voter waits without a leader: between one and two election timeouts, at random.
-    /// For an observer: how long it waits for the voter that it has asked.
+    /// Starts the election timer. A voter waits a random time between one and two election
+    /// timeouts. An observer waits one election timeout for the voter that it contacted.
     pub(super) fn start_election_timer(&mut self, now: Now) {
         let timeout = self.server.quorum.election_timeout;
         if self.me.is_none() {
             self.timers.set(Timer::Election, now.mono + timeout);
             return;
         }
-        // The only voter need not wait for others.
+        // A sole voter does not need to wait.
         let alone = self.server.voters.len() == 1;
         let wait = match self.role {
             Role::Unattached | Role::Resigned(_) if alone => Duration::ZERO,
@@ -131,8 +131,8 @@ impl Raft {
         self.timers.set(Timer::Election, now.mono + wait);
     }
 
-    /// Takes over the epoch and leader that another node has named. True if this node's role stays
-    /// the same.
+    /// Adopts the epoch and leader that another node reported. Returns `true` if this node's role
+    /// is unchanged.
     pub(super) fn learn(
         &mut self,
         now: Now,
@@ -171,7 +171,7 @@ impl Raft {
     }
 }
 
-/// The leadership that this node knows of.
+/// An epoch and its leader, if known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Known {
     pub epoch: QuorumEpoch,

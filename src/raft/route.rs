@@ -1,4 +1,4 @@
-//! Passes inputs to the present role, and the role's messages to the connections.
+//! Routes inputs to the current role, and the role's messages to the connections.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,8 +12,9 @@ use crate::raft::{Raft, Sent, Timer};
 use crate::time::{Instant, Now, earliest};
 
 impl Raft {
-    /// Takes an input if it is for raft; false if not. `Wake` and the `Closed` of an inbound
-    /// connection are handled and give false all the same, since they are for others, too.
+    /// Handles an input, and returns whether it was meant only for Raft. `Wake`, and `Closed` for
+    /// an inbound connection, are handled but return `false`, because other components also need
+    /// them.
     pub fn on_input(&mut self, now: Now, input: &Input, out: &mut Effects) -> bool {
         match input {
             Input::Wake => {
@@ -67,8 +68,8 @@ impl Raft {
         }
     }
 
-    /// Serves Vote, BeginQuorumEpoch, EndQuorumEpoch, QuorumFetch and FetchSnapshot; false for
-    /// others.
+    /// Serves Vote, BeginQuorumEpoch, EndQuorumEpoch, QuorumFetch and FetchSnapshot. Returns
+    /// `false` for other requests.
     pub fn on_request(
         &mut self,
         now: Now,
@@ -94,7 +95,7 @@ impl Raft {
         true
     }
 
-    /// Whether an outbound connection is raft's (space 1).
+    /// Returns whether an outbound connection belongs to Raft (space 1).
     #[must_use]
     pub fn owns(&self, conn: ConnId) -> bool {
         self.channels.owns(conn)
@@ -106,7 +107,8 @@ impl Raft {
         }
     }
 
-    /// A connection was closed: one of raft's own, or an inbound one whose fetches may wait here.
+    /// Handles a closed connection: one of Raft's own, or an inbound one that may have delayed
+    /// requests.
     pub fn closed(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
         self.parked.retain(|parked| parked.from != conn);
         self.held.retain(|(to, _, _)| *to != conn);
@@ -116,7 +118,7 @@ impl Raft {
         }
     }
 
-    /// Requests to a voter got no answer: they are sent again later, if they still matter.
+    /// Handles requests to a voter that got no response. Those that are still relevant are retried.
     fn lost(&mut self, now: Now, at: usize, failed: Vec<Sent>, out: &mut Effects) {
         for sent in failed {
             match sent {
@@ -159,7 +161,7 @@ impl Raft {
             (Sent::Fetch { number }, Response::FetchSnapshot(response)) => {
                 self.on_fetch_snapshot_response(now, number, response, out);
             }
-            // The answer does not fit the request.
+            // The response type does not match the request.
             (
                 sent @ (Sent::Vote { .. }
                 | Sent::Begin { .. }
@@ -171,14 +173,14 @@ impl Raft {
         self.pump(now, out);
     }
 
-    /// `Input::Flushed` of the metadata log.
+    /// Handles `Input::Flushed` for the metadata log.
     pub fn flushed(&mut self, now: Now, upto: LogPoint, out: &mut Effects) {
         self.log.flushed(upto, out);
         self.advance(now, out);
         self.pump(now, out);
     }
 
-    /// `Input::Saved` of `QuorumState` or `Snapshot`; false for other files.
+    /// Handles `Input::Saved` for `QuorumState` or `Snapshot`. Returns `false` for other files.
     pub fn saved(&mut self, now: Now, file: FileKey, out: &mut Effects) -> bool {
         match file {
             FileKey::QuorumState => {
@@ -226,8 +228,8 @@ impl Raft {
         match self.role.kind() {
             RaftRole::Unattached if self.me.is_none() => self.ask_next(now),
             RaftRole::Unattached => self.become_prospective(now, out),
-            // The node has voted for itself in this epoch, so it can neither lead again nor vote
-            // for another.
+            // The node voted for itself in this epoch, so it can neither lead again nor vote for
+            // another node. Move to the next epoch.
             RaftRole::Resigned => {
                 let next = self.epoch().next();
                 self.become_unattached(now, next, out);
@@ -254,8 +256,8 @@ impl Raft {
         self.retry = earliest([self.retry, Some(at)]);
     }
 
-    /// Sends a request to the voter at that place. If its connection is not open, another try
-    /// follows later.
+    /// Sends a request to the voter with index `at`. If the connection is not open, returns `false`
+    /// and arranges a later attempt.
     pub(super) fn send(
         &mut self,
         now: Now,

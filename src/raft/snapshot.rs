@@ -15,10 +15,10 @@ use crate::raft::{Raft, RaftEvent};
 use crate::record::crc32c;
 use crate::time::Now;
 
-/// Epoch, offset and checksum before the state.
+/// The size of the file header: epoch, offset and checksum.
 const HEADER: usize = 16;
 
-/// A snapshot as it stands in its file.
+/// A snapshot in its file format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Snapshot {
     /// The offset after the last record in the snapshot, with the epoch of that record.
@@ -38,7 +38,7 @@ impl Snapshot {
         Snapshot { point, file: file.into() }
     }
 
-    /// None if the file is damaged.
+    /// Returns `None` if the file is corrupt.
     pub(super) fn decode(file: Bytes) -> Option<Self> {
         let header: [u8; HEADER] = file.get(..HEADER)?.try_into().ok()?;
         if header[12..] != checksum(&file).to_be_bytes() {
@@ -50,7 +50,7 @@ impl Snapshot {
         Some(Snapshot { point, file })
     }
 
-    /// The file as it is written.
+    /// Returns the file content.
     pub(super) fn file(&self) -> Bytes {
         self.file.clone()
     }
@@ -60,8 +60,8 @@ impl Snapshot {
     }
 }
 
-/// The end of the snapshot in a file; none if the file is damaged. The log on the disk may lack
-/// everything below that.
+/// Returns the end of the snapshot in `file`, or `None` if the file is corrupt. The log on disk may
+/// lack all records below that point.
 #[must_use]
 pub fn snapshot_point(file: Bytes) -> Option<LogPoint> {
     Snapshot::decode(file).map(|snapshot| snapshot.point)
@@ -75,7 +75,7 @@ fn checksum(file: &[u8]) -> u32 {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Saving {
     snapshot: Snapshot,
-    /// It comes from the leader, not from this node's state machine.
+    /// Whether the snapshot was downloaded from the leader rather than taken locally.
     loaded: bool,
 }
 
@@ -114,25 +114,27 @@ impl Raft {
         }
     }
 
-    /// Whether a snapshot at `upto` would be newer, and no other one is being written or fetched.
+    /// Returns whether a snapshot at `upto` would be newer, and no other is being written or
+    /// downloaded.
     fn may_snapshot(&self, upto: Offset) -> bool {
         let newest = self.snapshot_point().unwrap_or_default();
         self.saving_snapshot.is_none() && !self.downloads() && upto > newest.offset
     }
 
-    /// Takes a snapshot: `state` comes from all records below `upto`. Once it is durable, the log
-    /// below `upto` can be dropped. Ignored while another snapshot is being written or fetched.
+    /// Takes a snapshot of `state`, which reflects all records below `upto`. Once it is durable,
+    /// the log below `upto` can be dropped. Does nothing while another snapshot is being written or
+    /// downloaded.
     ///
     /// # Panics
-    /// If `upto` was not `Committed` yet, or is not the end of a batch.
+    /// If `upto` is beyond the `Committed` records, or is not a batch boundary.
     pub fn snapshot(&mut self, now: Now, upto: Offset, state: Bytes, out: &mut Effects) {
-        assert!(upto <= self.applied, "only committed state is kept");
+        assert!(upto <= self.applied, "a snapshot may contain only committed state");
         if !self.may_snapshot(upto) {
             return;
         }
         self.unsaved = 0;
         if let Some(entry) = self.log.entries(upto).next() {
-            assert!(entry.base == upto, "a snapshot ends between batches");
+            assert!(entry.base == upto, "a snapshot must end at a batch boundary");
         }
         let point = LogPoint { epoch: self.log.epoch_before(upto), offset: upto };
         self.save_snapshot(Snapshot::new(point, &state), false, out);
@@ -144,7 +146,7 @@ impl Raft {
         self.saving_snapshot = Some(Saving { snapshot, loaded });
     }
 
-    /// A snapshot from the leader is complete: writes it to the disk; false if it is damaged.
+    /// Saves a completely downloaded snapshot. Returns `false` if it is corrupt.
     pub(super) fn downloaded(&mut self, download: Download, out: &mut Effects) -> bool {
         let Download { point, bytes } = download;
         match Snapshot::decode(bytes.into()) {
@@ -156,7 +158,7 @@ impl Raft {
         }
     }
 
-    /// The snapshot's file is written: it takes the place of the log below it.
+    /// Handles a saved snapshot, which now replaces the log below it.
     pub(super) fn snapshot_saved(&mut self, out: &mut Effects) {
         let Some(Saving { snapshot, loaded }) = self.saving_snapshot.take() else { return };
         let point = snapshot.point;
@@ -164,7 +166,7 @@ impl Raft {
             self.load(snapshot, out);
         } else {
             self.snapshot = Some(snapshot);
-            // A replica that has fallen behind by two snapshots is too slow to wait for.
+            // Stop waiting for a replica that is two snapshots behind.
             let waited = self.trim_to.replace(point).is_some();
             self.trim(waited, out);
         }
@@ -187,8 +189,8 @@ impl Raft {
         out.note(Event::Sometimes(Mark::SnapshotLoaded));
     }
 
-    /// Drops the log below the newest snapshot. A leader waits for replicas that still read there,
-    /// since a few batches are cheaper than a snapshot.
+    /// Drops the log below the newest snapshot. Unless `anyway` is set, a leader waits for replicas
+    /// that still read there, because a few batches are cheaper to send than a snapshot.
     pub(super) fn trim(&mut self, anyway: bool, out: &mut Effects) {
         let Some(to) = self.trim_to else { return };
         if let Role::Leader(leader) = &self.role
@@ -203,7 +205,7 @@ impl Raft {
         out.note(Event::Snapshot { point: to, loaded: false });
     }
 
-    /// Serves a part of the newest snapshot.
+    /// Serves a chunk of the newest snapshot.
     pub(super) fn on_fetch_snapshot(
         &mut self,
         now: Now,

@@ -31,7 +31,7 @@ fn point(epoch: i32, offset: i64) -> LogPoint {
     LogPoint { epoch: LeaderEpoch(epoch), offset: Offset(offset) }
 }
 
-/// Node 0 of a quorum of that many voters, over an empty disk that works at once.
+/// Starts node 0 of a quorum of that size, with an empty disk.
 fn voter(voters: usize, defects: Defects) -> Raft {
     restarted(voters, defects, &Survived::default())
 }
@@ -41,7 +41,7 @@ fn restarted(voters: usize, defects: Defects, survived: &Survived) -> Raft {
     Raft::start(&config, key(0, 0), Rng::from_number(1), now(), survived, LOG, &mut out)
 }
 
-/// Lets the disk finish what it was asked to do.
+/// Completes all pending disk operations.
 fn settle(raft: &mut Raft) {
     let mut out = Effects::new();
     for _ in 0..4 {
@@ -66,14 +66,14 @@ fn leading(voters: usize, defects: Defects) -> Raft {
     raft
 }
 
-/// What a node answers to a request at once.
+/// Sends a request and returns the immediate responses.
 fn ask(raft: &mut Raft, request: &Request) -> Vec<Response> {
     let mut out = Effects::new();
     raft.on_request(now(), ConnId::inbound(0), CorrelationId(0), request, &mut out);
-    answers(&mut out)
+    responses(&mut out)
 }
 
-fn answers(out: &mut Effects) -> Vec<Response> {
+fn responses(out: &mut Effects) -> Vec<Response> {
     out.drain()
         .filter_map(|effect| match effect {
             Effect::Respond { response, .. } => Some(Response::clone(&response)),
@@ -132,4 +132,4 @@ fn record(value: &'static str) -> Bytes {
     Bytes::from_static(value.as_bytes())
 }
 
-const NOBODY: Option<NodeId> = None;
+const NO_LEADER: Option<NodeId> = None;

@@ -1,4 +1,4 @@
-//! Votes and pre-votes (KIP-996): when a node gives one, and how a candidate counts them.
+//! Votes and pre-votes (KIP-996): when a node grants one, and how a candidate counts them.
 
 use alloc::vec::Vec;
 
@@ -13,26 +13,26 @@ use crate::raft::role::Role;
 use crate::raft::{Raft, Sent};
 use crate::time::{Instant, Now};
 
-/// Everything that decides whether a candidate gets this node's vote.
+/// The inputs that determine whether a candidate gets this node's vote.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Question {
+pub(super) struct VoteContext {
     pub role: RaftRole,
     pub pre_vote: bool,
-    /// Whom this node voted for in this epoch.
+    /// The candidate that this node voted for in this epoch.
     pub voted: Option<ReplicaKey>,
     pub leader_known: bool,
-    /// Whether a follower has heard from its leader.
+    /// Whether this node is a follower that has fetched from its leader.
     pub fetched: bool,
     pub candidate: ReplicaKey,
     /// The candidate's log is at least as up to date as this node's.
     pub up_to_date: bool,
 }
 
-impl Question {
+impl VoteContext {
     pub(super) fn granted(&self) -> bool {
         let free = match self.role {
             RaftRole::Leader => false,
-            // KIP-996: a follower that hears from its leader refuses a pre-vote.
+            // KIP-996: a follower that is in contact with its leader rejects a pre-vote.
             RaftRole::Follower => self.pre_vote && !self.fetched,
             RaftRole::Resigned
             | RaftRole::Unattached
@@ -47,8 +47,8 @@ impl Question {
     }
 }
 
-/// Whether the candidate's log, which ends at `theirs`, is at least as up to date as this one,
-/// which ends at `ours` (Raft 5.4.1): the later epoch counts first, then the length.
+/// Returns whether the candidate's log, ending at `theirs`, is at least as up to date as this one,
+/// ending at `ours` (Raft 5.4.1). The epoch is compared first, then the offset.
 pub(super) fn up_to_date(theirs: LogPoint, ours: LogPoint, defects: Defects) -> bool {
     if defects.has(Defect::KraftVoteIgnoresRecency) {
         return theirs.offset >= ours.offset;
@@ -57,26 +57,26 @@ pub(super) fn up_to_date(theirs: LogPoint, ours: LogPoint, defects: Defects) -> 
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Slip {
+enum VoteStatus {
     Unasked,
     Asked,
     Granted,
     Rejected,
 }
 
-/// The answers of the voters, by their place in the configuration.
+/// The state of each voter's vote, by voter index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Tally(Vec<Slip>);
+pub(super) struct Tally(Vec<VoteStatus>);
 
 impl Tally {
-    /// A new count, with the candidate's own vote.
+    /// Creates a tally that contains the candidate's own vote.
     pub(super) fn new(voters: usize, me: usize) -> Self {
-        let mut slips = alloc::vec![Slip::Unasked; voters];
-        slips[me] = Slip::Granted;
+        let mut slips = alloc::vec![VoteStatus::Unasked; voters];
+        slips[me] = VoteStatus::Granted;
         Tally(slips)
     }
 
-    fn count(&self, slip: Slip) -> usize {
+    fn count(&self, slip: VoteStatus) -> usize {
         self.0.iter().filter(|counted| **counted == slip).count()
     }
 
@@ -85,15 +85,19 @@ impl Tally {
     }
 
     pub(super) fn won(&self) -> bool {
-        self.count(Slip::Granted) >= self.majority()
+        self.count(VoteStatus::Granted) >= self.majority()
     }
 
     pub(super) fn lost(&self) -> bool {
-        self.0.len() - self.count(Slip::Rejected) < self.majority()
+        self.0.len() - self.count(VoteStatus::Rejected) < self.majority()
     }
 
     pub(super) fn granting(&self) -> impl Iterator<Item = usize> {
-        self.0.iter().enumerate().filter(|(_, slip)| **slip == Slip::Granted).map(|(at, _)| at)
+        self.0
+            .iter()
+            .enumerate()
+            .filter(|(_, slip)| **slip == VoteStatus::Granted)
+            .map(|(at, _)| at)
     }
 }
 
@@ -106,7 +110,7 @@ impl Raft {
         }
     }
 
-    /// Whether the epoch and the vote are durable, so that messages may rest on them.
+    /// Returns whether the epoch and vote are durable, so that messages may depend on them.
     pub(super) fn vote_counts(&self) -> bool {
         if self.defects().has(Defect::KraftVoteNotDurable) {
             return true;
@@ -139,7 +143,7 @@ impl Raft {
         if request.epoch > self.epoch() {
             self.become_unattached(now, request.epoch, out);
         }
-        // KIP-853: a voter with another disk is not the same voter.
+        // KIP-853: a node with a different disk is not the same voter.
         let meant = self.me.is_some() && self.same_replica(request.voter, self.key);
         if !meant {
             return (ErrorCode::InvalidVoterKey, false);
@@ -148,7 +152,7 @@ impl Raft {
         if !known.clone().any(|voter| self.same_replica(voter.key, request.candidate)) {
             return (ErrorCode::InconsistentVoterSet, false);
         }
-        let question = Question {
+        let question = VoteContext {
             role: self.role.kind(),
             pre_vote: request.pre_vote,
             voted: self.ballot.current().voted,
@@ -167,22 +171,22 @@ impl Raft {
         (ErrorCode::None, granted)
     }
 
-    /// Asks the voters that were not asked yet.
+    /// Sends Vote requests to the voters that have not yet received one.
     pub(super) fn ask_for_votes(&mut self, now: Now, pre_vote: bool, out: &mut Effects) {
         if !self.vote_counts() {
             return;
         }
         let (epoch, candidate, last) = (self.epoch(), self.key, self.log.last());
         for at in 0..self.server.voters.len() {
-            if self.tally().is_none_or(|tally| tally.0[at] != Slip::Unasked) {
+            if self.tally().is_none_or(|tally| tally.0[at] != VoteStatus::Unasked) {
                 continue;
             }
             let voter = self.server.voters[at].key;
             let sent = Sent::Vote { epoch, pre_vote };
             let request = || Request::Vote(VoteRequest { epoch, candidate, voter, last, pre_vote });
             if self.send(now, at, sent, request, out) {
-                let tally = self.tally().expect("the role asks for votes");
-                tally.0[at] = Slip::Asked;
+                let tally = self.tally().expect("the role has a tally");
+                tally.0[at] = VoteStatus::Asked;
             }
         }
     }
@@ -205,16 +209,16 @@ impl Raft {
         };
         let Some(tally) = self.tally().filter(|_| asking) else { return };
         let granted = response.granted && response.error.is_ok();
-        tally.0[at] = if granted { Slip::Granted } else { Slip::Rejected };
+        tally.0[at] = if granted { VoteStatus::Granted } else { VoteStatus::Rejected };
         self.count_votes(now, out);
     }
 
-    /// A request was lost: the voter is asked again.
+    /// Marks a lost Vote request for retry.
     pub(super) fn vote_lost(&mut self, at: usize) {
         if let Some(tally) = self.tally()
-            && tally.0[at] == Slip::Asked
+            && tally.0[at] == VoteStatus::Asked
         {
-            tally.0[at] = Slip::Unasked;
+            tally.0[at] = VoteStatus::Unasked;
         }
     }
 
@@ -239,7 +243,7 @@ impl Raft {
         }
     }
 
-    /// Sends the answers that have waited for the election state to become durable.
+    /// Sends the responses that were held until the election state became durable.
     pub(super) fn release_held(&mut self, out: &mut Effects) {
         if !self.vote_counts() {
             return;
@@ -249,7 +253,7 @@ impl Raft {
         }
     }
 
-    /// The place of a voter in the configuration.
+    /// Returns the voter index of a node.
     pub(super) fn voter(&self, node: NodeId) -> Option<usize> {
         self.server.voters.iter().position(|voter| voter.key.node == node)
     }

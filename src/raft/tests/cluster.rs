@@ -1,4 +1,5 @@
-//! A quorum of nodes with a network, disks and checkers of its own: small, seeded, single-threaded.
+//! A small, seeded, single-threaded simulator for a quorum, with its own network, disks and
+//! invariant checks.
 
 use std::collections::BTreeMap;
 use std::format;
@@ -56,7 +57,7 @@ pub(super) fn server(node: usize, voters: usize, defects: Defects) -> Arc<Server
 #[derive(Clone, Debug, Default)]
 struct Disk {
     files: BTreeMap<FileKey, Bytes>,
-    /// Batches, and how many of them survive a power loss.
+    /// The batches. The first `flushed` of them are durable.
     batches: Vec<Bytes>,
     flushed: usize,
     created: bool,
@@ -81,7 +82,7 @@ impl Disk {
         last.map_or(Offset::ZERO, |batch| BatchHeader::parse(batch).unwrap().last_offset().next())
     }
 
-    /// The snapshot counts as what it holds.
+    /// Returns the durable end, counting the records in the snapshot.
     fn durable_with_snapshot(&self, snapshot: Offset) -> Offset {
         self.durable_end().max(snapshot)
     }
@@ -101,15 +102,15 @@ pub(super) struct Node {
 }
 
 #[derive(Clone, Debug)]
-enum Event_ {
+enum Scheduled {
     Input { node: usize, incarnation: u64, input: Input },
     Saved { node: usize, incarnation: u64, file: FileKey, value: Bytes },
     Flushed { node: usize, incarnation: u64, upto: LogPoint },
 }
 
-/// How bad the network is.
+/// Network fault rates per 1,000 messages, and the maximum delay in milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Weather {
+pub(super) struct NetworkFaults {
     pub loss: u64,
     pub duplicate: u64,
     pub corrupt: u64,
@@ -121,13 +122,13 @@ pub(super) struct Cluster {
     pub voters: usize,
     defects: Defects,
     pub now: Instant,
-    queue: BTreeMap<(Instant, u64), Event_>,
+    queue: BTreeMap<(Instant, u64), Scheduled>,
     sequence: u64,
     pub rng: Rng,
-    pub weather: Weather,
-    /// Messages from one to another do not arrive.
+    pub faults: NetworkFaults,
+    /// `cut[a][b]` drops all messages from `a` to `b`.
     pub cut: Vec<Vec<bool>>,
-    /// (client, its connection) to (server, its connection, both incarnations).
+    /// Maps (client, connection) to (server, connection, client incarnation, server incarnation).
     links: BTreeMap<(usize, ConnId), (usize, ConnId, u64, u64)>,
     pub messages: u64,
     pub violations: Vec<String>,
@@ -152,7 +153,7 @@ impl Cluster {
             queue: BTreeMap::new(),
             sequence: 0,
             rng: Rng::from_number(seed),
-            weather: Weather { slowest: 5, ..Weather::default() },
+            faults: NetworkFaults { slowest: 5, ..NetworkFaults::default() },
             cut: std::vec![std::vec![false; count]; count],
             links: BTreeMap::new(),
             messages: 0,
@@ -189,7 +190,7 @@ impl Cluster {
         }
     }
 
-    fn schedule(&mut self, after: Duration, event: Event_) {
+    fn schedule(&mut self, after: Duration, event: Scheduled) {
         self.sequence += 1;
         self.queue.insert((self.now + after, self.sequence), event);
     }
@@ -207,17 +208,18 @@ impl Cluster {
         self.finish(at, out);
     }
 
-    /// Ends a process; with `power` what was not flushed is lost but for a prefix.
+    /// Crashes a node. With `power`, a random suffix of the unflushed batches is lost.
     pub(super) fn crash(&mut self, at: usize, power: bool) {
         if self.nodes[at].raft.take().is_none() {
             return;
         }
-        // A write under way may land.
-        let mine = |event: &Event_| matches!(event, Event_::Saved { node, .. } if *node == at);
-        let under_way: Vec<Event_> =
+        // A write in progress may still reach the disk.
+        let mine =
+            |event: &Scheduled| matches!(event, Scheduled::Saved { node, .. } if *node == at);
+        let under_way: Vec<Scheduled> =
             self.queue.values().filter(|event| mine(event)).cloned().collect();
         for event in under_way {
-            if let Event_::Saved { file, value, .. } = event
+            if let Scheduled::Saved { file, value, .. } = event
                 && self.rng.chance(1, 2)
             {
                 self.nodes[at].disk.files.insert(file, value);
@@ -229,11 +231,11 @@ impl Cluster {
             disk.batches.truncate(keep.max(disk.flushed));
         }
         disk.flushed = disk.batches.len();
-        self.hang_up(at);
+        self.close_connections(at);
     }
 
-    /// Tells the others that the connections of a process are gone.
-    fn hang_up(&mut self, at: usize) {
+    /// Closes a crashed node's connections at its peers.
+    fn close_connections(&mut self, at: usize) {
         let gone: Vec<_> = self
             .links
             .iter()
@@ -245,11 +247,11 @@ impl Cluster {
             let (node, incarnation, conn) =
                 if client == at { (server, b, inbound) } else { (client, a, conn) };
             let input = Input::Closed { conn };
-            self.schedule(Duration::from_millis(1), Event_::Input { node, incarnation, input });
+            self.schedule(Duration::from_millis(1), Scheduled::Input { node, incarnation, input });
         }
     }
 
-    /// A new disk, and with it a new directory.
+    /// Replaces a node's disk, which gives it a new directory id.
     pub(super) fn wipe(&mut self, at: usize, directory: u32) {
         self.crash(at, true);
         self.nodes[at].disk = Disk::default();
@@ -263,7 +265,7 @@ impl Cluster {
             self.now = self.now.max(at);
             self.step();
             steps += 1;
-            assert!(steps < 1_000_000, "a storm of its own making");
+            assert!(steps < 1_000_000, "too many steps: livelock");
             if !self.violations.is_empty() {
                 return;
             }
@@ -283,13 +285,16 @@ impl Cluster {
             if deadline.is_some_and(|deadline| deadline <= self.now) {
                 self.input(at, &Input::Wake);
                 let again = self.nodes[at].raft.as_ref().and_then(Raft::deadline);
-                assert!(again.is_none_or(|again| again > self.now), "node {at} wakes in circles");
+                assert!(
+                    again.is_none_or(|again| again > self.now),
+                    "node {at} did not advance its deadline"
+                );
                 return;
             }
         }
         let Some(((_, _), event)) = self.queue.pop_first() else { return };
         match event {
-            Event_::Input { node, incarnation, input } => {
+            Scheduled::Input { node, incarnation, input } => {
                 if self.nodes[node].incarnation == incarnation {
                     if let Input::Request { .. } | Input::Response { .. } = input {
                         self.messages += 1;
@@ -297,13 +302,13 @@ impl Cluster {
                     self.input(node, &input);
                 }
             }
-            Event_::Saved { node, incarnation, file, value } => {
+            Scheduled::Saved { node, incarnation, file, value } => {
                 if self.alive(node, incarnation) {
                     self.nodes[node].disk.files.insert(file, value);
                     self.input(node, &Input::Saved { file });
                 }
             }
-            Event_::Flushed { node, incarnation, upto } => {
+            Scheduled::Flushed { node, incarnation, upto } => {
                 if self.alive(node, incarnation) {
                     let disk = &mut self.nodes[node].disk;
                     let below = |batch: &Bytes| {
@@ -337,7 +342,7 @@ impl Cluster {
     ) -> T {
         let clock = self.clock();
         let mut out = Effects::new();
-        let raft = self.nodes[at].raft.as_mut().expect("the node runs");
+        let raft = self.nodes[at].raft.as_mut().expect("the node is running");
         let answer = call(raft, clock, &mut out);
         self.finish(at, out);
         answer
@@ -362,7 +367,7 @@ impl Cluster {
     }
 
     fn delay(&mut self) -> Duration {
-        Duration::from_micros(200 + self.rng.below(self.weather.slowest * 1_000))
+        Duration::from_micros(200 + self.rng.below(self.faults.slowest * 1_000))
     }
 
     fn effect(&mut self, at: usize, effect: Effect) {
@@ -374,7 +379,7 @@ impl Cluster {
                     let input = Input::Closed { conn: inbound };
                     self.schedule(
                         Duration::from_millis(1),
-                        Event_::Input { node, incarnation, input },
+                        Scheduled::Input { node, incarnation, input },
                     );
                 }
             }
@@ -397,7 +402,7 @@ impl Cluster {
             Effect::Append { base, batch, .. } => self.append(at, base, batch),
             Effect::Flush { upto, .. } => {
                 let after = self.delay();
-                self.schedule(after, Event_::Flushed { node: at, incarnation, upto });
+                self.schedule(after, Scheduled::Flushed { node: at, incarnation, upto });
             }
             Effect::Truncate { to, .. } => {
                 let disk = &mut self.nodes[at].disk;
@@ -412,7 +417,7 @@ impl Cluster {
             }
             Effect::Save { file, value } => {
                 let after = self.delay();
-                self.schedule(after, Event_::Saved { node: at, incarnation, file, value });
+                self.schedule(after, Scheduled::Saved { node: at, incarnation, file, value });
             }
             Effect::Note(note) => self.note(at, &note),
             Effect::Halt => self.violations.push(format!("node {at} halted")),
@@ -422,7 +427,7 @@ impl Cluster {
             | Effect::Remove { .. }
             | Effect::Delete { .. }
             | Effect::Load { .. }
-            | Effect::Return { .. } => panic!("raft does not do {effect:?}"),
+            | Effect::Return { .. } => panic!("unexpected effect from Raft: {effect:?}"),
         }
     }
 
@@ -439,24 +444,24 @@ impl Cluster {
         } else {
             Input::Closed { conn }
         };
-        self.schedule(after, Event_::Input { node: at, incarnation, input });
+        self.schedule(after, Scheduled::Input { node: at, incarnation, input });
     }
 
     fn message(&mut self, from: usize, node: usize, incarnation: u64, input: Input) {
-        if self.cut[from][node] || self.rng.chance(self.weather.loss, 1_000) {
+        if self.cut[from][node] || self.rng.chance(self.faults.loss, 1_000) {
             return;
         }
         let input = self.corrupted(input);
-        let copies = 1 + usize::from(self.rng.chance(self.weather.duplicate, 1_000));
+        let copies = 1 + usize::from(self.rng.chance(self.faults.duplicate, 1_000));
         for _ in 0..copies {
             let after = self.delay();
             let input = input.clone();
-            self.schedule(after, Event_::Input { node, incarnation, input });
+            self.schedule(after, Scheduled::Input { node, incarnation, input });
         }
     }
 
     fn corrupted(&mut self, input: Input) -> Input {
-        if !self.rng.chance(self.weather.corrupt, 1_000) {
+        if !self.rng.chance(self.faults.corrupt, 1_000) {
             return input;
         }
         let Input::Response { conn, correlation, response } = input else { return input };
@@ -519,7 +524,7 @@ impl Cluster {
             missing |= self.committed.get(&entry.base).is_some_and(|batch| *batch != entry.batch);
         }
         if missing {
-            self.violations.push(format!("K2: {at} leads {epoch} without what is committed"));
+            self.violations.push(format!("K2: {at} leads {epoch} but lacks committed records"));
         }
     }
 
@@ -570,7 +575,7 @@ impl Cluster {
         }
     }
 
-    /// The node whose state machine leads in the highest epoch.
+    /// Returns the announced leader with the highest epoch.
     pub(super) fn leader(&self) -> Option<usize> {
         let leads = |at: &usize| self.nodes[*at].leading && self.nodes[*at].raft.is_some();
         let epoch = |at: &usize| self.nodes[*at].raft.as_ref().map(Raft::epoch);
@@ -583,8 +588,8 @@ impl Cluster {
         self.call(leader, |raft, now, out| raft.append(now, &[record], out))
     }
 
-    pub(super) fn calm(&mut self) {
-        self.weather = Weather { slowest: 5, ..Weather::default() };
+    pub(super) fn stabilize(&mut self) {
+        self.faults = NetworkFaults { slowest: 5, ..NetworkFaults::default() };
         for row in &mut self.cut {
             row.fill(false);
         }

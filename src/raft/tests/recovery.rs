@@ -1,4 +1,4 @@
-//! What a node makes of what survived.
+//! Recovery of a node from its disk.
 
 use std::vec;
 
@@ -80,7 +80,7 @@ fn a_voter_remembers_its_vote_and_the_logs_epoch() {
 }
 
 #[test]
-fn a_voter_with_a_damaged_promise_or_snapshot_halts() {
+fn a_voter_with_a_corrupt_vote_or_snapshot_halts() {
     let whole = disk(follower(3), Some(point(2, 4)), vec![batch(4, 3, 1)]);
     assert!(!halts(&start(&whole, true).1));
     for file in 0..2 {
@@ -93,7 +93,7 @@ fn a_voter_with_a_damaged_promise_or_snapshot_halts() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_and_rot_halts_a_voter() {
+fn a_torn_tail_is_truncated_and_corruption_halts_a_voter() {
     let chunks = vec![batch(0, 1, 2), batch(2, 1, 2), batch(4, 2, 1)];
     let mut torn = chunks.clone();
     torn[2] = torn[2].slice(..30);
@@ -106,7 +106,7 @@ fn a_torn_tail_is_cut_and_rot_halts_a_voter() {
     assert_eq!(start(&disk(follower(2), None, blank), true).0.last(), point(1, 4));
 
     for rotten in [1, 2] {
-        a_voter_does_not_guess(&chunks, rotten);
+        assert_corruption_halts_a_voter(&chunks, rotten);
     }
 }
 
@@ -118,15 +118,15 @@ fn a_lone_torn_batch_is_cut_though_it_lies_below_the_snapshot() {
     assert!(out.as_slice().contains(&Effect::Truncate { log: LOG, to: Offset::ZERO }));
 }
 
-/// A flipped bit in a batch that was whole.
-fn a_voter_does_not_guess(chunks: &[Bytes], rotten: usize) {
+/// Flips a bit in a complete batch, and checks that a voter halts and an observer does not.
+fn assert_corruption_halts_a_voter(chunks: &[Bytes], rotten: usize) {
     let mut chunks = chunks.to_vec();
     let mut bytes = chunks[rotten].to_vec();
     bytes[40] ^= 1;
     let kept = BatchHeader::parse(&chunks[rotten]).unwrap().base_offset;
     chunks[rotten] = bytes.into();
     let survived = disk(follower(2), None, chunks);
-    assert!(halts(&start(&survived, true).1), "it may have voted for a leader with less");
+    assert!(halts(&start(&survived, true).1), "the voter could elect a leader that lacks records");
     let (observer, out) = start(&survived, false);
     assert!(!halts(&out));
     assert_eq!(
@@ -137,7 +137,7 @@ fn a_voter_does_not_guess(chunks: &[Bytes], rotten: usize) {
 }
 
 #[test]
-fn what_survived_is_flushed_before_it_counts() {
+fn recovered_records_are_flushed_before_they_count() {
     let (raft, out) = start(&disk(follower(1), None, vec![batch(0, 1, 2)]), true);
     assert_eq!((raft.flushed_end(), raft.end_offset()), (Offset(0), Offset(2)));
     assert!(out.as_slice().contains(&Effect::Flush { log: LOG, upto: point(1, 2) }));
@@ -147,11 +147,11 @@ fn what_survived_is_flushed_before_it_counts() {
 fn a_log_is_fitted_to_its_snapshot() {
     let rows = [
         ("nothing", vec![], point(2, 4)),
-        ("all behind", vec![batch(4, 2, 2)], point(2, 6)),
+        ("all after the snapshot", vec![batch(4, 2, 2)], point(2, 6)),
         ("some below", vec![batch(2, 1, 2), batch(4, 3, 1)], point(3, 5)),
-        ("ends in it", vec![batch(0, 1, 4)], point(2, 4)),
+        ("ends at the snapshot", vec![batch(0, 1, 4)], point(2, 4)),
         ("too short", vec![batch(0, 1, 2)], point(2, 4)),
-        ("an older epoch behind", vec![batch(0, 1, 4), batch(4, 1, 3)], point(2, 4)),
+        ("an older epoch after the snapshot", vec![batch(0, 1, 4), batch(4, 1, 3)], point(2, 4)),
     ];
     for (what, chunks, last) in rows {
         let (mut raft, out) = start(&disk(follower(3), Some(point(2, 4)), chunks), true);
@@ -163,12 +163,12 @@ fn a_log_is_fitted_to_its_snapshot() {
         assert_eq!(events(&mut raft).first(), Some(&load), "{what}");
         raft.check();
     }
-    let hole = disk(follower(3), Some(point(2, 4)), vec![batch(6, 2, 1)]);
-    assert!(halts(&start(&hole, true).1));
+    let gap = disk(follower(3), Some(point(2, 4)), vec![batch(6, 2, 1)]);
+    assert!(halts(&start(&gap, true).1));
 }
 
 #[test]
-fn a_snapshot_reads_back_and_a_flipped_bit_is_seen() {
+fn a_snapshot_round_trips_and_a_flipped_bit_is_detected() {
     let snapshot = Snapshot::new(point(3, 17), b"the state");
     assert_eq!(Snapshot::decode(snapshot.file()), Some(snapshot.clone()));
     assert_eq!(snapshot.state(), Bytes::from_static(b"the state"));
@@ -234,11 +234,11 @@ fn the_log_agrees_with_a_plain_list_under_any_operations() {
 }
 
 #[test]
-fn a_flush_that_truncation_overtook_counts_only_for_what_has_stayed() {
+fn a_flush_does_not_cover_records_truncated_since() {
     type Cut = fn(&mut QuorumLog, &mut Effects);
     let cuts: [Cut; 2] =
         [|log, out| log.truncate(Offset(1), out), |log, out| log.reset(point(1, 1), out)];
-    // In epoch 1 it is the very batch that was removed.
+    // In epoch 1, the new batch is identical to the removed one.
     for (cut, epoch) in cuts.into_iter().flat_map(|cut| [(cut, 1), (cut, 2)]) {
         let (mut log, mut out) = (QuorumLog::new(LOG, LogPoint::default()), Effects::new());
         log.append(entry(0, 1, 1), &mut out);

@@ -1,23 +1,23 @@
-//! One test per rule, most with the rule's defect too.
+//! One test per rule. Most rules also have a test with their defect enabled.
 
 use super::*;
 #[cfg(feature = "defects")]
 use crate::defect::Defect;
 use crate::error::ErrorCode;
 use crate::message::raft::{BeginQuorumEpochRequest, QuorumFetchResponse};
-use crate::raft::vote::{Question, up_to_date};
+use crate::raft::vote::{VoteContext, up_to_date};
 
 #[test]
-fn a_vote_is_answered_once_it_is_durable() {
+fn a_vote_response_is_sent_once_the_vote_is_durable() {
     let mut raft = voter(3, Defects::NONE);
     assert_eq!(ask(&mut raft, &vote_request(1, 1, point(0, 0))), []);
     let mut out = Effects::new();
-    // The first write holds the epoch alone, the second the vote.
+    // The first write persists only the epoch, and the second the vote.
     raft.saved(now(), FileKey::QuorumState, &mut out);
-    assert_eq!(answers(&mut out), []);
+    assert_eq!(responses(&mut out), []);
     raft.saved(now(), FileKey::QuorumState, &mut out);
-    let answers = answers(&mut out);
-    assert!(answers.iter().all(granted) && answers.len() == 1, "{answers:?}");
+    let responses = responses(&mut out);
+    assert!(responses.iter().all(granted) && responses.len() == 1, "{responses:?}");
     assert_eq!(raft.durable_vote(), (epoch(1), Some(key(1, 0))));
 }
 
@@ -27,8 +27,11 @@ fn without_durability_a_vote_is_given_twice() {
     let defects = Defects::NONE.with(Defect::KraftVoteNotDurable);
     for candidate in [1, 2] {
         let mut raft = voter(3, defects);
-        let answers = ask(&mut raft, &vote_request(candidate, 1, point(0, 0)));
-        assert!(answers.iter().all(granted) && answers.len() == 1, "and the power fails");
+        let responses = ask(&mut raft, &vote_request(candidate, 1, point(0, 0)));
+        assert!(
+            responses.iter().all(granted) && responses.len() == 1,
+            "granted before it is durable"
+        );
     }
 }
 
@@ -52,10 +55,10 @@ fn a_vote_needs_the_right_voter_and_a_known_candidate() {
     ] {
         let (last, pre_vote) = (point(0, 0), true);
         let request = VoteRequest { epoch: epoch(0), candidate, voter, last, pre_vote };
-        let [Response::Vote(answer)] = &ask(&mut raft, &Request::Vote(request))[..] else {
-            panic!("one answer")
+        let [Response::Vote(response)] = &ask(&mut raft, &Request::Vote(request))[..] else {
+            panic!("expected one response")
         };
-        assert_eq!((answer.error, answer.granted), (error, error.is_ok()));
+        assert_eq!((response.error, response.granted), (error, error.is_ok()));
     }
 }
 
@@ -82,8 +85,8 @@ fn a_long_old_log_wins_when_recency_is_ignored() {
 }
 
 #[test]
-fn who_gets_a_vote() {
-    let base = Question {
+fn votes_are_granted_by_role_and_state() {
+    let base = VoteContext {
         role: RaftRole::Unattached,
         pre_vote: false,
         voted: None,
@@ -95,24 +98,24 @@ fn who_gets_a_vote() {
     let me = Some(key(1, 0));
     let other = Some(key(2, 0));
     let rows = [
-        ("nobody has it yet", base, true),
-        ("the log is too old", Question { up_to_date: false, ..base }, false),
-        ("the same again", Question { voted: me, ..base }, true),
-        ("another has it", Question { voted: other, ..base }, false),
-        ("a leader is known", Question { leader_known: true, ..base }, false),
-        ("a leader", Question { role: RaftRole::Leader, pre_vote: true, ..base }, false),
-        ("a follower", Question { role: RaftRole::Follower, ..base }, false),
+        ("no vote cast yet", base, true),
+        ("the log is too old", VoteContext { up_to_date: false, ..base }, false),
+        ("the same candidate again", VoteContext { voted: me, ..base }, true),
+        ("voted for another candidate", VoteContext { voted: other, ..base }, false),
+        ("a leader is known", VoteContext { leader_known: true, ..base }, false),
+        ("a leader", VoteContext { role: RaftRole::Leader, pre_vote: true, ..base }, false),
+        ("a follower", VoteContext { role: RaftRole::Follower, ..base }, false),
         (
-            "a follower that hears its leader",
-            Question { role: RaftRole::Follower, pre_vote: true, fetched: true, ..base },
+            "a follower in contact with its leader",
+            VoteContext { role: RaftRole::Follower, pre_vote: true, fetched: true, ..base },
             false,
         ),
         (
-            "a follower that does not hear it yet",
-            Question { role: RaftRole::Follower, pre_vote: true, ..base },
+            "a follower that has not yet fetched",
+            VoteContext { role: RaftRole::Follower, pre_vote: true, ..base },
             true,
         ),
-        ("a pre-vote binds nobody", Question { pre_vote: true, voted: other, ..base }, true),
+        ("a pre-vote is not binding", VoteContext { pre_vote: true, voted: other, ..base }, true),
     ];
     for (why, question, expected) in rows {
         assert_eq!(question.granted(), expected, "{why}");
@@ -184,7 +187,7 @@ fn an_append_is_one_batch_and_one_flush_at_a_time() {
     assert_eq!(out.as_slice(), [Effect::Flush { log: LOG, upto: point(1, 3) }]);
 }
 
-/// A leader of epoch 2 whose log has a record of epoch 1 at offset 0, and what node 1 fetches.
+/// Returns a leader of epoch 2 with a record of epoch 1 at offset 0, which node 1 has fetched.
 fn with_an_older_record(defects: Defects) -> Raft {
     let (mut raft, mut out) = (voter(3, defects), Effects::new());
     raft.become_prospective(now(), &mut out);
@@ -218,13 +221,13 @@ fn off_by_one_a_majority_of_an_older_epochs_records_commits() {
     assert_eq!(raft.high_watermark(), Offset(1), "KAFKA-12619");
 }
 
-fn fetched(answers: &[Response]) -> &QuorumFetchResponse {
-    let [Response::QuorumFetch(answer)] = answers else { panic!("{answers:?}") };
-    answer
+fn fetched(responses: &[Response]) -> &QuorumFetchResponse {
+    let [Response::QuorumFetch(response)] = responses else { panic!("{responses:?}") };
+    response
 }
 
 #[test]
-fn a_fetch_with_nothing_to_tell_is_parked_until_its_time_is_up() {
+fn a_fetch_with_nothing_new_is_delayed_until_it_times_out() {
     let mut raft = leading(3, Defects::NONE);
     settle(&mut raft);
     ask(&mut raft, &fetch_request(1, 1, point(1, 1), 0));
@@ -234,7 +237,7 @@ fn a_fetch_with_nothing_to_tell_is_parked_until_its_time_is_up() {
     assert!(raft.deadline() <= Some(late.mono));
     let mut out = Effects::new();
     raft.wake(late, &mut out);
-    assert_eq!(fetched(&answers(&mut out)).batches, Vec::<Bytes>::new());
+    assert_eq!(fetched(&responses(&mut out)).batches, Vec::<Bytes>::new());
 }
 
 #[test]
@@ -246,22 +249,22 @@ fn a_parked_voter_gets_what_is_durable_and_an_observer_what_is_committed() {
     ask(&mut raft, &fetch_request(9, 1, point(1, 1), 1));
     let mut out = Effects::new();
     raft.append(now(), &[record("a")], &mut out);
-    assert_eq!(answers(&mut out), [], "not durable yet");
+    assert_eq!(responses(&mut out), [], "not durable yet");
     raft.flushed(now(), point(1, 2), &mut out);
-    let batches = |answers: Vec<Response>| fetched(&answers).batches.len();
-    assert_eq!(batches(answers(&mut out)), 1, "the voter's");
+    let batches = |responses: Vec<Response>| fetched(&responses).batches.len();
+    assert_eq!(batches(responses(&mut out)), 1, "the voter's response");
     let request = fetch_request(1, 1, point(1, 2), 1);
     raft.on_request(now(), ConnId::inbound(0), CorrelationId(1), &request, &mut out);
-    let answers = answers(&mut out);
-    assert_eq!(answers.len(), 2, "the observer's records, the voter's high watermark");
-    assert_eq!(fetched(&answers[..1]).batches.len(), 1);
-    assert_eq!(fetched(&answers[1..]).high_watermark, Offset(2));
+    let responses = responses(&mut out);
+    assert_eq!(responses.len(), 2, "the observer's records, the voter's high watermark");
+    assert_eq!(fetched(&responses[..1]).batches.len(), 1);
+    assert_eq!(fetched(&responses[1..]).high_watermark, Offset(2));
 }
 
 #[test]
-fn a_fetch_is_answered_with_what_the_fetcher_has_to_do_first() {
+fn an_invalid_fetch_gets_an_error_or_a_divergence_point() {
     let mut raft = with_an_older_record(Defects::NONE);
-    // (epoch, last fetched epoch and offset) to (error, diverging).
+    // The request's epoch and last fetched position, then the expected error and divergence point.
     let rows = [
         (1, point(1, 1), ErrorCode::FencedLeaderEpoch, None),
         (3, point(1, 1), ErrorCode::UnknownLeaderEpoch, None),
@@ -271,35 +274,35 @@ fn a_fetch_is_answered_with_what_the_fetcher_has_to_do_first() {
         (2, point(1, 1), ErrorCode::None, None),
     ];
     for (at, last, error, diverging) in rows {
-        let answers = ask(&mut raft, &fetch_request(1, at, last, 0));
-        let answer = fetched(&answers);
-        assert_eq!((answer.error, answer.diverging), (error, diverging), "{at} {last:?}");
+        let responses = ask(&mut raft, &fetch_request(1, at, last, 0));
+        let response = fetched(&responses);
+        assert_eq!((response.error, response.diverging), (error, diverging), "{at} {last:?}");
     }
     assert_eq!(raft.high_watermark(), Offset(0), "a diverging fetch does not count");
 }
 
 #[test]
-fn a_follower_turns_fetchers_away_and_names_the_leader() {
+fn a_follower_rejects_fetches_and_reports_the_leader() {
     let mut raft = voter(3, Defects::NONE);
     let begin = BeginQuorumEpochRequest { epoch: epoch(1), leader: NodeId(2), voter: key(0, 0) };
     ask(&mut raft, &Request::BeginQuorumEpoch(begin));
-    let answers = ask(&mut raft, &fetch_request(1, 1, point(0, 0), 0));
-    let answer = fetched(&answers);
+    let responses = ask(&mut raft, &fetch_request(1, 1, point(0, 0), 0));
+    let response = fetched(&responses);
     let expected = (ErrorCode::NotLeaderOrFollower, Some(NodeId(2)));
-    assert_eq!((answer.error, answer.leader), expected);
+    assert_eq!((response.error, response.leader), expected);
 }
 
 #[test]
-fn a_stopped_leader_turns_its_parked_fetchers_away() {
+fn a_resigning_leader_rejects_delayed_fetches() {
     let mut raft = leading(3, Defects::NONE);
     settle(&mut raft);
     ask(&mut raft, &fetch_request(9, 1, point(1, 1), 0));
     let mut out = Effects::new();
     raft.resign(now(), &mut out);
-    assert_eq!(fetched(&answers(&mut out)).error, ErrorCode::NotLeaderOrFollower);
-    let told = events(&mut raft);
-    let following = RaftEvent::Following { epoch: epoch(1), leader: NOBODY };
-    assert!(told.ends_with(&[RaftEvent::Resigned { epoch: epoch(1) }, following]));
+    assert_eq!(fetched(&responses(&mut out)).error, ErrorCode::NotLeaderOrFollower);
+    let reported = events(&mut raft);
+    let following = RaftEvent::Following { epoch: epoch(1), leader: NO_LEADER };
+    assert!(reported.ends_with(&[RaftEvent::Resigned { epoch: epoch(1) }, following]));
     assert_eq!(raft.append(now(), &[record("a")], &mut out), None);
 }
 
@@ -318,22 +321,22 @@ fn a_delayed_copy_of_a_fetch_does_not_take_the_place_of_a_newer_one() {
 }
 
 #[test]
-fn a_leader_tells_how_far_each_replica_is_and_since_when() {
+fn a_leader_describes_the_progress_of_each_replica() {
     let mut raft = leading(3, Defects::NONE);
     settle(&mut raft);
     ask(&mut raft, &fetch_request(1, 1, point(0, 0), 0));
     ask(&mut raft, &fetch_request(9, 1, point(1, 1), 0));
     let later = Now { wall: Timestamp(1_500), mono: now().mono + Duration::from_millis(500) };
-    let told = raft.describe(later);
-    assert_eq!((told.error, told.epoch), (ErrorCode::None, epoch(1)));
+    let reported = raft.describe(later);
+    assert_eq!((reported.error, reported.epoch), (ErrorCode::None, epoch(1)));
     let lines = |replicas: &[crate::message::overview::QuorumReplica]| {
-        let line = |told: &crate::message::overview::QuorumReplica| {
-            (told.end.0, told.fetched.0, told.caught_up.0)
+        let line = |reported: &crate::message::overview::QuorumReplica| {
+            (reported.end.0, reported.fetched.0, reported.caught_up.0)
         };
         replicas.iter().map(line).collect::<Vec<_>>()
     };
-    // Itself, one that lags, one that was never heard of; and a broker that has all.
-    assert_eq!(lines(&told.voters), [(1, 1_500, 1_500), (0, 1_000, -1), (-1, -1, -1)]);
-    assert_eq!(lines(&told.observers), [(1, 1_000, 1_000)]);
+    // The leader, a lagging voter and a voter that never fetched. Then a caught-up observer.
+    assert_eq!(lines(&reported.voters), [(1, 1_500, 1_500), (0, 1_000, -1), (-1, -1, -1)]);
+    assert_eq!(lines(&reported.observers), [(1, 1_000, 1_000)]);
     assert_eq!(voter(3, Defects::NONE).describe(later).error, ErrorCode::NotLeaderOrFollower);
 }

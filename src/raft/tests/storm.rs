@@ -1,9 +1,10 @@
-//! Seeded storms: loss, duplication, reordering, corruption, partitions, crashes and power losses.
+//! Randomized fault tests: message loss, duplication, reordering and corruption, partitions,
+//! crashes and power losses.
 
 use std::string::String;
 use std::vec::Vec;
 
-use super::cluster::{Cluster, Weather};
+use super::cluster::{Cluster, NetworkFaults};
 #[cfg(feature = "defects")]
 use crate::defect::Defect;
 use crate::defect::Defects;
@@ -11,10 +12,10 @@ use crate::ids::Offset;
 use crate::raft::Raft;
 use crate::time::Duration;
 
-/// One storm and the calm after it.
-fn storm(voters: usize, seed: u64, defects: Defects) -> Cluster {
+/// Runs a cluster under random faults.
+fn run_with_faults(voters: usize, seed: u64, defects: Defects) -> Cluster {
     let mut cluster = Cluster::new(voters, 2, seed, defects);
-    cluster.weather = Weather {
+    cluster.faults = NetworkFaults {
         loss: cluster.rng.below(60),
         duplicate: cluster.rng.below(60),
         corrupt: cluster.rng.below(200),
@@ -73,9 +74,9 @@ fn storm(voters: usize, seed: u64, defects: Defects) -> Cluster {
 }
 
 fn converges(cluster: &mut Cluster) -> Result<(), String> {
-    cluster.calm();
+    cluster.stabilize();
     cluster.run(Duration::from_secs(20));
-    let last = cluster.append_record().ok_or("nobody leads")?;
+    let last = cluster.append_record().ok_or("no leader")?;
     cluster.run(Duration::from_secs(3));
     for (at, node) in cluster.nodes.iter().enumerate() {
         if node.applied <= last {
@@ -86,26 +87,26 @@ fn converges(cluster: &mut Cluster) -> Result<(), String> {
 }
 
 #[test]
-fn quorums_of_one_three_and_five_survive_any_storm_and_converge() {
+fn quorums_of_one_three_and_five_survive_random_faults_and_converge() {
     let (mut committed, mut loaded) = (0, 0);
     for seed in 0..120 {
         let voters = [1, 3, 5][usize::try_from(seed % 3).unwrap()];
-        let mut cluster = storm(voters, seed, Defects::NONE);
+        let mut cluster = run_with_faults(voters, seed, Defects::NONE);
         assert_eq!(cluster.violations, Vec::<String>::new(), "seed {seed}");
         converges(&mut cluster).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
         assert_eq!(cluster.violations, Vec::<String>::new(), "seed {seed}");
         committed += cluster.committed.len();
         loaded += cluster.snapshots_loaded;
     }
-    assert!(committed > 2_000, "the storms let little through: {committed}");
-    assert!(loaded > 20, "snapshots were loaded: {loaded}");
+    assert!(committed > 2_000, "too few batches were committed: {committed}");
+    assert!(loaded > 20, "too few snapshots were loaded: {loaded}");
 }
 
-/// How many storms of `seeds` break a rule when `defect` is on.
+/// Returns how many of `seeds` violate an invariant with `defect` enabled.
 #[cfg(feature = "defects")]
-fn storms_that_find(defect: Defect, seeds: core::ops::Range<u64>) -> usize {
+fn seeds_that_detect(defect: Defect, seeds: core::ops::Range<u64>) -> usize {
     let found = |seed: &u64| {
-        let cluster = storm(3, *seed, Defects::NONE.with(defect));
+        let cluster = run_with_faults(3, *seed, Defects::NONE.with(defect));
         !cluster.violations.is_empty()
     };
     seeds.filter(found).count()
@@ -113,14 +114,14 @@ fn storms_that_find(defect: Defect, seeds: core::ops::Range<u64>) -> usize {
 
 #[cfg(feature = "defects")]
 #[test]
-fn storms_find_what_directed_tests_do_not_need_to() {
+fn random_faults_detect_the_defects() {
     let rows = [
         (Defect::KraftNoFlush, 10),
         (Defect::KraftLeaderResumesEpoch, 10),
         (Defect::KraftVoteIgnoresRecency, 150),
     ];
     for (defect, seeds) in rows {
-        assert!(storms_that_find(defect, 0..seeds) > 0, "{defect}");
+        assert!(seeds_that_detect(defect, 0..seeds) > 0, "{defect}");
     }
 }
 
@@ -138,32 +139,32 @@ fn an_idle_observer_costs_few_messages() {
 }
 
 #[test]
-fn a_leader_that_is_only_deaf_resigns() {
+fn a_leader_that_receives_no_messages_resigns() {
     let mut cluster = Cluster::new(3, 0, 3, Defects::NONE);
     cluster.run(Duration::from_secs(5));
-    let deaf = cluster.leader().expect("elected");
+    let isolated = cluster.leader().expect("elected");
     for other in 0..3 {
-        cluster.cut[other][deaf] = true;
+        cluster.cut[other][isolated] = true;
     }
     cluster.run(Duration::from_secs(12));
-    let leader = cluster.leader().expect("the others elect");
-    assert_ne!(leader, deaf);
-    assert!(!cluster.nodes[deaf].leading);
+    let leader = cluster.leader().expect("the other voters elect a leader");
+    assert_ne!(leader, isolated);
+    assert!(!cluster.nodes[isolated].leading);
     assert_eq!(cluster.violations, Vec::<String>::new());
 }
 
 #[cfg(feature = "defects")]
 #[test]
-fn without_check_quorum_a_deaf_leader_leads_on() {
+fn without_check_quorum_an_isolated_leader_does_not_resign() {
     let mut cluster = Cluster::new(3, 0, 3, Defects::NONE.with(Defect::KraftNoCheckQuorum));
     cluster.run(Duration::from_secs(5));
-    let deaf = cluster.leader().expect("elected");
+    let isolated = cluster.leader().expect("elected");
     for other in 0..3 {
-        cluster.cut[other][deaf] = true;
-        cluster.cut[deaf][other] = true;
+        cluster.cut[other][isolated] = true;
+        cluster.cut[isolated][other] = true;
     }
     cluster.run(Duration::from_secs(30));
-    assert!(cluster.nodes[deaf].leading);
+    assert!(cluster.nodes[isolated].leading);
 }
 
 #[test]
@@ -178,13 +179,14 @@ fn a_node_that_was_cut_off_does_not_depose_the_leader() {
         cluster.cut[alone][other] = true;
     }
     cluster.run(Duration::from_secs(20));
-    cluster.calm();
+    cluster.stabilize();
     cluster.run(Duration::from_secs(10));
     assert_eq!(cluster.leader(), Some(leader));
     assert_eq!(cluster.nodes[alone].raft.as_ref().map(Raft::epoch), epoch, "KIP-996");
 }
 
-/// Commits on voters 0 and 2, then voter 2 loses its disk and 0 is gone.
+/// Commits records on the leader and one follower. Then the leader crashes and that follower loses
+/// its disk.
 fn amnesia(defects: Defects) -> Cluster {
     let mut cluster = Cluster::new(3, 0, 5, defects);
     cluster.run(Duration::from_secs(5));

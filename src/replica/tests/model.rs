@@ -1,5 +1,5 @@
-//! Three replicas and a small controller under random delays, elections and restarts: what was
-//! committed once stays, on everybody who may lead.
+//! Three replicas and a minimal controller under random delays, elections and restarts. Checks that
+//! every replica that may become leader keeps all committed records.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -7,7 +7,7 @@ use alloc::string::String;
 use super::*;
 use crate::rng::Rng;
 
-/// What is on its way between two of them.
+/// A message in transit.
 #[derive(Clone)]
 enum Message {
     Fetch { from: usize, to: usize, epoch: BrokerEpoch, ask: FetchPartition },
@@ -16,34 +16,34 @@ enum Message {
     Altered { to: usize, sent: AlterPartition, answer: AlteredPartition },
 }
 
-/// The world, the controller's registration of the partition, and what the oracle knows.
+/// The brokers, the controller's partition state, and the reference state for the checks.
 struct Model {
     world: World,
     rng: Rng,
     hosts: [Host; 3],
-    /// All registrations so far, and how many of them each broker has heard of.
+    /// All metadata versions so far. `heard` is how many of them each broker has received.
     metadata: Vec<(Image, PartitionImage)>,
     heard: [usize; 3],
     messages: VecDeque<Message>,
-    /// The batches, with their offsets and leader epochs.
+    /// The committed batches, with their offsets and leader epochs.
     committed: Vec<Bytes>,
     next_epoch: i64,
-    /// Whether brokers lose sessions, and whether leaders give up on answers, at all: every kind of
-    /// trouble is missing in half of the runs, for others to go deep.
+    /// Whether this run fences brokers, and whether AlterPartition requests time out. Each fault is
+    /// disabled in half of the runs, so that the others are explored in more depth.
     fences: bool,
-    silences: bool,
+    timeouts: bool,
     written: u32,
-    /// How often an election, a join, a cut happened: a run without them proves nothing.
+    /// The numbers of elections, ISR expansions and truncations. A run without them proves nothing.
     elections: u32,
     joins: u32,
-    cuts: u32,
+    truncations: u32,
 }
 
 fn index(node: NodeId) -> usize {
     usize::try_from(node.0 - 1).unwrap()
 }
 
-/// What the controller does when a broker is gone: the last member of the ISR stays.
+/// Removes a failed broker as the controller does. The last ISR member stays.
 fn leave(state: &mut PartitionImage, gone: NodeId) {
     if state.isr.len() > 1 {
         state.isr = state.isr.iter().copied().filter(|member| *member != gone).collect();
@@ -71,11 +71,11 @@ impl Model {
             committed: Vec::new(),
             next_epoch: 100,
             fences: seed % 2 == 1,
-            silences: seed % 4 >= 2,
+            timeouts: seed % 4 >= 2,
             written: 0,
             elections: 0,
             joins: 0,
-            cuts: 0,
+            truncations: 0,
         }
     }
 
@@ -83,7 +83,7 @@ impl Model {
         self.metadata.last().unwrap()
     }
 
-    /// A new version of the registration.
+    /// Publishes a new metadata version.
     fn publish(&mut self, change: impl FnOnce(&mut Image, &mut PartitionImage)) {
         let (mut image, mut state) = self.now().clone();
         let leader = state.leader;
@@ -96,7 +96,7 @@ impl Model {
         self.metadata.push((image, state));
     }
 
-    /// The world as one broker knows it.
+    /// Sets the image to the one that this broker last received.
     fn as_known(&mut self, host: usize) {
         self.world.image = self.metadata[self.heard[host] - 1].0.clone();
     }
@@ -106,7 +106,7 @@ impl Model {
         if left == 0 {
             return;
         }
-        // Several changes at once are one image.
+        // The broker may receive several changes as one image.
         self.heard[host] += 1 + self.rng.index(left);
         self.as_known(host);
         let state = self.metadata[self.heard[host] - 1].1.clone();
@@ -144,7 +144,7 @@ impl Model {
                 self.as_known(to);
                 if self.hosts[to].replica.follows().is_some_and(|leader| index(leader) == from) {
                     let fetched = self.hosts[to].take(&self.world, &ask, &answer);
-                    self.cuts += u32::from(fetched == Fetched::Truncated);
+                    self.truncations += u32::from(fetched == Fetched::Truncated);
                 }
             }
             Message::Alter { from, sent } => {
@@ -173,8 +173,8 @@ impl Model {
         }
     }
 
-    /// A process dies and comes back at once, with its log and an old high watermark. The
-    /// controller takes it out of the ISR, unless it is the last member.
+    /// Restarts a broker with its log and a stale high watermark. The controller removes it from
+    /// the ISR unless it is the last member.
     fn restart(&mut self, host: usize) {
         let node = self.hosts[host].node;
         let epoch = BrokerEpoch(self.next_epoch);
@@ -223,7 +223,7 @@ impl Model {
         }
     }
 
-    /// A broker loses its session; or the one that has lost it gets it back.
+    /// Unfences the fenced broker if there is one, and otherwise fences this one.
     fn fence_or_unfence(&mut self, host: usize) {
         let fenced = (0..3).find(|other| self.now().0.brokers[&self.hosts[*other].node].fenced);
         let node = self.hosts[fenced.unwrap_or(host)].node;
@@ -235,8 +235,8 @@ impl Model {
         });
     }
 
-    /// The leader hears no answer to a proposal that stays on its way.
-    fn give_up_on(&mut self, message: &Message) {
+    /// Fails a proposal at the leader while the request is still in transit.
+    fn time_out(&mut self, message: &Message) {
         if let Message::Alter { from, sent } = message {
             let from = *from;
             self.as_known(from);
@@ -244,7 +244,7 @@ impl Model {
         }
     }
 
-    /// Delivers one of the oldest messages; some twice, and some fetches never.
+    /// Delivers one of the oldest messages. Sometimes duplicates it, or drops a fetch.
     fn deliver_one(&mut self) {
         if self.messages.is_empty() {
             return;
@@ -253,9 +253,9 @@ impl Model {
         let message = self.messages.remove(at).unwrap();
         match self.rng.below(20) {
             0 => self.messages.push_back(message.clone()),
-            1..3 if self.silences && matches!(message, Message::Alter { .. }) => {
-                self.give_up_on(&message);
-                // Behind everything that is on its way now.
+            1..3 if self.timeouts && matches!(message, Message::Alter { .. }) => {
+                self.time_out(&message);
+                // Deliver it after all messages that are now in transit.
                 self.messages.push_back(message);
                 return;
             }
@@ -274,7 +274,7 @@ impl Model {
         }
     }
 
-    /// What must hold after every step; the first thing that does not.
+    /// Checks the invariants, and returns the first violation.
     fn violation(&mut self) -> Option<String> {
         for host in &self.hosts {
             let hw = usize::try_from(host.hw()).unwrap();
@@ -288,7 +288,7 @@ impl Model {
         }
         for node in self.now().1.isr.iter() {
             if !self.hosts[index(*node)].batches.starts_with(&self.committed) {
-                return Some(alloc::format!("{node} may lead and lacks what is committed"));
+                return Some(alloc::format!("{node} is in the ISR but lacks committed records"));
             }
         }
         None
@@ -303,23 +303,23 @@ impl Model {
 }
 
 #[test]
-fn what_is_committed_stays_on_everybody_who_may_lead() {
-    let (mut committed, mut elections, mut joins, mut cuts) = (0, 0, 0, 0);
+fn every_isr_member_keeps_committed_records() {
+    let (mut committed, mut elections, mut joins, mut truncations) = (0, 0, 0, 0);
     for seed in 0..200 {
         let mut model = Model::new(seed, Defects::NONE);
         assert_eq!(model.run(1_500), None, "seed {seed}");
         committed += model.committed.len();
         elections += model.elections;
         joins += model.joins;
-        cuts += model.cuts;
+        truncations += model.truncations;
     }
-    let work = (committed, elections, joins, cuts);
-    assert!(committed > 1_500 && elections > 300 && joins > 300 && cuts > 300, "{work:?}");
+    let work = (committed, elections, joins, truncations);
+    assert!(committed > 1_500 && elections > 300 && joins > 300 && truncations > 300, "{work:?}");
 }
 
 #[cfg(feature = "defects")]
 #[test]
-fn the_model_finds_what_the_switches_break() {
+fn the_model_detects_the_defects() {
     for defect in [
         Defect::TruncateToHw,
         Defect::TruncateSingleEpochLookup,

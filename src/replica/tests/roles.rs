@@ -1,9 +1,9 @@
-//! What metadata makes of a replica.
+//! Role changes caused by metadata.
 
 use super::*;
 
 #[test]
-fn a_new_leader_opens_its_epoch_at_its_log_end_and_tells() {
+fn a_new_leader_starts_its_epoch_at_its_log_end_and_emits_events() {
     let world = World::new(1);
     let mut host = world.host(1);
     host.apply(&world, &partition(1, 4, &[1, 2]));
@@ -23,7 +23,7 @@ fn a_new_leader_opens_its_epoch_at_its_log_end_and_tells() {
 }
 
 #[test]
-fn an_image_of_the_incarnation_before_is_not_followed() {
+fn an_image_of_the_previous_incarnation_is_ignored() {
     let mut world = World::new(1);
     let mut host = world.host(1);
     host.epoch = BrokerEpoch(50);
@@ -45,7 +45,7 @@ fn an_older_registration_is_ignored() {
 }
 
 #[test]
-fn a_change_of_the_isr_alone_keeps_the_leader_and_what_it_knows() {
+fn an_isr_change_keeps_the_leader_state() {
     let world = World::new(1);
     let [mut b1, mut b2, _] = world.cluster();
     b1.put(&world, "a");
@@ -54,12 +54,12 @@ fn a_change_of_the_isr_alone_keeps_the_leader_and_what_it_knows() {
     let mut image = partition(1, 1, &[1, 2]);
     image.partition_epoch = PartitionEpoch(11);
     b1.apply(&world, &image);
-    assert_eq!(b1.hw(), 1, "3 no longer counts, 2 has it");
+    assert_eq!(b1.hw(), 1, "3 left the ISR and 2 has the record");
     assert_eq!(b1.replica.epoch_start(), Some(Offset(0)));
 }
 
 #[test]
-fn a_new_epoch_forgets_what_the_followers_held() {
+fn a_new_epoch_resets_follower_state() {
     let world = World::new(1);
     let [mut b1, mut b2, mut b3] = world.cluster();
     b1.put(&world, "a");
@@ -71,7 +71,7 @@ fn a_new_epoch_forgets_what_the_followers_held() {
     assert_eq!(b1.hw(), 1);
     b2.apply(&world, &partition(1, 2, &[1, 2, 3]));
     b2.catch_up(&world, &mut b1);
-    assert_eq!(b1.hw(), 1, "3 may have less by now");
+    assert_eq!(b1.hw(), 1, "3 has not fetched in the new epoch");
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn without_a_leader_or_an_assignment_it_idles() {
     elsewhere.replicas = [1, 3].map(NodeId).into();
     host.apply(&world, &elsewhere);
     assert_eq!(host.replica.follows(), None);
-    assert_eq!(host.notes.len(), 2, "it had stopped before");
+    assert_eq!(host.notes.len(), 2, "the replica was already idle");
 }
 
 #[test]

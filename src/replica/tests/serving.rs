@@ -1,4 +1,4 @@
-//! What readers are answered.
+//! Responses to fetches and offset lookups.
 
 use super::*;
 use crate::ids::{LogPoint, TopicRef};
@@ -53,7 +53,7 @@ fn a_consumer_reads_up_to_the_high_watermark() {
 }
 
 #[test]
-fn a_fetch_that_waited_leaves_no_trace_of_its_follower() {
+fn completing_a_delayed_fetch_does_not_change_follower_state() {
     let world = World::new(1);
     let [mut b1, b2, _] = half_committed(&world);
     let ask = FetchPartition { fetch_offset: Offset(2), ..b2.ask(&world).unwrap() };
@@ -99,7 +99,7 @@ fn readers_of_another_epoch_are_fenced() {
 }
 
 #[test]
-fn a_stranger_is_no_follower() {
+fn an_unassigned_broker_cannot_fetch_as_a_follower() {
     let world = World::new(1);
     let [mut b1, b2, _] = half_committed(&world);
     let stranger = (NodeId(9), BrokerEpoch(90));
@@ -109,7 +109,7 @@ fn a_stranger_is_no_follower() {
 }
 
 #[test]
-fn a_position_that_parts_is_told_where_and_counts_for_nothing() {
+fn a_diverging_fetch_gets_the_divergence_point_and_does_not_count() {
     let world = World::new(1);
     let [mut b1, b2, b3] = half_committed(&world);
     b1.apply(&world, &partition(1, 3, &[1, 2, 3]));
@@ -120,7 +120,7 @@ fn a_position_that_parts_is_told_where_and_counts_for_nothing() {
         ..from(offset)
     };
     let table = [
-        // Last epoch and offset of the fetcher, and what it is told.
+        // The fetcher's last epoch and offset, and the expected divergence point.
         (1, 1, None),
         (1, 2, None),
         (1, 3, Some((1, 2))),
@@ -131,22 +131,22 @@ fn a_position_that_parts_is_told_where_and_counts_for_nothing() {
         (0, 0, None),
         (0, 1, Some((0, 0))),
     ];
-    for (last, offset, told) in table {
+    for (last, offset, expected) in table {
         let mut leader = b1.clone();
         let mut all_in_sync = ask(3, 3);
         all_in_sync.current_leader_epoch = LeaderEpoch(3);
         leader.serve(&world, (b3.node, b3.epoch), &all_in_sync);
         let answer = leader.serve(&world, (b2.node, b2.epoch), &ask(last, offset));
-        let told = told
+        let expected = expected
             .map(|(epoch, offset)| LogPoint { epoch: LeaderEpoch(epoch), offset: Offset(offset) });
-        assert_eq!((answer.error, answer.diverging), (ErrorCode::None, told));
-        let hw = if told.is_some() { 1 } else { offset.max(1) };
+        assert_eq!((answer.error, answer.diverging), (ErrorCode::None, expected));
+        let hw = if expected.is_some() { 1 } else { offset.max(1) };
         assert_eq!(leader.hw(), hw, "{last} {offset}");
     }
 }
 
 #[test]
-fn a_new_leader_does_not_tell_the_end_before_it_knows_it() {
+fn a_new_leader_withholds_the_latest_offset_until_its_high_watermark_catches_up() {
     let world = World::new(1);
     let [mut b1, mut b2, mut b3] = half_committed(&world);
     b1.apply(&world, &partition(1, 2, &[1, 2, 3]));
@@ -192,7 +192,7 @@ fn the_end_of_an_epoch_is_where_the_next_one_began() {
 }
 
 #[test]
-fn records_are_deleted_below_the_high_watermark_and_gone_when_all_alive_dropped_them() {
+fn delete_records_is_bounded_by_the_high_watermark_and_waits_for_live_replicas() {
     let mut world = World::new(1);
     let [mut b1, mut b2, b3] = half_committed(&world);
     let mut out = Effects::new();
@@ -203,7 +203,11 @@ fn records_are_deleted_below_the_high_watermark_and_gone_when_all_alive_dropped_
     assert_eq!(b1.replica.low_watermark(&b1.ctx(&world)), Some(Offset(0)));
     b2.catch_up(&world, &mut b1);
     assert!(b1.replica.take_changes().start_offset);
-    assert_eq!(b1.replica.low_watermark(&b1.ctx(&world)), Some(Offset(0)), "3 has it");
+    assert_eq!(
+        b1.replica.low_watermark(&b1.ctx(&world)),
+        Some(Offset(0)),
+        "broker 3 still has the record"
+    );
     world.broker(3).fenced = true;
     assert_eq!(b1.replica.low_watermark(&b1.ctx(&world)), Some(Offset(1)));
     assert_eq!(b3.replica.low_watermark(&b3.ctx(&world)), None);

@@ -1,4 +1,4 @@
-//! The transition table of a replica's role, as the code has it.
+//! A snapshot test of a replica's role transitions.
 
 use std::fmt::Write as _;
 use std::format;
@@ -8,7 +8,7 @@ use super::*;
 
 type Trigger = (&'static str, fn(&World, &mut Host));
 
-/// Whoever leads goes on, in a newer partition epoch.
+/// Shrinks the ISR in a newer partition epoch, keeping the leader.
 fn shrinks(world: &World, host: &mut Host) {
     let leader = match (host.replica.leads(), host.replica.follows()) {
         (true, _) => 1,
@@ -44,7 +44,7 @@ const TRIGGERS: &[Trigger] = &[
     }),
 ];
 
-/// Broker 1 in epoch 2.
+/// Returns the start states of broker 1 in epoch 2.
 fn starts(world: &World) -> [(&'static str, Host); 5] {
     let made = |image: &PartitionImage| {
         let mut host = world.host(1);
@@ -58,7 +58,7 @@ fn starts(world: &World) -> [(&'static str, Host); 5] {
     other.apply(world, &partition(1, 2, &[1, 2]));
     waits.put(world, "a");
     other.catch_up(world, &mut waits);
-    assert!(waits.proposal(world).is_some(), "broker 3 is to join");
+    assert!(waits.proposal(world).is_some(), "broker 3 is proposed for the ISR");
     [
         ("New", world.host(1)),
         ("Leader", leader),
@@ -68,7 +68,7 @@ fn starts(world: &World) -> [(&'static str, Host); 5] {
     ]
 }
 
-fn told(host: &Host) -> String {
+fn describe(host: &Host) -> String {
     let role = match (host.replica.leads(), host.replica.follows()) {
         (true, _) => {
             let (committed, maximal) = host.isr();
@@ -88,7 +88,7 @@ fn told(host: &Host) -> String {
     )
 }
 
-fn noted(host: &Host) -> String {
+fn event_names(host: &Host) -> String {
     let names = host.notes.iter().map(|event| {
         let text = format!("{event:?}");
         text.split([' ', '{']).next().map(String::from).expect("an event has a name")
@@ -102,13 +102,14 @@ fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, mut start) in starts(&world) {
         start.notes.clear();
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String cannot fail");
         for (what, trigger) in TRIGGERS {
             let mut host = start.clone();
             trigger(&world, &mut host);
-            if told(&host) != told(&start) || !host.notes.is_empty() {
-                let (now, notes) = (told(&host), noted(&host));
-                writeln!(table, "  {what:<32} -> {now}; {notes}").expect("text grows");
+            if describe(&host) != describe(&start) || !host.notes.is_empty() {
+                let (now, notes) = (describe(&host), event_names(&host));
+                writeln!(table, "  {what:<32} -> {now}; {notes}")
+                    .expect("writing to a String cannot fail");
             }
         }
     }

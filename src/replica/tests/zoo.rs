@@ -1,8 +1,8 @@
-//! Each switch of the zoo that has its rule here, off and on.
+//! Tests each defect of this module, both disabled and enabled.
 
 use super::*;
 
-/// 1 leads, 2 is in the ISR, 3 is not and holds nothing; the record is committed.
+/// Returns a cluster with leader 1, ISR 1 and 2, and one committed record. Broker 3 has no records.
 fn three_is_out(world: &World) -> [Host; 3] {
     let [mut b1, mut b2, b3] = world.cluster();
     let mut image = partition(1, 1, &[1, 2]);
@@ -52,7 +52,7 @@ fn skip_truncate_on_missed_epoch() {
         let [mut b1, mut b2, mut b3] = world.cluster();
         b1.put(&world, "x");
         b2.pull(&world, &mut b1);
-        // 2 hears nothing of epoch 2, in which 1 loses x.
+        // Broker 2 misses epoch 2, in which broker 1 loses x.
         b3.apply(&world, &partition(3, 2, &[1, 2, 3]));
         b3.put(&world, "y");
         b1.apply(&world, &partition(3, 2, &[1, 2, 3]));
@@ -75,7 +75,7 @@ fn unfenced_truncation_lookup() {
         for follower in [&mut b2, &mut b3] {
             follower.pull(&world, &mut b1);
             if on {
-                // A lookup comes first in each epoch that knows one.
+                // With the defect, a follower whose log has an epoch first performs a lookup.
                 follower.pull(&world, &mut b1);
             }
         }
@@ -83,11 +83,12 @@ fn unfenced_truncation_lookup() {
         b2.batches.clear();
         b2.apply(&world, &partition(2, 2, &[1, 2, 3]));
         b2.put(&world, "r");
-        // 3 hears of epoch 3 before 1 does, and asks it while it thinks that it leads epoch 1.
+        // Broker 3 sees epoch 3 first, and fetches from broker 1, which still acts as the leader of
+        // epoch 1.
         b3.apply(&world, &partition(1, 3, &[1, 2, 3]));
         let looked_up = b3.pull(&world, &mut b1);
         assert_eq!(looked_up == Fetched::Truncated, on);
-        // Then 1 hears of epoch 2, and of epoch 3.
+        // Then broker 1 sees epochs 2 and 3.
         b1.apply(&world, &partition(2, 2, &[1, 2, 3]));
         b1.catch_up(&world, &mut b2);
         b1.apply(&world, &partition(1, 3, &[1, 2, 3]));
@@ -114,11 +115,11 @@ fn isr_join_no_leso() {
     for on in [false, true] {
         let world = World::with(1, on, Defect::IsrJoinNoLeso);
         let [_, mut b2, mut b3] = three_is_out(&world);
-        // 2 leads with a high watermark that is stale.
+        // Broker 2 becomes leader with a stale high watermark.
         b2.replica = Replica::recover(ID, b2.replica.log().clone(), None);
         b2.apply(&world, &partition(2, 2, &[2]));
         b3.apply(&world, &partition(2, 2, &[2]));
-        // Nothing may move it yet.
+        // Keep the high watermark from advancing.
         let mut world = world;
         world.min_isr = 2;
         let mut fresh = world.host(2);
@@ -232,7 +233,7 @@ fn min_isr_one() {
         let appended = b1.append(&world, Acks::All, "a");
         assert_eq!(appended.err(), (!on).then_some(ErrorCode::NotEnoughReplicas));
         assert_eq!(b1.acked(&world, 1), on.then_some(Ok(())));
-        assert_eq!(b1.hw(), 0, "the other defence stands");
+        assert_eq!(b1.hw(), 0, "the high watermark check still applies");
     }
 }
 
