@@ -1,5 +1,5 @@
-//! Changes access rules and passwords. Who may do that, the broker has checked that was asked: a
-//! controller listens to nodes only.
+//! Changes ACLs and SCRAM credentials. The forwarding broker has already authorized the request,
+//! and a controller accepts requests only from cluster nodes.
 
 use alloc::format;
 use alloc::string::String;
@@ -16,12 +16,13 @@ use crate::message::access::{
 };
 use crate::metadata::MetadataRecord;
 
-/// RFC 7677 asks for that many at least, and Kafka takes that many at most: each login costs them.
+/// The allowed SCRAM iteration counts, from the minimum of RFC 7677 to Kafka's maximum. More
+/// iterations make each login more expensive.
 const ITERATIONS: core::ops::RangeInclusive<i32> = 4_096..=16_384;
 
-type Refusal = (ErrorCode, Option<String>);
+type ApiError = (ErrorCode, Option<String>);
 
-/// Adds rules: each that is one, whatever becomes of the others.
+/// Creates ACLs. Each valid ACL is created even if others in the request are invalid.
 pub(super) fn create_acls(
     draft: &mut Draft<'_>,
     request: &CreateAclsRequest,
@@ -56,12 +57,12 @@ fn check_acl(acl: Option<&Acl>) -> Result<&Acl, String> {
     Ok(acl)
 }
 
-/// Removes all rules that a filter finds.
+/// Deletes all ACLs that match a filter.
 pub(super) fn delete_acls(
     draft: &mut Draft<'_>,
     request: &DeleteAclsRequest,
 ) -> DeleteAclsResponse {
-    // What two filters find, both tell.
+    // An ACL that matches two filters is reported for both.
     let before = draft.state().acls.clone();
     let delete = |filter: &Option<AclFilter>| {
         let Some(filter) = filter else {
@@ -79,7 +80,7 @@ pub(super) fn delete_acls(
     DeleteAclsResponse { filters: request.filters.iter().map(delete).collect() }
 }
 
-/// Changes passwords: one of each user at most.
+/// Changes SCRAM credentials. A request may contain at most one change per user.
 pub(super) fn alter_credentials(
     draft: &mut Draft<'_>,
     request: &AlterUserScramCredentialsRequest,
@@ -103,12 +104,12 @@ pub(super) fn alter_credentials(
     AlterUserScramCredentialsResponse { users: users.collect() }
 }
 
-/// Does the one thing that a request wants of a user.
+/// Applies the request's single change for a user.
 fn alter(
     draft: &mut Draft<'_>,
     request: &AlterUserScramCredentialsRequest,
     user: &Arc<str>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let upserted = request.upsertions.iter().find(|upsertion| upsertion.user == *user);
     let deleted = request.deletions.iter().find(|(deleted, _)| deleted == user);
     let mechanism = upserted.map(|it| it.mechanism).or(deleted.map(|it| it.1)).flatten();
@@ -132,7 +133,7 @@ fn alter(
     Ok(())
 }
 
-fn check_user(user: &str, mechanism: Option<ScramMechanism>) -> Result<ScramMechanism, Refusal> {
+fn check_user(user: &str, mechanism: Option<ScramMechanism>) -> Result<ScramMechanism, ApiError> {
     if user.is_empty() {
         return Err((ErrorCode::UnacceptableCredential, Some("a user needs a name".into())));
     }
@@ -167,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_checked_kept_once_and_removed_by_filters() {
+    fn acls_are_validated_deduplicated_and_deleted_by_filter() {
         let mut image = fixture::image(&[1]);
         let good = acl(ResourceType::Topic, "orders", "User:ann");
         let group = acl(ResourceType::Group, "billing", "User:ann");
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_checked_kept_and_taken_away() {
+    fn a_credential_is_validated_stored_and_deleted() {
         let mut image = fixture::image(&[1]);
         let credential = |iterations| ScramCredential {
             salt: Bytes::from_static(b"salt"),

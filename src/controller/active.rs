@@ -1,6 +1,6 @@
-//! The active controller at work: it handles requests, silent brokers and timers. Every decision
-//! goes the same way: a draft on the speculative image, one batch in the log, and an answer once
-//! that is committed.
+//! The active controller: handles requests, expired sessions and timers. Every decision follows the
+//! same path: a draft on the speculative image, one batch in the log, and a response after the
+//! commit.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,11 +31,11 @@ use crate::metadata::MetadataRecord;
 use crate::rng::Rng;
 use crate::time::{Instant, Now};
 
-/// This controller no longer leads, or could not append.
+/// This controller is no longer the leader, or could not append.
 struct Deposed;
 
 impl Controller {
-    /// Becomes active. All decisions of earlier leaders are applied by now.
+    /// Becomes active. All records of earlier leaders are already applied.
     pub(super) fn lead(&mut self, now: Now) {
         self.timeline.lead();
         let config = &self.setup.controller;
@@ -54,7 +54,7 @@ impl Controller {
         }
     }
 
-    /// Stops being active. Decisions that are not committed may be lost; no one has seen them yet.
+    /// Stops being active. Uncommitted decisions may be lost, but no response has exposed them.
     pub(super) fn resign(&mut self, out: &mut Effects) {
         self.timers.clear();
         self.sessions = Sessions::default();
@@ -143,7 +143,7 @@ impl Controller {
         }
     }
 
-    /// Takes a decision, and appends its records as one batch: all of them count, or none.
+    /// Runs a decision and appends its records atomically, as one batch.
     fn decide<T>(
         &mut self,
         now: Now,
@@ -172,15 +172,15 @@ impl Controller {
             self.resign(out);
             return Err(Deposed);
         };
-        assert_eq!(last.next(), end, "records land where the decision put them");
+        assert_eq!(last.next(), end, "records were appended at an unexpected offset");
         self.timeline.appended(last);
-        // The cluster is not idle: the next NoOp can wait (KIP-835).
+        // The cluster is not idle, so postpone the next NoOp (KIP-835).
         self.timers.set(Timer::NoOp, now.mono + self.setup.controller.no_op_interval);
         Ok(decided)
     }
 }
 
-/// What a decision can use beside the image.
+/// The state that a decision can use in addition to the image.
 struct Context<'a> {
     setup: &'a ControllerSetup,
     rules: Rules<'a>,
@@ -189,7 +189,7 @@ struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Decides a request; none if a controller does not serve it.
+    /// Handles a request. Returns `None` if controllers do not serve it.
     fn serve(self, draft: &mut Draft<'_>, now: Instant, request: &Request) -> Option<Response> {
         let Context { setup, rules, sessions, rng } = self;
         Some(match request {

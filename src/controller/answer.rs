@@ -1,5 +1,5 @@
-//! Answers wait until the decisions that they rest on are committed. If the controller loses its
-//! leadership first, the requests are refused.
+//! Holds responses until the decisions that they depend on are committed. If the controller loses
+//! leadership first, the requests fail with NOT_CONTROLLER.
 
 use alloc::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::ids::{ConnId, CorrelationId, Offset};
 use crate::machine::{Effect, Effects};
 use crate::message::{Request, Response, refusal};
 
-/// The answer to a request, while it waits for the log.
+/// A response that is waiting for a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Answer {
     pub to: ConnId,
@@ -21,9 +21,9 @@ pub(super) struct Answer {
 }
 
 impl Controller {
-    /// Answers as soon as everything decided so far is committed.
+    /// Sends the response once all decisions so far are committed.
     pub(super) fn answer(&mut self, answer: Answer, out: &mut Effects) {
-        // KIP-631: a decision that is not committed may still be lost.
+        // KIP-631: an uncommitted decision may still be lost.
         if self.setup.server.defects.has(Defect::ControllerReplyBeforeCommit) {
             let end = self.timeline.end();
             self.respond(end, answer, out);
@@ -33,14 +33,14 @@ impl Controller {
         }
     }
 
-    /// Sends the answers whose decisions are committed.
+    /// Sends the responses whose decisions are committed.
     pub(super) fn answer_committed(&mut self, out: &mut Effects) {
         while let Some((end, answer)) = self.timeline.ready() {
             self.respond(end, answer, out);
         }
     }
 
-    /// Sends an answer that rests on the log up to `end`.
+    /// Sends a response that depends on the log up to `end`.
     pub(super) fn respond(&self, end: Offset, answer: Answer, out: &mut Effects) {
         let committed = self.raft.high_watermark();
         out.note(Event::ControllerReplied { offset: end, committed });
@@ -52,8 +52,8 @@ impl Controller {
     }
 }
 
-/// Refuses a request, because this is not the active controller. A request that no controller
-/// serves closes its connection.
+/// Rejects a request with NOT_CONTROLLER. If controllers do not serve the request at all, closes
+/// the connection.
 pub(super) fn refuse(to: ConnId, correlation: CorrelationId, request: &Request, out: &mut Effects) {
     match refusal::controlled(request, ErrorCode::NotController) {
         Some(response) => {

@@ -1,8 +1,9 @@
-//! A plan that evens out the load with few moves, for when brokers have joined or are to leave.
+//! Plans reassignments that balance the load with few moves, after brokers join or before they
+//! leave.
 //!
 //! Kafka leaves this to `kafka-reassign-partitions --generate`, which moves nearly everything. This
-//! plan moves a replica only if its broker has more than its share. It is carried out by
-//! AlterPartitionReassignments, like any other.
+//! plan moves a replica only if its broker has more than its share. It is executed as an ordinary
+//! reassignment.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,13 +11,13 @@ use alloc::vec::Vec;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::Image;
 
-/// A partition with the replicas that it should have.
+/// A partition and its target replicas.
 pub type Move = (PartitionId, Vec<NodeId>);
 
-/// The reassignments after which all remaining brokers host equally many replicas, give or take
-/// one. They also are preferred leaders of equally many partitions, as far as swaps within a
-/// partition can do it. Brokers in `leaving`, and fenced ones, get nothing new; those leaving keep
-/// nothing. Partitions that are being reassigned stay as they are.
+/// Returns reassignments after which the replica counts of the remaining brokers differ by at most
+/// one. Preferred leaders are also balanced, as far as reordering a partition's replicas allows.
+/// Fenced brokers get no new replicas, and brokers in `leaving` lose all of theirs. Partitions that
+/// are already being reassigned are unchanged.
 #[must_use]
 pub fn plan(image: &Image, leaving: &[NodeId]) -> Vec<Move> {
     let mut plan = Plan::new(image, leaving);
@@ -27,7 +28,7 @@ pub fn plan(image: &Image, leaving: &[NodeId]) -> Vec<Move> {
 }
 
 struct Plan {
-    /// Brokers that may take replicas, with how many they host.
+    /// The brokers that may receive replicas, with their replica counts.
     hosts: BTreeMap<NodeId, usize>,
     partitions: Vec<Move>,
 }
@@ -48,7 +49,7 @@ impl Plan {
         Plan { hosts, partitions }
     }
 
-    /// The least loaded broker without a replica of that partition.
+    /// Returns the least loaded broker that is not in `replicas`.
     fn idlest(&self, replicas: &[NodeId]) -> Option<NodeId> {
         let free = self.hosts.iter().filter(|(node, _)| !replicas.contains(node));
         free.min_by_key(|(node, count)| (**count, **node)).map(|(node, _)| *node)
@@ -56,12 +57,13 @@ impl Plan {
 
     fn relocate(&mut self, partition: usize, from: NodeId, to: NodeId) {
         let replicas = &mut self.partitions[partition].1;
-        let at = replicas.iter().position(|node| *node == from).expect("it hosts the partition");
+        let at =
+            replicas.iter().position(|node| *node == from).expect("the source hosts the partition");
         replicas[at] = to;
         if let Some(count) = self.hosts.get_mut(&from) {
             *count -= 1;
         }
-        *self.hosts.get_mut(&to).expect("only hosts take replicas") += 1;
+        *self.hosts.get_mut(&to).expect("the target is an eligible broker") += 1;
     }
 
     fn evacuate(&mut self, leaving: &[NodeId]) {
@@ -77,8 +79,8 @@ impl Plan {
         }
     }
 
-    /// Moves replicas from the most to the least loaded broker, until these differ by at most one.
-    /// Each move makes the sum of the squared loads smaller, so this ends.
+    /// Moves replicas from the most to the least loaded broker until they differ by at most one.
+    /// This terminates because each move reduces the sum of the squared loads.
     fn even_replicas(&mut self) {
         while let Some((partition, from, to)) = self.next_move() {
             self.relocate(partition, from, to);
@@ -91,8 +93,8 @@ impl Plan {
         by_load.sort_unstable();
         for (high, from) in by_load.iter().rev() {
             for (low, to) in by_load.iter().take_while(|(low, _)| low + 1 < *high) {
-                assert!(low < high, "a move goes downhill");
-                // Followers first: moving a leader costs its clients a failover.
+                assert!(low < high, "a move must go to a less loaded broker");
+                // Prefer followers, because moving a leader causes a failover for its clients.
                 let movable = |index: &usize, follower: bool| {
                     let replicas = &self.partitions[*index].1;
                     replicas.contains(from)

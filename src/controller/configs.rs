@@ -1,4 +1,4 @@
-//! Configs of topics, brokers and groups change (IncrementalAlterConfigs, KIP-339).
+//! Changes topic, broker and group configs (IncrementalAlterConfigs, KIP-339).
 
 use alloc::format;
 use alloc::string::String;
@@ -18,10 +18,10 @@ use crate::metadata::{Image, MetadataRecord};
 
 const MIN_ISR: &str = "min.insync.replicas";
 
-/// Checks a setting of a topic.
+/// Validates a topic setting.
 ///
 /// # Errors
-/// One line for the user.
+/// Returns a one-line message for the user.
 pub(super) fn validate_topic_config(name: &str, value: &str) -> Result<(), String> {
     TopicConfig::default().set(name, value)?;
     if name == "remote.storage.enable"
@@ -32,7 +32,7 @@ pub(super) fn validate_topic_config(name: &str, value: &str) -> Result<(), Strin
     Ok(())
 }
 
-/// The name of the setting in a record, if that has no effect here.
+/// Returns the name of the setting in a record if seedlog does not implement it.
 pub(super) fn without_effect(record: &MetadataRecord) -> Option<Arc<str>> {
     if let MetadataRecord::Quota { name, value: Some(_), .. } = record {
         return Some(name.clone());
@@ -49,7 +49,7 @@ pub(super) fn without_effect(record: &MetadataRecord) -> Option<Arc<str>> {
     (!is_applied).then(|| name.clone())
 }
 
-/// Changes settings: all of one resource, or none of them.
+/// Changes settings, atomically per resource.
 pub(super) fn alter_configs(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -83,8 +83,8 @@ pub(super) fn alter_configs(
     AlterConfigsResponse { resources }
 }
 
-/// Whether a record changes a min.insync.replicas. For a broker's setting the same value counts as
-/// a change, too, as in Kafka.
+/// Returns whether a record changes `min.insync.replicas`. As in Kafka, setting the same value
+/// again counts as a change for a broker setting.
 fn is_new_min_isr(image: &Image, resource: &ConfigResource, record: &MetadataRecord) -> bool {
     let MetadataRecord::Config { name, value, .. } = record else { return false };
     let old = image.configs.get(resource).and_then(|configs| configs.get(name));
@@ -92,8 +92,8 @@ fn is_new_min_isr(image: &Image, resource: &ConfigResource, record: &MetadataRec
     &**name == MIN_ISR && !(topic && old == value.as_ref())
 }
 
-/// KIP-966: a replica that left the ISR under another min.insync.replicas may lack records that
-/// were committed since. So no replica stays eligible, and the last leader is forgotten, too.
+/// Clears the ELR and the last known leader of the affected partitions (KIP-966). A replica that
+/// left the ISR under a different `min.insync.replicas` may lack records that were committed since.
 fn forget_eligible(draft: &mut Draft<'_>, resource: &ConfigResource) {
     let image = draft.state();
     let topic = match resource {
@@ -116,15 +116,15 @@ fn forget_eligible(draft: &mut Draft<'_>, resource: &ConfigResource) {
     }
 }
 
-type Refusal = (ErrorCode, String);
+type ApiError = (ErrorCode, String);
 
-/// The records that change the settings of one resource.
+/// Validates changes to one resource's settings, and returns the records that apply them.
 pub(super) fn plan(
     image: &Image,
     rules: Rules<'_>,
     resource: &ConfigResource,
     changes: &[AlterConfig],
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let mut records = Vec::with_capacity(changes.len());
     let mut push = |name: &Arc<str>, value| {
         let (resource, name) = (resource.clone(), name.clone());
@@ -160,14 +160,14 @@ pub(super) fn plan(
         records.iter().try_for_each(check_minimum)?;
     }
     check_resource(image, resource)?;
-    // The metadata has no levels of loggers.
+    // Logger levels are not stored in the metadata.
     if matches!(resource, ConfigResource::Logger(_)) {
         records.clear();
     }
     Ok(records)
 }
 
-fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), Refusal> {
+fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), ApiError> {
     let wrong = |message: &str| Err((ErrorCode::InvalidRequest, message.into()));
     match resource {
         ConfigResource::Topic(name) if name.is_empty() => wrong("a topic has a name"),
@@ -196,9 +196,9 @@ fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), Refusa
     }
 }
 
-/// KIP-966: with eligible leader replicas all brokers must have the same min.insync.replicas, and
-/// it cannot be removed.
-fn check_minimum(record: &MetadataRecord) -> Result<(), Refusal> {
+/// KIP-966: with eligible leader replicas, `min.insync.replicas` must be the same on all brokers
+/// and cannot be removed.
+fn check_minimum(record: &MetadataRecord) -> Result<(), ApiError> {
     let MetadataRecord::Config { resource: ConfigResource::Broker(node), name, value } = record
     else {
         return Ok(());
@@ -215,7 +215,12 @@ fn check_minimum(record: &MetadataRecord) -> Result<(), Refusal> {
     }
 }
 
-fn check(image: &Image, resource: &ConfigResource, name: &str, value: &str) -> Result<(), Refusal> {
+fn check(
+    image: &Image,
+    resource: &ConfigResource,
+    name: &str,
+    value: &str,
+) -> Result<(), ApiError> {
     let wrong = |message: String| (ErrorCode::InvalidConfig, message);
     match resource {
         ConfigResource::Topic(_) => validate_topic_config(name, value).map_err(wrong),
@@ -241,8 +246,9 @@ fn check(image: &Image, resource: &ConfigResource, name: &str, value: &str) -> R
     }
 }
 
-/// A setting that Kafka does not know may belong to a plugin: it is kept, and has no effect here.
-fn check_broker(node: Option<NodeId>, name: &str, value: &str) -> Result<(), Refusal> {
+/// Validates a dynamic broker setting. An unknown setting may belong to a plugin, so it is stored
+/// but has no effect.
+fn check_broker(node: Option<NodeId>, name: &str, value: &str) -> Result<(), ApiError> {
     let refuse = |message: String| Err((ErrorCode::InvalidRequest, message));
     let Some(known) = known::of_broker(name) else { return Ok(()) };
     match known.reach {
@@ -261,7 +267,7 @@ fn check_broker(node: Option<NodeId>, name: &str, value: &str) -> Result<(), Ref
     checked.or_else(|expected| refuse(format!("{name} = {value:?}: expected {expected}")))
 }
 
-/// Checks a group's setting against the limits that the brokers' settings give it.
+/// Validates a group setting, including the limits that the broker settings impose.
 fn check_group(image: &Image, name: &str, value: &str) -> Result<(), String> {
     let known = known::of_group(name).ok_or_else(|| format!("unknown setting {name:?}"))?;
     known.check(value).map_err(|expected| format!("{name} = {value:?}: expected {expected}"))?;
@@ -280,14 +286,14 @@ fn check_group(image: &Image, name: &str, value: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The value of a list setting after items were added or removed. New items come last.
+/// Returns the value of a list setting after adding or removing items. New items are appended.
 fn edit_list(
     image: &Image,
     resource: &ConfigResource,
     name: &str,
     change: &str,
     add: bool,
-) -> Result<Arc<str>, Refusal> {
+) -> Result<Arc<str>, ApiError> {
     let known: Option<&Known> = match resource {
         ConfigResource::Topic(_) => known::of_topic(name),
         ConfigResource::Broker(_) => known::of_broker(name),
@@ -335,7 +341,10 @@ mod tests {
         let resources = [(resource.clone(), [change].into())].into();
         let request = AlterConfigsRequest { validate_only: false, resources };
         let response = alter_configs(&mut draft, fixture::rules(&config), &request);
-        assert_eq!(response.resources[0].0, *resource, "clients look for what they asked by");
+        assert_eq!(
+            response.resources[0].0, *resource,
+            "the response identifies the requested resource"
+        );
         (response.resources[0].1, draft.finish())
     }
 
@@ -375,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_be_set_to_what() {
+    fn each_resource_type_validates_its_settings() {
         let mut image = fixture::image(&[1]);
         let (all, one) = (ConfigResource::Broker(None), ConfigResource::Broker(Some(NodeId(1))));
         let other = ConfigResource::Broker(Some(NodeId(2)));
@@ -391,12 +400,12 @@ mod tests {
             (&other, "log.cleaner.threads", "2", wrong),
             (&all, "leader.replication.throttled.rate", "1000", good),
             (&all, "a.plugins.own", "x", good),
-            // Read when a broker starts.
+            // Read-only.
             (&one, "num.partitions", "3", wrong),
-            // Of one broker only.
+            // Per-broker only.
             (&one, "sasl.enabled.mechanisms", "PLAIN", good),
             (&all, "sasl.enabled.mechanisms", "PLAIN", wrong),
-            // Of all brokers only, with eligible leader replicas.
+            // Cluster-wide only, when eligible leader replicas are enabled.
             (&all, "min.insync.replicas", "2", good),
             (&one, "min.insync.replicas", "2", bad),
             (&group, "consumer.session.timeout.ms", "50000", good),
@@ -418,20 +427,20 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_without_effect_is_told_of() {
-        let told = |resource: ConfigResource, name: &str| {
+    fn a_setting_without_effect_is_reported() {
+        let reported = |resource: ConfigResource, name: &str| {
             let value = Some("1".into());
             without_effect(&MetadataRecord::Config { resource, name: name.into(), value }).is_some()
         };
         let topic = || ConfigResource::Topic("t".into());
-        assert!(!told(topic(), "retention.ms"));
-        assert!(told(topic(), "file.delete.delay.ms"));
-        assert!(!told(ConfigResource::Broker(None), "log.retention.ms"));
-        assert!(told(ConfigResource::Broker(None), "log.cleaner.threads"));
+        assert!(!reported(topic(), "retention.ms"));
+        assert!(reported(topic(), "file.delete.delay.ms"));
+        assert!(!reported(ConfigResource::Broker(None), "log.retention.ms"));
+        assert!(reported(ConfigResource::Broker(None), "log.cleaner.threads"));
     }
 
     #[test]
-    fn a_new_min_isr_makes_everybody_forget_who_was_eligible() {
+    fn changing_min_isr_clears_the_elr() {
         let set = |value: &str| ConfigChange::Set(value.into());
         for (change, forgets) in [
             (("min.insync.replicas", set("1")), true),
@@ -453,7 +462,7 @@ mod tests {
             assert_eq!(alter(&mut image, change.clone()).0, ErrorCode::None);
             let empty = |id| {
                 let partition = image.partition(id).expect("exists");
-                assert_eq!(partition.leader, NodeId::NONE, "and nobody is elected by that");
+                assert_eq!(partition.leader, NodeId::NONE, "no leader is elected");
                 (partition.elr.is_empty(), partition.last_known_elr.is_empty())
             };
             assert_eq!(
@@ -465,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_topic_that_begins_to_allow_unclean_elections_waits_for_the_next_time() {
+    fn enabling_unclean_elections_takes_effect_at_the_next_periodic_election() {
         let mut image = fixture::image(&[1, 2]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         fixture::edit(&mut image, id, |p| {

@@ -1,7 +1,7 @@
-//! Changes a partition: its ISR, its eligible leader replicas (ELR) and its leader.
+//! Computes changes to a partition's ISR, eligible leader replicas (ELR) and leader.
 //!
-//! After Kafka's `PartitionChangeBuilder`. Everything that changes a partition goes through
-//! [`Proposal::change`], so that the rules of KIP-841 and KIP-966 stand in one place.
+//! Modeled on Kafka's `PartitionChangeBuilder`. Partition changes go through [`Proposal::change`],
+//! so that the rules of KIP-841 and KIP-966 are in one place.
 
 use alloc::vec::Vec;
 
@@ -12,7 +12,7 @@ use crate::message::partition::LeaderRecovery;
 use crate::metadata::record::PartitionChange;
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 
-/// The wanted replicas and ISR of a partition. The leader and the ELR follow from them.
+/// The target replicas and ISR of a partition. The leader and the ELR are derived from them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Proposal {
     pub replicas: Vec<NodeId>,
@@ -20,14 +20,14 @@ pub(super) struct Proposal {
     pub adding: Vec<NodeId>,
     pub removing: Vec<NodeId>,
     pub recovery: LeaderRecovery,
-    /// A broker that was not shut down cleanly, and so may not stay in the ELR.
+    /// A broker that shut down uncleanly, and so must leave the ELR.
     pub unclean: Option<NodeId>,
-    /// A broker that came back with a new disk. It has no records, and does not count as the last
-    /// leader.
+    /// A broker that restarted with a new disk. It has no records and no longer counts as the last
+    /// known leader.
     pub wiped: Option<NodeId>,
-    /// Elects the preferred leader, if that may lead.
+    /// Whether to elect the preferred leader if it is eligible.
     pub prefer_first: bool,
-    /// Elects a replica outside ISR and ELR, if no other can lead.
+    /// Whether to elect a replica outside the ISR and ELR if no other can lead.
     pub allow_unclean: bool,
 }
 
@@ -40,18 +40,18 @@ struct Target {
     leader: NodeId,
 }
 
-/// The elected leader, and how it was elected.
+/// The result of a leader election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Elected {
     Clean(NodeId),
-    /// May have lost records.
+    /// The new leader may lack committed records.
     Unclean(NodeId),
     Nobody,
 }
 
 impl Proposal {
-    /// A proposal without changes: it only elects a leader if the partition has none and can have
-    /// one.
+    /// Returns a proposal without changes. Applying it only elects a leader if one is needed and
+    /// available.
     pub fn keep(partition: &PartitionImage) -> Self {
         Proposal {
             replicas: partition.replicas.to_vec(),
@@ -66,7 +66,7 @@ impl Proposal {
         }
     }
 
-    /// The change of the partition; none if nothing changes.
+    /// Computes the partition change, or `None` if nothing changes.
     pub fn change(
         mut self,
         image: &Image,
@@ -75,7 +75,7 @@ impl Proposal {
     ) -> Option<PartitionChange> {
         let partition = image.partition(id)?;
         let config = image.topic_config(id.topic)?;
-        // KIP-106: this may lose records, so the topic has to allow it.
+        // KIP-106: an unclean election may lose records, so the topic must allow it.
         self.allow_unclean |= if rules.defects.has(Defect::UncleanElectionOn) {
             true
         } else {
@@ -94,9 +94,10 @@ impl Proposal {
         target.difference(partition)
     }
 
-    /// KIP-455: a reassignment ends once all added replicas are in sync. Then the others are
-    /// removed. One that leaves fewer replicas waits for all that stay, as Kafka 4.3's
-    /// `PartitionReassignmentReplicas` does: else it might remove all copies but one.
+    /// Completes a reassignment once all added replicas are in sync, by dropping the removed ones
+    /// (KIP-455). A reassignment that lowers the replication factor waits for all remaining
+    /// replicas, as Kafka 4.3's `PartitionReassignmentReplicas` does. Otherwise it might remove all
+    /// copies but one.
     fn complete_reassignment(&mut self) {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
@@ -114,14 +115,14 @@ impl Proposal {
         }
     }
 
-    /// Without an ELR the last member of the ISR stays in it, since no other replica surely has all
-    /// records.
+    /// If the ELR is disabled, keeps the last ISR member, because no other replica is guaranteed to
+    /// have all records.
     fn keep_last_member(&mut self, partition: &PartitionImage, rules: Rules<'_>) {
         if !self.isr.is_empty() {
             return;
         }
-        // KIP-966, "last replica standing": with an ELR the ISR may become empty, since the last
-        // member may have lost records, too.
+        // KIP-966, "last replica standing": with an ELR, the ISR may become empty, because the last
+        // member may also have lost records.
         let keep = if rules.defects.has(Defect::ReelectLastIsr) {
             true
         } else {
@@ -133,8 +134,9 @@ impl Proposal {
         }
     }
 
-    /// KIP-966: a replica that leaves the ISR when that is smaller than min.insync.replicas still
-    /// has all committed records, for nothing more is committed until the ISR grows again.
+    /// Computes the ELR (KIP-966). A replica that leaves an ISR which falls below
+    /// `min.insync.replicas` still has all committed records, because nothing more is committed
+    /// until the ISR grows again.
     fn eligible(&self, partition: &PartitionImage) -> Vec<NodeId> {
         let candidate = |node: &&NodeId| {
             self.replicas.contains(node) && !self.isr.contains(node) && self.unclean != Some(**node)
@@ -209,8 +211,8 @@ impl Proposal {
         }
         let balanced = rules.config.eligible_leader_replicas;
         if balanced && self.isr.is_empty() && elr.is_empty() {
-            // KIP-966, balanced recovery: no replica can prove that its log is complete. The last
-            // leader is the best guess, and better than a partition that stays offline for ever.
+            // KIP-966, balanced recovery: no replica is known to have a complete log. The last
+            // leader is the best candidate, and electing it is better than staying offline forever.
             if let [last] = &*partition.last_known_elr
                 && self.replicas.contains(last)
                 && active(*last)
@@ -226,8 +228,8 @@ impl Proposal {
         Elected::Nobody
     }
 
-    /// The last leader of a partition without a leader. It does not count with a new disk: then the
-    /// partition waits for an operator.
+    /// Returns the last known leader of a leaderless partition. A broker with a new disk is
+    /// excluded, in which case an operator has to intervene.
     fn last_known(
         &self,
         partition: &PartitionImage,
@@ -264,7 +266,7 @@ impl Target {
     }
 }
 
-/// Applies `propose` to every partition that `wanted` picks.
+/// Applies `propose` to every partition that matches `wanted`.
 pub(super) fn change_all(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -274,7 +276,8 @@ pub(super) fn change_all(
     let picked = draft.state().partitions().filter(|(_, partition)| wanted(partition));
     let ids: Vec<PartitionId> = picked.map(|(id, _)| id).collect();
     for id in ids {
-        let mut proposal = Proposal::keep(draft.state().partition(id).expect("just picked"));
+        let mut proposal =
+            Proposal::keep(draft.state().partition(id).expect("the partition was just listed"));
         propose(&mut proposal);
         if let Some(change) = proposal.change(draft.state(), id, rules) {
             draft.push(MetadataRecord::PartitionChange { id, change });
@@ -282,8 +285,8 @@ pub(super) fn change_all(
     }
 }
 
-/// Removes a broker that is no longer active from every ISR, and with `unclean` from every ELR. The
-/// partitions that it led get new leaders.
+/// Removes an inactive broker from every ISR, and with `unclean` also from every ELR. Elects new
+/// leaders for the partitions that it led.
 pub(super) fn leave(draft: &mut Draft<'_>, rules: Rules<'_>, node: NodeId, unclean: bool) {
     change_all(
         draft,
@@ -296,7 +299,7 @@ pub(super) fn leave(draft: &mut Draft<'_>, rules: Rules<'_>, node: NodeId, uncle
     );
 }
 
-/// A broker has a new disk: partitions without a leader no longer count it as their last one.
+/// Removes a broker with a new disk as the last known leader of all partitions.
 pub(super) fn forget_last_leader(draft: &mut Draft<'_>, rules: Rules<'_>, node: NodeId) {
     change_all(
         draft,
@@ -306,8 +309,8 @@ pub(super) fn forget_last_leader(draft: &mut Draft<'_>, rules: Rules<'_>, node: 
     );
 }
 
-/// `node` has become active: elects leaders for the partitions that have no leader, but a replica
-/// on `node`.
+/// Elects leaders for the leaderless partitions that have a replica on `node`, which has become
+/// active.
 pub(super) fn elect_leaderless(draft: &mut Draft<'_>, rules: Rules<'_>, node: NodeId) {
     change_all(
         draft,

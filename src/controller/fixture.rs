@@ -25,7 +25,7 @@ pub fn rules(config: &ControllerConfig) -> Rules<'_> {
     Rules { config, defects: Defects::NONE }
 }
 
-/// An image with these brokers, unfenced; a broker's epoch is its id.
+/// Returns an image with these brokers, all unfenced. Each broker's epoch equals its id.
 pub fn image(brokers: &[i32]) -> Image {
     let mut image = Image::default();
     for node in brokers {
@@ -61,7 +61,7 @@ pub fn fence(image: &mut Image, id: i32) {
     set_broker(image, id, true, false);
 }
 
-/// A topic; all replicas are in sync, the first leads. Gives the first partition.
+/// Adds a topic with all replicas in sync and the first as leader. Returns its first partition.
 pub fn topic(image: &mut Image, name: &str, partitions: &[&[i32]]) -> PartitionId {
     let topic = Uuid([u32::try_from(image.topics.len()).expect("few"), 0, 0, 9]);
     image.apply(&MetadataRecord::Topic { name: name.into(), id: topic }, Offset(51));
@@ -91,7 +91,7 @@ pub fn set(image: &mut Image, topic: &str, name: &str, value: &str) {
     image.apply(&MetadataRecord::Config { resource, name, value }, Offset(53));
 }
 
-/// Changes a partition behind the protocol's back.
+/// Modifies a partition directly, without a metadata record.
 pub fn edit(image: &mut Image, id: PartitionId, change: impl FnOnce(&mut PartitionImage)) {
     let index = usize::try_from(id.partition).expect("not negative");
     let topic = image.topics.get_mut(&id.topic).expect("known");

@@ -1,5 +1,6 @@
-//! Who may talk to a controller: the nodes of its cluster, and whoever may do what they do. That is
-//! why a controller need not check for whom a broker asks.
+//! Authorizes requests to a controller. Only cluster nodes and other principals with the
+//! ClusterAction permission may send them. A controller therefore does not check the client on
+//! whose behalf a broker forwards a request.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -15,9 +16,10 @@ use crate::metadata::Image;
 
 #[derive(Clone, Debug)]
 pub(super) struct Guard {
-    /// None: whoever comes.
+    /// `None` allows all requests.
     authorizer: Option<Authorizer>,
-    /// Those of whom the driver has said who they are. All others are the cluster's own.
+    /// The connections whose peer the driver has identified. All others are internal to the
+    /// cluster.
     peers: BTreeMap<ConnId, Arc<Peer>>,
 }
 
@@ -26,7 +28,7 @@ impl Guard {
         Guard { authorizer, peers: BTreeMap::new() }
     }
 
-    /// Whether an input may be taken. A request that may not is refused.
+    /// Returns whether an input may be processed. Rejects an unauthorized request.
     pub(super) fn admits(&mut self, image: &Image, input: &Input, out: &mut Effects) -> bool {
         let Some(authorizer) = &self.authorizer else { return true };
         if let Input::Identified { from, who } = input {
@@ -60,7 +62,7 @@ mod tests {
     use crate::message::cluster::UnregisterBrokerRequest;
 
     #[test]
-    fn only_nodes_are_served_and_those_of_whom_nobody_says_who_they_are() {
+    fn only_nodes_and_internal_connections_are_served() {
         let nodes = [Principal::user("node")];
         let mut guard = Guard::new(Some(Authorizer::new(nodes.into(), false)));
         let (image, conn) = (Image::default(), ConnId::inbound(1));
@@ -79,6 +81,6 @@ mod tests {
             assert_eq!(admits(&asked), served, "{name}");
         }
         assert_eq!(admits(&Input::Closed { conn }), (true, 0));
-        assert_eq!(admits(&asked), (true, 0), "its id is never used again");
+        assert_eq!(admits(&asked), (true, 0), "closing the connection drops its identity");
     }
 }

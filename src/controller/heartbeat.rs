@@ -1,4 +1,5 @@
-//! Heartbeats decide whether a broker is fenced, active or shutting down (KIP-631, KIP-841).
+//! Broker heartbeats, which determine whether a broker is fenced, active or shutting down (KIP-631,
+//! KIP-841).
 
 use alloc::vec::Vec;
 
@@ -11,7 +12,7 @@ use crate::message::cluster::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 use crate::metadata::{BrokerImage, Image, MetadataRecord};
 use crate::time::Instant;
 
-/// The state of a broker, as the controller sees it.
+/// The controller's view of a broker's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum BrokerState {
     Fenced,
@@ -20,21 +21,21 @@ pub(super) enum BrokerState {
     ShutdownNow,
 }
 
-/// What decides the next state of a broker.
+/// The inputs that determine a broker's next state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Wish {
+pub(super) struct TransitionInput {
     pub fence: bool,
     pub shutdown: bool,
     /// The broker has applied its own registration.
     pub caught_up: bool,
-    /// It leads partitions.
+    /// The broker leads at least one partition.
     pub leads: bool,
-    /// All active brokers know that it no longer leads any partition.
+    /// All active brokers have applied the records that moved its leaderships away.
     pub known: bool,
 }
 
-/// The state after a heartbeat (Kafka's `calculateNextBrokerState`).
-pub(super) fn next_state(state: BrokerState, wish: Wish) -> BrokerState {
+/// Returns the state after a heartbeat (Kafka's `calculateNextBrokerState`).
+pub(super) fn next_state(state: BrokerState, wish: TransitionInput) -> BrokerState {
     match state {
         BrokerState::Fenced if wish.shutdown => BrokerState::ShutdownNow,
         BrokerState::Fenced if !wish.fence && wish.caught_up => BrokerState::Unfenced,
@@ -52,7 +53,7 @@ pub(super) fn next_state(state: BrokerState, wish: Wish) -> BrokerState {
     }
 }
 
-/// The registered broker, if the request comes from its present incarnation.
+/// Returns the registered broker, or STALE_BROKER_EPOCH if `epoch` is not its current epoch.
 pub(super) fn check_epoch(
     image: &Image,
     node: NodeId,
@@ -62,7 +63,7 @@ pub(super) fn check_epoch(
     broker.ok_or(ErrorCode::StaleBrokerEpoch)
 }
 
-/// Renews a broker's session, and decides its next state.
+/// Renews a broker's session and determines its next state.
 pub(super) fn heartbeat(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -84,7 +85,7 @@ pub(super) fn heartbeat(
         }
     };
     sessions.touch(node, epoch, metadata_offset, now + rules.config.broker_session_timeout);
-    let wish = Wish {
+    let wish = TransitionInput {
         fence: want_fence,
         shutdown: want_shutdown,
         caught_up: metadata_offset >= Offset(epoch.0),
@@ -113,9 +114,9 @@ fn state_of(broker: &BrokerImage) -> BrokerState {
     }
 }
 
-/// Whether all active brokers have applied the record that moved the last leadership away from a
-/// broker that shuts down. A new active controller does not know which record that was, and takes
-/// the end of the log.
+/// Returns whether all active brokers have applied the record that moved the last leadership away
+/// from a stopping broker. A newly active controller does not have that offset, and uses the end of
+/// the log.
 fn is_known(draft: &Draft<'_>, sessions: &mut Sessions, node: NodeId) -> bool {
     let after = sessions.shutdown_after(node).unwrap_or(draft.next() + -1);
     sessions.wait_for(node, after);
@@ -150,7 +151,7 @@ fn transition(
     }
 }
 
-/// Fences the silent brokers, unless they are fenced already.
+/// Fences the brokers whose sessions expired, unless they are already fenced.
 pub(super) fn fence(draft: &mut Draft<'_>, rules: Rules<'_>, silent: &[NodeId]) {
     let live = silent.iter().filter_map(|node| Some((*node, draft.state().brokers.get(node)?)));
     let live: Vec<(NodeId, BrokerEpoch)> =

@@ -11,7 +11,7 @@ use crate::message::partition::{
 };
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 
-/// Accepts or refuses each proposal of a broker, for the partitions that it leads.
+/// Accepts or rejects each of a broker's ISR proposals.
 pub(super) fn alter_partitions(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -53,8 +53,8 @@ fn alter_partition(
     }
     let new = draft.state().partition(wanted.partition).expect("it was just validated");
     if new.leader != leader {
-        // The change has completed a reassignment, and the broker no longer leads. It learns that
-        // from the metadata.
+        // The change completed a reassignment, and the sender is no longer the leader. It receives
+        // the new state through the metadata log.
         return refuse(ErrorCode::NewLeaderElected);
     }
     AlteredPartition {
@@ -68,7 +68,7 @@ fn alter_partition(
     }
 }
 
-/// Checks a proposal, in Kafka's order.
+/// Validates a proposal, in the same order as Kafka.
 fn validate<'a>(
     image: &'a Image,
     rules: Rules<'_>,
@@ -81,7 +81,7 @@ fn validate<'a>(
     let Some(partition) = image.partition(wanted.partition) else {
         return Err(ErrorCode::UnknownTopicOrPartition);
     };
-    // The sender knows a newer epoch, so there is a newer controller than this one.
+    // The sender has a newer epoch, so this controller is stale.
     if wanted.leader_epoch > partition.leader_epoch
         || wanted.partition_epoch > partition.partition_epoch
     {
@@ -93,7 +93,7 @@ fn validate<'a>(
     if sender != partition.leader {
         return Err(ErrorCode::InvalidRequest);
     }
-    // KIP-497, KAFKA-12367: the proposal must build on the present partition epoch.
+    // KIP-497, KAFKA-12367: the proposal must be based on the current partition epoch.
     let stale = if rules.defects.has(Defect::AlterPartitionNoCas) {
         false
     } else {
@@ -121,7 +121,7 @@ fn check_members(
     let leads = isr.iter().any(|(node, _)| *node == sender);
     let recovering = wanted.recovery == LeaderRecovery::Recovering;
     let settled = partition.recovery == LeaderRecovery::Recovered;
-    // KIP-704: a recovering leader is alone in the ISR; and a recovered one cannot go back to
+    // KIP-704: a recovering leader must be alone in the ISR, and a recovered one cannot return to
     // recovering.
     if !within || twice || !leads || (recovering && (isr.len() > 1 || settled)) {
         return Err(ErrorCode::InvalidRequest);
@@ -129,11 +129,11 @@ fn check_members(
     Ok(())
 }
 
-/// Whether a broker may be in the ISR: it must be active, and the same incarnation that has
+/// Returns whether a broker may be in the ISR. It must be active, and be the same incarnation that
 /// fetched.
 fn is_eligible(image: &Image, rules: Rules<'_>, node: NodeId, fetched_in: BrokerEpoch) -> bool {
     let Some(broker) = image.brokers.get(&node) else { return false };
-    // KIP-841, KAFKA-13916: a fenced broker, or one that shuts down, must not join the ISR.
+    // KIP-841, KAFKA-13916: a fenced or shutting-down broker must not join the ISR.
     let serving =
         if rules.defects.has(Defect::IsrRejoinFenced) { true } else { broker.is_active() };
     // KIP-903, KAFKA-14617: a restarted broker may have lost records that its earlier incarnation

@@ -24,7 +24,7 @@ pub(super) fn elect_leaders(
             None => ErrorCode::UnknownTopicOrPartition,
             Some(id) => elect(draft, rules, id, request.election),
         };
-        // For a request about all partitions, Kafka's answer leaves out those that need no
+        // As in Kafka, the response to a request for all partitions omits those that need no
         // election.
         if !(everywhere && error == ErrorCode::ElectionNotNeeded) {
             partitions.push((topic, partition, error));
@@ -43,7 +43,7 @@ fn all_partitions(image: &Image) -> Vec<(TopicName, i32)> {
         .collect()
 }
 
-/// The identity of a partition that a user named.
+/// Looks up a partition by topic name and index.
 pub(super) fn find(image: &Image, topic: &TopicName, partition: i32) -> Option<PartitionId> {
     let id = PartitionId { topic: *image.names.get(topic)?, partition };
     image.partition(id).map(|_| id)
@@ -93,9 +93,9 @@ pub(super) fn rebalance(draft: &mut Draft<'_>, rules: Rules<'_>) {
     );
 }
 
-/// Elects leaders for the partitions that have none, uncleanly if the topic allows that. A timer
-/// calls this, since a topic may begin to allow it at any time. When a broker comes back, its
-/// partitions have such an election at once.
+/// Elects leaders for leaderless partitions, uncleanly if the topic allows it. This runs
+/// periodically, because a topic can enable unclean elections at any time. When a broker becomes
+/// active, its partitions get such an election immediately.
 pub(super) fn elect_unclean(draft: &mut Draft<'_>, rules: Rules<'_>) {
     change_all(draft, rules, |partition| partition.leader == NodeId::NONE, |_| {});
 }
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unclean_election_is_for_the_leaderless() {
+    fn an_unclean_election_applies_only_to_leaderless_partitions() {
         let mut image = fixture::image(&[1, 2]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2]]);
         assert_eq!(ask(&mut image, Election::Unclean), ErrorCode::ElectionNotNeeded);
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timer_brings_leaders_back_home() {
+    fn rebalancing_restores_preferred_leaders() {
         let mut image = fixture::image(&[1, 2, 3]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2], &[3, 2]]);
         fixture::edit(&mut image, id, |p| p.leader = NodeId(2));

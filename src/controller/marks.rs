@@ -1,4 +1,4 @@
-//! Notes for checkers about rare decisions, once they are committed.
+//! Coverage points for rare controller decisions, reported once they are committed.
 
 use crate::error::ErrorCode;
 use crate::event::Mark;
@@ -7,7 +7,8 @@ use crate::message::Response;
 use crate::message::partition::LeaderRecovery;
 use crate::metadata::{Image, MetadataRecord};
 
-/// How the leader in a record was elected, if that is rare. `image` is from before the record.
+/// Returns the coverage point for a record's leader election, if it is a rare kind. `image` is the
+/// state before the record.
 pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<Mark> {
     let MetadataRecord::PartitionChange { id, change } = record else { return None };
     let (leader, old) = (change.leader?, image.partition(*id)?);
@@ -28,7 +29,8 @@ pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<Mark> 
     }
 }
 
-/// The reason why a broker was refused, if that is rare.
+/// Returns the coverage point for a response that rejects a broker's request, if the reason is
+/// rare.
 pub(super) fn of_response(response: &Response) -> Option<Mark> {
     if let Response::BrokerRegistration(answer) = response {
         let refused = answer.error == ErrorCode::DuplicateBrokerRegistration;
@@ -52,7 +54,7 @@ mod tests {
     use crate::metadata::record::PartitionChange;
 
     #[test]
-    fn an_election_is_named_by_where_its_winner_stood() {
+    fn an_election_is_classified_by_the_new_leader_s_previous_state() {
         let mut image = fixture::image(&[1, 2, 3]);
         let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
         let elect = |image: &Image, leader: NodeId, recovery: LeaderRecovery| {
@@ -68,7 +70,11 @@ mod tests {
         });
         assert_eq!(elect(&image, NodeId::NONE, Recovered), None);
         assert_eq!(elect(&image, NodeId(2), Recovered), Some(Mark::ElrElected));
-        assert_eq!(elect(&image, NodeId(3), Recovered), None, "it joins with this record");
+        assert_eq!(
+            elect(&image, NodeId(3), Recovered),
+            None,
+            "the leader joins the ISR with this record"
+        );
         fixture::edit(&mut image, id, |p| {
             (p.elr, p.last_known_elr) = (nodes(&[]).into(), nodes(&[1]).into());
         });

@@ -1,20 +1,21 @@
-//! The process that votes in the metadata quorum and, when it leads, decides cluster metadata.
+//! The controller: a voter in the metadata quorum that, as leader, manages the cluster metadata.
 //!
-//! The active controller decides on the speculative image, appends, and answers when what it
-//! decided is committed (see [`crate::metadata::timeline`]). Every controller applies what is
-//! committed, takes snapshots of it, and so can take over. One file per concern:
+//! The active controller evaluates a request against the speculative image, appends the resulting
+//! records, and responds when they are committed (see [`crate::metadata::timeline`]). Every
+//! controller applies the committed records and takes snapshots, so any of them can take over.
+//! There is one file per concern:
 //!
-//! | file | decides |
+//! | File | Concern |
 //! |---|---|
 //! | `registration` | which incarnation of a broker is registered |
-//! | `heartbeat`, `session` | who is fenced, serves or may shut down |
-//! | `election` | the ISR, ELR and leader that follow from a change |
-//! | `isr` | whether a leader may change the ISR as it proposes |
-//! | `topics`, `placement`, `configs` | topics, where their replicas go, their settings |
-//! | `reassignment`, `leaders`, `balance` | which replicas move, who leads, and when |
-//! | `producer_ids` | which broker gives out which producer ids |
+//! | `heartbeat`, `session` | fencing, unfencing and controlled shutdown |
+//! | `election` | the ISR, ELR and leader that result from a change |
+//! | `isr` | validation of a leader's ISR proposals |
+//! | `topics`, `placement`, `configs` | topics, replica placement and settings |
+//! | `reassignment`, `leaders`, `balance` | reassignment, leader election and rebalancing |
+//! | `producer_ids` | allocation of producer id blocks to brokers |
 //!
-//! Decisions are functions of an image and a request; only this file, `active` and `answer` hold
+//! Decisions are functions of an image and a request. Only this file, `active` and `response` hold
 //! state.
 
 mod access;
@@ -60,17 +61,17 @@ use crate::raft::{Raft, RaftEvent};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, Timers, earliest};
 
-/// What a controller is started with.
+/// The startup configuration of a controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ControllerSetup {
     pub server: ServerConfig,
     pub controller: ControllerConfig,
-    /// All brokers start together with the controller, so those that had registered before are
-    /// gone.
+    /// Whether all brokers start together with the controller. If so, all earlier registrations
+    /// belong to stopped brokers.
     pub with_brokers: bool,
 }
 
-/// What the active controller does from time to time.
+/// The active controller's periodic tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
     /// Write a NoOp record if the cluster is idle (KIP-835).
@@ -83,7 +84,7 @@ enum Timer {
     Replicas,
 }
 
-/// One controller.
+/// A controller process.
 #[derive(Clone, Debug)]
 pub struct Controller {
     setup: Arc<ControllerSetup>,
@@ -93,7 +94,7 @@ pub struct Controller {
     /// A hash of the committed image.
     digest: u64,
     sessions: Sessions,
-    /// Brokers with an older epoch are known to be gone.
+    /// Brokers with an older epoch are known to have stopped.
     oldest: BrokerEpoch,
     timers: Timers<Timer>,
     rng: Rng,
@@ -102,7 +103,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// Starts a controller over whatever has survived on its disk.
+    /// Starts a controller from the contents of its disk.
     #[must_use]
     pub fn start(
         setup: &Arc<ControllerSetup>,
@@ -146,33 +147,34 @@ impl Controller {
         controller
     }
 
-    /// The committed metadata, as far as this controller knows.
+    /// Returns the committed metadata that this controller has applied.
     #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         self.timeline.committed()
     }
 
-    /// The metadata as it will be if all decisions get committed; none unless active.
+    /// Returns the metadata including uncommitted records, or `None` if this controller is not
+    /// active.
     #[must_use]
     pub fn speculative(&self) -> Option<&Arc<Image>> {
         self.timeline.speculative()
     }
 
-    /// The offset after the last record in [`Controller::image`].
+    /// Returns the offset after the last record in [`Controller::image`].
     #[must_use]
     pub fn applied(&self) -> Offset {
         self.timeline.applied()
     }
 
-    /// Whether this is the active controller: it leads, and has applied all decisions of earlier
-    /// leaders.
+    /// Returns whether this is the active controller: it is the leader and has applied all records
+    /// of earlier leaders.
     #[must_use]
     pub fn is_active(&self) -> bool {
         self.timeline.is_leading()
     }
 
-    /// When the session of a broker ends, by this controller's monotonic clock; none unless active,
-    /// and for a broker without a session.
+    /// Returns when a broker's session expires, on this controller's monotonic clock. Returns
+    /// `None` if this controller is not active or the broker has no session.
     #[must_use]
     pub fn session_end(&self, node: NodeId) -> Option<Instant> {
         self.sessions.end(node)
@@ -183,20 +185,20 @@ impl Controller {
         &self.raft
     }
 
-    /// Internal invariants; called by the simulator after every step.
+    /// Checks internal invariants. The simulator calls this after every step.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is violated.
     pub fn check(&self) {
         self.raft.check();
         self.timeline.check();
         assert!(
             self.timeline.applied() <= self.raft.high_watermark(),
-            "only what is committed applies"
+            "uncommitted records were applied"
         );
         assert!(
             self.timeline.is_leading() || self.timers.next().is_none(),
-            "only the active one acts"
+            "a standby controller has timers"
         );
     }
 
@@ -209,7 +211,7 @@ impl Controller {
         out.push(Effect::Halt);
     }
 
-    /// Handles all events of the raft node.
+    /// Handles all pending Raft events.
     fn drain(&mut self, now: Now, out: &mut Effects) {
         while let Some(event) = self.raft.next_event() {
             match event {
@@ -226,11 +228,15 @@ impl Controller {
 
     fn commit(&mut self, last: Offset, batch: &bytes::Bytes, out: &mut Effects) {
         let records =
-            MetadataRecord::read_batch(batch).expect("a controller wrote what is committed");
-        assert_eq!(records.last().map(|(offset, _)| *offset), Some(last), "a batch is whole");
+            MetadataRecord::read_batch(batch).expect("committed metadata records are valid");
+        assert_eq!(
+            records.last().map(|(offset, _)| *offset),
+            Some(last),
+            "a committed batch is incomplete"
+        );
         for (offset, record) in &records {
             let mark = marks::of_record(self.timeline.committed(), record);
-            // Only the active controller notes it, or checkers would count it several times.
+            // Only the active controller reports the coverage point, so that it is counted once.
             if let Some(mark) = mark.filter(|_| self.timeline.is_leading()) {
                 out.note(Event::Sometimes(mark));
             }
@@ -246,7 +252,7 @@ impl Controller {
 
     fn load(&mut self, end: Offset, state: &[u8], out: &mut Effects) {
         let Ok(image) = Image::decode(state, self.setup.server.defects) else {
-            // The checksum is right and the content makes no sense: this disk cannot be used.
+            // The checksum is valid but the content is not, so this disk is unusable.
             return self.halt(out);
         };
         let image = image.at(&self.timeline.committed().home);
@@ -256,7 +262,7 @@ impl Controller {
         out.note(Event::StateApplied { offset: end + -1, state: self.digest });
     }
 
-    /// Takes one input to completion.
+    /// Processes one input.
     fn take(&mut self, now: Now, input: Input, out: &mut Effects) {
         if self.halted {
             return;
@@ -267,8 +273,8 @@ impl Controller {
         if !self.guard.admits(self.timeline.committed(), &input, out) {
             return;
         }
-        // Raft comes first. A controller that was paused must learn that it no longer leads, before
-        // it fences brokers that it has not heard from.
+        // Raft goes first. A controller that was paused must detect that it lost leadership before
+        // it fences brokers whose sessions expired during the pause.
         let taken = self.raft.on_input(now, &input, out);
         self.drain(now, out);
         match input {

@@ -9,8 +9,7 @@ use crate::ids::NodeId;
 use crate::metadata::Image;
 use crate::rng::Rng;
 
-/// For each broker: how many replicas it hosts, and of how many partitions it is the preferred
-/// leader.
+/// Each broker's number of replicas and of preferred leaderships.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Load {
     brokers: BTreeMap<NodeId, BrokerLoad>,
@@ -25,7 +24,7 @@ struct BrokerLoad {
 }
 
 impl Load {
-    /// The load of all registered brokers. Replicas that are being removed do not count.
+    /// Computes the load of all registered brokers, excluding replicas that are being removed.
     pub fn of(image: &Image) -> Self {
         let brokers = image.brokers.iter().map(|(node, broker)| {
             let active = broker.is_active();
@@ -40,7 +39,7 @@ impl Load {
         load
     }
 
-    /// Counts a placed partition.
+    /// Adds a partition's replicas to the load.
     pub fn add(&mut self, replicas: &[NodeId]) {
         for (index, node) in replicas.iter().enumerate() {
             if let Some(broker) = self.brokers.get_mut(node) {
@@ -50,14 +49,14 @@ impl Load {
         }
     }
 
-    /// How many brokers are registered, active or not.
+    /// Returns the number of registered brokers, active or not.
     pub fn brokers(&self) -> usize {
         self.brokers.len()
     }
 
-    /// Chooses and counts the replicas of a new partition, the preferred leader first. Active
-    /// brokers come before others, then unused racks, then the least loaded brokers; ties are
-    /// broken at random.
+    /// Chooses the replicas of a new partition, preferred leader first, and adds them to the load.
+    /// Prefers active brokers, then unused racks, then the least loaded brokers. Ties are broken at
+    /// random.
     ///
     /// # Errors
     /// INVALID_REPLICATION_FACTOR if there are too few brokers, or none is active.

@@ -1,4 +1,4 @@
-//! Producer ids, in blocks (KIP-730).
+//! Allocates producer ids in blocks (KIP-730).
 
 use crate::controller::heartbeat::check_epoch;
 use crate::controller::rules::{Draft, Rules};
@@ -7,7 +7,7 @@ use crate::ids::ProducerId;
 use crate::message::cluster::{AllocateProducerIdsRequest, AllocateProducerIdsResponse};
 use crate::metadata::MetadataRecord;
 
-/// Gives out the next block. The log keeps the start of the one after it.
+/// Allocates the next block, and records the start of the following one in the log.
 pub(super) fn allocate(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,

@@ -1,4 +1,4 @@
-//! Changes client quotas (KIP-546). They are stored and shown, but not enforced.
+//! Changes client quotas (KIP-546). They are stored and described, but not enforced.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,7 +12,7 @@ use crate::message::quota::{
 };
 use crate::metadata::MetadataRecord;
 
-/// Changes quotas: all of one entity, or none of them.
+/// Changes quotas, atomically per entity.
 pub(super) fn alter_quotas(
     draft: &mut Draft<'_>,
     request: &AlterClientQuotasRequest,
@@ -73,7 +73,7 @@ mod tests {
     use crate::ids::Offset;
 
     #[test]
-    fn quotas_are_checked_kept_and_taken_away() {
+    fn quotas_are_validated_stored_and_removed() {
         let mut image = fixture::image(&[1]);
         let entity = |parts: &[(&str, &str)]| -> QuotaEntity {
             let part = |(kind, name): &(&str, &str)| {

@@ -15,7 +15,7 @@ use crate::message::admin::{
 };
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 
-/// Starts, changes and cancels reassignments. [`Proposal::change`] ends them.
+/// Starts, changes and cancels reassignments. [`Proposal::change`] completes them.
 pub(super) fn alter_reassignments(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -34,15 +34,15 @@ pub(super) fn alter_reassignments(
     AlterReassignmentsResponse { error: ErrorCode::None, partitions: partitions.collect() }
 }
 
-/// Whether a reassignment would change the number of the partition's replicas.
+/// Returns whether a reassignment would change the replication factor.
 fn grows(image: &Image, id: PartitionId, wanted: &Option<Vec<NodeId>>) -> bool {
     let partition = image.partition(id).expect("it was just found");
     let count = partition.replicas.len() - partition.removing.len();
     wanted.as_ref().is_some_and(|wanted| wanted.len() != count)
 }
 
-/// Spreads the replicas evenly over the brokers, if no reassignment is under way. A new broker gets
-/// its share, the replicas of an unregistered one move to others, and nothing else moves.
+/// Balances replicas over the brokers, unless a reassignment is in progress. A new broker gets its
+/// share, the replicas of an unregistered broker move to others, and nothing else moves.
 pub(super) fn even_out(draft: &mut Draft<'_>, rules: Rules<'_>) {
     let image = draft.state();
     if image.partitions().any(|(_, partition)| partition.is_reassigning()) {
@@ -55,7 +55,7 @@ pub(super) fn even_out(draft: &mut Draft<'_>, rules: Rules<'_>) {
     for (id, replicas) in plan(image, &gone) {
         // If there are fewer brokers than replicas, a missing broker cannot be replaced.
         let refused = alter(draft, rules, id, Some(&replicas));
-        assert!(refused.is_ok() || !gone.is_empty(), "a plan names brokers that there are");
+        assert!(refused.is_ok() || !gone.is_empty(), "a plan must use only registered brokers");
     }
 }
 
@@ -80,7 +80,8 @@ fn alter(
     Ok(())
 }
 
-/// The new replicas in their order, followed by those that are removed at the end.
+/// Starts a reassignment. The replica list is the target replicas in order, followed by those to be
+/// removed.
 fn start(partition: &PartitionImage, wanted: &[NodeId]) -> Proposal {
     // Replicas that are still being added do not count as old ones.
     let settled =
@@ -94,7 +95,7 @@ fn start(partition: &PartitionImage, wanted: &[NodeId]) -> Proposal {
     proposal
 }
 
-/// Goes back to the old replicas; refused if none of them is in sync.
+/// Reverts to the original replicas. Fails if that would remove all in-sync replicas.
 fn cancel(partition: &PartitionImage) -> Result<Proposal, ErrorCode> {
     if !partition.is_reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress);
@@ -111,7 +112,7 @@ fn cancel(partition: &PartitionImage) -> Result<Proposal, ErrorCode> {
     Ok(proposal)
 }
 
-/// The reassignments that are under way.
+/// Lists the reassignments in progress.
 pub(super) fn list_reassignments(
     image: &Image,
     request: &ListReassignmentsRequest,
@@ -217,8 +218,10 @@ mod tests {
             let mut proposal = Proposal::keep(draft.state().partition(id).expect("exists"));
             proposal.isr = nodes(isr);
             let change = proposal.change(draft.state(), id, fixture::rules(&config));
-            draft
-                .push(MetadataRecord::PartitionChange { id, change: change.expect("another ISR") });
+            draft.push(MetadataRecord::PartitionChange {
+                id,
+                change: change.expect("the ISR changes"),
+            });
         };
         set_isr(&mut image, &[1, 2]);
         assert_eq!(reassign(&mut image, Some(&[1, 3])), ErrorCode::None);
@@ -261,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_have_to_be_registered_distinct_and_some() {
+    fn replicas_must_be_registered_distinct_and_non_empty() {
         let mut image = fixture::image(&[1, 2]);
         fixture::topic(&mut image, "t", &[&[1, 2]]);
         for replicas in [&[][..], &[1, 1], &[1, 9]] {

@@ -13,7 +13,7 @@ use crate::message::cluster::{
 use crate::metadata::{BrokerImage, MetadataRecord};
 use crate::time::Instant;
 
-/// Registers an incarnation of a broker under a new epoch, fenced.
+/// Registers an incarnation of a broker with a new epoch. It starts fenced.
 pub(super) fn register(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -27,8 +27,8 @@ pub(super) fn register(
     if let Some(old) = &old {
         let repeated = old.incarnation == request.incarnation;
         let alive = sessions.is_valid(request.node, old.epoch, now);
-        // KIP-631, KAFKA-16952: there is one incarnation at a time. A new one must wait until the
-        // session of the last one ends, even if that was shut down cleanly. A repeated request
+        // KIP-631, KAFKA-16952: only one incarnation may be registered at a time. A new one must
+        // wait until the previous session expires, even after a clean shutdown. A retried request
         // changes nothing.
         let (repeated, alive) = if rules.defects.has(Defect::BrokerDoubleRegistration) {
             (false, false)
@@ -63,8 +63,8 @@ pub(super) fn register(
     BrokerRegistrationResponse { error: ErrorCode::None, epoch }
 }
 
-/// Whether a new incarnation has proved that its log is whole: it is on the same disk, and the last
-/// incarnation, which was the registered one, shut down cleanly.
+/// Returns whether a new incarnation's log is known to be complete: it uses the same disk, and the
+/// previously registered incarnation shut down cleanly.
 fn is_clean(old: &BrokerImage, request: &BrokerRegistrationRequest, rules: Rules<'_>) -> bool {
     // KIP-966, KAFKA-15586: otherwise it may have lost records, and must not stay in the ELR.
     if rules.defects.has(Defect::UncleanRestartKeepsElr) {
@@ -74,7 +74,7 @@ fn is_clean(old: &BrokerImage, request: &BrokerRegistrationRequest, rules: Rules
     }
 }
 
-/// Removes a broker for good. Its partitions get other leaders.
+/// Removes a broker permanently, and elects new leaders for its partitions.
 pub(super) fn unregister(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,

@@ -1,4 +1,4 @@
-//! What decisions depend on beside the metadata itself.
+//! The inputs of a decision other than the metadata.
 
 use crate::config::ControllerConfig;
 use crate::defect::Defects;
@@ -6,14 +6,14 @@ use crate::ids::Offset;
 use crate::metadata::timeline::{self, State};
 use crate::metadata::{Image, MetadataRecord};
 
-/// The settings and defects, which every decision gets.
+/// The settings and enabled defects, passed to every decision.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules<'a> {
     pub config: &'a ControllerConfig,
     pub defects: Defects,
 }
 
-/// A decision on the cluster's metadata.
+/// A pending change to the cluster metadata.
 pub(super) type Draft<'a> = timeline::Draft<'a, Image>;
 
 impl State for Image {

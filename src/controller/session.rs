@@ -1,4 +1,4 @@
-//! The sessions of brokers, which heartbeats renew. They are not in the log: a new active
+//! Broker sessions, which heartbeats renew. They are not stored in the log: each newly active
 //! controller starts its own.
 
 use alloc::collections::BTreeMap;
@@ -8,7 +8,7 @@ use crate::ids::{BrokerEpoch, NodeId, Offset};
 use crate::metadata::Image;
 use crate::time::Instant;
 
-/// The brokers from which this controller has heard within the session timeout.
+/// The brokers that have contacted this controller within the session timeout.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sessions {
     by_node: BTreeMap<NodeId, Session>,
@@ -20,14 +20,14 @@ struct Session {
     expires: Instant,
     /// How far the broker has applied the metadata log.
     metadata_offset: Offset,
-    /// For a broker that shuts down: the last record that moved a leadership away from it. The
-    /// broker may stop once all active brokers have applied it.
+    /// For a broker that is shutting down, the last record that moved a leadership away from it.
+    /// The broker may stop once all active brokers have applied that record.
     shutdown_after: Option<Offset>,
 }
 
 impl Sessions {
-    /// A controller becomes active: every broker that is not fenced gets a new session, but for
-    /// those that are known to be gone, as their epochs are below `oldest`.
+    /// Starts a session for every unfenced broker when a controller becomes active. Skips brokers
+    /// with an epoch below `oldest`, which are known to have stopped.
     pub fn begin(image: &Image, oldest: BrokerEpoch, expires: Instant) -> Self {
         let live = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
         let live = live.filter(|(_, broker)| broker.epoch >= oldest);
@@ -35,7 +35,7 @@ impl Sessions {
         Sessions { by_node: sessions.collect() }
     }
 
-    /// A broker has registered: opens its session.
+    /// Opens the session of a newly registered broker.
     pub fn open(&mut self, node: NodeId, epoch: BrokerEpoch, expires: Instant) {
         self.by_node.insert(node, Session::new(epoch, expires));
     }
@@ -44,7 +44,7 @@ impl Sessions {
         self.by_node.remove(&node);
     }
 
-    /// A broker has sent a heartbeat: renews its session.
+    /// Renews a broker's session after a heartbeat.
     pub fn touch(
         &mut self,
         node: NodeId,
@@ -60,12 +60,12 @@ impl Sessions {
         session.metadata_offset = session.metadata_offset.max(metadata_offset);
     }
 
-    /// When a broker's session ends.
+    /// Returns when a broker's session expires.
     pub fn end(&self, node: NodeId) -> Option<Instant> {
         self.by_node.get(&node).map(|session| session.expires)
     }
 
-    /// Whether the session of that incarnation is still valid.
+    /// Returns whether that incarnation has an unexpired session.
     pub fn is_valid(&self, node: NodeId, epoch: BrokerEpoch, now: Instant) -> bool {
         let session = self.by_node.get(&node);
         session.is_some_and(|session| session.epoch == epoch && session.expires > now)
@@ -78,19 +78,19 @@ impl Sessions {
         }
     }
 
-    /// What [`Sessions::wait_for`] recorded.
+    /// Returns the offset that [`Sessions::wait_for`] recorded.
     pub fn shutdown_after(&self, node: NodeId) -> Option<Offset> {
         self.by_node.get(&node)?.shutdown_after
     }
 
-    /// The offset up to which every active broker has applied the metadata log; [`Offset::MAX`] if
-    /// there are none.
+    /// Returns the lowest metadata offset of all active brokers, or [`Offset::MAX`] if there are
+    /// none.
     pub fn lowest_active(&self, image: &Image) -> Offset {
         let active = self.by_node.iter().filter(|(node, _)| image.is_active(**node));
         active.map(|(_, session)| session.metadata_offset).min().unwrap_or(Offset::MAX)
     }
 
-    /// Removes the sessions that have run out. Gives their brokers.
+    /// Removes the expired sessions and returns their brokers.
     pub fn expire(&mut self, now: Instant) -> Vec<NodeId> {
         let silent = self.by_node.iter().filter(|(_, session)| session.expires <= now);
         let silent: Vec<NodeId> = silent.map(|(node, _)| *node).collect();

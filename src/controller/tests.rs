@@ -1,5 +1,8 @@
-//! One controller, alone in its quorum, stepped through its effects.
-#![expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects, and no more")]
+//! Tests of a single controller that is the only voter of its quorum.
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "tests match only the variants that they expect"
+)]
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -46,40 +49,40 @@ fn setup(defects: Defects, snapshot_bytes: u64) -> Arc<ControllerSetup> {
     })
 }
 
-/// What carries out a controller's effects: a disk that may be slow, and a client.
-struct Bench {
+/// Executes a controller's effects. Acts as its disk, which can be slow, and as a client.
+struct Harness {
     controller: Controller,
     now: Now,
     disk: Survived,
     slow: bool,
     flushes: VecDeque<Input>,
-    answers: Vec<(u32, Response)>,
+    responses: Vec<(u32, Response)>,
     closed: Vec<ConnId>,
     notes: Vec<Event>,
     next: u32,
 }
 
-impl Bench {
+impl Harness {
     fn start(setup: &Arc<ControllerSetup>, disk: Survived) -> Self {
         let now = Now { mono: Instant::from_nanos(1), wall: Timestamp(1) };
         let mut out = Effects::new();
         let controller = Controller::start(setup, [3; 32], now, disk.clone(), &mut out);
-        let mut bench = Bench {
+        let mut harness = Harness {
             controller,
             now,
             disk,
             slow: false,
             flushes: VecDeque::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
             closed: Vec::new(),
             notes: Vec::new(),
             next: 0,
         };
-        bench.carry_out(out);
-        bench
+        harness.carry_out(out);
+        harness
     }
 
-    /// A formatted disk, and a controller on it that has become active.
+    /// Starts a controller on a formatted disk and waits until it is active.
     fn active(setup: &Arc<ControllerSetup>) -> Self {
         let server = &setup.server;
         let properties = MetaProperties {
@@ -88,9 +91,9 @@ impl Bench {
             directory: server.voters[0].key.directory,
         };
         let files = [(FileKey::MetaProperties, properties.encode())].into();
-        let mut bench = Bench::start(setup, Survived { files, logs: Vec::new() });
-        bench.elect();
-        bench
+        let mut harness = Harness::start(setup, Survived { files, logs: Vec::new() });
+        harness.elect();
+        harness
     }
 
     fn elect(&mut self) {
@@ -100,12 +103,12 @@ impl Bench {
             }
             self.wake();
         }
-        panic!("a quorum of one elects itself");
+        panic!("the sole voter was not elected");
     }
 
-    /// Lets time pass up to the next deadline.
+    /// Advances time to the next deadline.
     fn wake(&mut self) {
-        let deadline = self.controller.deadline().expect("there is something to wait for");
+        let deadline = self.controller.deadline().expect("the controller has a deadline");
         self.now.mono = self.now.mono.max(deadline);
         self.step(Input::Wake);
     }
@@ -152,12 +155,12 @@ impl Bench {
                     self.disk.logs[0].chunks.retain(kept);
                 }
                 Effect::Respond { to: CLIENT, correlation, response } => {
-                    self.answers.push((correlation.0, (*response).clone()));
+                    self.responses.push((correlation.0, (*response).clone()));
                 }
                 Effect::Close { conn } => self.closed.push(conn),
                 Effect::Note(event) => self.notes.push(event),
                 Effect::Connect { .. } => {}
-                other => panic!("not expected of a lone controller: {other:?}"),
+                other => panic!("unexpected effect: {other:?}"),
             }
         }
         if !self.slow {
@@ -172,7 +175,7 @@ impl Bench {
         }
     }
 
-    /// The disk catches up.
+    /// Completes all pending disk operations.
     fn settle(&mut self) {
         self.slow = false;
         while let Some(input) = self.flushes.pop_front() {
@@ -187,10 +190,10 @@ impl Bench {
         correlation.0
     }
 
-    /// Sends a request whose answer comes at once.
+    /// Sends a request and expects an immediate response.
     fn ask(&mut self, request: Request) -> Response {
         let correlation = self.send(request);
-        let (answered, response) = self.answers.pop().expect("answered at once");
+        let (answered, response) = self.responses.pop().expect("an immediate response");
         assert_eq!(answered, correlation);
         response
     }
@@ -201,7 +204,7 @@ impl Bench {
                 assert_eq!(response.error, ErrorCode::None);
                 response.epoch
             }
-            other => panic!("another answer: {other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 
@@ -216,15 +219,15 @@ impl Bench {
         let request = AllocateProducerIdsRequest { node: NodeId(node), epoch };
         match self.ask(Request::AllocateProducerIds(request)) {
             Response::AllocateProducerIds(response) => response.first,
-            other => panic!("another answer: {other:?}"),
+            other => panic!("unexpected response: {other:?}"),
         }
     }
 
-    /// Starts again over what is on the disk.
+    /// Restarts the controller from its disk.
     fn restart(self) -> Self {
-        let mut bench = Bench::start(&self.controller.setup.clone(), self.disk);
-        bench.elect();
-        bench
+        let mut harness = Harness::start(&self.controller.setup.clone(), self.disk);
+        harness.elect();
+        harness
     }
 }
 
@@ -264,118 +267,118 @@ fn create(name: &str) -> Request {
     Request::CreateTopics(CreateTopicsRequest { timeout, validate_only: false, topics })
 }
 
-fn errors(answers: &[(u32, Response)]) -> Vec<ErrorCode> {
+fn errors(responses: &[(u32, Response)]) -> Vec<ErrorCode> {
     let error = |(_, response): &(u32, Response)| match response {
         Response::CreateTopics(response) => response.topics[0].error,
         Response::BrokerHeartbeat(response) => response.error,
-        other => panic!("another answer: {other:?}"),
+        other => panic!("unexpected response: {other:?}"),
     };
-    answers.iter().map(error).collect()
+    responses.iter().map(error).collect()
 }
 
 #[test]
-fn a_request_sees_the_one_before_it_and_both_are_answered_when_committed() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    bench.serve(1);
-    bench.slow = true;
-    bench.send(create("orders"));
-    bench.send(create("orders"));
-    assert_eq!(bench.answers, []);
-    assert!(bench.controller.image().topics.is_empty());
-    bench.notes.clear();
-    bench.settle();
-    assert_eq!(errors(&bench.answers), [ErrorCode::None, ErrorCode::TopicAlreadyExists]);
-    assert_eq!(bench.controller.image().topics.len(), 1);
-    let lied = bench.notes.iter().any(|event| {
+fn a_request_sees_the_previous_one_and_both_complete_on_commit() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    harness.serve(1);
+    harness.slow = true;
+    harness.send(create("orders"));
+    harness.send(create("orders"));
+    assert_eq!(harness.responses, []);
+    assert!(harness.controller.image().topics.is_empty());
+    harness.notes.clear();
+    harness.settle();
+    assert_eq!(errors(&harness.responses), [ErrorCode::None, ErrorCode::TopicAlreadyExists]);
+    assert_eq!(harness.controller.image().topics.len(), 1);
+    let premature = harness.notes.iter().any(|event| {
         matches!(event, Event::ControllerReplied { offset, committed } if offset > committed)
     });
-    assert!(!lied, "{:?}", bench.notes);
+    assert!(!premature, "{:?}", harness.notes);
 }
 
 #[test]
 #[cfg(feature = "defects")]
-fn controller_reply_before_commit_tells_what_may_be_lost() {
+fn controller_reply_before_commit_exposes_uncommitted_state() {
     let defects = Defects::NONE.with(Defect::ControllerReplyBeforeCommit);
-    let mut bench = Bench::active(&setup(defects, 1000));
-    bench.serve(1);
-    bench.slow = true;
-    bench.notes.clear();
-    bench.send(create("orders"));
-    assert_eq!(errors(&bench.answers), [ErrorCode::None]);
-    let told = bench.notes.iter().any(|event| {
+    let mut harness = Harness::active(&setup(defects, 1000));
+    harness.serve(1);
+    harness.slow = true;
+    harness.notes.clear();
+    harness.send(create("orders"));
+    assert_eq!(errors(&harness.responses), [ErrorCode::None]);
+    let premature = harness.notes.iter().any(|event| {
         matches!(event, Event::ControllerReplied { offset, committed } if offset > committed)
     });
-    assert!(told, "{:?}", bench.notes);
+    assert!(premature, "{:?}", harness.notes);
 }
 
 #[test]
-fn who_steps_down_refuses_what_it_decided_and_forgets_it() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    bench.serve(1);
-    bench.slow = true;
-    bench.send(create("orders"));
+fn a_resigning_controller_fails_pending_requests_and_drops_their_state() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    harness.serve(1);
+    harness.slow = true;
+    harness.send(create("orders"));
     let mut out = Effects::new();
-    bench.controller.resign(&mut out);
-    bench.carry_out(out);
-    assert_eq!(errors(&bench.answers), [ErrorCode::NotController]);
-    assert!(bench.controller.speculative().is_none());
-    bench.answers.clear();
-    bench.step(Input::Closed { conn: CLIENT });
-    bench.send(heartbeat(1, BrokerEpoch(1)));
-    assert_eq!(errors(&bench.answers), [ErrorCode::NotController]);
+    harness.controller.resign(&mut out);
+    harness.carry_out(out);
+    assert_eq!(errors(&harness.responses), [ErrorCode::NotController]);
+    assert!(harness.controller.speculative().is_none());
+    harness.responses.clear();
+    harness.step(Input::Closed { conn: CLIENT });
+    harness.send(heartbeat(1, BrokerEpoch(1)));
+    assert_eq!(errors(&harness.responses), [ErrorCode::NotController]);
 }
 
 #[test]
-fn a_silent_broker_is_fenced_and_its_partitions_have_no_leader() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    let epoch = bench.serve(1);
-    bench.ask(create("orders"));
-    bench.run(Duration::from_millis(8_900));
-    bench.ask(heartbeat(1, epoch));
-    bench.run(Duration::from_millis(8_900));
-    assert!(bench.controller.image().is_active(NodeId(1)));
-    bench.run(Duration::from_millis(200));
-    let image = bench.controller.image();
+fn a_broker_without_heartbeats_is_fenced_and_loses_its_leaderships() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    let epoch = harness.serve(1);
+    harness.ask(create("orders"));
+    harness.run(Duration::from_millis(8_900));
+    harness.ask(heartbeat(1, epoch));
+    harness.run(Duration::from_millis(8_900));
+    assert!(harness.controller.image().is_active(NodeId(1)));
+    harness.run(Duration::from_millis(200));
+    let image = harness.controller.image();
     assert!(!image.is_active(NodeId(1)));
     assert!(image.partitions().all(|(_, partition)| partition.leader == NodeId::NONE));
-    bench.ask(heartbeat(1, epoch));
-    let image = bench.controller.image();
+    harness.ask(heartbeat(1, epoch));
+    let image = harness.controller.image();
     assert!(image.partitions().all(|(_, partition)| partition.leader == NodeId(1)));
 }
 
 #[test]
-fn an_idle_cluster_still_gets_a_record_now_and_then() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    bench.run(Duration::from_secs(1));
-    let before = bench.controller.applied();
-    bench.run(Duration::from_secs(5));
-    assert_eq!(bench.controller.applied() - before, 10);
+fn an_idle_cluster_gets_periodic_no_op_records() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    harness.run(Duration::from_secs(1));
+    let before = harness.controller.applied();
+    harness.run(Duration::from_secs(5));
+    assert_eq!(harness.controller.applied() - before, 10);
 }
 
 #[test]
 fn metadata_survives_a_restart_from_the_log_and_from_a_snapshot() {
     for snapshot_bytes in [100_000, 300] {
-        let mut bench = Bench::active(&setup(Defects::NONE, snapshot_bytes));
-        bench.serve(1);
-        bench.ask(create("orders"));
-        bench.run(Duration::from_secs(3));
-        let image = bench.controller.image().clone();
+        let mut harness = Harness::active(&setup(Defects::NONE, snapshot_bytes));
+        harness.serve(1);
+        harness.ask(create("orders"));
+        harness.run(Duration::from_secs(3));
+        let image = harness.controller.image().clone();
         let digest = image.digest();
-        let has_snapshot = bench.disk.file(FileKey::Snapshot).is_some();
+        let has_snapshot = harness.disk.file(FileKey::Snapshot).is_some();
         assert_eq!(has_snapshot, snapshot_bytes == 300);
-        let bench = bench.restart();
-        assert_eq!(*bench.controller.image(), image);
-        assert_eq!(bench.controller.digest, digest);
+        let harness = harness.restart();
+        assert_eq!(*harness.controller.image(), image);
+        assert_eq!(harness.controller.digest, digest);
     }
 }
 
-/// The first producer id of the block after a restart from a snapshot, where one was given out.
+/// Allocates a block, restarts from a snapshot, and returns the first id of the next block.
 fn next_block(defects: Defects) -> ProducerId {
-    let mut bench = Bench::active(&setup(defects, 1));
-    let epoch = bench.serve(1);
-    assert_eq!(bench.allocate(1, epoch), ProducerId(0));
-    bench.run(Duration::from_secs(3));
-    bench.restart().allocate(1, epoch)
+    let mut harness = Harness::active(&setup(defects, 1));
+    let epoch = harness.serve(1);
+    assert_eq!(harness.allocate(1, epoch), ProducerId(0));
+    harness.run(Duration::from_secs(3));
+    harness.restart().allocate(1, epoch)
 }
 
 #[test]
@@ -387,51 +390,53 @@ fn a_block_of_producer_ids_is_given_once_unless_pid_block_reissued() {
 }
 
 #[test]
-fn what_no_controller_serves_ends_the_connection() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    bench.send(Request::DescribeCluster(DescribeClusterRequest { include_fenced_brokers: true }));
-    assert_eq!((bench.closed, bench.answers), ([CLIENT].into(), Vec::new()));
+fn an_unsupported_request_closes_the_connection() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    harness.send(Request::DescribeCluster(DescribeClusterRequest { include_fenced_brokers: true }));
+    assert_eq!((harness.closed, harness.responses), ([CLIENT].into(), Vec::new()));
 }
 
 #[test]
-fn a_broker_of_another_cluster_is_refused() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    let Request::BrokerRegistration(mut request) = register(1) else { panic!("just made") };
+fn a_broker_of_another_cluster_is_rejected() {
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    let Request::BrokerRegistration(mut request) = register(1) else {
+        panic!("expected a registration request")
+    };
     request.cluster_id = "other".into();
-    let Response::BrokerRegistration(response) = bench.ask(Request::BrokerRegistration(request))
+    let Response::BrokerRegistration(response) = harness.ask(Request::BrokerRegistration(request))
     else {
-        panic!("another answer")
+        panic!("unexpected response")
     };
     assert_eq!(response.error, ErrorCode::InconsistentClusterId);
 }
 
 #[test]
 fn reassignments_are_listed_from_what_is_committed() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
-    bench.serve(1);
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
+    harness.serve(1);
     let list = ListReassignmentsRequest { partitions: None };
     let Response::ListPartitionReassignments(response) =
-        bench.ask(Request::ListPartitionReassignments(list))
+        harness.ask(Request::ListPartitionReassignments(list))
     else {
-        panic!("another answer")
+        panic!("unexpected response")
     };
     assert_eq!((response.error, response.partitions), (ErrorCode::None, Vec::new()));
 }
 
 #[test]
 fn a_wiped_disk_gets_an_identity_of_its_own_and_no_vote() {
-    let bench = Bench::start(&setup(Defects::NONE, 100_000), Survived::default());
-    let file = bench.disk.file(FileKey::MetaProperties).expect("written at the first start");
+    let harness = Harness::start(&setup(Defects::NONE, 100_000), Survived::default());
+    let file = harness.disk.file(FileKey::MetaProperties).expect("written at the first start");
     let properties = MetaProperties::decode(file).expect("just written");
     assert_ne!(properties.directory, Uuid([1; 4]));
-    assert!(!bench.controller.raft().is_voter());
+    assert!(!harness.controller.raft().is_voter());
 }
 
 #[test]
 fn a_disk_error_stops_the_controller() {
-    let mut bench = Bench::active(&setup(Defects::NONE, 100_000));
+    let mut harness = Harness::active(&setup(Defects::NONE, 100_000));
     let mut out = Effects::new();
-    bench.controller.step(bench.now, Input::Lost { log: LogId(0) }, &mut out);
+    harness.controller.step(harness.now, Input::Lost { log: LogId(0) }, &mut out);
     assert_eq!(out.as_slice(), [Effect::Halt]);
-    assert_eq!(bench.controller.deadline(), None);
+    assert_eq!(harness.controller.deadline(), None);
 }

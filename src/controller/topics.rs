@@ -23,13 +23,13 @@ use crate::message::partition::LeaderRecovery;
 use crate::metadata::{Image, MetadataRecord, PartitionImage};
 use crate::rng::Rng;
 
-/// How many partitions one request may create: a limit against typing errors.
+/// The maximum number of partitions to create for a topic at once. Guards against typos.
 const MAX_PARTITIONS: usize = 10_000;
 
-/// An error with a message for the user.
-type Refusal = (ErrorCode, String);
+/// An error code with a message for the user.
+type ApiError = (ErrorCode, String);
 
-fn refusal(error: ErrorCode, message: &str) -> Refusal {
+fn refusal(error: ErrorCode, message: &str) -> ApiError {
     (error, message.to_string())
 }
 
@@ -67,7 +67,7 @@ fn create_topic(
     rng: &mut Rng,
     topic: &CreatableTopic,
     validate_only: bool,
-) -> Result<CreatedTopic, Refusal> {
+) -> Result<CreatedTopic, ApiError> {
     check_name(draft.state(), &topic.name)?;
     for (name, value) in &topic.configs {
         let value = value.as_deref().ok_or_else(|| format!("{name} has no value"));
@@ -103,7 +103,7 @@ fn create_topic(
     })
 }
 
-/// A new topic id.
+/// Generates an unused topic id.
 fn fresh_id(image: &Image, rng: &mut Rng) -> TopicId {
     loop {
         let mut bytes = [0; 16];
@@ -116,7 +116,7 @@ fn fresh_id(image: &Image, rng: &mut Rng) -> TopicId {
     }
 }
 
-fn check_name(image: &Image, name: &Arc<str>) -> Result<(), Refusal> {
+fn check_name(image: &Image, name: &Arc<str>) -> Result<(), ApiError> {
     if let Some(fault) = topic_name_fault(name) {
         return Err(refusal(ErrorCode::InvalidTopicException, fault));
     }
@@ -124,7 +124,7 @@ fn check_name(image: &Image, name: &Arc<str>) -> Result<(), Refusal> {
         let message = format!("Topic '{name}' already exists.");
         return Err((ErrorCode::TopicAlreadyExists, message));
     }
-    // Kafka's metrics cannot tell '.' from '_'.
+    // Kafka's metric names do not distinguish '.' from '_'.
     let plain = |name: &str| name.replace('.', "_");
     if name.contains(['.', '_'])
         && let Some(other) = image.names.keys().find(|other| plain(other) == plain(name))
@@ -135,13 +135,13 @@ fn check_name(image: &Image, name: &Arc<str>) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The replicas of each partition of a new topic.
+/// Returns the replicas of each partition of a new topic.
 fn assign(
     image: &Image,
     rules: Rules<'_>,
     rng: &mut Rng,
     topic: &CreatableTopic,
-) -> Result<Vec<Vec<NodeId>>, Refusal> {
+) -> Result<Vec<Vec<NodeId>>, ApiError> {
     if !topic.assignments.is_empty() {
         return assigned_by_hand(image, topic);
     }
@@ -163,13 +163,13 @@ fn place(
     rng: &mut Rng,
     count: usize,
     factor: usize,
-) -> Result<Vec<Vec<NodeId>>, Refusal> {
+) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let brokers = load.brokers();
     let refuse = |error| (error, format!("{factor} replicas do not fit {brokers} brokers"));
     (0..count).map(|_| load.place(factor, rng).map_err(refuse)).collect()
 }
 
-fn assigned_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<NodeId>>, Refusal> {
+fn assigned_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
     if topic.num_partitions != -1 || topic.replication_factor != -1 {
         let message = "assignments stand for the numbers of partitions and replicas";
         return Err(refusal(ErrorCode::InvalidRequest, message));
@@ -192,8 +192,8 @@ fn assigned_by_hand(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<Nod
     Ok(assignments.into_iter().map(|(_, replicas)| replicas).collect())
 }
 
-/// Checks the replicas that a user has named.
-pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), Refusal> {
+/// Validates a user-specified replica list.
+pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), ApiError> {
     let refuse = |message| Err(refusal(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
         return refuse("a partition has at least one replica");
@@ -207,11 +207,12 @@ pub(super) fn check_replicas(image: &Image, replicas: &[NodeId]) -> Result<(), R
     Ok(())
 }
 
-/// The records of new partitions. Their active replicas are in sync, and the first of these leads.
+/// Returns the initial state of new partitions. The active replicas form the ISR, and the first of
+/// them is the leader.
 fn new_partitions(
     image: &Image,
     assignments: &[Vec<NodeId>],
-) -> Result<Vec<PartitionImage>, Refusal> {
+) -> Result<Vec<PartitionImage>, ApiError> {
     let state = |replicas: &Vec<NodeId>| {
         let active = replicas.iter().copied().filter(|node| image.is_active(*node));
         let isr: Vec<NodeId> = active.collect();
@@ -235,7 +236,7 @@ fn new_partitions(
     assignments.iter().map(state).collect()
 }
 
-/// Removes topics by name or by id.
+/// Deletes topics by name or by id.
 pub(super) fn delete_topics(
     draft: &mut Draft<'_>,
     rules: Rules<'_>,
@@ -296,7 +297,7 @@ fn grow(
     rng: &mut Rng,
     topic: &CreatePartitionsTopic,
     validate_only: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let image = draft.state();
     let Some(id) = image.names.get(&topic.name).copied() else {
         return Err(refusal(ErrorCode::UnknownTopicOrPartition, "no such topic"));
@@ -324,9 +325,9 @@ fn grow(
     let states = new_partitions(image, &assignments)?;
     if !validate_only {
         let first = i32::try_from(old.len()).expect("partitions are i32");
-        // If an internal topic grows, its keys must stay in their partitions. (Apache Kafka's
-        // coordinators read the number of partitions when they start, so after a restart they look
-        // in the wrong ones.)
+        // When an internal topic grows, its keys must stay in their partitions. (Apache Kafka's
+        // coordinators read the partition count at startup, so after a restart they look in the
+        // wrong partitions.)
         let internal = kind_of(image, PartitionId { topic: id, partition: 0 }).is_some();
         let spread = image.shards.contains_key(&id);
         if internal && !spread {

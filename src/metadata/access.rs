@@ -1,4 +1,4 @@
-//! The bytes of access rules and passwords in the metadata log and its snapshots.
+//! The encoding of ACLs and SCRAM credentials in the metadata log and its snapshots.
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use crate::metadata::codec::{Corrupt, Reader, Writer};
 
 impl Writer {
     pub(super) fn mechanism(&mut self, value: ScramMechanism) {
-        // As Kafka numbers them.
+        // Kafka's mechanism ids.
         self.byte(match value {
             ScramMechanism::Sha256 => 1,
             ScramMechanism::Sha512 => 2,
@@ -29,7 +29,7 @@ impl Writer {
         self.bytes.extend_from_slice(value);
     }
 
-    /// With Kafka's numbers, which are all above zero.
+    /// Writes an ACL using Kafka's codes, which are all positive.
     pub(super) fn acl(&mut self, value: &Acl) {
         let Acl { pattern, principal, host, operation, permission } = value;
         let codes = [pattern.kind.code(), pattern.how.code(), operation.code(), permission.code()];
@@ -39,7 +39,7 @@ impl Writer {
         self.text(host);
     }
 
-    /// What an image knows of who may do what.
+    /// Writes an image's credentials and ACLs.
     pub(super) fn access(&mut self, image: &Image) {
         self.length(image.credentials.len());
         for ((user, mechanism), credential) in &image.credentials {
@@ -88,7 +88,7 @@ impl Reader<'_> {
         self.byte().map(u8::cast_signed)
     }
 
-    /// What [`Writer::access`] has written.
+    /// Reads the output of [`Writer::access`].
     pub(super) fn access(&mut self, image: &mut Image) -> Result<(), Corrupt> {
         for _ in 0..self.length()? {
             let key = (self.text()?, self.mechanism()?);

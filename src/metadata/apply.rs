@@ -13,11 +13,11 @@ use crate::metadata::{BrokerImage, Image, MetadataRecord, PartitionImage, TopicI
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Changed {
     Nothing,
-    /// Registered, unregistered, fenced, unfenced or shutting down.
+    /// A broker was registered, unregistered, fenced or unfenced, or began shutting down.
     Broker(NodeId),
-    /// A new topic; its partitions follow.
+    /// A topic was created. Its partitions follow in later records.
     Topic(TopicId),
-    /// A topic is gone with all its partitions and configs.
+    /// A topic was deleted with all its partitions and configs.
     TopicRemoved {
         id: TopicId,
         name: TopicName,
@@ -25,12 +25,12 @@ pub enum Changed {
     },
     /// A new or changed partition.
     Partition(PartitionId),
-    /// A config; for a broker's it may have changed that of all topics.
+    /// A config changed. A broker config may affect the effective config of every topic.
     Config(ConfigResource),
     ProducerIds,
 }
 
-/// The broker that a record registers.
+/// Returns the broker that a record registers.
 fn registered(record: &MetadataRecord) -> Option<(NodeId, BrokerImage)> {
     let MetadataRecord::RegisterBroker {
         node,
@@ -61,8 +61,8 @@ impl Image {
     /// Applies the record at `offset` of the metadata log.
     ///
     /// # Panics
-    /// If the record contradicts the image: it names what does not exist, or goes back in an epoch.
-    /// Only a controller writes these records, so that is a bug of ours.
+    /// If the record contradicts the image (see [`Self::contradiction`]). Only controllers write
+    /// these records, so that indicates a bug in seedlog.
     pub fn apply(&mut self, record: &MetadataRecord, offset: Offset) -> Changed {
         if let Some(contradiction) = self.contradiction(record, offset) {
             panic!("metadata record {offset}: {contradiction}: {record:?}");
@@ -77,7 +77,7 @@ impl Image {
                 Changed::Broker(*node)
             }
             MetadataRecord::BrokerChange { node, fenced, in_controlled_shutdown, .. } => {
-                let broker = self.brokers.get_mut(node).expect("only a registered broker changes");
+                let broker = self.brokers.get_mut(node).expect("the broker is registered");
                 broker.fenced = *fenced;
                 broker.in_controlled_shutdown = *in_controlled_shutdown;
                 Changed::Broker(*node)
@@ -95,8 +95,9 @@ impl Image {
                 Changed::Nothing
             }
             MetadataRecord::PartitionChange { id, change } => {
-                let topic = self.topics.get_mut(&id.topic).expect("only a known topic changes");
-                let index = usize::try_from(id.partition).expect("partitions count from zero");
+                let topic = self.topics.get_mut(&id.topic).expect("the topic exists");
+                let index =
+                    usize::try_from(id.partition).expect("a partition index is not negative");
                 let partition = Arc::make_mut(&mut topic.partitions[index]);
                 partition.change(change);
                 Changed::Partition(*id)
@@ -120,8 +121,8 @@ impl Image {
         }
     }
 
-    /// Why a record cannot follow on this image, if it cannot: it names what does not exist, or
-    /// goes back in an epoch.
+    /// Returns the rule that a record would violate if applied to this image, if any. For example,
+    /// it may refer to something that does not exist, or lower an epoch.
     #[must_use]
     pub fn contradiction(&self, record: &MetadataRecord, offset: Offset) -> Option<&'static str> {
         let epoch_of = |node: &NodeId| self.brokers.get(node).map(|broker| broker.epoch);
@@ -226,7 +227,7 @@ impl Image {
     }
 }
 
-/// Sets or removes one value of an owner. An owner without values is removed.
+/// Sets or removes one value of a resource. A resource without values is removed.
 fn set<K: Ord + Clone>(
     all: &mut BTreeMap<K, BTreeMap<Arc<str>, Arc<str>>>,
     whose: &K,
@@ -276,7 +277,7 @@ impl PartitionImage {
         if let Some(recovery) = recovery {
             self.recovery = *recovery;
         }
-        // The removed replica must not go on fetching, so the epoch grows for it too.
+        // Removing a replica also bumps the leader epoch, so that the replica stops fetching.
         if leader.is_some() || removed {
             self.leader_epoch = self.leader_epoch.next();
         }

@@ -1,4 +1,4 @@
-//! Batches of the metadata log: a record of such a batch holds one metadata record as its value.
+//! Batches of the metadata log. The value of each record is one encoded metadata record.
 
 use alloc::vec::Vec;
 
@@ -9,10 +9,10 @@ use crate::metadata::{Corrupt, MetadataRecord};
 use crate::record::{BatchError, RecordView, Records};
 
 impl MetadataRecord {
-    /// The metadata records of a committed data batch, each with its offset.
+    /// Decodes the metadata records of a committed data batch, with their offsets.
     ///
     /// # Errors
-    /// If the batch or a record in it cannot be read.
+    /// If the batch or one of its records is malformed.
     pub fn read_batch(batch: &Bytes) -> Result<Vec<(Offset, MetadataRecord)>, Corrupt> {
         let read = |record: Result<RecordView<'_>, BatchError>| {
             let record = record.map_err(|_| Corrupt)?;

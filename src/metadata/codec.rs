@@ -1,6 +1,6 @@
-//! The bytes of metadata records and snapshots: zigzag varints and length-prefixed strings.
+//! The encoding of metadata records and snapshots: zigzag varints and length-prefixed strings.
 //!
-//! Not Kafka's encoding: only seedlog's own controllers and brokers read it.
+//! This is not Kafka's encoding. Only seedlog's controllers and brokers read it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -11,7 +11,7 @@ use crate::message::admin::ConfigResource;
 use crate::message::partition::LeaderRecovery;
 use crate::message::quota::QuotaEntity;
 
-/// Bytes that are no metadata: damage that a checksum missed, or another program's log.
+/// The bytes are not valid metadata: corruption that a checksum missed, or another program's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a metadata record")]
 pub struct Corrupt;
@@ -80,7 +80,8 @@ impl Writer {
         self.unsigned(u64::from(value.port));
     }
 
-    /// Where a broker is found. One with a single listener is written as it was when none had more.
+    /// Writes a broker's endpoints. The number of extra listeners is packed above the port, so a
+    /// broker without any is encoded as a plain endpoint.
     pub fn listeners(&mut self, own: &Endpoint, others: &Listeners) {
         self.text(&own.host);
         let count = u64::try_from(others.0.len()).expect("a length fits u64");
@@ -91,7 +92,7 @@ impl Writer {
         }
     }
 
-    /// A name and its new value.
+    /// Writes a setting's name and new value.
     pub fn setting(&mut self, name: &str, value: Option<&str>) {
         self.text(name);
         self.option(value, Writer::text);
@@ -128,13 +129,13 @@ impl Writer {
                 self.text(name);
             }
             ConfigResource::Logger(_) | ConfigResource::Other(..) => {
-                panic!("a controller keeps no settings of {value:?}")
+                panic!("settings of {value:?} are never stored")
             }
         }
     }
 }
 
-/// Takes values off a buffer.
+/// Reads values from a buffer.
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     rest: &'a [u8],
@@ -188,8 +189,8 @@ impl<'a> Reader<'a> {
         i32::try_from(self.long()?).map_err(|_| Corrupt)
     }
 
-    /// A count of things that take at least a byte each, so that garbage cannot ask for much
-    /// memory.
+    /// Reads a count. Fails if it exceeds the remaining bytes, so that corrupt input cannot cause a
+    /// large allocation.
     pub fn length(&mut self) -> Result<usize, Corrupt> {
         let length = usize::try_from(self.unsigned()?).map_err(|_| Corrupt)?;
         if length <= self.rest.len() { Ok(length) } else { Err(Corrupt) }
@@ -258,7 +259,7 @@ impl<'a> Reader<'a> {
         (0..length).map(|_| Ok((self.text()?, self.option(Self::text)?))).collect()
     }
 
-    /// Names with their values.
+    /// Reads a map of names to values.
     pub fn values(&mut self) -> Result<BTreeMap<Arc<str>, Arc<str>>, Corrupt> {
         let length = self.length()?;
         (0..length).map(|_| Ok((self.text()?, self.text()?))).collect()
@@ -270,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_survive_their_bytes() {
+    fn numbers_round_trip() {
         for value in [0, 1, -1, 63, 64, -64, -65, i64::MAX, i64::MIN] {
             let mut writer = Writer::default();
             writer.long(value);

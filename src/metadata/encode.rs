@@ -1,4 +1,4 @@
-//! Metadata records as bytes: one record of the metadata log holds one of them as its value.
+//! Encodes and decodes metadata records. Each is the value of one record in the metadata log.
 
 use bytes::Bytes;
 
@@ -98,7 +98,7 @@ impl MetadataRecord {
         w.bytes.into()
     }
 
-    /// The byte that says which record it is.
+    /// Returns the record's type byte.
     const fn number(&self) -> u8 {
         match self {
             MetadataRecord::RegisterBroker { .. } => REGISTER_BROKER,
@@ -119,10 +119,10 @@ impl MetadataRecord {
         }
     }
 
-    /// Reads one record.
+    /// Decodes one record.
     ///
     /// # Errors
-    /// If the bytes are none, or have something behind it.
+    /// If the record is malformed or followed by extra bytes.
     pub fn decode(bytes: &[u8]) -> Result<Self, Corrupt> {
         let mut r = Reader::new(bytes);
         let record = match r.byte()? {
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn every_record_survives_its_bytes() {
+    fn every_record_round_trips() {
         for record in records() {
             assert_eq!(MetadataRecord::decode(&record.encode()).as_ref(), Ok(&record));
         }

@@ -1,4 +1,4 @@
-//! The state that the metadata log adds up to.
+//! The metadata image: the state built from the metadata log.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::message::partition::LeaderRecovery;
 use crate::message::quota::QuotaEntity;
 use crate::metadata::Home;
 
-/// Cluster metadata. Kept behind an `Arc` by those who hold it, so that a forked world shares it.
+/// The cluster metadata. Holders keep it in an `Arc`, so that forked simulations share it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Image {
     pub brokers: BTreeMap<NodeId, BrokerImage>,
@@ -28,10 +28,10 @@ pub struct Image {
     pub configs: BTreeMap<ConfigResource, BTreeMap<Arc<str>, Arc<str>>>,
     pub quotas: BTreeMap<QuotaEntity, BTreeMap<Arc<str>, Arc<str>>>,
     pub next_producer_id: ProducerId,
-    /// The process that holds this image, with its own defaults; not part of the cluster's state.
+    /// The local process and its static settings. Not part of the cluster state.
     pub home: Arc<Home>,
-    /// For an internal topic that has got more partitions: how many it had first. Its keys stay in
-    /// these.
+    /// The original partition count of each internal topic that has grown. Keys stay in the
+    /// original partitions.
     pub shards: BTreeMap<TopicId, i32>,
     pub credentials: ScramCredentials,
     pub acls: Acls,
@@ -55,11 +55,11 @@ pub struct TopicImage {
     pub name: TopicName,
     /// By partition index, without gaps.
     pub partitions: Vec<Arc<PartitionImage>>,
-    /// The settings in force for this topic, computed from [`Image::configs`].
+    /// The effective settings of this topic, computed from [`Image::configs`].
     pub config: Arc<TopicConfig>,
 }
 
-/// A partition's registration.
+/// The metadata of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionImage {
     /// In assignment order; the first is the preferred leader.
@@ -68,7 +68,7 @@ pub struct PartitionImage {
     /// Eligible leader replicas (KIP-966).
     pub elr: Arc<[NodeId]>,
     pub last_known_elr: Arc<[NodeId]>,
-    /// [`NodeId::NONE`] if nobody leads.
+    /// [`NodeId::NONE`] if there is no leader.
     pub leader: NodeId,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
@@ -84,7 +84,7 @@ impl Image {
         self.topics.get(&id.topic)?.partitions.get(index)
     }
 
-    /// The topic that a request means.
+    /// Resolves a request's topic reference to an id.
     #[must_use]
     pub fn resolve(&self, topic: &TopicRef) -> Option<TopicId> {
         match topic {
@@ -93,20 +93,20 @@ impl Image {
         }
     }
 
-    /// The settings in force for a topic.
+    /// Returns the effective settings of a topic.
     #[must_use]
     pub fn topic_config(&self, id: TopicId) -> Option<&Arc<TopicConfig>> {
         self.topics.get(&id).map(|topic| &topic.config)
     }
 
-    /// Whether a broker is active: registered, not fenced and not shutting down. Only an active one
-    /// may join an ISR or lead (KIP-841).
+    /// Returns whether a broker is active: registered, not fenced and not shutting down. Only an
+    /// active broker may join an ISR or lead (KIP-841).
     #[must_use]
     pub fn is_active(&self, node: NodeId) -> bool {
         self.brokers.get(&node).is_some_and(BrokerImage::is_active)
     }
 
-    /// All partitions, by topic id and index.
+    /// Iterates over all partitions, ordered by topic id and index.
     pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &Arc<PartitionImage>)> {
         self.topics.iter().flat_map(|(topic, image)| {
             (0..)
@@ -115,7 +115,7 @@ impl Image {
         })
     }
 
-    /// A hash of the whole state: equal states have equal digests, on any machine.
+    /// Returns a hash of the cluster state. Equal states have equal digests on any machine.
     #[must_use]
     pub fn digest(&self) -> u64 {
         let mut hasher = FxHasher::default();
@@ -140,14 +140,14 @@ impl Image {
         hasher.finish()
     }
 
-    /// Checks R7 (MetadataSane) within this image.
+    /// Checks invariant R7 (MetadataSane) for this image.
     ///
     /// # Panics
-    /// If it is broken.
+    /// If it is violated.
     pub fn check(&self) {
-        assert_eq!(self.names.len(), self.topics.len(), "each topic has one name");
+        assert_eq!(self.names.len(), self.topics.len(), "each topic must have exactly one name");
         for (name, id) in &self.names {
-            assert_eq!(self.topics[id].name, *name, "names and topics agree");
+            assert_eq!(self.topics[id].name, *name, "the name index must match the topics");
         }
         for (id, partition) in self.partitions() {
             partition.check(id);
@@ -156,7 +156,7 @@ impl Image {
 }
 
 impl BrokerImage {
-    /// Where clients find the broker that have come by a listener of that name.
+    /// Returns the endpoint to advertise to clients that connected through the named listener.
     #[must_use]
     pub fn found_by(&self, listener: Option<&str>) -> &Endpoint {
         let mut others = self.listeners.0.iter();
@@ -171,7 +171,7 @@ impl BrokerImage {
 }
 
 impl PartitionImage {
-    /// `min.insync.replicas` as it binds this partition: never more than there are replicas.
+    /// Returns the effective `min.insync.replicas`, capped at the replication factor.
     #[must_use]
     pub fn min_isr(&self, config: &TopicConfig) -> usize {
         let wanted = usize::try_from(config.min_insync_replicas).expect("a u32 fits usize");
@@ -184,15 +184,18 @@ impl PartitionImage {
     }
 
     fn check(&self, id: PartitionId) {
-        assert!(!self.replicas.is_empty(), "{id} has replicas");
+        assert!(!self.replicas.is_empty(), "{id} has no replicas");
         for (what, nodes) in [("isr", &self.isr), ("elr", &self.elr), ("adding", &self.adding)] {
             let inside = nodes.iter().all(|node| self.replicas.contains(node));
-            assert!(inside, "{id}: {what} is within the replicas");
+            assert!(inside, "{id}: {what} is not a subset of the replicas");
         }
-        assert!(!self.isr.iter().any(|node| self.elr.contains(node)), "{id}: isr and elr differ");
+        assert!(
+            !self.isr.iter().any(|node| self.elr.contains(node)),
+            "{id}: the ISR and the ELR overlap"
+        );
         assert!(
             self.leader == NodeId::NONE || self.isr.contains(&self.leader),
-            "{id}: the leader is in the isr"
+            "{id}: the leader is not in the ISR"
         );
     }
 }

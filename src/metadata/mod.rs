@@ -1,7 +1,7 @@
-//! Cluster metadata: the records of the metadata log, and the image that they add up to.
+//! Cluster metadata: the records of the metadata log, and the image built from them.
 //!
-//! The active controller writes the records; all controllers and brokers apply them. The active
-//! controller also keeps an image of its uncommitted decisions ([`timeline`]).
+//! The active controller writes the records, and all controllers and brokers apply them. The active
+//! controller also keeps an image that includes its uncommitted records ([`timeline`]).
 
 mod access;
 mod apply;

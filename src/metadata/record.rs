@@ -1,4 +1,5 @@
-//! The records of the metadata log, after Kafka's (`metadata/src/main/resources/common/metadata`).
+//! The records of the metadata log, modeled on Kafka's
+//! (`metadata/src/main/resources/common/metadata`).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,7 +13,7 @@ use crate::message::partition::LeaderRecovery;
 use crate::message::quota::QuotaEntity;
 use crate::metadata::PartitionImage;
 
-/// One change of the cluster's metadata.
+/// One change to the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MetadataRecord {
     /// A broker registered; its epoch is this record's offset. It starts fenced.
@@ -29,7 +30,7 @@ pub enum MetadataRecord {
         node: NodeId,
         epoch: BrokerEpoch,
     },
-    /// A registered broker is fenced or not, shutting down or not.
+    /// Changes whether a registered broker is fenced or shutting down.
     BrokerChange {
         node: NodeId,
         epoch: BrokerEpoch,
@@ -48,55 +49,55 @@ pub enum MetadataRecord {
         id: PartitionId,
         state: PartitionImage,
     },
-    /// An internal topic is about to get more partitions. Its keys stay in the first `count`, so
-    /// that coordinators find their records again.
+    /// Precedes the growth of an internal topic. Its keys stay in the first `count` partitions, so
+    /// that coordinators can still find their records.
     Shards {
         id: TopicId,
         count: i32,
     },
-    /// A partition has changed. Fields without a value stay the same. The partition epoch grows by
-    /// one with each; the leader epoch grows if `leader` is given (even the same one) or a replica
-    /// is removed.
+    /// Changes a partition. Fields that are `None` are unchanged. The partition epoch always
+    /// increases by one. The leader epoch increases if `leader` is set, even to the same broker, or
+    /// if a replica is removed.
     PartitionChange {
         id: PartitionId,
         change: PartitionChange,
     },
-    /// A config of a topic or a broker; no value removes it.
+    /// Sets a config, or removes it if `value` is `None`.
     Config {
         resource: ConfigResource,
         name: Arc<str>,
         value: Option<Arc<str>>,
     },
-    /// A quota of clients; no value removes it.
+    /// Sets a client quota, or removes it if `value` is `None`.
     Quota {
         entity: QuotaEntity,
         name: Arc<str>,
         value: Option<Arc<str>>,
     },
-    /// A rule about who may do what. It is its own id.
+    /// Adds an ACL. An ACL is identified by its content.
     AccessControlEntry {
         acl: Acl,
     },
     RemoveAccessControlEntry {
         acl: Acl,
     },
-    /// A user's password for a mechanism; no credential removes it.
+    /// Sets a user's credential for a mechanism, or removes it if `credential` is `None`.
     ScramCredential {
         user: Arc<str>,
         mechanism: ScramMechanism,
         credential: Option<ScramCredential>,
     },
-    /// Ids below `next` are handed out (KIP-730).
+    /// All producer ids below `next` are allocated (KIP-730).
     ProducerIds {
         node: NodeId,
         epoch: BrokerEpoch,
         next: ProducerId,
     },
-    /// Keeps the high watermark moving on an idle cluster (KIP-835).
+    /// Keeps the high watermark advancing on an idle cluster (KIP-835).
     NoOp,
 }
 
-/// The fields of a partition that change; `None` leaves one as it is.
+/// The changed fields of a partition. `None` means unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionChange {
     pub replicas: Option<Vec<NodeId>>,

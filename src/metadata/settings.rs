@@ -1,6 +1,5 @@
-//! The settings in force for topics and brokers, and where each comes from: a topic's own settings
-//! come before the cluster's, then those with which the process was started, and last Kafka's
-//! defaults.
+//! The effective settings of topics and brokers, and their sources. The order of precedence is the
+//! topic config, the dynamic broker config, the static config of the process, and Kafka's default.
 
 use alloc::format;
 use alloc::string::String;
@@ -15,10 +14,10 @@ use crate::message::admin::{
 };
 use crate::metadata::Image;
 
-/// The one setting that the cluster always has for all brokers.
+/// The only setting that always has a cluster-wide value.
 pub const AGREED: &str = "min.insync.replicas";
 
-/// The process that holds an image, and the settings with which it was started.
+/// The process that holds an image, and its static settings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Home {
     pub node: NodeId,
@@ -32,7 +31,7 @@ impl Default for Home {
 }
 
 impl Image {
-    /// The image as one process sees it.
+    /// Returns the image with the static settings of `home` applied.
     #[must_use]
     pub fn at(mut self, home: &Arc<Home>) -> Image {
         if self.home != *home {
@@ -50,8 +49,8 @@ impl Image {
         self.topics.get_mut(&id).expect("the topic was just read").config = config;
     }
 
-    /// The settings in force for a topic. The controller checks values before it writes them; one
-    /// that still makes no sense is skipped.
+    /// Computes the effective settings of a topic. The controller validates values before it writes
+    /// them, and any invalid value is skipped.
     pub(super) fn effective_config(&self, topic: &TopicName) -> Arc<TopicConfig> {
         let mut config = TopicConfig::default();
         let of_brokers = [None, Some(self.home.node)];
@@ -72,13 +71,14 @@ impl Image {
         Arc::new(config)
     }
 
-    /// The values of a broker setting that count for this process, without Kafka's default.
+    /// Returns the values of a broker setting that apply to this process, in order of precedence.
+    /// Excludes Kafka's default.
     #[must_use]
     pub fn broker_values(&self, name: &str) -> Vec<(Arc<str>, ConfigSource)> {
         let stored = |node| self.configs.get(&ConfigResource::Broker(node))?.get(name).cloned();
         let given = || self.home.given.get(name).cloned();
-        // KIP-966: which replicas are eligible to lead depends on min.insync.replicas. So Kafka's
-        // controller writes its own value as the setting of all brokers.
+        // KIP-966: the eligible leader replicas depend on `min.insync.replicas`, so Kafka's
+        // controller writes its own value as the cluster-wide setting.
         let agreed = || {
             let minimum = (name == AGREED).then(|| known::of_broker(name))??;
             given().or_else(|| minimum.default.map(Arc::from))
@@ -91,7 +91,7 @@ impl Image {
         layers.into_iter().filter_map(|(value, source)| Some((value?, source))).collect()
     }
 
-    /// All settings of a topic with their values in force, if its own ones are these.
+    /// Describes all effective settings of a topic. `own` looks up the topic-level values.
     #[must_use]
     pub fn topic_entries(&self, own: impl Fn(&str) -> Option<Arc<str>>) -> Vec<ConfigEntry> {
         let entry = |known: &Known| {
@@ -111,8 +111,8 @@ impl Image {
             }
             let value = found.first().map(|(first, unit)| unit.convert(&first.value));
             let value = value.or_else(|| known.default.map(String::from));
-            // Kafka names only the first of a broker's settings behind a topic's: none in hours
-            // behind one in milliseconds.
+            // Kafka lists only the first broker synonym of a topic setting, for example the one in
+            // milliseconds but not the one in hours.
             let first = broker_settings(known.name).first().map_or(known.name, |(name, _)| name);
             let own = |synonym: &ConfigSynonym| synonym.source == ConfigSource::Topic;
             let synonyms = found.into_iter().map(|(synonym, _)| synonym);
@@ -128,7 +128,7 @@ impl Image {
             )
         };
         let mut entries: Vec<ConfigEntry> = known::of_topics().map(entry).collect();
-        // Settings that only seedlog has, if they are set.
+        // Add seedlog's extensions if they are set.
         for name in TopicConfig::NAMES.iter().filter(|name| known::of_topic(name).is_none()) {
             let Some(value) = own(name) else { continue };
             let (source, detail) = (ConfigSource::Topic, ConfigDetail::default());
@@ -138,7 +138,7 @@ impl Image {
     }
 }
 
-/// A setting as it is described to clients.
+/// Builds the description of a setting for clients. Hides secret values.
 #[must_use]
 pub fn config_entry(
     known: &Known,

@@ -1,4 +1,4 @@
-//! The whole image as bytes: what a snapshot of the metadata log holds (KIP-630).
+//! Encodes and decodes a whole image, as the content of a metadata snapshot (KIP-630).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -12,7 +12,7 @@ use crate::metadata::codec::{Corrupt, Reader, Writer};
 use crate::metadata::{BrokerImage, Image, TopicImage};
 
 impl Image {
-    /// The image as the state of a snapshot.
+    /// Encodes the image for a snapshot.
     #[must_use]
     pub fn encode(&self, defects: Defects) -> Bytes {
         let Self {
@@ -59,7 +59,8 @@ impl Image {
                 w.text(value);
             }
         }
-        // KAFKA-13357: without it, a controller that starts from the snapshot hands ids out again.
+        // KAFKA-13357: without this field, a controller that starts from the snapshot reissues
+        // producer ids.
         if !defects.has(Defect::PidBlockReissued) {
             w.long(next_producer_id.0);
         }
@@ -67,8 +68,8 @@ impl Image {
             w.uuid(*id);
             w.int(*count);
         }
-        // No topic has this id. So the snapshots of a cluster without rules and passwords
-        // stay as they were.
+        // The zero id, which no topic has, marks the access section. The section is omitted if
+        // there are no ACLs or credentials.
         if !credentials.is_empty() || !acls.is_empty() {
             w.uuid(Uuid::ZERO);
             w.access(self);
@@ -76,10 +77,10 @@ impl Image {
         w.bytes.into()
     }
 
-    /// Reads the state of a snapshot.
+    /// Decodes an image from a snapshot.
     ///
     /// # Errors
-    /// If the bytes are none.
+    /// If the bytes are malformed.
     pub fn decode(bytes: &[u8], defects: Defects) -> Result<Image, Corrupt> {
         let mut r = Reader::new(bytes);
         let mut image = Image::default();
@@ -156,7 +157,7 @@ impl Reader<'_> {
         let count = self.length()?;
         let partitions =
             (0..count).map(|_| self.partition().map(Arc::new)).collect::<Result<_, _>>()?;
-        // Configs come behind the topics; they are filled in at the end.
+        // Configs follow the topics in the snapshot, and are applied at the end.
         Ok((id, TopicImage { name, partitions, config: Arc::new(TopicConfig::default()) }))
     }
 }

@@ -1,11 +1,12 @@
-//! The state that a replicated log adds up to, committed and speculative, and the answers that wait
-//! for the log to commit.
+//! The committed and speculative state of a replicated log, and the responses that wait for a
+//! commit.
 //!
-//! After Kafka's `QuorumController` and its timeline collections. The log's leader keeps two
-//! states. *Committed* is what every replica will come to; *speculative* runs ahead of it, to the
-//! end of the leader's log. The leader decides on the speculative state, so that each request sees
-//! what the one before it decided, and it answers once everything that the decision rests on is
-//! committed. A leader that steps down forgets the speculative state, which it has shown to nobody.
+//! Modeled on Kafka's `QuorumController` and its timeline collections. The leader keeps two states.
+//! The *committed* state is what every replica eventually reaches. The *speculative* state also
+//! includes the leader's uncommitted records. The leader evaluates requests against the speculative
+//! state, so each request sees the effects of earlier ones. It responds once all records that the
+//! response depends on are committed. A leader that resigns discards the speculative state, which
+//! no response has exposed.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
@@ -13,7 +14,7 @@ use alloc::vec::Vec;
 
 use crate::ids::Offset;
 
-/// What the records of a log add up to.
+/// State that is built by applying the records of a log.
 pub trait State: Clone {
     type Record;
 
@@ -21,26 +22,27 @@ pub trait State: Clone {
     fn apply_record(&mut self, record: &Self::Record, offset: Offset);
 }
 
-/// Committed and speculative state of one log; `A` is an answer that waits.
+/// The committed and speculative state of one log. `A` is a pending response.
 #[derive(Clone, Debug)]
 pub struct Timeline<S, A> {
     committed: Arc<S>,
     /// The offset after the last record in `committed`.
     applied: Offset,
-    /// Only while leading.
+    /// Present only on the leader.
     leading: Option<Speculative<S>>,
-    /// Each answer with the offset below which everything must be committed first, ascending.
+    /// The pending responses in ascending order of the offset below which all records must first be
+    /// committed.
     waiting: VecDeque<(Offset, A)>,
 }
 
 #[derive(Clone, Debug)]
 struct Speculative<S> {
     state: Arc<S>,
-    /// The offset after the last record of this leader's decisions.
+    /// The offset after the last record that this leader appended.
     end: Offset,
 }
 
-/// A decision in the making: the state as it is with all records so far.
+/// A decision in progress: its records so far, and the state with them applied.
 #[derive(Debug)]
 pub struct Draft<'a, S: State> {
     state: &'a mut S,
@@ -49,25 +51,25 @@ pub struct Draft<'a, S: State> {
 }
 
 impl<S: State, A> Timeline<S, A> {
-    /// The state of everything below `applied`.
+    /// Creates a timeline from the state of all records below `applied`.
     #[must_use]
     pub fn new(state: S, applied: Offset) -> Self {
         Timeline { committed: Arc::new(state), applied, leading: None, waiting: VecDeque::new() }
     }
 
-    /// The committed state.
+    /// Returns the committed state.
     #[must_use]
     pub fn committed(&self) -> &Arc<S> {
         &self.committed
     }
 
-    /// The offset after the last committed record.
+    /// Returns the offset after the last committed record.
     #[must_use]
     pub fn applied(&self) -> Offset {
         self.applied
     }
 
-    /// The state as it will be if all decisions get committed; none unless leading.
+    /// Returns the state including uncommitted records, or `None` if this is not the leader.
     #[must_use]
     pub fn speculative(&self) -> Option<&Arc<S>> {
         self.leading.as_ref().map(|leading| &leading.state)
@@ -78,91 +80,96 @@ impl<S: State, A> Timeline<S, A> {
         self.leading.is_some()
     }
 
-    /// The offset below which everything must be committed before the next answer: that covers all
-    /// decisions so far.
+    /// Returns the offset after all decisions so far. A new response must wait until it is
+    /// committed.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.leading.as_ref().map_or(self.applied, |leading| leading.end)
     }
 
-    /// Begins to lead. All records of earlier leaders are committed and applied by now.
+    /// Becomes leader. All records of earlier leaders must already be committed and applied.
     pub fn lead(&mut self) {
-        assert!(self.waiting.is_empty(), "whoever did not lead promised nothing");
+        assert!(self.waiting.is_empty(), "a non-leader has pending responses");
         self.leading = Some(Speculative { state: Arc::clone(&self.committed), end: self.applied });
     }
 
-    /// Stops leading. Decisions that are not committed may be lost. Returns the answers that must
-    /// not be sent any more.
+    /// Stops leading. Uncommitted decisions may be lost. Returns the pending responses, which must
+    /// not be sent.
     pub fn resign(&mut self) -> VecDeque<(Offset, A)> {
         self.leading = None;
         core::mem::take(&mut self.waiting)
     }
 
-    /// Starts a decision whose first record will be at `base`; none unless leading.
+    /// Starts a decision whose first record will be at `base`. Returns `None` if this is not the
+    /// leader.
     pub fn draft(&mut self, base: Offset) -> Option<Draft<'_, S>> {
         let leading = self.leading.as_mut()?;
-        assert!(base >= leading.end, "the log's end is behind all that was decided");
+        assert!(base >= leading.end, "a draft must start after all earlier decisions");
         Some(Draft { state: Arc::make_mut(&mut leading.state), base, records: Vec::new() })
     }
 
-    /// The records of a draft were appended, the last one at `last`.
+    /// Records that a draft was appended, with its last record at `last`.
     pub fn appended(&mut self, last: Offset) {
         let leading = self.leading.as_mut().expect("only a leader appends");
-        assert!(last >= leading.end, "the log grows");
+        assert!(last >= leading.end, "an append must advance the log end");
         leading.end = last.next();
     }
 
-    /// Keeps an answer until everything decided so far is committed.
+    /// Holds a response until all decisions so far are committed.
     pub fn wait(&mut self, answer: A) {
         self.waiting.push_back((self.end(), answer));
     }
 
     /// Applies a committed record.
     pub fn apply(&mut self, record: &S::Record, offset: Offset) {
-        assert!(offset >= self.applied, "records are committed in order");
+        assert!(offset >= self.applied, "records must be committed in order");
         Arc::make_mut(&mut self.committed).apply_record(record, offset);
         self.applied = offset.next();
     }
 
-    /// Takes the next answer that can be sent, with the offset that it has waited for.
+    /// Removes the next response that can be sent, and returns it with the offset that it waited
+    /// for.
     pub fn ready(&mut self) -> Option<(Offset, A)> {
         let (end, _) = self.waiting.front()?;
         if *end <= self.applied { self.waiting.pop_front() } else { None }
     }
 
-    /// Drops the answers that are no longer wanted.
+    /// Drops the pending responses for which `keep` is false.
     pub fn retain(&mut self, keep: impl Fn(&A) -> bool) {
         self.waiting.retain(|(_, answer)| keep(answer));
     }
 
-    /// Starts anew from a snapshot: the state of everything below `applied`.
+    /// Replaces the state with a snapshot of all records below `applied`.
     pub fn load(&mut self, state: S, applied: Offset) {
         assert!(self.leading.is_none(), "a leader never loads a snapshot");
-        assert!(applied >= self.applied, "a snapshot does not go back");
+        assert!(applied >= self.applied, "a snapshot must not be older than the state");
         self.committed = Arc::new(state);
         self.applied = applied;
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// If an invariant is violated.
     pub fn check(&self) {
         let ends = self.waiting.iter().map(|(end, _)| *end);
-        assert!(ends.clone().is_sorted(), "answers wait in the order of the log");
-        assert!(ends.clone().all(|end| end > self.applied), "what is committed is answered");
-        assert!(self.is_leading() || self.waiting.is_empty(), "only a leader has answers to give");
+        assert!(ends.clone().is_sorted(), "pending responses are out of order");
+        assert!(
+            ends.clone().all(|end| end > self.applied),
+            "a response is pending although its records are committed"
+        );
+        assert!(self.is_leading() || self.waiting.is_empty(), "a non-leader has pending responses");
     }
 }
 
 impl<S: State> Draft<'_, S> {
-    /// The state with all records so far.
+    /// Returns the state with the draft's records applied.
     #[must_use]
     pub fn state(&self) -> &S {
         self.state
     }
 
-    /// The offset of the next record.
+    /// Returns the offset of the next record.
     #[must_use]
     pub fn next(&self) -> Offset {
         let count = i64::try_from(self.records.len()).expect("a batch is small");
@@ -175,7 +182,7 @@ impl<S: State> Draft<'_, S> {
         self.records.push(record);
     }
 
-    /// The records, in order.
+    /// Returns the draft's records in order.
     #[must_use]
     pub fn finish(self) -> Vec<S::Record> {
         self.records
@@ -183,7 +190,7 @@ impl<S: State> Draft<'_, S> {
 }
 
 impl<'a, S: State> Draft<'a, S> {
-    /// A decision on a state that no log keeps, for tests.
+    /// Creates a draft over a state without a log, for tests.
     pub fn over(state: &'a mut S, base: Offset) -> Self {
         Draft { state, base, records: Vec::new() }
     }
@@ -218,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_sees_what_the_one_before_decided_and_both_are_answered_on_commit() {
+    fn a_request_sees_the_previous_one_and_both_complete_on_commit() {
         let mut timeline = Timeline::new(Sum(1), Offset(5));
         timeline.lead();
         decide(&mut timeline, 6, 10, "first");
@@ -237,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn resignation_forgets_what_was_decided_and_leadership_starts_from_what_is_committed() {
+    fn resigning_discards_the_speculative_state() {
         let mut timeline = Timeline::new(Sum(1), Offset(0));
         timeline.lead();
         decide(&mut timeline, 1, 10, "lost");

@@ -4,7 +4,7 @@ use crate::controller::fixture::{self, nodes};
 use crate::defect::Defects;
 use crate::ids::Offset;
 
-/// A partition of three replicas, min.insync.replicas 2, with these brokers active.
+/// A partition with three replicas and `min.insync.replicas=2`, and the set of active brokers.
 struct Case {
     active: &'static [i32],
     isr: &'static [i32],
@@ -32,7 +32,7 @@ fn set_up(case: &Case) -> (Image, PartitionId) {
     (image, id)
 }
 
-/// Who is in sync, eligible, last known, and who leads.
+/// The ISR, the ELR, the last known ELR and the leader.
 type State = (Vec<NodeId>, Vec<NodeId>, Vec<NodeId>, i32);
 
 fn after(image: &Image, id: PartitionId) -> State {
@@ -57,10 +57,10 @@ fn run(
 }
 
 #[test]
-fn a_broker_that_goes_leaves_the_isr_and_its_partitions_to_others() {
+fn an_inactive_broker_leaves_the_isr_and_loses_its_leaderships() {
     let table = [
-        ("a follower goes", Case { active: &[1, 2], ..ALL }, 3, state(&[1, 2], &[], &[], 1)),
-        ("the leader goes", Case { active: &[2, 3], ..ALL }, 1, state(&[2, 3], &[], &[], 2)),
+        ("a follower leaves", Case { active: &[1, 2], ..ALL }, 3, state(&[1, 2], &[], &[], 1)),
+        ("the leader leaves", Case { active: &[2, 3], ..ALL }, 1, state(&[2, 3], &[], &[], 2)),
         (
             "below min.insync.replicas it stays eligible",
             Case { active: &[2], isr: &[1, 2], ..ALL },
@@ -68,7 +68,7 @@ fn a_broker_that_goes_leaves_the_isr_and_its_partitions_to_others() {
             state(&[2], &[1], &[], 2),
         ),
         (
-            "the last one too, and the leader is remembered",
+            "the last member stays eligible and is the last known leader",
             Case { active: &[], isr: &[2], elr: &[1], leader: 2, ..ALL },
             2,
             state(&[], &[1, 2], &[2], -1),
@@ -88,7 +88,7 @@ fn a_broker_that_goes_leaves_the_isr_and_its_partitions_to_others() {
 }
 
 #[test]
-fn a_broker_that_comes_back_leads_where_it_may() {
+fn a_returning_broker_is_elected_only_if_eligible() {
     let empty = Case { active: &[], isr: &[], elr: &[], last_known: &[], leader: -1 };
     let table = [
         (
@@ -97,22 +97,22 @@ fn a_broker_that_comes_back_leads_where_it_may() {
             state(&[1], &[2], &[], 1),
         ),
         (
-            "not eligible while somebody is",
+            "not elected while another replica is eligible",
             Case { active: &[3], elr: &[1, 2], last_known: &[2], ..empty },
             state(&[], &[1, 2], &[2], -1),
         ),
         (
-            "the last leader, when nobody is eligible",
+            "the last leader, if the ELR is empty",
             Case { active: &[2], last_known: &[2], ..empty },
             state(&[2], &[], &[], 2),
         ),
         (
-            "nobody who was only in sync, though remembered",
+            "no leader if several are last known",
             Case { active: &[2], last_known: &[2, 1], ..empty },
             state(&[], &[], &[2, 1], -1),
         ),
         (
-            "not just anybody",
+            "not a replica other than the last leader",
             Case { active: &[3], last_known: &[2], ..empty },
             state(&[], &[], &[2], -1),
         ),
@@ -125,7 +125,7 @@ fn a_broker_that_comes_back_leads_where_it_may() {
 }
 
 #[test]
-fn an_unclean_restart_costs_the_place_in_isr_and_elr() {
+fn an_unclean_restart_removes_a_broker_from_isr_and_elr() {
     let table = [
         ("in the isr", Case { active: &[2], isr: &[1, 2], ..ALL }, state(&[2], &[], &[], 2)),
         (
@@ -160,7 +160,7 @@ fn without_elr_the_last_member_stays_in_the_isr_and_waits() {
 }
 
 #[test]
-fn a_topic_that_allows_it_elects_anybody_and_forgets_the_eligible() {
+fn an_unclean_election_elects_any_replica_and_clears_the_elr() {
     let case = Case { active: &[3], isr: &[], elr: &[1, 2], last_known: &[2], leader: -1 };
     let (mut image, id) = set_up(&case);
     fixture::set(&mut image, "t", "unclean.leader.election.enable", "true");

@@ -6,39 +6,53 @@ use crate::time::Duration;
 const NOW: Instant = Instant::from_nanos(1_000_000_000_000);
 
 #[test]
-fn the_next_state_follows_from_the_wish() {
-    let calm = Wish { fence: false, shutdown: false, caught_up: true, leads: false, known: true };
-    let leave = Wish { shutdown: true, ..calm };
+fn the_next_state_follows_from_the_heartbeat() {
+    let normal = TransitionInput {
+        fence: false,
+        shutdown: false,
+        caught_up: true,
+        leads: false,
+        known: true,
+    };
+    let leave = TransitionInput { shutdown: true, ..normal };
     let table = [
-        (BrokerState::Fenced, calm, BrokerState::Unfenced),
-        (BrokerState::Fenced, Wish { caught_up: false, ..calm }, BrokerState::Fenced),
-        (BrokerState::Fenced, Wish { fence: true, ..calm }, BrokerState::Fenced),
+        (BrokerState::Fenced, normal, BrokerState::Unfenced),
+        (BrokerState::Fenced, TransitionInput { caught_up: false, ..normal }, BrokerState::Fenced),
+        (BrokerState::Fenced, TransitionInput { fence: true, ..normal }, BrokerState::Fenced),
         (BrokerState::Fenced, leave, BrokerState::ShutdownNow),
-        (BrokerState::Unfenced, calm, BrokerState::Unfenced),
-        (BrokerState::Unfenced, Wish { caught_up: false, ..calm }, BrokerState::Unfenced),
-        (BrokerState::Unfenced, Wish { fence: true, ..calm }, BrokerState::Fenced),
-        (BrokerState::Unfenced, Wish { fence: true, ..leave }, BrokerState::ShutdownNow),
-        (BrokerState::Unfenced, Wish { leads: true, ..leave }, BrokerState::ControlledShutdown),
+        (BrokerState::Unfenced, normal, BrokerState::Unfenced),
+        (
+            BrokerState::Unfenced,
+            TransitionInput { caught_up: false, ..normal },
+            BrokerState::Unfenced,
+        ),
+        (BrokerState::Unfenced, TransitionInput { fence: true, ..normal }, BrokerState::Fenced),
+        (BrokerState::Unfenced, TransitionInput { fence: true, ..leave }, BrokerState::ShutdownNow),
+        (
+            BrokerState::Unfenced,
+            TransitionInput { leads: true, ..leave },
+            BrokerState::ControlledShutdown,
+        ),
         (BrokerState::Unfenced, leave, BrokerState::ShutdownNow),
         (BrokerState::ControlledShutdown, leave, BrokerState::ShutdownNow),
         (
             BrokerState::ControlledShutdown,
-            Wish { leads: true, ..leave },
+            TransitionInput { leads: true, ..leave },
             BrokerState::ControlledShutdown,
         ),
         (
             BrokerState::ControlledShutdown,
-            Wish { known: false, ..leave },
+            TransitionInput { known: false, ..leave },
             BrokerState::ControlledShutdown,
         ),
-        (BrokerState::ControlledShutdown, calm, BrokerState::ShutdownNow),
+        (BrokerState::ControlledShutdown, normal, BrokerState::ShutdownNow),
     ];
-    for (state, wish, expected) in table {
-        assert_eq!(next_state(state, wish), expected, "{state:?} {wish:?}");
+    for (state, input, expected) in table {
+        assert_eq!(next_state(state, input), expected, "{state:?} {input:?}");
     }
 }
 
-/// Brokers 1 to 3 and a partition on them that broker 1 leads.
+/// Returns brokers 1 to 3 with one partition, led by broker 1.
 fn cluster() -> (Image, Sessions, crate::ids::PartitionId) {
     let mut image = fixture::image(&[1, 2, 3]);
     let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
@@ -82,7 +96,7 @@ fn a_fenced_broker_serves_once_it_has_applied_its_registration() {
 }
 
 #[test]
-fn an_old_incarnation_is_told_so() {
+fn an_old_incarnation_gets_stale_broker_epoch() {
     let (mut image, mut sessions, _) = cluster();
     fixture::fence(&mut image, 3);
     let mut draft = Draft::over(&mut image, Offset(100));
@@ -102,7 +116,7 @@ fn an_old_incarnation_is_told_so() {
 }
 
 #[test]
-fn a_controlled_shutdown_hands_over_and_waits_until_all_know() {
+fn a_controlled_shutdown_waits_until_all_brokers_have_the_new_leaders() {
     let (mut image, mut sessions, id) = cluster();
     let (response, records) = beat(&mut image, &mut sessions, 1, 99, true);
     assert_eq!((response.should_shutdown, response.fenced, records), (false, false, 2));
@@ -119,7 +133,7 @@ fn a_controlled_shutdown_hands_over_and_waits_until_all_know() {
 }
 
 #[test]
-fn a_broker_that_was_told_to_go_stays_on_its_way_out_for_its_next_incarnation() {
+fn a_stopped_broker_stays_fenced_and_in_controlled_shutdown() {
     for node in [1, 3] {
         let (mut image, mut sessions, _) = cluster();
         for _ in 0..2 {
@@ -134,7 +148,7 @@ fn a_broker_that_was_told_to_go_stays_on_its_way_out_for_its_next_incarnation() 
 }
 
 #[test]
-fn silence_is_noticed_and_the_silent_broker_fenced() {
+fn an_expired_session_fences_the_broker() {
     let (mut image, mut sessions, id) = cluster();
     let config = ControllerConfig::default();
     let timeout = config.broker_session_timeout;

@@ -6,7 +6,8 @@ use crate::controller::fixture::{self, nodes};
 use crate::defect::Defects;
 use crate::ids::{Offset, PartitionId, Uuid};
 
-/// Broker 1 leads in leader epoch 5 and partition epoch 9; 2 is in sync, 3 not; 4 is no replica.
+/// Broker 1 leads in leader epoch 5 and partition epoch 9. Broker 2 is in the ISR, 3 is not, and 4
+/// is not a replica.
 fn cluster() -> (Image, PartitionId) {
     let mut image = fixture::image(&[1, 2, 3, 4]);
     let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
@@ -47,23 +48,23 @@ fn ask(
     let rules = Rules { config: &config, defects };
     let response = alter_partitions(&mut draft, rules, &request);
     assert_eq!(response.error, ErrorCode::None);
-    response.partitions.into_iter().next().expect("one was asked")
+    response.partitions.into_iter().next().expect("the request had one partition")
 }
 
 #[test]
 fn a_valid_proposal_becomes_the_isr() {
     let (mut image, id) = cluster();
-    let answer = ask(&mut image, Defects::NONE, 1, wanted(id));
-    assert_eq!((answer.error, answer.partition_epoch), (ErrorCode::None, PartitionEpoch(10)));
-    assert_eq!(answer.isr, nodes(&[1, 2, 3]));
-    assert_eq!((answer.leader, answer.leader_epoch), (NodeId(1), LeaderEpoch(5)));
+    let result = ask(&mut image, Defects::NONE, 1, wanted(id));
+    assert_eq!((result.error, result.partition_epoch), (ErrorCode::None, PartitionEpoch(10)));
+    assert_eq!(result.isr, nodes(&[1, 2, 3]));
+    assert_eq!((result.leader, result.leader_epoch), (NodeId(1), LeaderEpoch(5)));
     let same = AlterPartition { partition_epoch: PartitionEpoch(10), ..wanted(id) };
-    let answer = ask(&mut image, Defects::NONE, 1, same);
-    assert_eq!((answer.error, answer.partition_epoch), (ErrorCode::None, PartitionEpoch(10)));
+    let result = ask(&mut image, Defects::NONE, 1, same);
+    assert_eq!((result.error, result.partition_epoch), (ErrorCode::None, PartitionEpoch(10)));
 }
 
 #[test]
-fn proposals_are_refused_in_kafkas_order() {
+fn proposals_are_rejected_in_kafkas_order() {
     let (mut image, id) = cluster();
     let base = || wanted(id);
     let topic = Uuid([7; 4]);
@@ -129,8 +130,8 @@ fn a_fenced_or_leaving_replica_does_not_join_unless_isr_rejoin_fenced() {
     for in_controlled_shutdown in [false, true] {
         let (mut image, id) = cluster();
         fixture::set_broker(&mut image, 3, !in_controlled_shutdown, in_controlled_shutdown);
-        let answer = ask(&mut image, Defects::NONE, 1, wanted(id));
-        assert_eq!(answer.error, ErrorCode::IneligibleReplica);
+        let result = ask(&mut image, Defects::NONE, 1, wanted(id));
+        assert_eq!(result.error, ErrorCode::IneligibleReplica);
         let defects = Defects::NONE.with(Defect::IsrRejoinFenced);
         let allowed = defects.has(Defect::IsrRejoinFenced);
         assert_eq!(ask(&mut image, defects, 1, wanted(id)).error.is_ok(), allowed);
@@ -141,8 +142,8 @@ fn a_fenced_or_leaving_replica_does_not_join_unless_isr_rejoin_fenced() {
 fn a_later_incarnation_does_not_join_for_what_an_earlier_one_fetched() {
     let (mut image, id) = cluster();
     let stale = AlterPartition { new_isr: isr(&[(1, 1), (2, 2), (3, 2)]), ..wanted(id) };
-    let answer = ask(&mut image, Defects::NONE, 1, stale.clone());
-    assert_eq!(answer.error, ErrorCode::IneligibleReplica);
+    let result = ask(&mut image, Defects::NONE, 1, stale.clone());
+    assert_eq!(result.error, ErrorCode::IneligibleReplica);
     let unchecked = AlterPartition { new_isr: isr(&[(1, -1), (2, -1), (3, -1)]), ..wanted(id) };
     assert!(ask(&mut image.clone(), Defects::NONE, 1, unchecked).error.is_ok());
     let defects = Defects::NONE.with(Defect::IsrRejoinStaleBrokerEpoch);
@@ -151,18 +152,18 @@ fn a_later_incarnation_does_not_join_for_what_an_earlier_one_fetched() {
 }
 
 #[test]
-fn a_delayed_proposal_is_refused_unless_alter_partition_no_cas() {
+fn a_delayed_proposal_is_rejected_unless_alter_partition_no_cas() {
     let (mut image, id) = cluster();
     let late = AlterPartition { partition_epoch: PartitionEpoch(8), ..wanted(id) };
-    let answer = ask(&mut image, Defects::NONE, 1, late.clone());
-    assert_eq!(answer.error, ErrorCode::InvalidUpdateVersion);
+    let result = ask(&mut image, Defects::NONE, 1, late.clone());
+    assert_eq!(result.error, ErrorCode::InvalidUpdateVersion);
     let defects = Defects::NONE.with(Defect::AlterPartitionNoCas);
     let allowed = defects.has(Defect::AlterPartitionNoCas);
     assert_eq!(ask(&mut image, defects, 1, late).error.is_ok(), allowed);
 }
 
 #[test]
-fn a_stale_sender_is_refused_as_a_whole() {
+fn a_stale_broker_epoch_fails_the_whole_request() {
     let (mut image, id) = cluster();
     let config = ControllerConfig::default();
     let mut draft = Draft::over(&mut image, Offset(100));
@@ -186,14 +187,14 @@ fn a_shrink_below_min_isr_leaves_the_removed_one_eligible() {
 }
 
 #[test]
-fn the_end_of_a_reassignment_tells_the_old_leader_that_it_is_none() {
+fn completing_a_reassignment_returns_new_leader_elected() {
     let (mut image, id) = cluster();
     fixture::edit(&mut image, id, |p| {
         (p.replicas, p.adding) = (nodes(&[2, 3, 1]).into(), nodes(&[3]).into());
         p.removing = nodes(&[1]).into();
     });
-    let answer = ask(&mut image, Defects::NONE, 1, wanted(id));
-    assert_eq!(answer.error, ErrorCode::NewLeaderElected);
+    let result = ask(&mut image, Defects::NONE, 1, wanted(id));
+    assert_eq!(result.error, ErrorCode::NewLeaderElected);
     let partition = image.partition(id).expect("known");
     assert_eq!((&*partition.replicas, partition.leader), (&nodes(&[2, 3])[..], NodeId(2)));
 }

@@ -9,7 +9,7 @@ use crate::time::Duration;
 
 const NOW: Instant = Instant::from_nanos(1_000_000_000_000);
 
-/// Broker 1 in its registered incarnation, as the fixture made it.
+/// Returns the registration request of broker 1's current incarnation in the fixture.
 fn request() -> BrokerRegistrationRequest {
     BrokerRegistrationRequest {
         node: NodeId(1),
@@ -23,7 +23,7 @@ fn request() -> BrokerRegistrationRequest {
     }
 }
 
-fn reborn() -> BrokerRegistrationRequest {
+fn restarted() -> BrokerRegistrationRequest {
     BrokerRegistrationRequest { incarnation: Uuid([1, 0, 0, 77]), ..request() }
 }
 
@@ -52,8 +52,8 @@ fn live(image: &Image) -> Sessions {
 #[test]
 fn a_new_broker_is_registered_fenced_under_the_offset_of_its_record() {
     let (mut image, mut sessions) = (Image::default(), Sessions::default());
-    let answer = ask(&mut image, &mut sessions, Defects::NONE, NOW, &request());
-    assert_eq!(answer, (ErrorCode::None, 100));
+    let result = ask(&mut image, &mut sessions, Defects::NONE, NOW, &request());
+    assert_eq!(result, (ErrorCode::None, 100));
     assert!(image.brokers[&NodeId(1)].fenced);
     assert!(sessions.is_valid(NodeId(1), BrokerEpoch(100), NOW));
 }
@@ -62,25 +62,25 @@ fn a_new_broker_is_registered_fenced_under_the_offset_of_its_record() {
 fn a_repeated_registration_keeps_its_epoch() {
     let mut image = fixture::image(&[1]);
     let mut sessions = live(&image);
-    let answer = ask(&mut image, &mut sessions, Defects::NONE, NOW, &request());
-    assert_eq!(answer, (ErrorCode::None, 1));
+    let result = ask(&mut image, &mut sessions, Defects::NONE, NOW, &request());
+    assert_eq!(result, (ErrorCode::None, 1));
     assert!(!image.brokers[&NodeId(1)].fenced);
 }
 
 #[test]
-fn a_second_incarnation_waits_until_the_first_one_is_silent_however_it_left() {
+fn a_second_incarnation_always_waits_for_the_old_session_to_expire() {
     let mut image = fixture::image(&[1]);
     let mut sessions = live(&image);
     let duplicate = (ErrorCode::DuplicateBrokerRegistration, -1);
-    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &reborn()), duplicate);
+    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &restarted()), duplicate);
     let later = NOW + Duration::from_secs(9);
-    let answer = ask(&mut image.clone(), &mut sessions, Defects::NONE, later, &reborn());
-    assert_eq!(answer, (ErrorCode::None, 100));
+    let result = ask(&mut image.clone(), &mut sessions, Defects::NONE, later, &restarted());
+    assert_eq!(result, (ErrorCode::None, 100));
     let mut sessions = live(&image);
     fixture::set_broker(&mut image, 1, false, true);
-    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &reborn()), duplicate);
+    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &restarted()), duplicate);
     fixture::set_broker(&mut image, 1, true, true);
-    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &reborn()), duplicate);
+    assert_eq!(ask(&mut image, &mut sessions, Defects::NONE, NOW, &restarted()), duplicate);
 }
 
 #[test]
@@ -89,14 +89,18 @@ fn broker_double_registration_lets_a_second_incarnation_in_beside_the_first() {
     let mut image = fixture::image(&[1]);
     let mut sessions = live(&image);
     let defects = Defects::NONE.with(Defect::BrokerDoubleRegistration);
-    assert_eq!(ask(&mut image, &mut sessions, defects, NOW, &reborn()), (ErrorCode::None, 100));
+    assert_eq!(ask(&mut image, &mut sessions, defects, NOW, &restarted()), (ErrorCode::None, 100));
     let mut draft = Draft::over(&mut image, Offset(200));
     let config = ControllerConfig::default();
     let rules = Rules { config: &config, defects };
-    assert_eq!(register(&mut draft, rules, &mut sessions, NOW, &reborn()).epoch, BrokerEpoch(200));
+    assert_eq!(
+        register(&mut draft, rules, &mut sessions, NOW, &restarted()).epoch,
+        BrokerEpoch(200)
+    );
 }
 
-/// The ISR and ELR after broker 1, alone in the ISR beside an eligible broker 2, registers again.
+/// Registers broker 1 again while it is in the ELR and broker 2 is alone in the ISR. Returns
+/// whether broker 1 is then in the ISR, and in the ELR.
 fn after_restart(request: &BrokerRegistrationRequest, defects: Defects) -> (bool, bool) {
     let mut image = fixture::image(&[1, 2, 3]);
     let id = fixture::topic(&mut image, "t", &[&[1, 2, 3]]);
@@ -106,18 +110,18 @@ fn after_restart(request: &BrokerRegistrationRequest, defects: Defects) -> (bool
         (p.isr, p.elr, p.leader) = (nodes(&[2]).into(), nodes(&[1]).into(), NodeId(2));
     });
     let mut sessions = Sessions::default();
-    let answer = ask(&mut image, &mut sessions, defects, NOW, request);
-    assert_eq!(answer, (ErrorCode::None, 100));
+    let result = ask(&mut image, &mut sessions, defects, NOW, request);
+    assert_eq!(result, (ErrorCode::None, 100));
     let partition = image.partition(id).expect("known");
     (partition.isr.contains(&NodeId(1)), partition.elr.contains(&NodeId(1)))
 }
 
 #[test]
 fn only_a_clean_restart_on_the_same_disk_keeps_the_place_in_the_elr() {
-    let clean = BrokerRegistrationRequest { previous_epoch: BrokerEpoch(1), ..reborn() };
-    let older = BrokerRegistrationRequest { previous_epoch: BrokerEpoch(0), ..reborn() };
+    let clean = BrokerRegistrationRequest { previous_epoch: BrokerEpoch(1), ..restarted() };
+    let older = BrokerRegistrationRequest { previous_epoch: BrokerEpoch(0), ..restarted() };
     let moved = BrokerRegistrationRequest { directory: Uuid([5; 4]), ..clean.clone() };
-    let table = [(clean, true), (older, false), (moved, false), (reborn(), false)];
+    let table = [(clean, true), (older, false), (moved, false), (restarted(), false)];
     for (request, kept) in table {
         assert_eq!(after_restart(&request, Defects::NONE), (false, kept), "{request:?}");
     }
@@ -127,7 +131,7 @@ fn only_a_clean_restart_on_the_same_disk_keeps_the_place_in_the_elr() {
 #[cfg(feature = "defects")]
 fn unclean_restart_keeps_elr_trusts_a_log_that_lost_its_tail() {
     let defects = Defects::NONE.with(Defect::UncleanRestartKeepsElr);
-    assert_eq!(after_restart(&reborn(), defects), (false, true));
+    assert_eq!(after_restart(&restarted(), defects), (false, true));
 }
 
 #[test]
@@ -141,7 +145,7 @@ fn a_broker_on_another_disk_is_not_taken_for_the_last_leader() {
             (p.isr, p.leader) = (nodes(&[]).into(), NodeId::NONE);
             p.last_known_elr = nodes(&[1]).into();
         });
-        let request = BrokerRegistrationRequest { directory, ..reborn() };
+        let request = BrokerRegistrationRequest { directory, ..restarted() };
         ask(&mut image, &mut sessions, Defects::NONE, NOW, &request);
         fixture::set_broker(&mut image, 1, false, false);
         let config = ControllerConfig::default();
@@ -168,10 +172,10 @@ fn an_unregistered_broker_leaves_what_it_led() {
     assert_eq!((partition.leader, &*partition.isr), (NodeId(2), &nodes(&[2])[..]));
 }
 
-/// A cluster that was started as a whole need not wait for the sessions of brokers that it knows to
-/// be gone.
+/// When the whole cluster restarts together, the controller does not wait for the old sessions to
+/// expire.
 #[test]
-fn a_broker_of_an_earlier_life_of_the_cluster_has_no_session() {
+fn a_broker_from_before_a_cluster_restart_has_no_session() {
     let image = fixture::image(&[1, 2]);
     let epoch = image.brokers[&NodeId(1)].epoch;
     let is_alive = |oldest| {

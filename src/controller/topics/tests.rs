@@ -53,7 +53,7 @@ fn a_topic_is_made_with_ids_replicas_leaders_and_configs() {
 }
 
 #[test]
-fn bad_topics_are_refused_and_good_ones_beside_them_made() {
+fn invalid_topics_are_rejected_and_valid_ones_created() {
     let mut image = fixture::image(&[1, 2]);
     fixture::topic(&mut image, "a.b", &[&[1]]);
     let table = [
@@ -99,7 +99,7 @@ fn a_fenced_replica_starts_outside_the_isr() {
 }
 
 #[test]
-fn topics_are_deleted_by_name_or_by_id_and_told_by_both() {
+fn topics_are_deleted_by_name_or_id_and_reported_with_both() {
     let mut image = fixture::image(&[1]);
     let ids: Vec<TopicId> = ["a", "b", "c"]
         .iter()
@@ -122,8 +122,8 @@ fn topics_are_deleted_by_name_or_by_id_and_told_by_both() {
     let request = DeleteTopicsRequest { timeout: Duration::ZERO, topics };
     let mut draft = Draft::over(&mut image, Offset(100));
     let deleted = delete_topics(&mut draft, fixture::rules(&config), &request).topics;
-    for ((_, name, id, error), told) in table.iter().zip(&deleted) {
-        assert_eq!((told.name.as_deref(), told.id, told.error), (*name, *id, *error));
+    for ((_, name, id, error), result) in table.iter().zip(&deleted) {
+        assert_eq!((result.name.as_deref(), result.id, result.error), (*name, *id, *error));
     }
     assert_eq!(image.names.keys().map(|name| &**name).collect::<Vec<_>>(), ["c"]);
 }
@@ -194,7 +194,7 @@ fn a_group_stays_where_it_is_when_its_internal_topic_grows() {
         let answer = create_partitions(&mut draft, &mut Rng::from_number(1), &request);
         assert_eq!(answer.topics[0].1, ErrorCode::None);
         assert_eq!(places(&image), before);
-        // Also for a controller or a broker that begins with a snapshot.
+        // The same holds for a controller or broker that starts from a snapshot.
         let read = Image::decode(&image.encode(Defects::NONE), Defects::NONE);
         assert_eq!(places(&read.expect("a snapshot")), before);
     }

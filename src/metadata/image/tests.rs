@@ -130,7 +130,7 @@ fn a_removed_topic_takes_its_configs_with_it() {
 }
 
 #[test]
-fn an_image_survives_its_snapshot() {
+fn an_image_round_trips_through_a_snapshot() {
     let image = image();
     let read = Image::decode(&image.encode(Defects::NONE), Defects::NONE);
     assert_eq!(read.as_ref(), Ok(&image));
@@ -141,7 +141,7 @@ fn an_image_survives_its_snapshot() {
 }
 
 #[test]
-fn a_snapshot_keeps_who_may_do_what() {
+fn a_snapshot_keeps_acls_and_credentials() {
     let mut image = image();
     let credential = ScramCredential {
         salt: Bytes::from_static(b"salt"),

@@ -1,4 +1,4 @@
-//! The transition table, as the code has it.
+//! A snapshot test of the Raft role transitions.
 
 use std::fmt::Write as _;
 use std::format;
@@ -30,7 +30,7 @@ fn voted(raft: &mut Raft, epoch: QuorumEpoch, leader: Option<NodeId>, granted: b
     }
 }
 
-fn asks(raft: &mut Raft, ahead: i32, pre_vote: bool, out: &mut Effects) {
+fn requests_vote(raft: &mut Raft, ahead: i32, pre_vote: bool, out: &mut Effects) {
     let vote = VoteRequest {
         epoch: epoch(raft.epoch().0 + ahead),
         candidate: key(1, 0),
@@ -53,7 +53,7 @@ fn ends(raft: &mut Raft, ahead: i32, out: &mut Effects) {
     request(raft, &Request::EndQuorumEpoch(end), out);
 }
 
-fn fetch_answered(raft: &mut Raft, ahead: i32, leader: Option<NodeId>, out: &mut Effects) {
+fn fetch_response(raft: &mut Raft, ahead: i32, leader: Option<NodeId>, out: &mut Effects) {
     raft.fetcher.in_flight = Some(0);
     let response = QuorumFetchResponse {
         error: ErrorCode::FencedLeaderEpoch,
@@ -75,10 +75,10 @@ const TRIGGERS: &[Trigger] = &[
         }
     }),
     ("no majority fetches", |raft, out| raft.resign(now(), out)),
-    ("pre-vote asked", |raft, out| asks(raft, 0, true, out)),
-    ("pre-vote asked, newer epoch", |raft, out| asks(raft, 1, true, out)),
-    ("vote asked", |raft, out| asks(raft, 0, false, out)),
-    ("vote asked, newer epoch", |raft, out| asks(raft, 1, false, out)),
+    ("pre-vote asked", |raft, out| requests_vote(raft, 0, true, out)),
+    ("pre-vote asked, newer epoch", |raft, out| requests_vote(raft, 1, true, out)),
+    ("vote asked", |raft, out| requests_vote(raft, 0, false, out)),
+    ("vote asked, newer epoch", |raft, out| requests_vote(raft, 1, false, out)),
     ("votes granted", |raft, _| voted(raft, raft.epoch(), None, true)),
     ("votes rejected", |raft, _| voted(raft, raft.epoch(), None, false)),
     ("vote answer names a leader", |raft, _| voted(raft, raft.epoch(), Some(NodeId(2)), false)),
@@ -87,8 +87,8 @@ const TRIGGERS: &[Trigger] = &[
     ("begin epoch, newer epoch", |raft, out| begins(raft, 1, out)),
     ("end epoch", |raft, out| ends(raft, 0, out)),
     ("end epoch, newer epoch", |raft, out| ends(raft, 1, out)),
-    ("fetch answer, newer leader", |raft, out| fetch_answered(raft, 1, Some(NodeId(1)), out)),
-    ("fetch answer, newer epoch", |raft, out| fetch_answered(raft, 1, None, out)),
+    ("fetch answer, newer leader", |raft, out| fetch_response(raft, 1, Some(NodeId(1)), out)),
+    ("fetch answer, newer epoch", |raft, out| fetch_response(raft, 1, None, out)),
 ];
 
 fn starts() -> [(&'static str, Raft); 8] {
