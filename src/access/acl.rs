@@ -1,9 +1,10 @@
-//! Access rules, after Kafka's `AclBinding`: who may do something, or may not, with resources of a
-//! name, and the filters that find them.
+//! ACLs and ACL filters, modeled on Kafka's `AclBinding`. An ACL allows or denies a principal an
+//! operation on the resources that match a pattern.
 
 use alloc::sync::Arc;
 
-/// An enum with Kafka's numbers. Zero is what Kafka calls unknown, one is any: neither is here.
+/// Defines an enum with Kafka's numeric codes. Kafka's `UNKNOWN` (0) and `ANY` (1) have no
+/// variants.
 macro_rules! numbered {
     ($(#[$doc:meta])* $name:ident { $($(#[$about:meta])* $variant:ident = $code:literal,)* }) => {
         $(#[$doc])*
@@ -13,7 +14,7 @@ macro_rules! numbered {
         impl $name {
             pub const ALL: &'static [$name] = &[$($name::$variant,)*];
 
-            /// Kafka's number of it.
+            /// Returns Kafka's numeric code for this value.
             #[must_use]
             pub const fn code(self) -> i8 {
                 match self { $($name::$variant => $code,)* }
@@ -28,11 +29,11 @@ macro_rules! numbered {
 }
 
 numbered! {
-    /// What a rule is about.
+    /// The type of resource that an ACL applies to.
     ResourceType {
         Topic = 2,
         Group = 3,
-        /// There is one, and its name is [`CLUSTER_NAME`].
+        /// The single cluster resource, named [`CLUSTER_NAME`].
         Cluster = 4,
         TransactionalId = 5,
         DelegationToken = 6,
@@ -41,19 +42,19 @@ numbered! {
 }
 
 numbered! {
-    /// How a rule names its resources.
+    /// How an ACL's pattern matches resource names.
     PatternType {
-        /// One of that name, or with `*` each.
+        /// Matches the exact name, or every name if the pattern is `*`.
         Literal = 3,
-        /// Each whose name begins so.
+        /// Matches every name that starts with the pattern.
         Prefixed = 4,
     }
 }
 
 numbered! {
-    /// What somebody wants to do.
+    /// An operation on a resource.
     Operation {
-        /// Of rules only: each of the others.
+        /// Matches every operation. Valid only in ACLs.
         All = 2,
         Read = 3,
         Write = 4,
@@ -61,7 +62,7 @@ numbered! {
         Delete = 6,
         Alter = 7,
         Describe = 8,
-        /// What only the nodes of a cluster ask each other.
+        /// Requests between the nodes of a cluster.
         ClusterAction = 9,
         DescribeConfigs = 10,
         AlterConfigs = 11,
@@ -81,10 +82,10 @@ numbered! {
 
 /// The name of the only [`ResourceType::Cluster`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
-/// As a literal name, as a host, and as the name of a principal: whichever.
+/// Matches any value when used as a literal resource name, a host or a principal name.
 pub const WILDCARD: &str = "*";
 
-/// The resources that a rule is about.
+/// The resources that an ACL applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Pattern {
     pub kind: ResourceType,
@@ -92,28 +93,29 @@ pub struct Pattern {
     pub how: PatternType,
 }
 
-/// One rule.
+/// One access control rule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acl {
     pub pattern: Pattern,
-    /// As it was given: `User:ann`, or `User:*`.
+    /// The principal as it was specified, such as `User:ann` or `User:*`.
     pub principal: Arc<str>,
-    /// An address, or `*`.
+    /// An IP address, or `*`.
     pub host: Arc<str>,
     pub operation: Operation,
     pub permission: Permission,
 }
 
-/// Which patterns a filter means.
+/// The patterns that a filter selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PatternFilter {
     Any,
-    /// Those that have to do with the resource of that name.
+    /// Patterns that cover the resource with the filter's name, including wildcard and prefixed
+    /// ones.
     Match,
     Only(PatternType),
 }
 
-/// Finds rules. What is none means any.
+/// A filter that selects ACLs. A field that is `None` matches any value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AclFilter {
     pub kind: Option<ResourceType>,
@@ -126,7 +128,7 @@ pub struct AclFilter {
 }
 
 impl Pattern {
-    /// Whether it covers the resource of that name.
+    /// Returns whether the pattern covers the resource with this name.
     #[must_use]
     pub fn covers(&self, name: &str) -> bool {
         match self.how {

@@ -1,4 +1,4 @@
-//! All rules of a cluster, where those about one resource are found without a look at the others.
+//! All ACLs of a cluster, indexed so that those for one resource are found without a full scan.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -8,7 +8,7 @@ use crate::access::acl::{Acl, PatternType, ResourceType, WILDCARD};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Acls {
-    /// By the name in their pattern.
+    /// Keyed by resource type and pattern type, then by pattern name.
     rules: BTreeMap<(ResourceType, PatternType), BTreeMap<Arc<str>, BTreeSet<Acl>>>,
 }
 
@@ -44,18 +44,18 @@ impl Acls {
         self.rules.is_empty()
     }
 
-    /// Those with one pattern stand together.
+    /// Returns all ACLs, grouped by pattern.
     pub fn iter(&self) -> impl Iterator<Item = &Acl> {
         self.rules.values().flat_map(BTreeMap::values).flatten()
     }
 
-    /// The rules about one type of resource.
+    /// Returns the ACLs for one resource type.
     pub fn of(&self, kind: ResourceType) -> impl Iterator<Item = &Acl> {
         let named = PatternType::ALL.iter().filter_map(move |how| self.rules.get(&(kind, *how)));
         named.flat_map(BTreeMap::values).flatten()
     }
 
-    /// The rules about one resource.
+    /// Returns the ACLs that apply to one resource.
     pub fn covering<'a>(
         &'a self,
         kind: ResourceType,
@@ -71,7 +71,7 @@ impl Acls {
     }
 }
 
-/// The values of all keys with which a name begins, the longest first.
+/// Returns the values of all keys that are a prefix of `name`, longest first.
 fn prefixes<'a, T>(all: &'a BTreeMap<Arc<str>, T>, name: &'a str) -> impl Iterator<Item = &'a T> {
     let mut upto = Bound::Included(name);
     core::iter::from_fn(move || {
@@ -81,13 +81,13 @@ fn prefixes<'a, T>(all: &'a BTreeMap<Arc<str>, T>, name: &'a str) -> impl Iterat
                 upto = Bound::Excluded(key);
                 return Some(value);
             }
-            // Whatever lies between this key and what both have in common is no beginning either.
+            // No key between the common prefix and this key can be a prefix of `name`.
             upto = Bound::Included(&name[..common(name, key)]);
         }
     })
 }
 
-/// How many bytes two texts have in common at their start, in whole characters.
+/// Returns the length in bytes of the common prefix of two strings, ending at a character boundary.
 fn common(one: &str, other: &str) -> usize {
     let same = one.char_indices().zip(other.chars()).find(|((_, one), other)| one != other);
     same.map_or(one.len().min(other.len()), |((at, _), _)| at)

@@ -1,5 +1,5 @@
-//! Decides who may do what, as Kafka's `StandardAuthorizer` does: a rule that denies wins over all
-//! that allow, and what no rule allows is refused.
+//! Authorizes operations as Kafka's `StandardAuthorizer` does. A deny ACL overrides all allow ACLs,
+//! and an operation that no ACL allows is denied.
 
 use alloc::sync::Arc;
 
@@ -8,12 +8,12 @@ use crate::access::acl::{
 };
 use crate::access::{Acls, Peer, Principal};
 
-/// What an authorizer is set to.
+/// An authorizer and its settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authorizer {
-    /// They may do everything.
+    /// Principals that may perform every operation.
     super_users: Arc<[Principal]>,
-    /// Whether everybody may do everything with what no rule is about.
+    /// Whether every operation is allowed on a resource that has no ACLs.
     allow_if_no_acl: bool,
 }
 
@@ -28,7 +28,7 @@ impl Authorizer {
         self.super_users.contains(&who.principal)
     }
 
-    /// Whether somebody may do that with the resource of that name.
+    /// Returns whether the peer may perform the operation on the named resource.
     #[must_use]
     pub fn allows(
         &self,
@@ -58,8 +58,8 @@ impl Authorizer {
         self.allows(acls, who, operation, (ResourceType::Cluster, CLUSTER_NAME))
     }
 
-    /// Whether there may be a resource with which somebody may do that: one that a rule allows, and
-    /// that no rule denies whole.
+    /// Returns whether the peer may perform the operation on at least one possible resource of this
+    /// type. That is the case if some allow ACL is not entirely overridden by a deny ACL.
     #[must_use]
     pub fn allows_somewhere(
         &self,
@@ -68,7 +68,8 @@ impl Authorizer {
         operation: Operation,
         kind: ResourceType,
     ) -> bool {
-        // As in Kafka, a name that nobody has shows who may do everything.
+        // As in Kafka, checking an arbitrary name detects principals that may access every
+        // resource.
         if self.allows(acls, who, operation, (kind, "hardcode")) {
             return true;
         }
@@ -97,8 +98,9 @@ impl Acl {
         is_meant && (*self.host == *WILDCARD || self.host == who.host)
     }
 
-    /// Whoever may do something with a resource may also see it, and whoever may change its
-    /// settings may read them. That a rule denies the one says nothing of the other.
+    /// Returns whether this ACL applies to the operation. Allowing Read, Write, Delete or Alter
+    /// implies Describe, and allowing AlterConfigs implies DescribeConfigs. A deny ACL implies
+    /// nothing.
     fn speaks_of(&self, wanted: Operation) -> bool {
         if [wanted, Operation::All].contains(&self.operation) {
             return true;

@@ -1,4 +1,4 @@
-//! Who may do what: principals, what proves them, and the rules that they are held to.
+//! Authentication and authorization: principals, their credentials and ACLs.
 
 pub mod acl;
 mod acls;
@@ -15,7 +15,8 @@ pub use acls::Acls;
 pub use authorizer::Authorizer;
 pub use scram::{ScramCredential, ScramMechanism};
 
-/// Who somebody is, after Kafka's `KafkaPrincipal`. All are users: there are no delegation tokens.
+/// The identity of a client, modeled on Kafka's `KafkaPrincipal`. All principals are users.
+/// Delegation tokens are not supported.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal {
     pub name: Arc<str>,
@@ -30,7 +31,7 @@ impl Principal {
         Principal { name: name.into() }
     }
 
-    /// Whoever did not have to prove who he is.
+    /// Returns the principal of unauthenticated clients.
     #[must_use]
     pub fn anonymous() -> Self {
         Principal::user("ANONYMOUS")
@@ -43,12 +44,13 @@ impl fmt::Display for Principal {
     }
 }
 
-/// The other end of a connection that a server accepted.
+/// The remote end of a connection that a server accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Peer {
     pub principal: Principal,
-    /// The listener by which it has come: it is told the addresses that belong to that.
+    /// The listener that accepted the connection. Responses advertise the addresses of this
+    /// listener.
     pub listener: Arc<str>,
-    /// Its address, as access rules name it: `127.0.0.1`.
+    /// The peer's address in the form that ACLs use, such as `127.0.0.1`.
     pub host: Arc<str>,
 }

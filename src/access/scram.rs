@@ -1,12 +1,12 @@
-//! Salted passwords (RFC 5802), as the metadata log keeps them. Who connects proves with them who
-//! he is; the connection's driver does the arithmetic.
+//! SCRAM credentials (RFC 5802), as stored in the metadata log. Clients authenticate against them.
+//! The driver of the connection performs the SCRAM exchange.
 
 use alloc::sync::Arc;
 use core::fmt;
 
 use bytes::Bytes;
 
-/// How a password is salted and proved.
+/// A SCRAM mechanism, which determines the hash function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ScramMechanism {
     Sha256,
@@ -16,7 +16,7 @@ pub enum ScramMechanism {
 impl ScramMechanism {
     pub const ALL: [ScramMechanism; 2] = [ScramMechanism::Sha256, ScramMechanism::Sha512];
 
-    /// Its name in SASL, and in Kafka's settings.
+    /// Returns the mechanism's name in SASL and in Kafka's settings.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -26,7 +26,7 @@ impl ScramMechanism {
     }
 }
 
-/// What is known of a user's password: enough to check it, not enough to log in.
+/// The stored form of a user's password. It is sufficient to verify a login but not to log in.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct ScramCredential {
     pub salt: Bytes,
@@ -35,7 +35,7 @@ pub struct ScramCredential {
     pub iterations: i32,
 }
 
-/// Nothing that helps to guess the password, wherever a record is printed.
+/// Omits the salt and the keys, so that printed records do not help to guess the password.
 impl fmt::Debug for ScramCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ScramCredential")
@@ -44,6 +44,6 @@ impl fmt::Debug for ScramCredential {
     }
 }
 
-/// The credentials of all users: each has one for a mechanism at most.
+/// The credentials of all users. Each user has at most one per mechanism.
 pub type ScramCredentials =
     alloc::collections::BTreeMap<(Arc<str>, ScramMechanism), ScramCredential>;

@@ -1,4 +1,4 @@
-//! Who may do what by which rules. The answers are those of Apache Kafka 4.3.
+//! Tests of ACL evaluation. The expected results are those of Apache Kafka 4.3.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -9,7 +9,8 @@ use super::acl::{
 };
 use super::*;
 
-/// `allow ann Read Topic orders`, with `orders*` for a prefix, and `@HOST` behind a user.
+/// Parses an ACL such as `allow ann Read Topic orders`. `orders*` is a prefix, and `ann@HOST`
+/// restricts the host.
 fn rule(text: &str) -> Acl {
     let words: Vec<&str> = text.split(' ').collect();
     let [permission, who, operation, kind, name] = words[..] else { panic!("{text:?}") };
@@ -29,7 +30,7 @@ fn rule(text: &str) -> Acl {
 }
 
 fn named<T: Copy + fmt::Debug>(all: &[T], name: &str) -> T {
-    *all.iter().find(|each| alloc::format!("{each:?}") == name).expect("it has that name")
+    *all.iter().find(|each| alloc::format!("{each:?}") == name).expect("a variant has this name")
 }
 
 fn rules(texts: &[&str]) -> Acls {
@@ -44,7 +45,7 @@ fn ann() -> Peer {
 }
 
 #[test]
-fn a_rule_binds_by_user_host_operation_and_name_and_denial_wins() {
+fn acl_matches_by_user_host_operation_and_name_and_deny_wins() {
     let table: &[(&[&str], &str, bool)] = &[
         (&[], "Read Topic orders", false),
         (&["allow ann Read Topic orders"], "Read Topic orders", true),
@@ -60,13 +61,13 @@ fn a_rule_binds_by_user_host_operation_and_name_and_denial_wins() {
         (&["allow ann Read Topic or*"], "Read Topic orders", true),
         (&["allow ann Read Topic ork*"], "Read Topic orders", false),
         (&["allow ann Read Topic o*", "allow bob Read Topic orb*"], "Read Topic orders", true),
-        // The longer name lies between the prefix and what is asked for.
+        // The longer key sorts between the matching prefix and the requested name.
         (&["allow ann Read Topic é*", "allow bob Read Topic éa*"], "Read Topic éz", true),
         (&["allow ann Read Topic è*"], "Read Topic éz", false),
         (&["allow ann Read Topic *", "deny ann Read Topic orders"], "Read Topic orders", false),
         (&["allow ann Read Topic orders", "deny * All Topic or*"], "Read Topic orders", false),
         (&["allow ann Read Topic orders", "deny bob Read Topic *"], "Read Topic orders", true),
-        // What is allowed implies that it may be seen; what is denied says nothing of that.
+        // Allow ACLs imply Describe or DescribeConfigs. Deny ACLs imply nothing.
         (&["allow ann Read Topic orders"], "Describe Topic orders", true),
         (&["allow ann Write Topic orders"], "Describe Topic orders", true),
         (&["allow ann Delete Topic orders"], "Describe Topic orders", true),
@@ -83,16 +84,16 @@ fn a_rule_binds_by_user_host_operation_and_name_and_denial_wins() {
     ];
     let authorizer = Authorizer::new(Arc::default(), false);
     for (texts, asked, expected) in table {
-        // An action reads as a rule does.
+        // Reuse the ACL parser for the requested action.
         let Acl { pattern, operation, .. } = rule(&alloc::format!("allow ann {asked}"));
         let resource = (pattern.kind, &*pattern.name);
         let allowed = authorizer.allows(&rules(texts), &ann(), operation, resource);
-        assert_eq!(allowed, *expected, "{asked} by {texts:?}");
+        assert_eq!(allowed, *expected, "{asked} with {texts:?}");
     }
 }
 
 #[test]
-fn super_users_may_do_everything_and_everybody_what_no_rule_is_about_if_so_set() {
+fn super_users_and_allow_if_no_acl_grant_access() {
     let acls = rules(&["deny * All Topic orders", "allow bob Read Topic stock"]);
     let may = |authorizer: &Authorizer, topic| {
         authorizer.allows(&acls, &ann(), Operation::Read, (ResourceType::Topic, topic))
@@ -101,12 +102,12 @@ fn super_users_may_do_everything_and_everybody_what_no_rule_is_about_if_so_set()
     assert!(may(&supers, "orders"));
     let open = Authorizer::new(Arc::default(), true);
     assert!(!may(&open, "orders"));
-    assert!(!may(&open, "stock"), "there is a rule, though not for her");
+    assert!(!may(&open, "stock"), "the topic has an ACL, although for another user");
     assert!(may(&open, "sales"));
 }
 
 #[test]
-fn a_right_somewhere_is_one_that_no_denial_takes_back_whole() {
+fn allows_somewhere_requires_an_allow_that_is_not_fully_denied() {
     let table: &[(&[&str], bool)] = &[
         (&[], false),
         (&["allow ann Write Topic orders"], true),
@@ -128,7 +129,7 @@ fn a_right_somewhere_is_one_that_no_denial_takes_back_whole() {
 }
 
 #[test]
-fn a_filter_finds_rules_by_each_of_their_parts() {
+fn filter_matches_on_each_field() {
     let acls = rules(&[
         "allow ann Read Topic orders",
         "allow bob Write Topic or*",
@@ -161,7 +162,7 @@ fn a_filter_finds_rules_by_each_of_their_parts() {
 }
 
 #[test]
-fn a_rule_is_there_once_and_gone_when_it_is_removed() {
+fn acls_are_deduplicated_and_removable() {
     let (one, other) = ("allow ann Read Topic orders", "allow ann Alter Cluster kafka-cluster");
     let mut acls = rules(&[one, one, other]);
     assert_eq!(acls.iter().count(), 2);

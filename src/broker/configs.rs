@@ -18,7 +18,7 @@ use crate::message::admin::{
 };
 use crate::metadata::{AGREED, Image, config_entry};
 
-type Refusal = (ErrorCode, String);
+type ConfigError = (ErrorCode, String);
 
 pub(super) fn describe(
     setup: &BrokerSetup,
@@ -39,7 +39,7 @@ fn entries(
     setup: &BrokerSetup,
     image: &Image,
     resource: &ConfigResource,
-) -> Result<Vec<ConfigEntry>, Refusal> {
+) -> Result<Vec<ConfigEntry>, ConfigError> {
     let own = setup.server.node;
     let wrong = |message: String| Err((ErrorCode::InvalidRequest, message));
     match resource {
@@ -66,7 +66,7 @@ fn entries(
 
 fn answer(
     resource: &ConfigResource,
-    configs: Result<Vec<ConfigEntry>, Refusal>,
+    configs: Result<Vec<ConfigEntry>, ConfigError>,
     names: Option<&[Arc<str>]>,
 ) -> DescribedConfigs {
     // Some clients request all settings with an empty list, others with a null list.
@@ -79,7 +79,7 @@ fn answer(
     DescribedConfigs { resource: resource.clone(), error, message, configs }
 }
 
-fn topic(image: &Image, name: &TopicName) -> Result<Vec<ConfigEntry>, Refusal> {
+fn topic(image: &Image, name: &TopicName) -> Result<Vec<ConfigEntry>, ConfigError> {
     if let Some(fault) = topic_name_fault(name) {
         return Err((ErrorCode::InvalidTopicException, fault.to_string()));
     }

@@ -27,12 +27,12 @@ fn bytes_of(records: &Records) -> u32 {
 }
 
 /// The response that a fetch would receive now.
-struct Answer {
+struct FetchResult {
     partitions: Vec<FetchedPartition>,
     bytes: u32,
 }
 
-impl Answer {
+impl FetchResult {
     /// Builds the response by calling `fill` for each item of `asked`, with the byte budget that
     /// the previous partitions left.
     fn of<A>(
@@ -48,7 +48,7 @@ impl Answer {
             fill(ask, Budget { bytes: left, at_least_one: bytes == 0 }, partition);
             bytes = bytes.saturating_add(bytes_of(&partition.records));
         }
-        Answer { partitions, bytes }
+        FetchResult { partitions, bytes }
     }
 
     /// Returns whether the response has an error or a diverging epoch that must be sent without
@@ -104,10 +104,13 @@ pub(super) fn fetch(
     // Most fetches find no records and are delayed. For those, building the response is deferred.
     if !(is_idle && may_wait) {
         let arrived = request.partitions.iter().zip(&arrivals);
-        let answer = Answer::of(request, arrived, |(ask, arrival), budget, to| match *arrival {
-            Ok((id, arrival)) => replicas.get(id).answer(&ctx, arrival, ask, reader, budget, to),
-            Err(error) => *to = refused(replicas, ask, error),
-        });
+        let answer =
+            FetchResult::of(request, arrived, |(ask, arrival), budget, to| match *arrival {
+                Ok((id, arrival)) => {
+                    replicas.get(id).answer(&ctx, arrival, ask, reader, budget, to)
+                }
+                Err(error) => *to = refused(replicas, ask, error),
+            });
         if !may_wait || answer.is_urgent() || answer.bytes >= request.min_bytes {
             return answer.send(client, out);
         }
@@ -169,15 +172,14 @@ fn answer(replicas: &Replicas<'_>, client: Requester, request: &Request, out: &m
     let request = asked(request);
     let reader = Reader::of(request.replica, request.isolation);
     let ctx = replicas.ctx();
-    let mut answer =
-        Answer::of(request, request.partitions.iter(), |ask, budget, to| {
-            match replicas.named(&ask.topic, ask.partition) {
-                Ok(replica) => {
-                    replica.answer(&ctx, replica.look(&ctx, ask, reader), ask, reader, budget, to)
-                }
-                Err(error) => *to = refused(replicas, ask, error),
+    let mut answer = FetchResult::of(request, request.partitions.iter(), |ask, budget, to| {
+        match replicas.named(&ask.topic, ask.partition) {
+            Ok(replica) => {
+                replica.answer(&ctx, replica.look(&ctx, ask, reader), ask, reader, budget, to)
             }
-        });
+            Err(error) => *to = refused(replicas, ask, error),
+        }
+    });
     // KAFKA-5376: the response to a delayed fetch must also list the aborted transactions.
     if ctx.defects.has(Defect::AbortedListDropped) {
         answer.partitions.iter_mut().for_each(|partition| partition.aborted.clear());

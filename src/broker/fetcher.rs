@@ -9,8 +9,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::broker::component::Component;
 use crate::broker::partitions::Replicas;
-use crate::broker::room::Room;
 use crate::channel::{Backoff, Channels};
 use crate::coordinator::Requester;
 use crate::ids::{ConnId, NodeId, PartitionId, TopicRef};
@@ -126,7 +126,7 @@ impl Fetchers {
     }
 }
 
-impl Room for Fetchers {
+impl Component for Fetchers {
     fn deadline(&self) -> Option<Instant> {
         let dial = self.dial_at.values().min().copied();
         earliest([self.channels.deadline(), dial])

@@ -4,9 +4,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::broker::component::Component;
 use crate::broker::node::Node;
 use crate::broker::retries::Retries;
-use crate::broker::room::Room;
 use crate::coordinator::Requester;
 use crate::coordinator::respond;
 use crate::error::ErrorCode;
@@ -91,7 +91,7 @@ impl Forwards {
     }
 }
 
-impl Room for Forwards {
+impl Component for Forwards {
     fn deadline(&self) -> Option<Instant> {
         self.0.deadline()
     }

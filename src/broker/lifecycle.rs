@@ -18,7 +18,7 @@ const RETRY: crate::channel::Backoff =
 
 /// The next request to the controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Report {
+pub(super) enum LifecycleRequest {
     Register(BrokerRegistrationRequest),
     Heartbeat(BrokerHeartbeatRequest),
 }
@@ -107,7 +107,7 @@ impl Lifecycle {
         setup: &Arc<BrokerSetup>,
         applied: Offset,
         caught_up: bool,
-    ) -> Report {
+    ) -> LifecycleRequest {
         assert!(
             !self.in_flight && self.next_at <= now,
             "a registration or heartbeat is sent only when due"
@@ -115,7 +115,7 @@ impl Lifecycle {
         self.in_flight = true;
         let server = &setup.server;
         if self.is_registered() {
-            return Report::Heartbeat(BrokerHeartbeatRequest {
+            return LifecycleRequest::Heartbeat(BrokerHeartbeatRequest {
                 node: server.node,
                 epoch: self.epoch,
                 metadata_offset: applied,
@@ -123,7 +123,7 @@ impl Lifecycle {
                 want_shutdown: self.want_shutdown,
             });
         }
-        Report::Register(BrokerRegistrationRequest {
+        LifecycleRequest::Register(BrokerRegistrationRequest {
             node: server.node,
             cluster_id: Arc::clone(&server.cluster_id),
             incarnation: self.incarnation,
@@ -208,12 +208,15 @@ mod tests {
     fn a_broker_registers_before_it_sends_heartbeats() {
         let (mut life, mut rng, now) = (lifecycle(), Rng::from_number(1), Instant::ZERO);
         let report = life.report(now, &setup(1), Offset(3), false);
-        let Report::Register(request) = report else { panic!("registration comes first") };
+        let LifecycleRequest::Register(request) = report else {
+            panic!("registration comes first")
+        };
         assert_eq!(request.previous_epoch, BrokerEpoch(5));
         assert_eq!(life.deadline(), None, "at most one request is in flight");
         let answer = BrokerRegistrationResponse { error: ErrorCode::None, epoch: BrokerEpoch(9) };
         assert!(life.registered(now, &answer, &mut rng));
-        let Report::Heartbeat(request) = life.report(now, &setup(1), Offset(3), false) else {
+        let LifecycleRequest::Heartbeat(request) = life.report(now, &setup(1), Offset(3), false)
+        else {
             panic!("heartbeats follow the registration")
         };
         assert_eq!(request.epoch, BrokerEpoch(9));

@@ -25,7 +25,7 @@ use crate::record::{BatchError, BatchHeader, Codecs, Records, batches, open};
 use crate::time::{Instant, Timestamp};
 
 /// ListOffsets requests that wait for batches to be read from disk.
-pub(super) type Lookups = Purgatory<(LogId, Offset), Lookup, Wanted>;
+pub(super) type Lookups = Purgatory<(LogId, Offset), Lookup, BatchSearch>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Lookup {
@@ -36,7 +36,7 @@ pub(super) struct Lookup {
 
 /// A batch that must be searched.
 #[derive(Clone, Debug)]
-pub(super) struct Wanted {
+pub(super) struct BatchSearch {
     index: usize,
     ask: ListOffsetsPartition,
     batch: LogRange,
@@ -62,7 +62,7 @@ pub(super) fn list(
         let (listed, batch) = list_offset(replicas, ask, isolation, Offset::ZERO);
         lookup.partitions.push(listed);
         if let Some(batch) = batch {
-            waits.push(((batch.log, batch.from), Wanted { index, ask: ask.clone(), batch }));
+            waits.push(((batch.log, batch.from), BatchSearch { index, ask: ask.clone(), batch }));
             out.push(load(batch));
         }
     }
@@ -110,7 +110,7 @@ pub(super) fn loaded(
 
 pub(super) fn expire(lookups: &mut Lookups, now: Instant, out: &mut Effects) {
     while let Some(mut late) = lookups.expire(now) {
-        for (_, Wanted { index, ask, .. }) in &late.waits {
+        for (_, BatchSearch { index, ask, .. }) in &late.waits {
             late.request.partitions[*index] =
                 ListedOffset::refused(ask, ErrorCode::RequestTimedOut);
         }
@@ -129,10 +129,10 @@ impl Lookup {
     fn look_into(
         &mut self,
         replicas: &Replicas<'_>,
-        wanted: &Wanted,
+        wanted: &BatchSearch,
         batch: &Bytes,
     ) -> Option<LogRange> {
-        let Wanted { index, ask, batch: range } = wanted;
+        let BatchSearch { index, ask, batch: range } = wanted;
         let listed = &mut self.partitions[*index];
         let time = match ask.spec {
             OffsetSpec::At(time) => time,

@@ -23,10 +23,11 @@
 
 mod access;
 mod checkpoint;
+mod component;
 mod configs;
 mod controller_channel;
+mod controller_requests;
 mod coordination;
-mod errands;
 mod fetch;
 mod fetcher;
 mod forwards;
@@ -48,7 +49,6 @@ mod purgatory;
 mod quotas;
 mod recovery;
 mod retries;
-mod room;
 mod shutdown;
 mod transaction;
 

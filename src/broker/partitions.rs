@@ -8,9 +8,9 @@ use bytes::Bytes;
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
+use crate::broker::component::Component;
 use crate::broker::node::Node;
-use crate::broker::recovery::Found;
-use crate::broker::room::Room;
+use crate::broker::recovery::RecoveredLogs;
 use crate::error::ErrorCode;
 use crate::ids::{LogId, PartitionId, TopicRef};
 use crate::log::Log;
@@ -115,14 +115,14 @@ pub(super) struct Partitions {
     due: Option<Instant>,
     /// The logs found on disk at startup. They are kept here until the metadata shows which are
     /// still needed.
-    pub found: Found,
+    pub found: RecoveredLogs,
     /// The last high watermark checkpoint written, to skip writing an identical one.
     pub written_high_watermarks: Bytes,
 }
 
 impl Partitions {
     /// Creates an empty set of replicas. `next_log` must be greater than every log id on disk.
-    pub(super) fn new(next_log: LogId, found: Found) -> Self {
+    pub(super) fn new(next_log: LogId, found: RecoveredLogs) -> Self {
         Partitions {
             hosted: IndexMap::default(),
             by_log: BTreeMap::new(),
@@ -243,7 +243,7 @@ impl Partitions {
     }
 }
 
-impl Room for Partitions {
+impl Component for Partitions {
     fn deadline(&self) -> Option<Instant> {
         self.due
     }

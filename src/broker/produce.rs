@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::broker::partitions::Replicas;
 use crate::broker::purgatory::{Purgatory, WaitResult};
-use crate::broker::transaction::{Claim, Verdicts, is_enrolled};
+use crate::broker::transaction::{PartitionResults, VerificationTarget, is_enrolled};
 use crate::config::TimestampType;
 use crate::coordinator::respond;
 use crate::coordinator::{Requester, kind_of};
@@ -42,7 +42,7 @@ pub(super) enum NextStep {
     /// The broker closed the connection and sends no response.
     HangUp,
     /// These partitions must first be added to the transaction, or verified, at its coordinator.
-    Enrol(Claim),
+    Enrol(VerificationTarget),
 }
 
 pub(super) fn produce(
@@ -59,7 +59,7 @@ pub(super) fn produce(
     }
     match claim(replicas, request) {
         Some(claim) => NextStep::Enrol(claim),
-        None => append_all(replicas, produces, client, request, &Verdicts::new(), out),
+        None => append_all(replicas, produces, client, request, &PartitionResults::new(), out),
     }
 }
 
@@ -85,7 +85,7 @@ fn check_transaction(request: &ProduceRequest) -> Result<(), ErrorCode> {
 
 /// Returns the partitions in which this broker has no open transaction for the producer. They must
 /// be added or verified at the transaction coordinator before the append.
-fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
+fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<VerificationTarget> {
     let transactional_id = request.transactional_id.as_ref()?;
     let mut claim = None;
     for partition in &request.partitions {
@@ -97,7 +97,7 @@ fn claim(replicas: &Replicas<'_>, request: &ProduceRequest) -> Option<Claim> {
         if !header.is_transactional() || is_enrolled(replicas, id, session) {
             continue;
         }
-        let claim = claim.get_or_insert_with(|| Claim {
+        let claim = claim.get_or_insert_with(|| VerificationTarget {
             transactional_id: Arc::clone(transactional_id),
             session,
             version: request.version,
@@ -115,7 +115,7 @@ pub(super) fn append_all(
     produces: &mut Produces,
     client: Requester,
     request: &ProduceRequest,
-    verdicts: &Verdicts,
+    verdicts: &PartitionResults,
     out: &mut Effects,
 ) -> NextStep {
     let mut answers = Vec::with_capacity(request.partitions.len());
@@ -167,7 +167,7 @@ fn append(
     replicas: &mut Replicas<'_>,
     acks: Acks,
     partition: &ProducePartition,
-    verdicts: &Verdicts,
+    verdicts: &PartitionResults,
     out: &mut Effects,
 ) -> (ProducedPartition, Option<(PartitionId, Offset)>) {
     let mut answer = ProducedPartition::refused(partition, ErrorCode::None);
@@ -216,7 +216,7 @@ fn append_batch(
     replicas: &mut Replicas<'_>,
     acks: Acks,
     partition: &ProducePartition,
-    verdicts: &Verdicts,
+    verdicts: &PartitionResults,
     out: &mut Effects,
 ) -> Result<(PartitionId, Appended), ErrorCode> {
     let id = replicas.find(&partition.topic, partition.partition)?;

@@ -2,8 +2,8 @@
 
 use alloc::vec::Vec;
 
+use crate::broker::component::Component;
 use crate::broker::purgatory::{Purgatory, WaitResult};
-use crate::broker::room::Room;
 use crate::coordinator::Requester;
 use crate::error::ErrorCode;
 use crate::ids::{ConnId, ProducerEpoch, ProducerId};

@@ -11,7 +11,7 @@ use core::hash::Hash;
 use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 
-use crate::broker::room::Room;
+use crate::broker::component::Component;
 use crate::coordinator::Requester;
 use crate::ids::ConnId;
 use crate::time::Instant;
@@ -218,7 +218,7 @@ impl<K: Copy + Eq + Hash, T, W> Purgatory<K, T, W> {
     }
 }
 
-impl<K: Copy + Eq + Hash, T, W> Room for Purgatory<K, T, W> {
+impl<K: Copy + Eq + Hash, T, W> Component for Purgatory<K, T, W> {
     fn deadline(&self) -> Option<Instant> {
         self.deadlines.front().map(|(deadline, _)| *deadline)
     }

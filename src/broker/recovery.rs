@@ -11,7 +11,7 @@ use crate::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
 /// The partition logs found at startup. They are kept here until the metadata shows which are still
 /// needed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Found {
+pub(super) struct RecoveredLogs {
     /// The checkpoint files, and the logs that no replica has taken yet.
     survived: Survived,
     high_watermarks: BTreeMap<PartitionId, Offset>,
@@ -19,12 +19,12 @@ pub(super) struct Found {
     pub is_checkpoint_wrong: bool,
 }
 
-impl Found {
+impl RecoveredLogs {
     pub(super) fn new(mut survived: Survived) -> Self {
         survived.logs.retain(|log| matches!(&*log.name, LogName::Partition { .. }));
         let file = survived.file(FileKey::HighWatermarks);
         let high_watermarks = file.map(|file| checkpoint::decode(file)).unwrap_or_default();
-        Found { survived, high_watermarks, is_checkpoint_wrong: false }
+        RecoveredLogs { survived, high_watermarks, is_checkpoint_wrong: false }
     }
 
     /// Returns whether logs from an unclean shutdown remain that have not been recovered.

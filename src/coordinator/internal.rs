@@ -1,12 +1,12 @@
-//! The internal topics in which coordinators keep their state, and the partition of each group and
-//! transactional id.
+//! The internal topics in which coordinators keep their state, and the mapping from group ids and
+//! transactional ids to their partitions.
 
 use crate::ids::PartitionId;
 use crate::message::coordinator::CoordinatorKind;
 use crate::metadata::Image;
 
-/// The kind of coordinator whose state the partition keeps; none for a topic that clients may write
-/// to.
+/// Returns the kind of coordinator whose state the partition stores, or `None` if its topic is not
+/// an internal topic.
 #[must_use]
 pub fn kind_of(image: &Image, id: PartitionId) -> Option<CoordinatorKind> {
     let name = &*image.topics.get(&id.topic)?.name;
@@ -14,18 +14,19 @@ pub fn kind_of(image: &Image, id: PartitionId) -> Option<CoordinatorKind> {
     kinds.into_iter().find(|kind| kind.topic() == name)
 }
 
-/// The partition that keeps a key's state; none until the topic exists. It stays the same when the
-/// topic gets more partitions.
+/// Returns the partition that stores a key's state, or `None` if the topic does not exist yet. The
+/// result does not change when partitions are added to the topic.
 #[must_use]
 pub fn shard_of(image: &Image, kind: CoordinatorKind, key: &str) -> Option<PartitionId> {
     let id = *image.names.get(kind.topic())?;
     let all = image.topics.get(&id)?.partitions.len();
-    let all = i32::try_from(all).expect("partitions are few");
+    let all = i32::try_from(all).expect("the partition count fits in i32");
     let count = image.shards.get(&id).copied().unwrap_or(all);
     (count > 0).then(|| PartitionId { topic: id, partition: java_hash(key) % count })
 }
 
-/// Java's `String.hashCode`, without its sign: how Kafka spreads keys over internal topics.
+/// Returns Java's `String.hashCode` with the sign bit cleared. Kafka uses the hash code to map keys
+/// to partitions of internal topics.
 fn java_hash(key: &str) -> i32 {
     let step = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
     key.encode_utf16().fold(0, step) & i32::MAX
@@ -36,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_spread_as_java_does_it() {
+    fn hash_matches_java() {
         assert_eq!(java_hash(""), 0);
         assert_eq!(java_hash("a"), 97);
         assert_eq!(
@@ -46,7 +47,8 @@ mod tests {
                 .fold(0_i32, |hash, byte| { hash.wrapping_mul(31).wrapping_add(i32::from(byte)) })
                 & i32::MAX
         );
-        // hashCode() of this one is Integer.MIN_VALUE, whose magnitude Java cannot tell.
+        // The hashCode() of this string is Integer.MIN_VALUE, whose absolute value overflows in
+        // Java.
         assert_eq!(java_hash("polygenelubricants"), 0);
     }
 }

@@ -1,10 +1,10 @@
-//! Coordinators, whose state lives in a log: each change is decided, appended, applied, and
-//! answered once committed.
+//! Coordinators, which keep their state in a log. Each change is decided, appended and applied, and
+//! the response is sent once the change is committed.
 //!
-//! A group's offsets and a transaction's state each live in one partition of an internal topic, and
-//! the broker that leads that partition coordinates them. When a broker begins to lead the
-//! partition, it replays the log ([`Coordinator::replay`]) and then serves. When it stops leading,
-//! it drops the state: the next leader replays what was committed.
+//! The offsets of a group and the state of a transaction are each stored in one partition of an
+//! internal topic. The leader of that partition is their coordinator. When a broker becomes the
+//! leader, it replays the log ([`Coordinator::replay`]) and then serves requests. When it loses
+//! leadership, it drops the state, and the next leader replays what was committed.
 
 pub mod group;
 pub mod internal;
@@ -28,72 +28,72 @@ use crate::time::{Instant, Now};
 
 pub use internal::{kind_of, shard_of};
 
-/// [`crate::record::schema`] under its former path.
+/// Former path of [`crate::record::schema`].
 pub use crate::record::schema;
 pub use shard::{Draft, Shard, State};
 
-/// [`crate::metadata::timeline`] under its former path, and with the former name of its type.
+/// Former path of [`crate::metadata::timeline`], with the former name of its type.
 pub mod shard {
     pub use crate::metadata::timeline::{Draft, State, Timeline as Shard};
 }
 
-/// The connection and the request that wait for an answer.
+/// The connection and correlation id of a request that awaits a response.
 pub type Requester = (ConnId, CorrelationId);
 
 pub(crate) fn respond((to, correlation): Requester, response: Response, out: &mut Effects) {
     out.push(Effect::Respond { to, correlation, response: Arc::new(response) });
 }
 
-/// Answers a request to a coordinator with an error.
+/// Sends an error response to a coordinator request.
 pub(crate) fn refuse(to: Requester, request: &Request, error: ErrorCode, out: &mut Effects) {
     let response = refusal::coordinated(request, error);
-    respond(to, response.expect("what is a coordinator's can be refused"), out);
+    respond(to, response.expect("every coordinator request has an error response"), out);
 }
 
-/// What a coordinator may use of its broker during one call.
+/// The broker state that a coordinator can read during one call.
 #[derive(Clone, Copy, Debug)]
 pub struct Context<'a> {
     pub now: Now,
-    /// This broker.
+    /// This broker's id.
     pub node: NodeId,
-    /// The newest metadata that this broker has applied.
+    /// The latest metadata that this broker has applied.
     pub image: &'a Arc<Image>,
     pub config: &'a BrokerConfig,
     pub defects: Defects,
 }
 
-/// The log that a coordinator keeps its state in, as its leader writes it.
+/// The leader's write access to the log in which a coordinator keeps its state.
 pub trait Journal {
-    /// Appends a batch, as a producer does with acks=all: it is refused if the ISR is too small.
-    /// Gives the offset of its last record. The batch counts as committed once the broker calls
+    /// Appends a batch and returns the offset of its last record. As with acks=all, the batch is
+    /// rejected if the ISR is too small. The batch is committed only when the broker calls
     /// [`Coordinator::committed`], which may never happen.
     ///
     /// # Errors
-    /// The error that a producer would get. Nothing was appended.
+    /// Returns the error that a producer would receive. Nothing is appended in that case.
     fn append(&mut self, batch: &Bytes, out: &mut Effects) -> Result<Offset, ErrorCode>;
 
-    /// A producer id that was never used. None while the broker waits for a new block of ids from
-    /// the controller (KIP-730): then the client must try again.
+    /// Returns an unused producer id. Returns `None` while the broker waits for a new block of ids
+    /// from the controller (KIP-730), in which case the client must retry.
     fn producer_id(&mut self) -> Option<ProducerId>;
 }
 
-/// One partition's coordinator.
+/// The coordinator of one partition of an internal topic.
 ///
-/// A coordinator decides on its newest state, committed or not, and appends the records of the
-/// decision. Only if the log takes them does it apply them; then the answer waits for the high
-/// watermark. So a refused append leaves nothing behind.
+/// A coordinator makes each decision from its latest state, committed or not, and appends the
+/// resulting records. It applies them only if the append succeeds, so a rejected append changes
+/// nothing. The response then waits for the high watermark.
 pub trait Coordinator: Clone + Debug {
     const KIND: CoordinatorKind;
 
-    /// The coordinator of one partition of its topic, without any state yet.
+    /// Creates an empty coordinator for partition `shard` of its topic.
     fn new(shard: i32) -> Self;
 
-    /// Applies the next batch of the log, data or marker. Before a coordinator serves, it gets the
-    /// whole log this way, once and in order.
+    /// Applies the next data or marker batch of the log. Before the coordinator becomes active, it
+    /// receives every batch this way, once and in order.
     fn replay(&mut self, ctx: &Context<'_>, batch: &Bytes);
 
-    /// The whole log is replayed and committed: the coordinator serves from now on, in this leader
-    /// epoch.
+    /// Activates the coordinator in this leader epoch. Called when the whole log is replayed and
+    /// committed.
     fn lead(
         &mut self,
         ctx: &Context<'_>,
@@ -102,8 +102,8 @@ pub trait Coordinator: Clone + Debug {
         out: &mut Effects,
     );
 
-    /// Serves a request about a key of this partition. The answer goes to `out`, now or in a later
-    /// call.
+    /// Handles a request for a key in this partition. The response is added to `out` in this call
+    /// or a later one.
     fn request(
         &mut self,
         ctx: &Context<'_>,
@@ -113,7 +113,7 @@ pub trait Coordinator: Clone + Debug {
         out: &mut Effects,
     );
 
-    /// WriteTxnMarkers has appended a marker to the partition, at `offset`.
+    /// Handles a marker that WriteTxnMarkers has appended to the partition at `offset`.
     fn marker(
         &mut self,
         ctx: &Context<'_>,
@@ -123,7 +123,7 @@ pub trait Coordinator: Clone + Debug {
         out: &mut Effects,
     );
 
-    /// Everything below `high_watermark` is committed.
+    /// Handles an advance of the high watermark. All records below it are committed.
     fn committed(
         &mut self,
         ctx: &Context<'_>,
@@ -132,22 +132,22 @@ pub trait Coordinator: Clone + Debug {
         out: &mut Effects,
     );
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     fn wake(&mut self, ctx: &Context<'_>, journal: &mut impl Journal, out: &mut Effects);
 
-    /// When to call [`Self::wake`] next.
+    /// Returns when to call [`Self::wake`] next.
     fn deadline(&self) -> Option<Instant>;
 
-    /// That connection is closed: its requests need no answers.
+    /// Handles a closed connection, whose requests no longer need responses.
     fn hang_up(&mut self, conn: ConnId);
 
-    /// This broker no longer leads the partition: refuses all waiting requests with
-    /// `NOT_COORDINATOR`.
+    /// Rejects all waiting requests with `NOT_COORDINATOR`. Called when this broker loses
+    /// leadership of the partition.
     fn resign(self, out: &mut Effects);
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// Panics if an invariant is violated.
     fn check(&self);
 }

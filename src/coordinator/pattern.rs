@@ -1,4 +1,4 @@
-//! Patterns for topic names and transactional ids, which clients send in RE2's syntax.
+//! Regular expressions for topic names and transactional ids, which clients send in RE2 syntax.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,20 +7,20 @@ use regex_lite::Regex;
 
 use crate::error::ErrorCode;
 
-/// Compiles a pattern that has to match a whole name.
+/// Compiles a pattern that must match an entire name.
 ///
 /// # Errors
-/// INVALID_REGULAR_EXPRESSION
+/// Returns `INVALID_REGULAR_EXPRESSION` if the pattern is invalid.
 pub fn compile(pattern: &str) -> Result<Regex, ErrorCode> {
     let pattern = unquoted(pattern);
-    // The pattern must be valid by itself, or it could close the group that is put around it.
+    // Validate the pattern on its own first, or an unbalanced `)` could close the wrapping group.
     let alone = Regex::new(&pattern);
     alone
         .and_then(|_| Regex::new(&format!("^(?:{pattern})$")))
         .map_err(|_| ErrorCode::InvalidRegularExpression)
 }
 
-/// Escapes what stands between `\Q` and `\E`, as Java's `Pattern.quote` writes it.
+/// Escapes the literal text between `\Q` and `\E`, which Java's `Pattern.quote` produces.
 fn unquoted(pattern: &str) -> String {
     let mut parts = pattern.split("\\Q");
     let mut out = String::from(parts.next().unwrap_or_default());

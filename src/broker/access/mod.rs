@@ -14,9 +14,9 @@ use alloc::vec::Vec;
 
 use crate::access::acl::{Operation, ResourceType};
 use crate::access::{Authorizer, Peer};
-use crate::broker::access::needs::{Needs, Right, needs};
+use crate::broker::access::needs::{RequiredPermission, Requirements, needs};
+use crate::broker::component::Component;
 use crate::broker::node::Node;
-use crate::broker::room::Room;
 use crate::coordinator::Requester;
 use crate::error::ErrorCode;
 use crate::ids::ConnId;
@@ -64,7 +64,7 @@ struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    fn may(&self, (kind, operation): Right, name: &str) -> bool {
+    fn may(&self, (kind, operation): RequiredPermission, name: &str) -> bool {
         self.authorizer.allows(&self.image.acls, self.who, operation, (kind, name))
     }
 
@@ -73,7 +73,7 @@ impl Caller<'_> {
     }
 
     /// Returns the resource type of the first request-level permission that the principal lacks.
-    fn lacks(&self, request: &Request, needs: &Needs<'_>) -> Option<ResourceType> {
+    fn lacks(&self, request: &Request, needs: &Requirements<'_>) -> Option<ResourceType> {
         let lacked = needs.whole.iter().flatten().find(|(right, name)| !self.may(*right, name));
         let ((kind, _), _) = lacked?;
         // KIP-679: write permission on any topic also allows requesting a producer id.
@@ -280,7 +280,7 @@ fn undone(rest: &Request, refusals: Vec<Response>) -> Option<Response> {
     Some(answer)
 }
 
-impl Room for Access {
+impl Component for Access {
     fn deadline(&self) -> Option<Instant> {
         None
     }

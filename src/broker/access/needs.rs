@@ -9,52 +9,56 @@ use crate::access::acl::ResourceType::{self, Cluster, Group, Topic, Transactiona
 use crate::message::{Request, coordinated, quorum};
 
 /// Permission to perform an operation on one type of resource.
-pub(super) type Right = (ResourceType, Operation);
+pub(super) type RequiredPermission = (ResourceType, Operation);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Needs<'a> {
+pub(super) struct Requirements<'a> {
     /// A cluster operation that is sufficient on its own, instead of the other permissions.
     pub instead: Option<Operation>,
     /// Permissions required for the request as a whole. If one is missing, the request is rejected.
-    pub whole: [Option<(Right, &'a str)>; 2],
+    pub whole: [Option<(RequiredPermission, &'a str)>; 2],
     /// Permissions required for each named resource of that type. Denied resources get an error,
     /// and the rest are served. If the request is for all resources, denied ones are omitted from
     /// the response.
-    pub each: &'static [Right],
+    pub each: &'static [RequiredPermission],
 }
 
-fn on_cluster(operation: Operation) -> Needs<'static> {
-    Needs { instead: None, whole: [Some(((Cluster, operation), CLUSTER_NAME)), None], each: &[] }
+fn on_cluster(operation: Operation) -> Requirements<'static> {
+    Requirements {
+        instead: None,
+        whole: [Some(((Cluster, operation), CLUSTER_NAME)), None],
+        each: &[],
+    }
 }
 
-fn on_group(operation: Operation, group: &str) -> Needs<'_> {
-    Needs { instead: None, whole: [Some(((Group, operation), group)), None], each: &[] }
+fn on_group(operation: Operation, group: &str) -> Requirements<'_> {
+    Requirements { instead: None, whole: [Some(((Group, operation), group)), None], each: &[] }
 }
 
-fn on_transaction(id: &str) -> Needs<'_> {
-    Needs { instead: None, whole: [Some(((TransactionalId, Write), id)), None], each: &[] }
+fn on_transaction(id: &str) -> Requirements<'_> {
+    Requirements { instead: None, whole: [Some(((TransactionalId, Write), id)), None], each: &[] }
 }
 
-fn each(each: &'static [Right]) -> Needs<'static> {
-    Needs { instead: None, whole: [None, None], each }
+fn each(each: &'static [RequiredPermission]) -> Requirements<'static> {
+    Requirements { instead: None, whole: [None, None], each }
 }
 
-impl<'a> Needs<'a> {
+impl<'a> Requirements<'a> {
     fn or(self, instead: Operation) -> Self {
-        Needs { instead: Some(instead), ..self }
+        Requirements { instead: Some(instead), ..self }
     }
 
-    fn and(self, other: Needs<'a>) -> Self {
-        Needs { whole: [self.whole[0], other.whole[0]], ..self }
+    fn and(self, other: Requirements<'a>) -> Self {
+        Requirements { whole: [self.whole[0], other.whole[0]], ..self }
     }
 
-    fn and_each(self, each: &'static [Right]) -> Self {
-        Needs { each, ..self }
+    fn and_each(self, each: &'static [RequiredPermission]) -> Self {
+        Requirements { each, ..self }
     }
 }
 
 /// Returns the permissions that a request requires. Inter-node requests require [`ClusterAction`].
-pub(super) fn needs(request: &Request) -> Needs<'_> {
+pub(super) fn needs(request: &Request) -> Requirements<'_> {
     match request {
         Request::Fetch(ask) if ask.replica.is_some() => on_cluster(ClusterAction),
         Request::Fetch(_) | Request::DescribeProducers(_) => each(&[(Topic, Read)]),
@@ -107,7 +111,7 @@ pub(super) fn needs(request: &Request) -> Needs<'_> {
 
 /// Returns the permissions that a group or transaction request requires.
 #[expect(clippy::wildcard_enum_match_arm, reason = "`needs` handles all other requests")]
-fn of_coordinators(request: &Request) -> Needs<'_> {
+fn of_coordinators(request: &Request) -> Requirements<'_> {
     match request {
         Request::FindCoordinator(_) => each(&[(Group, Describe), (TransactionalId, Describe)]),
         Request::JoinGroup(ask) => on_group(Read, &ask.group),

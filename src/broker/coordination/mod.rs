@@ -13,13 +13,15 @@ use bytes::Bytes;
 
 pub(super) use crate::broker::coordination::find::{find, missing_topic};
 
+use crate::broker::component::Component;
 use crate::broker::coordination::gather::Gathers;
 use crate::broker::coordination::host::{Host, Writer};
 use crate::broker::coordination::route::Route;
 use crate::broker::partitions::Replicas;
 use crate::broker::producer_ids::ProducerIds;
-use crate::broker::room::Room;
-use crate::broker::transaction::{Claim, Enrolled, Enrolments, is_enrolled};
+use crate::broker::transaction::{
+    VerificationResult, VerificationTarget, Verifications, is_enrolled,
+};
 use crate::coordinator::group::GroupCoordinator;
 use crate::coordinator::transaction::{MarkerOutcome, PendingMarker, TransactionCoordinator};
 use crate::coordinator::{Context, Requester, kind_of, refuse, shard_of};
@@ -61,7 +63,7 @@ impl Coordinators {
     }
 }
 
-impl Room for Coordinators {
+impl Component for Coordinators {
     fn deadline(&self) -> Option<Instant> {
         earliest([self.groups.deadline(), self.transactions.deadline()])
     }
@@ -122,7 +124,7 @@ impl Coordinators {
     pub(super) fn request(
         &mut self,
         resources: &mut Resources<'_>,
-        enrolments: &mut Enrolments,
+        enrolments: &mut Verifications,
         client: Requester,
         request: &Arc<Request>,
         out: &mut Effects,
@@ -152,7 +154,7 @@ impl Coordinators {
     fn for_key(
         &mut self,
         resources: &mut Resources<'_>,
-        enrolments: &mut Enrolments,
+        enrolments: &mut Verifications,
         client: Requester,
         (kind, key, request): (CoordinatorKind, &str, &Arc<Request>),
         out: &mut Effects,
@@ -323,10 +325,10 @@ impl Coordinators {
     pub(super) fn enrolled(
         &mut self,
         resources: &mut Resources<'_>,
-        enrolled: &Enrolled,
+        enrolled: &VerificationResult,
         out: &mut Effects,
     ) {
-        let Enrolled { client, request, verdicts } = enrolled;
+        let VerificationResult { client, request, verdicts } = enrolled;
         let refused = verdicts.values().find(|error| !error.is_ok());
         match (refused, verdicts.keys().next()) {
             (None, Some(id)) => self.for_shard(resources, *client, *id, request, out),
@@ -358,10 +360,14 @@ impl Coordinators {
 
 /// Returns the partition to add or verify at the transaction coordinator, if the request is a
 /// TxnOffsetCommit whose transaction has not written to the group's partition yet.
-fn transaction_of(replicas: &Replicas<'_>, id: PartitionId, request: &Request) -> Option<Claim> {
+fn transaction_of(
+    replicas: &Replicas<'_>,
+    id: PartitionId,
+    request: &Request,
+) -> Option<VerificationTarget> {
     let Request::TxnOffsetCommit(commit) = request else { return None };
     let session = (commit.producer_id, commit.producer_epoch);
-    (!is_enrolled(replicas, id, session)).then(|| Claim {
+    (!is_enrolled(replicas, id, session)).then(|| VerificationTarget {
         transactional_id: Arc::clone(&commit.transactional_id),
         session,
         version: commit.version,

@@ -38,17 +38,17 @@ fn answered(life: &mut Lifecycle, error: ErrorCode, fenced: bool, should_shutdow
 }
 
 const TRIGGERS: &[Trigger] = &[
-    ("a report is due", reports),
-    ("news for the controller", |life| life.heartbeat_now(NOW)),
-    ("shutdown wanted", |life| life.shut_down(NOW)),
+    ("send the due request", reports),
+    ("immediate heartbeat", |life| life.heartbeat_now(NOW)),
+    ("shutdown requested", |life| life.shut_down(NOW)),
     ("registration accepted", |life| registered(life, ErrorCode::None, 9)),
     ("registration without an epoch", |life| registered(life, ErrorCode::None, -1)),
-    ("registration refused", |life| registered(life, ErrorCode::DuplicateBrokerRegistration, -1)),
+    ("registration rejected", |life| registered(life, ErrorCode::DuplicateBrokerRegistration, -1)),
     ("heartbeat: fenced", |life| answered(life, ErrorCode::None, true, false)),
     ("heartbeat: unfenced", |life| answered(life, ErrorCode::None, false, false)),
     ("heartbeat: may shut down", |life| answered(life, ErrorCode::None, false, true)),
-    ("heartbeat refused", |life| answered(life, ErrorCode::StaleBrokerEpoch, true, false)),
-    ("no answer", |life| {
+    ("heartbeat rejected", |life| answered(life, ErrorCode::StaleBrokerEpoch, true, false)),
+    ("no response", |life| {
         if life.in_flight {
             life.failed(NOW, &mut rng());
         }
@@ -62,10 +62,10 @@ fn starts() -> Vec<(&'static str, Lifecycle)> {
         ("Registering", reports),
         ("Registered", |life| registered(life, ErrorCode::None, 9)),
         ("Registered, heartbeat sent", reports),
-        ("Unfenced, resting", |life| answered(life, ErrorCode::None, false, false)),
-        ("Shutdown wanted", |life| life.shut_down(NOW)),
-        ("Shutdown asked", reports),
-        ("Let go", |life| answered(life, ErrorCode::None, false, true)),
+        ("Unfenced, idle", |life| answered(life, ErrorCode::None, false, false)),
+        ("Shutdown requested", |life| life.shut_down(NOW)),
+        ("Shutdown heartbeat sent", reports),
+        ("Shutdown allowed", |life| answered(life, ErrorCode::None, false, true)),
     ];
     let mut starts = alloc::vec![("New", new)];
     for (name, step) in path {
@@ -78,9 +78,9 @@ fn starts() -> Vec<(&'static str, Lifecycle)> {
 
 fn summary(life: &Lifecycle) -> String {
     let report = match life.deadline() {
-        None => "report under way",
-        Some(at) if at <= NOW => "report due",
-        Some(_) => "resting",
+        None => "request in flight",
+        Some(at) if at <= NOW => "request due",
+        Some(_) => "idle",
     };
     let known = if life.is_registered() { "registered" } else { "unregistered" };
     let mut line = format!("{known}, {report}, {} failures", life.failures);

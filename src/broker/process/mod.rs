@@ -11,9 +11,9 @@ use bytes::Bytes;
 
 use crate::access::{ScramCredential, ScramMechanism};
 use crate::broker::access::Access;
-use crate::broker::component::Room;
+use crate::broker::component::Component;
+use crate::broker::controller_requests::ControllerRequests;
 use crate::broker::coordination::{Coordinators, Resources};
-use crate::broker::errands::Errands;
 use crate::broker::fetch::Fetches;
 use crate::broker::fetcher::{self, Fetchers};
 use crate::broker::lifecycle::Lifecycle;
@@ -23,7 +23,7 @@ use crate::broker::node::Node;
 use crate::broker::offsets::Deletions;
 use crate::broker::partitions::{Partitions, Replicas};
 use crate::broker::produce::Produces;
-use crate::broker::recovery::{Found, last_clean_epoch};
+use crate::broker::recovery::{RecoveredLogs, last_clean_epoch};
 use crate::broker::shutdown::Shutdown;
 use crate::broker::transaction::{self, Transactions, WaitingMarkers};
 use crate::broker::{BrokerSetup, controller_channel, lookup};
@@ -63,7 +63,7 @@ pub struct Broker {
     turns: Turns,
     raft: Raft,
     node: Node,
-    errands: Errands,
+    errands: ControllerRequests,
     partitions: Partitions,
     fetchers: Fetchers,
     produces: Produces,
@@ -138,8 +138,8 @@ impl Broker {
             turns: Turns::default(),
             raft,
             node,
-            errands: Errands::new(),
-            partitions: Partitions::new(LogId(last_log.0 + 1), Found::new(survived)),
+            errands: ControllerRequests::new(),
+            partitions: Partitions::new(LogId(last_log.0 + 1), RecoveredLogs::new(survived)),
             fetchers: Fetchers::new(),
             produces: Produces::default(),
             fetches: Fetches::default(),
@@ -254,7 +254,7 @@ impl Broker {
     /// Panics if an invariant is violated, which indicates a bug in the broker.
     pub fn check(&self) {
         self.node.lifecycle.check();
-        components!(self, |component| Room::check(component));
+        components!(self, |room| Component::check(room));
     }
 
     fn opened(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
@@ -282,7 +282,7 @@ impl Broker {
 
     /// Drops the delayed requests of a closed client connection.
     fn hang_up(&mut self, conn: ConnId) {
-        components!(self, |component| Room::hang_up(component, conn));
+        components!(self, |room| Component::hang_up(room, conn));
     }
 
     fn call(&mut self, now: Now, call: CallId, op: &Op, out: &mut Effects) {
@@ -474,7 +474,7 @@ impl Machine for Broker {
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let components = earliest(components!(self, |component| Room::deadline(component)));
-        earliest([components, self.errands.next_due(&self.node), self.timers.next()])
+        let rooms = earliest(components!(self, |room| Component::deadline(room)));
+        earliest([rooms, self.errands.next_due(&self.node), self.timers.next()])
     }
 }

@@ -7,7 +7,7 @@ use crate::broker::coordination::{self, Resources};
 use crate::broker::partitions::Replicas;
 use crate::broker::process::Broker;
 use crate::broker::produce::NextStep;
-use crate::broker::transaction::{self, Enrolled};
+use crate::broker::transaction::{self, VerificationResult};
 use crate::broker::{
     controller_channel, fetch, fetcher, lookup, metadata_api, offsets, overview, produce,
 };
@@ -230,7 +230,7 @@ impl Broker {
     pub(super) fn enrolled(
         &mut self,
         now: Now,
-        all: impl IntoIterator<Item = Enrolled>,
+        all: impl IntoIterator<Item = VerificationResult>,
         out: &mut Effects,
     ) {
         // As for new requests, nothing may be appended after the final flush.
@@ -240,7 +240,7 @@ impl Broker {
         for enrolled in all {
             let Broker { node, partitions, produces, errands, coordinators, .. } = self;
             let mut replicas = Replicas::new(now, node, partitions);
-            let Enrolled { client, request, verdicts } = &enrolled;
+            let VerificationResult { client, request, verdicts } = &enrolled;
             if let Request::Produce(produce) = &**request {
                 let left =
                     produce::append_all(&mut replicas, produces, *client, produce, verdicts, out);

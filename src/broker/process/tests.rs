@@ -1,12 +1,12 @@
 //! Tests that drive a complete broker step by step.
 
 mod access;
-mod answers;
 mod coordinators;
-mod enrolment;
 mod forwarded;
+mod ordering;
+mod responses;
 pub(in crate::broker) mod rig;
-mod turns;
+mod verification;
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -401,7 +401,7 @@ fn coordinators_stop_before_the_last_flush() {
 fn verified_batch_is_not_appended_after_the_final_flush() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     leave(&mut broker);
-    let enrolled = transaction::Enrolled {
+    let enrolled = transaction::VerificationResult {
         client: (CLIENT, CorrelationId(1)),
         request: Arc::new(produce(Acks::Leader, "t")),
         verdicts: [(P0, ErrorCode::None)].into(),

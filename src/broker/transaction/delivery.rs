@@ -1,4 +1,4 @@
-//! Delivers the markers of this broker's coordinators to the leaders of their partitions.
+//! Delivers markers from this broker's coordinators to the partition leaders.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -15,12 +15,12 @@ use crate::message::transaction::{WriteTxnMarkersRequest, WrittenMarker};
 use crate::metadata::Image;
 use crate::time::Instant;
 
-/// The receiver of a marker.
+/// The destination of a marker.
 enum Target {
     Leader(NodeId),
-    /// The partition has no leader now.
+    /// The partition currently has no leader.
     Nobody,
-    /// The partition was deleted, and its transactions with it.
+    /// The partition was deleted, together with its transactions.
     Gone,
 }
 
@@ -36,13 +36,14 @@ fn target(image: &Image, errand: &PendingMarker) -> Target {
 }
 
 impl Transactions {
-    /// A transaction coordinator has begun or stopped serving here. Drops its old markers: the
-    /// coordinator that serves now sends them again.
+    /// Drops the pending markers of a coordinator partition whose leadership changed. The new
+    /// coordinator sends them again.
     pub(in crate::broker) fn forget_markers(&mut self, shard: i32) {
         self.deliveries.retain(|errand| errand.shard != shard);
     }
 
-    /// A leader has answered a marker. Gives the marker back if the answer is final.
+    /// Handles a leader's response for one marker. Returns the marker and its outcome if the result
+    /// is final.
     pub(super) fn marker_answered(
         &mut self,
         now: Instant,
@@ -50,7 +51,8 @@ impl Transactions {
         answer: &WrittenMarker,
     ) -> Option<(PendingMarker, MarkerOutcome)> {
         let error = answer.partitions.first().map(|(_, _, error)| *error);
-        // Only the metadata image says that a topic is gone: the other broker may be behind.
+        // Retry if the topic is unknown, because the other broker's metadata may be stale. Only the
+        // local image decides that a topic was deleted.
         match MarkerOutcome::of(error.unwrap_or(ErrorCode::UnknownServerError)) {
             MarkerOutcome::Again => {
                 self.deliveries.again(now, number);
@@ -62,7 +64,8 @@ impl Transactions {
         }
     }
 
-    /// Sends the due markers to the present leaders. Gives those whose partition was deleted.
+    /// Queues the `new` markers and sends all due markers to the current leaders. Returns the
+    /// markers whose partition was deleted.
     pub(in crate::broker) fn deliver(
         &mut self,
         now: Instant,

@@ -1,12 +1,12 @@
-//! WriteTxnMarkers: ends transactions on partitions led here, and answers once the markers are
-//! replicated.
+//! WriteTxnMarkers: ends transactions in the partitions that this broker leads, and responds once
+//! the markers are replicated.
 
 use alloc::vec::Vec;
 
 use crate::broker::coordination::{Coordinators, Resources};
 use crate::broker::partitions::Replicas;
 use crate::broker::purgatory::{Purgatory, WaitResult};
-use crate::broker::transaction::Enrolments;
+use crate::broker::transaction::Verifications;
 use crate::coordinator::respond;
 use crate::coordinator::{Requester, kind_of};
 use crate::error::ErrorCode;
@@ -20,16 +20,21 @@ use crate::message::transaction::{
 };
 use crate::time::Instant;
 
-/// Requests whose markers are not all replicated yet. Until a partition is done, its answer is
-/// REQUEST_TIMED_OUT, and the request waits with the index of the marker, the index of the
-/// partition and the high watermark that it needs.
+/// Requests whose markers are not all replicated yet.
+///
+/// A partition's result is REQUEST_TIMED_OUT until the partition is done. Each wait holds the index
+/// of the marker, the index of the partition and the required high watermark.
 pub(in crate::broker) type WaitingMarkers =
     Purgatory<PartitionId, Vec<WrittenMarker>, (usize, usize, Offset)>;
 
-/// WriteTxnMarkers.
+/// Handles WriteTxnMarkers.
 pub(in crate::broker) fn write(
     resources: &mut Resources<'_>,
-    (written, coordinators, enrolments): (&mut WaitingMarkers, &mut Coordinators, &mut Enrolments),
+    (written, coordinators, enrolments): (
+        &mut WaitingMarkers,
+        &mut Coordinators,
+        &mut Verifications,
+    ),
     client: Requester,
     request: &WriteTxnMarkersRequest,
     out: &mut Effects,
@@ -74,7 +79,8 @@ fn acked(
     }
 }
 
-/// A partition's high watermark or leadership has changed: answers the requests that waited for it.
+/// Tries to complete the delayed requests of a partition whose high watermark or leadership
+/// changed.
 pub(in crate::broker) fn moved(
     replicas: &Replicas<'_>,
     written: &mut WaitingMarkers,
@@ -101,7 +107,7 @@ fn answer(client: Requester, markers: Vec<WrittenMarker>, out: &mut Effects) {
     respond(client, Response::WriteTxnMarkers(WriteTxnMarkersResponse { markers }), out);
 }
 
-/// Appends a marker. Gives the high watermark at which it is replicated.
+/// Appends a marker. Returns the high watermark at which it is committed.
 fn append(
     resources: &mut Resources<'_>,
     coordinators: &mut Coordinators,
@@ -111,8 +117,8 @@ fn append(
 ) -> Result<Offset, ErrorCode> {
     let groups = kind_of(resources.replicas.node.image(), id) == Some(CoordinatorKind::Group);
     if groups && !coordinators.serves_groups(id) {
-        // The group coordinator is still loading. As in Kafka, the sender gets an error that makes
-        // it try again.
+        // The group coordinator is not active here, for example because it is loading. As in Kafka,
+        // the sender gets a retriable error.
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let own = Marker {

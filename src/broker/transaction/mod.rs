@@ -1,24 +1,25 @@
-//! The broker's part in transactions (KIP-98, KIP-890), beside the coordinator's.
+//! The broker's role in transactions (KIP-98, KIP-890), apart from the coordinator.
 //!
-//! - `markers`: serves WriteTxnMarkers, which ends transactions on partitions led here.
-//! - `delivery`: sends the markers of this broker's coordinators to the leaders of their
-//!   partitions, until each is written.
-//! - `enrolment`: sends AddPartitionsToTxn to a transaction's coordinator, before the transaction's
-//!   first record goes into a partition here.
+//! - `markers`: handles WriteTxnMarkers, which ends transactions in the partitions that this broker
+//!   leads.
+//! - `delivery`: sends the markers of this broker's coordinators to the partition leaders, and
+//!   retries until each is written.
+//! - `verification`: sends AddPartitionsToTxn to a transaction's coordinator before the
+//!   transaction's first record is appended to a local partition.
 
 mod delivery;
-mod enrolment;
 pub(super) mod markers;
+mod verification;
 
-pub(super) use enrolment::{Claim, Enrolments, Verdicts, is_enrolled};
 pub(super) use markers::WaitingMarkers;
+pub(super) use verification::{PartitionResults, VerificationTarget, Verifications, is_enrolled};
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::broker::component::Component;
 use crate::broker::partitions::Replicas;
 use crate::broker::retries::Retries;
-use crate::broker::room::Room;
 use crate::channel::{Backoff, Channels};
 use crate::coordinator::Requester;
 use crate::coordinator::transaction::{MarkerOutcome, PendingMarker};
@@ -35,65 +36,64 @@ use crate::replica::Replica;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, earliest};
 
-/// The connection space of these channels.
+/// The connection id space of the transaction connections.
 pub(super) const SPACE: u8 = 4;
 
 const RECONNECT: Backoff = Backoff { base: Duration::from_millis(50), max: Duration::from_secs(1) };
 
-/// How long to wait before a request is repeated.
-const RETRY: Duration = Duration::from_millis(20);
+/// The delay before a request is retried.
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// The two connections to another broker. As in Kafka, markers have their own: their answers wait
-/// for replicas.
+/// The two connections to another broker. As in Kafka, markers have their own connection, because
+/// their responses wait for replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Connection {
     Markers,
-    Enrolments,
+    Verifications,
 }
 
-/// What a request to another broker is for.
+/// The purpose of a request to another broker.
 #[derive(Clone, Debug)]
 enum PeerRequest {
-    /// These deliveries, in the order of the request's markers.
+    /// The sequence numbers of the markers, in request order.
     Markers(Vec<u64>),
-    Enrolment(u64),
+    Verification(u64),
 }
 
-/// A client's request that has waited for its transaction's coordinator, with the outcome for each
-/// of its partitions.
+/// A client request whose verification has finished, with the result for each partition.
 #[derive(Clone, Debug)]
-pub(super) struct Enrolled {
+pub(super) struct VerificationResult {
     pub client: Requester,
     pub request: Arc<Request>,
-    pub verdicts: Verdicts,
+    pub verdicts: PartitionResults,
 }
 
-/// What an answer of another broker completes.
+/// The work that a response from another broker completes.
 #[derive(Debug, Default)]
-pub(super) struct Answered {
+pub(super) struct Completed {
     pub delivered: Vec<(PendingMarker, MarkerOutcome)>,
-    pub enrolled: Option<Enrolled>,
+    pub enrolled: Option<VerificationResult>,
 }
 
-/// The requests about transactions to other brokers.
+/// Transaction-related requests to other brokers.
 #[derive(Clone, Debug)]
 pub(super) struct Transactions {
     channels: Channels<(NodeId, Connection), PeerRequest>,
-    /// Markers of this broker's coordinators that are not written yet.
+    /// Markers from this broker's coordinators that have not been written yet.
     deliveries: Retries<PendingMarker>,
-    pub enrolments: Enrolments,
+    pub enrolments: Verifications,
 }
 
 impl Transactions {
     pub(super) fn new() -> Self {
         Transactions {
             channels: Channels::new(SPACE, RECONNECT),
-            deliveries: Retries::new(RETRY),
-            enrolments: Enrolments::new(),
+            deliveries: Retries::new(RETRY_BACKOFF),
+            enrolments: Verifications::new(),
         }
     }
 
-    /// Whether a marker or an enrolment is to be sent now.
+    /// Returns whether a marker or a verification is due to be sent.
     pub(super) fn is_due(&self, now: Instant) -> bool {
         earliest([self.deliveries.due(), self.enrolments.due()]).is_some_and(|due| due <= now)
     }
@@ -111,7 +111,7 @@ impl Transactions {
         }
     }
 
-    /// Fails requests that have waited too long for an answer.
+    /// Fails in-flight requests that have timed out.
     pub(super) fn expire(&mut self, now: Instant, rng: &mut Rng, out: &mut Effects) {
         let late = self.channels.expire(now, rng, out);
         for errand in late.into_iter().flat_map(|(_, errands)| errands) {
@@ -126,7 +126,7 @@ impl Transactions {
                     self.deliveries.again(now, *number);
                 }
             }
-            PeerRequest::Enrolment(number) => self.enrolments.lost(now, *number),
+            PeerRequest::Verification(number) => self.enrolments.lost(now, *number),
         }
     }
 
@@ -136,8 +136,8 @@ impl Transactions {
         image: &Image,
         (conn, correlation): Requester,
         response: &Response,
-    ) -> Answered {
-        let mut answered = Answered::default();
+    ) -> Completed {
+        let mut answered = Completed::default();
         let Some((_, errand)) = self.channels.answered(conn, correlation) else { return answered };
         match (&errand, response) {
             (PeerRequest::Markers(numbers), Response::WriteTxnMarkers(answer))
@@ -148,17 +148,17 @@ impl Transactions {
                     answers.filter_map(|(number, it)| self.marker_answered(now, *number, it));
                 answered.delivered = settled.collect();
             }
-            (PeerRequest::Enrolment(number), Response::AddPartitionsToTxn(answer)) => {
+            (PeerRequest::Verification(number), Response::AddPartitionsToTxn(answer)) => {
                 answered.enrolled = self.enrolments.answered(now, image, *number, answer);
             }
-            // The answer does not fit the request: it counts as none.
-            (PeerRequest::Markers(_) | PeerRequest::Enrolment(_), _) => self.lost(now, &errand),
+            // A response that does not match the request is treated as no response.
+            (PeerRequest::Markers(_) | PeerRequest::Verification(_), _) => self.lost(now, &errand),
         }
         answered
     }
 }
 
-impl Room for Transactions {
+impl Component for Transactions {
     fn deadline(&self) -> Option<Instant> {
         earliest([self.deliveries.due(), self.enrolments.deadline(), self.channels.deadline()])
     }
@@ -168,7 +168,7 @@ impl Room for Transactions {
     }
 }
 
-/// DescribeProducers: what the log of a partition knows of its producers (KIP-664).
+/// Handles DescribeProducers (KIP-664), which returns the producer state of each partition's log.
 pub(super) fn describe_producers(
     replicas: &Replicas<'_>,
     request: &DescribeProducersRequest,

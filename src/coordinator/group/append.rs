@@ -1,11 +1,12 @@
-//! Decisions become records: appended as one batch, applied, and noted for checkers.
+//! Writes the records of a decision: appends them as one batch, applies them and emits events for
+//! checkers.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::answer::{Producer, refusal_of_log};
 use super::groups::{Groups, Kind};
 use super::record::Record;
+use super::response::{Producer, refusal_of_log};
 use super::{Author, Step};
 use crate::error::ErrorCode;
 use crate::event::{Event, GroupNote, OffsetNote};
@@ -13,11 +14,11 @@ use crate::ids::{Offset, TopicId};
 use crate::record::Builder;
 
 impl Groups {
-    /// Appends records as one batch and applies them. With a producer the batch is part of its
-    /// transaction. Gives the offset after the batch.
+    /// Appends records as one batch, applies them and returns the offset after the batch. If
+    /// `producer` is set, the batch is part of its transaction.
     ///
     /// # Errors
-    /// The error for the client: the log has refused the batch, and nothing has changed.
+    /// Returns the error for the client if the log rejects the batch. The state is then unchanged.
     pub(super) fn append(
         &mut self,
         step: &mut Step<'_>,
@@ -34,7 +35,7 @@ impl Groups {
             builder.append(step.ctx.now.wall, Some(&key), value.as_deref());
         }
         let last = step.journal.append(&builder.build(), step.out).map_err(refusal_of_log)?;
-        let count = i64::try_from(records.len()).expect("a batch is small");
+        let count = i64::try_from(records.len()).expect("the record count fits in i64");
         let base = last + (1 - count);
         step.log.append(base, last);
         let mut changed: Vec<Arc<str>> = Vec::new();
@@ -79,8 +80,8 @@ impl Groups {
                 step.log.note(Event::OffsetCommitted(Arc::new(note)));
             }
         }
-        // A classic group's record says less than the coordinator knows of its rebalance, so it
-        // must not replace the state here.
+        // A classic group's record omits the in-memory rebalance state, so it must not replace the
+        // group.
         if let Record::Classic { group, value: Some(_) } = &record {
             if let Some(group) = self.get_mut(group) {
                 group.end = at.next();
@@ -90,8 +91,8 @@ impl Groups {
         }
     }
 
-    /// The marker at `at` has ended a producer's transaction: applies its offsets if it was
-    /// committed.
+    /// Handles the marker at `at`, which ends a producer's transaction. Applies the transaction's
+    /// offsets if it committed.
     pub(super) fn transaction_ended(
         &mut self,
         step: &mut Step<'_>,
@@ -121,14 +122,14 @@ impl Groups {
         step.log.forget_stagers(producer.0);
     }
 
-    /// The offset below which everything must be committed before an answer about the group.
+    /// Returns the high watermark that a response about the group must wait for.
     pub(super) fn end_of(&self, step: &Step<'_>, name: &str) -> Offset {
-        // A missing group may just have been removed, by a record that is not committed yet.
+        // A missing group may have been removed by a record that is not committed yet.
         self.get(name).map_or(step.log.end(), |group| group.end)
     }
 
-    /// The group's members and their partitions, for checkers; none for a group that never had
-    /// members.
+    /// Returns an event for checkers with the group's members and their partitions, or `None` if
+    /// the group never had members.
     pub(super) fn group_note(&self, step: &Step<'_>, name: &Arc<str>) -> Option<Event> {
         let group = self.get(name)?;
         let (generation, members) = match &group.kind {
@@ -144,7 +145,7 @@ impl Groups {
         Some(Event::Group(Arc::new(note)))
     }
 
-    /// Notes the group's members and their partitions, once these are committed.
+    /// Emits the group's members and their partitions for checkers, once they are committed.
     pub(super) fn note_group(&self, step: &mut Step<'_>, name: &Arc<str>) {
         if let Some(note) = self.group_note(step, name) {
             step.log.note(note);

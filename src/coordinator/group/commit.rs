@@ -3,10 +3,10 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::answer::Producer;
 use super::deadlines::Timer;
 use super::groups::{Groups, Kind};
 use super::record::{OffsetValue, Partitions, Record};
+use super::response::Producer;
 use super::{Author, Step};
 use crate::coordinator::Requester;
 use crate::defect::Defect;
@@ -19,7 +19,7 @@ use crate::message::commit::{
 use crate::message::{Request, Response};
 use crate::metadata::Image;
 
-/// The requested partitions, each with its error.
+/// The requested partitions, each with its error code.
 type Outcomes = Vec<(TopicRef, i32, ErrorCode)>;
 
 impl Groups {
@@ -50,7 +50,7 @@ impl Groups {
         asked: &OffsetCommitRequest,
     ) {
         let by = &asked.committer;
-        // KAFKA-2555: a member that has lost its partitions must not move their offsets.
+        // KAFKA-2555: a member that has lost its partitions must not commit offsets for them.
         let allowed = if step.ctx.defects.has(Defect::CommitNoGenerationCheck) {
             Ok(())
         } else {
@@ -69,7 +69,8 @@ impl Groups {
         }
     }
 
-    /// Before this the broker has added the group's partition to the producer's transaction.
+    /// Handles TxnOffsetCommit. The broker has already added or verified the group's partition in
+    /// the producer's transaction.
     fn txn_offset_commit(
         &mut self,
         step: &mut Step<'_>,
@@ -77,20 +78,20 @@ impl Groups {
         asked: &TxnOffsetCommitRequest,
     ) {
         let by = &asked.committer;
-        // KIP-447: a consumer that has lost its partitions must not move their offsets, even if its
-        // producer is not fenced.
+        // KIP-447: a consumer that has lost its partitions must not commit offsets for them, even
+        // if its producer is not fenced.
         let allowed = if step.ctx.defects.has(Defect::TxnCommitNoFencing) {
             Ok(())
         } else {
             self.check_commit(by, true, || found(step.ctx.image, &asked.partitions))
         };
         if let Err(error) = allowed {
-            // TxnOffsetCommit has no errors for a stale member epoch or a missing group.
+            // TxnOffsetCommit has no error codes for a stale member epoch or a missing group.
             let new = matches!(error, ErrorCode::StaleMemberEpoch | ErrorCode::GroupIdNotFound);
             let error = if new { ErrorCode::IllegalGeneration } else { error };
             return step.refuse(to, request, error);
         }
-        // This does not renew the member's session: the request comes from the producer.
+        // The member's session is not renewed, because the request comes from the producer.
         let producer = (asked.producer_id, asked.producer_epoch);
         match self.store(step, by, Some(producer), &asked.partitions) {
             Ok((end, partitions)) => {
@@ -109,14 +110,14 @@ impl Groups {
     ) -> Result<(), ErrorCode> {
         match self.get(&by.group) {
             Some(group) => group.check_commit(by, transactional, partitions),
-            // A committer without a generation may commit for a group without members.
+            // A commit without a generation is allowed for a group without members.
             None if by.generation < 0 => Ok(()),
             None => Err(ErrorCode::GroupIdNotFound),
         }
     }
 
-    /// Appends the offsets of those partitions that exist. Gives the offset that must be committed
-    /// before the answer, and each partition's error.
+    /// Appends the offsets of the partitions that exist. Returns the high watermark that the
+    /// response must wait for, and each partition's error code.
     fn store(
         &mut self,
         step: &mut Step<'_>,
@@ -143,8 +144,8 @@ impl Groups {
         Ok((self.append(step, &author, producer, records)?, outcomes))
     }
 
-    /// A request of a classic member renews its session. Members of KIP-848 renew theirs by
-    /// heartbeats only.
+    /// Renews the session of a classic group's member. In a consumer group (KIP-848), only
+    /// heartbeats renew a session.
     pub(super) fn renew_session(&self, step: &mut Step<'_>, group: &Arc<str>, member: &Arc<str>) {
         let kind = self.get(group).map(|group| &group.kind);
         let Some(Kind::Classic(classic)) = kind else { return };
@@ -177,7 +178,7 @@ fn offset_record(
     Ok(Record::Offset { group, topic, partition, value: Some(value) })
 }
 
-/// The requested partitions that exist.
+/// Returns the requested partitions that exist.
 fn found(image: &Image, asked: &[CommittedPartition]) -> Partitions {
     let found = asked.iter().filter_map(|asked| {
         let (topic, _) = existing(image, &asked.topic, asked.partition).ok()?;
@@ -186,7 +187,7 @@ fn found(image: &Image, asked: &[CommittedPartition]) -> Partitions {
     found.collect()
 }
 
-/// The id and the name of the topic, if it has such a partition.
+/// Returns the id and name of the topic, if it exists and has this partition.
 pub(super) fn existing(
     image: &Image,
     topic: &TopicRef,

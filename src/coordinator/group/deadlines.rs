@@ -1,5 +1,5 @@
-//! A coordinator's timers. With many members there are many, so setting, moving and taking one
-//! takes logarithmic time.
+//! A group coordinator's timers. Their number grows with the number of members, so setting, moving
+//! and popping a timer take logarithmic time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -7,25 +7,25 @@ use alloc::sync::Arc;
 use crate::ids::Offset;
 use crate::time::Instant;
 
-/// What a timer is for.
+/// The purpose of a timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// Look for expired offsets and empty groups.
+    /// The periodic check for expired offsets and empty groups.
     Expire,
-    /// The records under a waiting answer should be committed by now.
+    /// The commit timeout for the records that a response waits for.
     Write(Offset, u64),
-    /// The members of a classic group should have joined by now.
+    /// The deadline for the members of a classic group to send JoinGroup.
     Join(Arc<str>),
-    /// The members of a classic group should have sent SyncGroup by now.
+    /// The deadline for the members of a classic group to send SyncGroup.
     Sync(Arc<str>),
-    /// A member's session has run out.
+    /// A member's session timeout.
     Session(Arc<str>, Arc<str>),
-    /// A member of a KIP-848 group should have given up its revoked partitions by now; if it speaks
-    /// the classic protocol, it should have sent JoinGroup and SyncGroup.
+    /// The deadline for a member of a consumer group (KIP-848) to release its revoked partitions.
+    /// For a member that uses the classic protocol, the deadline to send JoinGroup or SyncGroup.
     Revoke(Arc<str>, Arc<str>),
-    /// Look up again which topics the patterns of a KIP-848 group match.
+    /// The next refresh of the topics that match a consumer group's regular expressions.
     Patterns(Arc<str>),
-    /// From then on a KIP-848 group may have a new target assignment.
+    /// The earliest time at which a consumer group may get a new target assignment.
     Assigned(Arc<str>),
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    /// Sets a timer. It replaces the deadline that the timer had.
+    /// Sets a timer, replacing its previous deadline.
     pub fn set(&mut self, timer: Timer, at: Instant) {
         let ordered = Arc::make_mut(&mut self.ordered);
         if let Some(old) = Arc::make_mut(&mut self.by_timer).insert(timer.clone(), at) {
@@ -59,7 +59,7 @@ impl Deadlines {
         self.by_timer.contains_key(timer)
     }
 
-    /// Whether the timer is set and not due yet.
+    /// Returns whether the timer is set and not yet due.
     #[must_use]
     pub fn is_ahead(&self, timer: &Timer, now: Instant) -> bool {
         self.by_timer.get(timer).is_some_and(|at| *at > now)
@@ -70,7 +70,7 @@ impl Deadlines {
         self.ordered.first().map(|(at, _)| *at)
     }
 
-    /// Takes the earliest timer that is due.
+    /// Removes and returns the earliest timer that is due.
     pub fn pop_due(&mut self, now: Instant) -> Option<Timer> {
         if self.next()? > now {
             return None;
@@ -81,7 +81,7 @@ impl Deadlines {
     }
 
     pub fn check(&self) {
-        assert_eq!(self.ordered.len(), self.by_timer.len(), "a timer has one deadline");
+        assert_eq!(self.ordered.len(), self.by_timer.len(), "each timer has one deadline");
     }
 }
 

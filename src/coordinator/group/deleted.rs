@@ -7,10 +7,11 @@ use super::remove::tombstone;
 use super::{Author, Step};
 
 impl Groups {
-    /// Removes the offsets of topics that are gone (Kafka's `onTopicsDeleted`). If a new topic got
-    /// the same name, a group would otherwise begin at an old offset there and skip records. A
-    /// coordinator's image is never older than its log, so a topic that the image lacks is deleted.
-    /// If the log refuses, the next check for expired offsets tries again.
+    /// Removes the offsets of deleted topics (Kafka's `onTopicsDeleted`). Otherwise a group would
+    /// start at an old offset in a new topic with the same name, and skip records.
+    ///
+    /// A coordinator's image is never older than its log, so a topic that is missing from the image
+    /// has been deleted. If the append fails, the next check for expired offsets retries.
     pub(super) fn forget_deleted(&mut self, step: &mut Step<'_>) {
         let mut gone = Vec::new();
         for (name, group) in self.iter() {

@@ -1,6 +1,6 @@
-//! The parts of Kafka's ConsumerProtocol that the coordinator reads. Consumers exchange it through
-//! the coordinator, which need not understand it; but it tells which topics are in use, and which
-//! member has which partitions.
+//! The parts of Kafka's ConsumerProtocol that the coordinator reads. The classic protocol treats
+//! these bytes as opaque, but they show which topics are in use and which partitions each member
+//! owns.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -14,7 +14,7 @@ use crate::record::schema::{Corrupt, Reader, Writer};
 /// The protocol type of consumers.
 pub(super) const CONSUMER: &str = "consumer";
 
-/// The topics of a ConsumerProtocolSubscription, any version.
+/// Decodes the topics of a ConsumerProtocolSubscription of any version.
 pub(super) fn subscribed(bytes: &[u8]) -> Result<BTreeSet<TopicName>, Corrupt> {
     let mut reader = Reader::new(bytes);
     reader.i16()?;
@@ -22,24 +22,24 @@ pub(super) fn subscribed(bytes: &[u8]) -> Result<BTreeSet<TopicName>, Corrupt> {
     (0..count).map(|_| reader.string()).collect()
 }
 
-/// The version that a ConsumerProtocolSubscription or -Assignment begins with.
+/// Decodes the version of a ConsumerProtocolSubscription or ConsumerProtocolAssignment.
 pub(super) fn version(bytes: &[u8]) -> Result<i16, Corrupt> {
     Reader::new(bytes).i16()
 }
 
-/// What a coordinator can use of a ConsumerProtocolSubscription.
+/// The fields of a ConsumerProtocolSubscription that the coordinator uses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Subscription {
     pub topics: BTreeSet<TopicName>,
-    /// The partitions that the member keeps while it joins: none with an eager assignor.
+    /// The partitions that the member keeps during the rebalance. Empty with an eager assignor.
     pub owned: Vec<(TopicName, i32)>,
-    /// The generation that assigned them; -1 if the member does not say.
+    /// The generation in which `owned` was assigned, or -1 if it is not reported.
     pub generation: i32,
     pub rack: Option<Arc<str>>,
 }
 
 impl Subscription {
-    /// Reads any version.
+    /// Decodes a subscription of any version.
     pub fn read(bytes: &[u8]) -> Result<Self, Corrupt> {
         let mut reader = Reader::new(bytes);
         let version = reader.i16()?;
@@ -53,7 +53,7 @@ impl Subscription {
     }
 }
 
-/// The assignor's own bytes, which may be null.
+/// Reads the assignor's user data. Null is returned as empty.
 fn user_data<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Corrupt> {
     match reader.i32()? {
         -1 => Ok(&[]),
@@ -61,7 +61,8 @@ fn user_data<'a>(reader: &mut Reader<'a>) -> Result<&'a [u8], Corrupt> {
     }
 }
 
-/// The partitions of a ConsumerProtocolAssignment of any version. No bytes mean no partitions.
+/// Decodes the partitions of a ConsumerProtocolAssignment of any version. Empty input means no
+/// partitions.
 pub(super) fn assigned(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -71,7 +72,7 @@ pub(super) fn assigned(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
     partitions(&mut reader)
 }
 
-/// The same, but an assignment with bytes of the assignor's own is refused as corrupt.
+/// Like [`assigned`], but rejects an assignment with user data as corrupt.
 pub(super) fn assigned_alone(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corrupt> {
     if bytes.is_empty() {
         return Ok(Vec::new());
@@ -82,7 +83,7 @@ pub(super) fn assigned_alone(bytes: &[u8]) -> Result<Vec<(TopicName, i32)>, Corr
     if user_data(&mut reader)?.is_empty() { Ok(partitions) } else { Err(Corrupt) }
 }
 
-/// Writes a ConsumerProtocolAssignment. The partitions must come topic by topic.
+/// Encodes a ConsumerProtocolAssignment. The partitions must be grouped by topic.
 pub(super) fn assignment(
     version: i16,
     partitions: impl Iterator<Item = (TopicName, i32)>,

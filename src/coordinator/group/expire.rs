@@ -1,4 +1,4 @@
-//! Removes expired offsets, and groups that have none left (KIP-211).
+//! Removes expired offsets, and empty groups that have no offsets left (KIP-211).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,8 +11,7 @@ use super::{Author, Step};
 use crate::time::{Duration, Timestamp};
 
 impl Groups {
-    /// Removes expired offsets and then empty groups. If the log refuses, the next check tries
-    /// again.
+    /// Removes expired offsets and then empty groups. If an append fails, the next check retries.
     pub(super) fn expire(&mut self, step: &mut Step<'_>) {
         self.forget_deleted(step);
         let config = step.ctx.config;
@@ -30,21 +29,21 @@ impl Groups {
     }
 }
 
-/// The records that remove the group's offsets from before `horizon`. Offsets of topics that a
-/// member subscribes to stay.
+/// Returns tombstones for the group's offsets that are older than `horizon`, and for the group if
+/// nothing remains. Offsets of subscribed topics are kept.
 fn expired(name: &Arc<str>, group: &Group, horizon: Timestamp) -> Vec<Record> {
     let empty = group.is_empty();
     let since = match &group.kind {
-        // KIP-211: in a group that had members, offsets age from the time when the last one left.
+        // KIP-211: in a group that had members, retention starts when the last member leaves.
         Kind::Classic(classic) if empty && classic.had_members() => Some(classic.since),
-        // While the members join, their subscriptions are not known, so nothing expires.
+        // The subscriptions are unknown during a rebalance, so nothing expires.
         Kind::Classic(classic) if !empty && !classic.tells_its_topics() => return Vec::new(),
         Kind::Classic(_) | Kind::Consumer(_) => None,
     };
     let offsets = &group.offsets;
     let due = offsets.committed.iter().filter(|(partition, commit)| {
         since.unwrap_or(commit.timestamp) <= horizon
-            // An open transaction may be about to commit an offset here.
+            // Keep the offset if an open transaction has a pending commit for the partition.
             && !offsets.is_unstable(partition)
             && !group.is_subscribed(&partition.0)
     });
@@ -56,7 +55,7 @@ fn expired(name: &Arc<str>, group: &Group, horizon: Timestamp) -> Vec<Record> {
     records
 }
 
-/// Whether no new member is about to join.
+/// Returns whether the group has no pending members.
 fn is_settled(group: &Group) -> bool {
     match &group.kind {
         Kind::Classic(classic) => classic.pending.is_empty(),

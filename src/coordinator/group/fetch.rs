@@ -13,7 +13,7 @@ use crate::message::commit::{
     FetchedGroup, FetchedOffset, OffsetFetchGroup, OffsetFetchRequest, OffsetFetchResponse,
 };
 
-/// The newest offsets, committed in the log or not.
+/// Returns the latest offsets, even if their records are not yet below the high watermark.
 pub(super) fn offset_fetch(
     groups: &Groups,
     ctx: &Context<'_>,
@@ -38,7 +38,7 @@ pub(super) fn offset_fetch(
     OffsetFetchResponse { groups: asked.groups.iter().map(fetch).collect() }
 }
 
-/// Checks the member id and epoch, which only clients of the KIP-848 protocol send.
+/// Validates the member id and epoch, which only KIP-848 clients send.
 fn may_fetch(group: Option<&Group>, asked: &OffsetFetchGroup) -> ErrorCode {
     let Some((member, epoch)) = &asked.member else { return ErrorCode::None };
     match group.map(|group| &group.kind) {
@@ -49,7 +49,7 @@ fn may_fetch(group: Option<&Group>, asked: &OffsetFetchGroup) -> ErrorCode {
     }
 }
 
-/// The offsets of all partitions that have one, with topic names.
+/// Returns all of the group's committed offsets, by topic name.
 fn all(ctx: &Context<'_>, group: &Group, stable: bool) -> Vec<FetchedOffset> {
     let committed = group.offsets.committed.iter();
     let partitions = committed
@@ -87,7 +87,7 @@ fn fetched_offset(
     stable: bool,
 ) -> FetchedOffset {
     let Some(group) = group else { return none(topic, partition.1, ErrorCode::None) };
-    // KIP-447: a new owner must wait until the transaction of the last one has ended.
+    // KIP-447: a new owner must wait until the previous owner's transaction has ended.
     let unstable = if ctx.defects.has(Defect::OffsetFetchUnstable) {
         false
     } else {
@@ -97,7 +97,7 @@ fn fetched_offset(
         return none(topic, partition.1, ErrorCode::UnstableOffsetCommit);
     }
     let commit = group.offsets.committed.get(partition);
-    // The offset of a deleted topic stays until its tombstone is written, and must not be found.
+    // Hide the offset of a deleted topic, which remains until its tombstone is written.
     let Some(commit) = commit.filter(|commit| commit.is_of(&partition.0, ctx.image)) else {
         return none(topic, partition.1, ErrorCode::None);
     };

@@ -1,4 +1,4 @@
-//! All groups of a coordinator, each with its offsets and its members.
+//! The groups of a coordinator, each with its offsets and members.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -17,18 +17,18 @@ use crate::message::commit::Committer;
 pub struct Group {
     pub offsets: Offsets,
     pub kind: Kind,
-    /// The offset after the last record about this group.
+    /// The log offset after the last record for this group.
     pub end: Offset,
-    /// The group has had committed offsets. As in Kafka it stays after the last one is gone, until
-    /// the next check for expired offsets.
+    /// Whether the group has had committed offsets. As in Kafka, the group then outlives its last
+    /// offset until the next check for expired offsets.
     pub had_offsets: bool,
 }
 
-/// The protocol that a group's members speak. A group that only has offsets is a classic one.
+/// The membership protocol of a group. A group that has only offsets is a classic group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Classic(ClassicGroup),
-    /// KIP-848.
+    /// The consumer protocol of KIP-848.
     Consumer(ConsumerGroup),
 }
 
@@ -36,7 +36,7 @@ pub enum Kind {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Groups {
     pub by_name: Arc<BTreeMap<Arc<str>, Arc<Group>>>,
-    /// The groups for which each producer's open transaction is about to commit offsets.
+    /// For each producer, the groups in which its open transaction has pending offsets.
     open: Arc<BTreeMap<ProducerId, BTreeSet<Arc<str>>>>,
 }
 
@@ -47,11 +47,11 @@ impl Default for Kind {
 }
 
 impl Kind {
-    /// Applies a record of the KIP-848 protocol. Unless the record is a tombstone, it turns a
-    /// classic group into one of KIP-848.
+    /// Applies a KIP-848 record. Any record except a tombstone converts a classic group to a
+    /// consumer group.
     fn apply(&mut self, record: &ConsumerRecord, defects: Defects) {
         match self {
-            // The tombstone of the group epoch removes the group.
+            // The tombstone for the group epoch removes the group.
             Kind::Consumer(_) if matches!(record, ConsumerRecord::Epoch(None)) => {
                 *self = Kind::default();
             }
@@ -67,11 +67,11 @@ impl Kind {
 }
 
 impl Group {
-    /// Whether the committer may commit offsets of these partitions for the group (KIP-447 for
-    /// transactions).
+    /// Checks that the committer may commit offsets for these partitions (KIP-447 for transactional
+    /// commits).
     ///
     /// # Errors
-    /// The error that the committer gets.
+    /// Returns the error code for the committer.
     pub(super) fn check_commit(
         &self,
         by: &Committer,
@@ -84,7 +84,7 @@ impl Group {
         }
     }
 
-    /// Whether the group has no members, and none is joining.
+    /// Returns whether the group is in the `Empty` state.
     #[must_use]
     pub(super) fn is_empty(&self) -> bool {
         match &self.kind {
@@ -93,7 +93,7 @@ impl Group {
         }
     }
 
-    /// Whether a member subscribes to the topic, as far as the coordinator can tell.
+    /// Returns whether any member is known or assumed to subscribe to the topic.
     #[must_use]
     pub(super) fn is_subscribed(&self, topic: &str) -> bool {
         match &self.kind {
@@ -102,7 +102,7 @@ impl Group {
         }
     }
 
-    /// Whether the group holds nothing worth keeping.
+    /// Returns whether the group has no state and can be dropped.
     fn is_unused(&self) -> bool {
         let nobody = match &self.kind {
             Kind::Classic(classic) => classic.is_unused(),
@@ -118,7 +118,7 @@ impl Groups {
         self.by_name.get(name).map(Arc::as_ref)
     }
 
-    /// A group, if it is a classic one.
+    /// Returns the group if it is a classic group.
     #[must_use]
     pub fn classic(&self, name: &str) -> Option<&ClassicGroup> {
         match &self.get(name)?.kind {
@@ -134,7 +134,7 @@ impl Groups {
         }
     }
 
-    /// A group, if it is one of KIP-848.
+    /// Returns the group if it is a consumer group (KIP-848).
     #[must_use]
     pub fn consumer(&self, name: &str) -> Option<&ConsumerGroup> {
         match &self.get(name)?.kind {
@@ -159,15 +159,15 @@ impl Groups {
         self.by_name.iter().map(|(name, group)| (name, group.as_ref()))
     }
 
-    /// Removes the group if it holds nothing any more.
+    /// Removes the group if it has no state left.
     pub fn tidy(&mut self, name: &str) {
         if self.get(name).is_some_and(Group::is_unused) {
             Arc::make_mut(&mut self.by_name).remove(name);
         }
     }
 
-    /// Applies the record at offset `at`. If it comes with a producer, its offset counts only once
-    /// that producer's transaction is committed.
+    /// Applies the record at offset `at`. If `producer` is set, an offset commit stays pending
+    /// until that producer's transaction commits.
     pub fn apply(
         &mut self,
         record: Record,
@@ -214,8 +214,8 @@ impl Groups {
         self.tidy(&name);
     }
 
-    /// The marker at offset `at` ends a producer's transaction. Gives the group offsets that it
-    /// commits.
+    /// Ends a producer's transaction with the marker at offset `at`. Returns the group offsets that
+    /// take effect.
     pub fn end_transaction(
         &mut self,
         producer: ProducerId,
@@ -239,15 +239,15 @@ impl Groups {
         applied
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// Panics if an invariant is violated.
     pub fn check(&self) {
         for (name, group) in self.iter() {
             for producer in group.offsets.pending.keys() {
                 let known = self.open.get(producer).is_some_and(|names| names.contains(name));
-                assert!(known, "the producer of a staged offset is known");
+                assert!(known, "every pending offset is indexed by its producer");
             }
             match &group.kind {
                 Kind::Classic(classic) => classic.check(),

@@ -1,5 +1,5 @@
-//! A coordinator's state, for checkers. They can read and copy it, but call nothing of it: what
-//! should become of it they have to work out by themselves.
+//! A read-only view of a coordinator's state, for checkers. Checkers can read and clone the state
+//! but cannot call its methods, so they must compute the expected results independently.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -15,12 +15,13 @@ pub use super::waiting::Waiting;
 use crate::ids::Offset;
 use crate::time::Instant;
 
-/// A copy of the coordinator shares its groups and its timers until they change.
+/// The state of a group coordinator. Its groups and timers are copy-on-write, so clones share them
+/// until they change.
 #[derive(Clone, Copy, Debug)]
 pub struct Inside<'a> {
     pub groups: &'a Arc<BTreeMap<Arc<str>, Arc<Group>>>,
     pub timers: &'a Arc<BTreeMap<Timer, Instant>>,
-    /// By the offset below which all has to be committed, and by number.
+    /// Keyed by the required high watermark and a sequence number.
     pub waiting: &'a BTreeMap<(Offset, u64), Waiting>,
     /// The offset after the last record.
     pub end: Offset,

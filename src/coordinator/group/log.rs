@@ -1,5 +1,5 @@
-//! What a coordinator knows of its log: how far it is written and committed, and what waits for
-//! that.
+//! A coordinator's view of its log: the end offset, the high watermark and the actions that wait
+//! for the high watermark.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,15 +15,15 @@ use crate::ids::{ConnId, LeaderEpoch, Offset, ProducerId};
 pub(super) struct CoordinatorLog {
     /// The partition of `__consumer_offsets`.
     partition: i32,
-    /// The leader epoch in which this coordinator serves.
+    /// The leader epoch in which this coordinator is active.
     epoch: LeaderEpoch,
     /// The offset after the last record that was replayed or appended.
     end: Offset,
     high_watermark: Offset,
     pub waiting: WaitingList,
-    /// How many member ids this coordinator has made in its epoch.
+    /// The number of member ids that this coordinator has generated in its epoch.
     ids_made: u32,
-    /// The members whose offsets open transactions are about to commit, for checkers.
+    /// The member that sent each pending transactional offset commit, for checkers.
     stagers: Arc<BTreeMap<(ProducerId, Arc<str>), Author>>,
 }
 
@@ -40,7 +40,7 @@ impl CoordinatorLog {
         }
     }
 
-    /// All that was replayed is committed, and the coordinator serves from now on.
+    /// Activates the coordinator in `epoch`. All replayed records are committed.
     pub fn lead(&mut self, epoch: LeaderEpoch) {
         self.epoch = epoch;
         self.high_watermark = self.end;
@@ -54,9 +54,9 @@ impl CoordinatorLog {
         self.end
     }
 
-    /// Notes that the log has records or a marker from `base` to `last`.
+    /// Records that the log now contains a batch from `base` to `last`.
     pub fn append(&mut self, base: Offset, last: Offset) {
-        assert!(base >= self.end, "the log's end is behind all that was decided");
+        assert!(base >= self.end, "batches are appended in offset order");
         self.end = last.next();
     }
 
@@ -64,17 +64,17 @@ impl CoordinatorLog {
         self.high_watermark
     }
 
-    /// Everything below `high_watermark` is committed.
+    /// Advances the high watermark.
     pub fn commit(&mut self, high_watermark: Offset) {
         self.high_watermark = self.high_watermark.max(high_watermark.min(self.end));
     }
 
-    /// Keeps what is to happen once everything below `end` is committed. Gives its number.
+    /// Queues an action until all records below `end` are committed. Returns its sequence number.
     pub fn wait(&mut self, end: Offset, waiting: Waiting) -> u64 {
         self.waiting.push(end, waiting)
     }
 
-    /// Takes the next entry whose offset is committed, with its key.
+    /// Removes and returns the next entry that the high watermark has reached, with its key.
     pub fn pop_committed(&mut self) -> Option<((Offset, u64), Waiting)> {
         self.waiting.pop(self.high_watermark)
     }
@@ -83,29 +83,29 @@ impl CoordinatorLog {
         self.waiting.remove(end, number)
     }
 
-    /// Drops the answers to a closed connection. Gives their keys.
+    /// Drops the responses for a closed connection and returns their keys.
     pub fn hang_up(&mut self, conn: ConnId) -> Vec<(Offset, u64)> {
         self.waiting.hang_up(conn)
     }
 
-    /// Everything that still waits, in order.
+    /// Returns all waiting entries, in order.
     pub fn into_waiting(self) -> impl Iterator<Item = Waiting> {
         self.waiting.into_entries()
     }
 
-    /// A member id that no other coordinator of this partition ever gives out.
+    /// Generates a member id that is unique among all coordinators of this partition.
     pub fn make_member_id(&mut self, prefix: &str) -> Arc<str> {
         self.ids_made += 1;
         let (partition, epoch, number) = (self.partition, self.epoch, self.ids_made);
         format!("{prefix}-{partition:08x}-{:08x}-{number:08x}", epoch.0).into()
     }
 
-    /// Notes an event for checkers, once everything that is in the log now is committed.
+    /// Queues an event for checkers, to be emitted once the current end of the log is committed.
     pub fn note(&mut self, event: Event) {
         self.waiting.push(self.end, Waiting::Note(event));
     }
 
-    /// Remembers who commits an offset within a producer's transaction.
+    /// Records which member sent an offset commit in a producer's transaction.
     pub fn note_staged(&mut self, producer: ProducerId, group: &Arc<str>, author: &Author) {
         Arc::make_mut(&mut self.stagers).insert((producer, group.clone()), author.clone());
     }
@@ -121,7 +121,7 @@ impl CoordinatorLog {
         }
     }
 
-    /// Which coordinator this is, for checkers: the partition of its topic, and its leader epoch.
+    /// Returns this coordinator's partition and leader epoch, which identify it to checkers.
     pub fn reign(&self) -> (i32, LeaderEpoch) {
         (self.partition, self.epoch)
     }

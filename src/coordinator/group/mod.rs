@@ -1,15 +1,15 @@
-//! The group coordinator: one partition of `__consumer_offsets`, with the groups that live in it.
+//! The group coordinator, which manages the groups in one partition of `__consumer_offsets`.
 //!
-//! It serves two protocols for membership. In the classic one all members join at once and their
-//! leader assigns the partitions (`classic`). In that of KIP-848 the coordinator assigns them,
-//! and brings each member to its target step by step (`consumer`). A group changes from one to
-//! the other as its members do. Beside its members a group has committed offsets, which outlive
-//! them.
+//! It supports two membership protocols. In the classic protocol (`classic`), all members join
+//! together and the group leader assigns the partitions. In the consumer protocol of KIP-848
+//! (`consumer`), the coordinator computes the assignment and moves each member to its target
+//! incrementally. A group migrates between the protocols as its members do. A group also has
+//! committed offsets, which outlive its members.
 //!
-//! Everything that the next coordinator must know is a record (`record`). This coordinator
-//! applies a record once it is appended. An answer that rests on it waits until it is committed.
+//! All state that must survive a failover is stored as records (`record`). The coordinator applies
+//! a record as soon as it is appended. A response that depends on the record waits until it is
+//! committed.
 
-mod answer;
 mod append;
 mod assignor;
 mod classic;
@@ -27,6 +27,7 @@ mod offsets;
 mod read;
 mod record;
 mod remove;
+mod response;
 #[cfg(test)]
 pub(crate) mod tests;
 mod waiting;
@@ -51,7 +52,7 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::record::{BatchHeader, Control, Records};
 use crate::time::Instant;
 
-/// The coordinator of the groups of one partition of `__consumer_offsets`.
+/// The coordinator of the groups in one partition of `__consumer_offsets`.
 #[derive(Clone, Debug)]
 pub struct GroupCoordinator {
     groups: Groups,
@@ -59,15 +60,15 @@ pub struct GroupCoordinator {
     deadlines: Deadlines,
 }
 
-/// The member that has caused a record, for checkers.
+/// The member that caused a record, for checkers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Author {
     member: Arc<str>,
     generation: i32,
 }
 
-/// One call of the coordinator: what the broker passes in, and all that the coordinator has beside
-/// its groups.
+/// The context of one coordinator call: the broker's arguments and all coordinator state except the
+/// groups.
 struct Step<'a> {
     ctx: Context<'a>,
     journal: &'a mut dyn Journal,
@@ -93,7 +94,7 @@ impl Coordinator for GroupCoordinator {
         }
     }
 
-    /// Skips records that it cannot read, as Kafka skips those of unknown kinds.
+    /// Skips records that cannot be decoded, as Kafka skips records of unknown types.
     fn replay(&mut self, ctx: &Context<'_>, batch: &Bytes) {
         let Ok(header) = BatchHeader::parse(batch) else { return };
         let base = header.base_offset;
@@ -148,7 +149,7 @@ impl Coordinator for GroupCoordinator {
             || groups.classic_request(&mut step, to, request)
             || groups.consumer_request(&mut step, to, request)
             || groups.read_request(&mut step, to, request);
-        assert!(known, "a group coordinator does not serve {}", request.api().name());
+        assert!(known, "the group coordinator cannot handle {}", request.api().name());
     }
 
     fn marker(
@@ -161,7 +162,7 @@ impl Coordinator for GroupCoordinator {
     ) {
         let (groups, mut step) = self.step(ctx, journal, out);
         step.log.append(offset, offset);
-        let header = BatchHeader::parse(marker).expect("this broker made the marker");
+        let header = BatchHeader::parse(marker).expect("this broker built the marker");
         if let Some(commit) = outcome(marker) {
             let producer = (header.producer_id, header.producer_epoch);
             groups.transaction_ended(&mut step, producer, commit, offset);
@@ -203,7 +204,8 @@ impl Coordinator for GroupCoordinator {
                 }
                 Timer::Revoke(group, member) => groups.fence_timed_out(&mut step, &group, &member),
                 Timer::Patterns(group) => groups.look_up_patterns(&mut step, &group),
-                // The next heartbeat of any member makes the new target, if one is due.
+                // The next heartbeat from any member computes the new target assignment, if one is
+                // needed.
                 Timer::Assigned(_) => {}
             }
         }
@@ -213,8 +215,8 @@ impl Coordinator for GroupCoordinator {
         self.deadlines.next()
     }
 
-    /// A member whose connection breaks while it joins or syncs stays a member, as in Kafka. It is
-    /// likely to come again; if not, its session runs out.
+    /// As in Kafka, a member stays in the group if its connection closes during JoinGroup or
+    /// SyncGroup. It usually reconnects. If not, its session expires.
     fn hang_up(&mut self, conn: ConnId) {
         for (end, number) in self.log.hang_up(conn) {
             self.deadlines.cancel(&Timer::Write(end, number));
@@ -234,7 +236,8 @@ impl Coordinator for GroupCoordinator {
     }
 }
 
-/// Whether a control batch commits or aborts a transaction; none if it is of another kind.
+/// Returns `true` for a commit marker, `false` for an abort marker and `None` for any other control
+/// batch.
 fn outcome(batch: &Bytes) -> Option<bool> {
     match Control::read(batch)? {
         Control::Commit { .. } => Some(true),
@@ -244,7 +247,7 @@ fn outcome(batch: &Bytes) -> Option<bool> {
 }
 
 impl GroupCoordinator {
-    /// The groups, and everything else that a call may use.
+    /// Splits the coordinator into its groups and the context of a call.
     fn step<'a>(
         &'a mut self,
         ctx: &Context<'a>,
@@ -255,7 +258,7 @@ impl GroupCoordinator {
         (groups, Step { ctx: *ctx, journal, out, log, deadlines })
     }
 
-    /// The group's offset for a partition, if the record of it is committed in the log.
+    /// Returns the group's offset for a partition, if its record is below the high watermark.
     #[must_use]
     pub fn committed(&self, group: &str, topic: &TopicName, partition: i32) -> Option<Offset> {
         let offsets = &self.groups.get(group)?.offsets;
@@ -263,7 +266,7 @@ impl GroupCoordinator {
         (commit.at < self.log.high_watermark()).then_some(commit.offset)
     }
 
-    /// Topics were deleted: removes their committed offsets.
+    /// Removes the committed offsets of deleted topics.
     pub fn topics_deleted(
         &mut self,
         ctx: &Context<'_>,
@@ -276,7 +279,7 @@ impl GroupCoordinator {
 }
 
 impl Group {
-    /// Starts the sessions of the members that the log has brought.
+    /// Starts the timers of the members that were loaded from the log.
     fn start_sessions(&self, step: &mut Step<'_>, name: &Arc<str>) {
         match &self.kind {
             Kind::Classic(classic) => {

@@ -1,4 +1,4 @@
-//! A group's offsets: the committed ones, and those that open transactions are about to commit.
+//! A group's committed offsets, and the pending offsets of open transactions.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -11,22 +11,23 @@ use crate::time::Timestamp;
 
 pub(super) type Partition = (TopicName, i32);
 
-/// A committed offset, as its record in the coordinator's log says it.
+/// A committed offset, as stored in the coordinator's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
-    /// The id of the topic; [`TopicId::ZERO`] if an older broker has written the record without it.
+    /// The topic id, or [`TopicId::ZERO`] if an older broker wrote the record without one.
     pub topic_id: TopicId,
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
     pub metadata: Arc<str>,
-    /// When the group committed it.
+    /// When the group committed the offset.
     pub timestamp: Timestamp,
     /// The offset of the record in the coordinator's log.
     pub at: Offset,
 }
 
 impl Commit {
-    /// Whether the commit is about the topic that has this name now, not about a deleted one.
+    /// Returns whether the commit belongs to the current topic with this name, rather than to a
+    /// deleted one.
     #[must_use]
     pub(super) fn is_of(&self, topic: &TopicName, image: &Image) -> bool {
         let now = image.names.get(topic);
@@ -37,7 +38,7 @@ impl Commit {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Offsets {
     pub committed: BTreeMap<Partition, Commit>,
-    /// Offsets that count once the producer's transaction is committed.
+    /// Offsets that take effect when the producer's transaction commits.
     pub pending: BTreeMap<ProducerId, BTreeMap<Partition, Commit>>,
 }
 
@@ -47,19 +48,19 @@ impl Offsets {
         self.committed.is_empty() && self.pending.is_empty()
     }
 
-    /// Whether an open transaction is about to commit an offset for the partition.
+    /// Returns whether an open transaction has a pending offset for the partition.
     #[must_use]
     pub(super) fn is_unstable(&self, partition: &Partition) -> bool {
         self.pending.values().any(|staged| staged.contains_key(partition))
     }
 
-    /// Whether an offset of the partition is committed, or about to be.
+    /// Returns whether the partition has a committed or pending offset.
     #[must_use]
     pub(super) fn knows(&self, partition: &Partition) -> bool {
         self.committed.contains_key(partition) || self.is_unstable(partition)
     }
 
-    /// Partitions whose offsets, committed and pending, all belong to deleted topics.
+    /// Returns the partitions whose committed and pending offsets all belong to deleted topics.
     pub(super) fn of_deleted(&self, image: &Image) -> BTreeSet<Partition> {
         let all = || self.committed.iter().chain(self.pending.values().flatten());
         let is_of = |(partition, commit): &(&Partition, &Commit)| commit.is_of(&partition.0, image);
@@ -75,8 +76,8 @@ impl Offsets {
         self.pending.entry(producer).or_default().insert(partition, commit);
     }
 
-    /// Removes the partition's offset. Pending ones go, too: their records are older than this
-    /// tombstone.
+    /// Removes the partition's offset. Pending offsets are also removed, because their records
+    /// precede the tombstone.
     pub(super) fn remove(&mut self, partition: &Partition) {
         self.committed.remove(partition);
         self.pending.retain(|_, staged| {
@@ -85,7 +86,7 @@ impl Offsets {
         });
     }
 
-    /// A producer's transaction ends. Gives the offsets that it has committed.
+    /// Ends a producer's transaction. Returns the offsets that take effect.
     pub(super) fn end_transaction(
         &mut self,
         producer: ProducerId,
@@ -96,8 +97,8 @@ impl Offsets {
         let mut applied = Vec::new();
         for (partition, staged) in staged.into_iter().filter(|_| commit) {
             let newer = self.committed.get(&partition).is_some_and(|old| old.at > staged.at);
-            // KAFKA-14505: of two offsets the one whose record comes later in the log counts,
-            // wherever the marker is.
+            // KAFKA-14505: the offset whose record is later in the log wins, regardless of the
+            // position of the marker.
             if defects.has(Defect::TxnOffsetLastWins) || !newer {
                 self.commit(partition.clone(), staged.clone());
                 applied.push((partition, staged));
@@ -129,7 +130,7 @@ mod tests {
     const PRODUCER: ProducerId = ProducerId(7);
 
     #[test]
-    fn a_marker_applies_what_was_staged_and_an_abort_drops_it() {
+    fn commit_marker_applies_pending_offsets_and_abort_drops_them() {
         for (commit, expected) in [(true, 5), (false, 1)] {
             let mut offsets = Offsets::default();
             offsets.commit(partition(), at(1));
@@ -143,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_behind_a_staged_one_in_the_log_survives_the_marker() {
+    fn commit_after_a_pending_offset_survives_the_marker() {
         let wrong = Defects::NONE.with(Defect::TxnOffsetLastWins);
         for (defects, expected) in [(Defects::NONE, 6), (wrong, 5)] {
             let mut offsets = Offsets::default();
@@ -155,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_partition_loses_what_was_staged_before() {
+    fn tombstone_removes_earlier_pending_offsets() {
         let mut offsets = Offsets::default();
         offsets.stage(PRODUCER, partition(), at(5));
         offsets.remove(&partition());

@@ -1,4 +1,4 @@
-//! Requests that change nothing.
+//! Read-only group requests.
 
 use alloc::sync::Arc;
 
@@ -9,8 +9,8 @@ use crate::ids::Offset;
 use crate::message::{Request, Response};
 
 impl Groups {
-    /// Answers with what is newest, once the log has committed all records that it rests on. False
-    /// for a request that changes something.
+    /// Builds the response from the latest state, and sends it once the records that it depends on
+    /// are committed. Returns `false` if the request is not a read-only request.
     pub(super) fn read_request(
         &self,
         step: &mut Step<'_>,

@@ -1,7 +1,7 @@
-//! The records of `__consumer_offsets`, in Kafka's own schemas.
+//! The records of `__consumer_offsets`, in Kafka's schemas.
 //!
-//! A key begins with the number of its kind, a value with its version. A record without a value is
-//! a tombstone for its key.
+//! A key starts with its record type, and a value starts with its version. A record without a value
+//! is a tombstone for its key.
 
 mod classic;
 mod consumer;
@@ -19,21 +19,21 @@ pub(super) use classic::{ClassicMemberValue, ClassicValue};
 pub use consumer::{ClassicMetadata, CurrentValue, MemberState, MemberValue, PatternValue};
 pub(super) use consumer::{ConsumerRecord, Held, Partitions, by_topic};
 
-/// One record about a group.
+/// A record that belongs to a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Record {
     /// OffsetCommitKey (1).
     Offset { group: Arc<str>, topic: TopicName, partition: i32, value: Option<OffsetValue> },
     /// GroupMetadataKey (2): a classic group.
     Classic { group: Arc<str>, value: Option<ClassicValue> },
-    /// ConsumerGroup..Key (3 to 8, and 16): a KIP-848 group.
+    /// The `ConsumerGroup*Key` types (3 to 8, and 16): a consumer group (KIP-848).
     Consumer { group: Arc<str>, record: ConsumerRecord },
 }
 
-/// OffsetCommitValue: version 4 if it has the topic's id, otherwise 3.
+/// OffsetCommitValue. Encoded as version 4 if it has a topic id, and as version 3 otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OffsetValue {
-    /// [`TopicId::ZERO`] if the record names the topic only.
+    /// [`TopicId::ZERO`] if the record has only the topic name.
     pub topic_id: TopicId,
     pub offset: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -41,7 +41,8 @@ pub(super) struct OffsetValue {
     pub timestamp: Timestamp,
 }
 
-/// For checkers: whether a record that a coordinator has written is read as what gives these bytes.
+/// Returns whether decoding and re-encoding a coordinator's record yields the same bytes. Used by
+/// checkers.
 #[must_use]
 pub fn reads_back(key: &[u8], value: Option<&[u8]>) -> bool {
     let again = Record::decode(key, value).ok().flatten().map(|record| record.encode());
@@ -57,7 +58,7 @@ impl Record {
         }
     }
 
-    /// The record's key and value.
+    /// Encodes the record's key and value.
     pub fn encode(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         let mut key = Writer::new();
         let value = match self {
@@ -78,7 +79,7 @@ impl Record {
         (key.finish(), value)
     }
 
-    /// Reads a record; none if seedlog does not use its kind.
+    /// Decodes a record. Returns `None` if seedlog does not use its type.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, Corrupt> {
         let mut key = Reader::new(key);
         Ok(Some(match key.i16()? {
@@ -102,7 +103,7 @@ impl Record {
     }
 }
 
-/// The tag of the topic's id, which Kafka 4.1 added to version 4.
+/// The tag of the topic id field, which Kafka 4.1 added to version 4.
 const TOPIC_ID_TAG: u32 = 0;
 
 impl OffsetValue {
@@ -123,7 +124,7 @@ impl OffsetValue {
         out.finish()
     }
 
-    /// Versions 0 to 4, as Kafka has written them since 0.8.
+    /// Decodes versions 0 to 4, which cover all Kafka releases since 0.8.
     fn decode(bytes: &[u8]) -> Result<Self, Corrupt> {
         let mut value = Reader::new(bytes);
         let version = value.i16()?;

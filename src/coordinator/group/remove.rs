@@ -38,8 +38,8 @@ impl Groups {
                 ErrorCode::GroupSubscribedToTopic
             } else {
                 let at = (topic.clone(), *partition);
-                // A pending offset of an open transaction needs a tombstone, too, or its commit
-                // marker would bring it back.
+                // A pending transactional offset also needs a tombstone, or the commit marker would
+                // restore it.
                 if group.offsets.knows(&at) {
                     records.push(tombstone(&asked.group, &at));
                 }
@@ -88,8 +88,8 @@ impl Groups {
 }
 
 impl Group {
-    /// Whether offsets can be deleted one by one: the coordinator must know which topics are in
-    /// use.
+    /// Returns whether individual offsets can be deleted, which requires knowing which topics are
+    /// in use.
     fn may_lose_offsets(&self) -> bool {
         match &self.kind {
             Kind::Classic(classic) => self.is_empty() || classic.is_of_consumers(),
@@ -98,7 +98,7 @@ impl Group {
     }
 }
 
-/// The record that removes a partition's offset.
+/// Returns the tombstone for a partition's offset.
 pub(super) fn tombstone(group: &Arc<str>, (topic, partition): &Partition) -> Record {
     Record::Offset {
         group: group.clone(),
@@ -108,7 +108,7 @@ pub(super) fn tombstone(group: &Arc<str>, (topic, partition): &Partition) -> Rec
     }
 }
 
-/// The records that remove an empty group, after its offsets.
+/// Returns the tombstones for an empty group. They must follow the tombstones for its offsets.
 pub(super) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<Record> {
     match &group.kind {
         Kind::Classic(_) => alloc::vec![Record::Classic { group: name.clone(), value: None }],

@@ -1,4 +1,4 @@
-//! What waits until the log has committed: answers, assignments of classic groups, and notes for
+//! Actions that wait for the high watermark: responses, classic group assignments and events for
 //! checkers.
 
 use alloc::collections::BTreeMap;
@@ -12,16 +12,16 @@ use crate::event::Event;
 use crate::ids::{ConnId, Offset};
 use crate::message::{Request, Response};
 
-/// What to do once everything below an offset is committed.
+/// An action to perform once all records below an offset are committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// Send an answer. The request is kept to be able to refuse it instead.
+    /// Send a response. The request is kept in case an error response is needed instead.
     Answer {
         to: Requester,
         request: Arc<Request>,
         response: Arc<Response>,
     },
-    /// The assignment of a classic group's generation counts from then on.
+    /// Make the assignment of a classic group's generation take effect.
     Assigned {
         group: Arc<str>,
         generation: i32,
@@ -30,7 +30,7 @@ pub enum Waiting {
     Note(Event),
 }
 
-/// In the order of the log; at the same offset, in the order in which they were added.
+/// The waiting actions, ordered by offset and then by insertion.
 #[derive(Clone, Debug, Default)]
 pub(super) struct WaitingList {
     next: u64,
@@ -38,7 +38,7 @@ pub(super) struct WaitingList {
 }
 
 impl WaitingList {
-    /// Adds what is to happen once everything below `end` is committed. Gives its number.
+    /// Queues an action until all records below `end` are committed. Returns its sequence number.
     pub fn push(&mut self, end: Offset, waiting: Waiting) -> u64 {
         let number = self.next;
         self.next += 1;
@@ -46,7 +46,7 @@ impl WaitingList {
         number
     }
 
-    /// Takes the next entry whose offset `high_watermark` has reached, with its key.
+    /// Removes and returns the next entry that `high_watermark` has reached, with its key.
     pub fn pop(&mut self, high_watermark: Offset) -> Option<((Offset, u64), Waiting)> {
         let entry = self.entries.first_entry()?;
         let key = *entry.key();
@@ -57,7 +57,7 @@ impl WaitingList {
         self.entries.remove(&(end, number))
     }
 
-    /// The assignments of a generation that are not committed yet.
+    /// Returns the assignments of a generation, if they are waiting to be committed.
     pub fn assigned(&self, name: &str, of: i32) -> Option<&BTreeMap<Arc<str>, Bytes>> {
         self.entries.values().find_map(|waiting| {
             let Waiting::Assigned { group, generation, assignments } = waiting else { return None };
@@ -65,8 +65,8 @@ impl WaitingList {
         })
     }
 
-    /// Drops the answers to a closed connection. Gives their keys, so that the caller can cancel
-    /// their timers.
+    /// Drops the responses for a closed connection. Returns their keys, so that the caller can
+    /// cancel their timers.
     pub fn hang_up(&mut self, conn: ConnId) -> Vec<(Offset, u64)> {
         let is_its = |waiting: &mut Waiting| match waiting {
             Waiting::Answer { to, .. } => to.0 == conn,
@@ -75,7 +75,7 @@ impl WaitingList {
         self.entries.extract_if(.., |_, waiting| is_its(waiting)).map(|(key, _)| key).collect()
     }
 
-    /// All entries, in order.
+    /// Returns all entries, in order.
     pub fn into_entries(self) -> impl Iterator<Item = Waiting> {
         self.entries.into_values()
     }
@@ -83,8 +83,11 @@ impl WaitingList {
     pub fn check(&self, high_watermark: Offset, end: Offset) {
         let first = self.entries.keys().next();
         let last = self.entries.keys().next_back();
-        assert!(first.is_none_or(|(at, _)| *at > high_watermark), "what is committed is answered");
-        assert!(last.is_none_or(|(at, _)| *at <= end), "nothing waits for what is not decided");
+        assert!(
+            first.is_none_or(|(at, _)| *at > high_watermark),
+            "no entry waits for a committed offset"
+        );
+        assert!(last.is_none_or(|(at, _)| *at <= end), "no entry waits beyond the end of the log");
     }
 }
 
@@ -95,9 +98,9 @@ mod tests {
     use crate::ids::CorrelationId;
     use crate::message::group::{HeartbeatRequest, HeartbeatResponse};
 
-    /// If the timer of a dropped answer stayed, it would go off for an entry that is gone.
+    /// The keys are needed to cancel the timers, which would otherwise fire for missing entries.
     #[test]
-    fn who_hangs_up_is_told_with_what_bounded_his_answers() {
+    fn hang_up_returns_the_keys_of_dropped_responses() {
         let answer = |conn| Waiting::Answer {
             to: (ConnId(conn), CorrelationId(1)),
             request: Arc::new(Request::Heartbeat(HeartbeatRequest {

@@ -1,5 +1,5 @@
-//! Decisions on one transactional id: pure functions from the entry and the request to the next
-//! entry.
+//! State transitions of one transactional id, as pure functions from the entry and the request to
+//! the next entry.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -12,52 +12,52 @@ use crate::ids::{ProducerEpoch, ProducerId, TopicName};
 use crate::message::transaction::TransactionVersion;
 use crate::time::{Duration, Timestamp};
 
-/// What a decision depends on beside the entry and the request.
+/// The inputs of a decision other than the entry and the request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rules {
+pub(super) struct DecisionContext {
     pub now: Timestamp,
-    /// The greatest epoch that a producer id may have (Kafka: 32,767).
+    /// The maximum producer epoch (32,767 in Kafka).
     pub epoch_max: ProducerEpoch,
     pub defects: Defects,
 }
 
-impl Rules {
-    /// Whether the producer id has no epoch left for another session. The greatest epoch is kept
-    /// for fencing.
+impl DecisionContext {
+    /// Returns whether the producer id has no epoch left for another session. The maximum epoch is
+    /// reserved for fencing.
     pub(super) fn is_exhausted(self, epoch: ProducerEpoch) -> bool {
         epoch.0 >= self.epoch_max.0 - 1
     }
 
-    /// The next epoch; none after the greatest one.
+    /// Returns the next epoch, or `None` if `epoch` is the maximum.
     fn above(self, epoch: ProducerEpoch) -> Option<ProducerEpoch> {
         (epoch < self.epoch_max).then(|| ProducerEpoch(epoch.0 + 1))
     }
 }
 
-/// What InitProducerId leads to.
+/// The decision for an InitProducerId request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Init {
-    /// Write this entry, and answer with its producer id and epoch.
+pub(super) enum InitDecision {
+    /// Write this entry, and respond with its producer id and epoch.
     Write(Entry),
-    /// Give the session a new producer id: the present one has no epoch left.
+    /// Allocate a new producer id, because the current one has no epoch left.
     Rotate,
     /// Abort the open transaction first, with an epoch that fences its producer.
     Abort,
 }
 
-/// InitProducerId for a known transactional id. `given` is the session that the producer has had
-/// (KIP-360).
+/// Decides InitProducerId for a known transactional id. `given` is the producer id and epoch in the
+/// request, if any (KIP-360).
 ///
 /// # Errors
-/// `CONCURRENT_TRANSACTIONS` or `PRODUCER_FENCED`.
+/// Returns `CONCURRENT_TRANSACTIONS` or `PRODUCER_FENCED`.
 pub(super) fn init(
     entry: &Entry,
     given: Option<(ProducerId, ProducerEpoch)>,
     timeout: Duration,
-    rules: Rules,
-) -> Result<Init, ErrorCode> {
-    // A transaction that is being completed may change the producer id, and its producer may know
-    // the next one already.
+    rules: DecisionContext,
+) -> Result<InitDecision, ErrorCode> {
+    // Completing a prepared transaction may change the producer id, and the producer may already
+    // have received the new one.
     if entry.is_prepared() {
         return Err(ErrorCode::ConcurrentTransactions);
     }
@@ -69,45 +69,45 @@ pub(super) fn init(
         }
     }
     if entry.state == TransactionState::Ongoing {
-        return Ok(Init::Abort);
+        return Ok(InitDecision::Abort);
     }
-    assert!(entry.is_idle(), "never a resting state");
+    assert!(entry.is_idle(), "an entry that is neither ongoing nor prepared is idle");
     let given = given.map(|(_, epoch)| epoch);
     let goes_on = given.is_none_or(|epoch| epoch == entry.producer_epoch);
     if goes_on && rules.is_exhausted(entry.producer_epoch) {
-        return Ok(Init::Rotate);
+        return Ok(InitDecision::Rotate);
     }
-    next_epoch(entry, given, timeout, rules).map(Init::Write)
+    next_epoch(entry, given, timeout, rules).map(InitDecision::Write)
 }
 
-/// The next epoch of the same producer id.
+/// Returns the entry with the next epoch of the same producer id.
 fn next_epoch(
     entry: &Entry,
     given: Option<ProducerEpoch>,
     timeout: Duration,
-    rules: Rules,
+    rules: DecisionContext,
 ) -> Result<Entry, ErrorCode> {
     let present = entry.producer_epoch;
-    let bumped = || rules.above(present).expect("or the producer id is changed");
+    let bumped = || rules.above(present).expect("an exhausted producer id is replaced instead");
     let (epoch, last) = match given {
         None => (bumped(), ProducerEpoch::NONE),
         Some(_) if present == ProducerEpoch::NONE => (bumped(), present),
         Some(epoch) if epoch == present => (bumped(), present),
-        // KIP-360: the producer repeats its request: it has missed the answer.
+        // KIP-360: the producer retried its request because it missed the response.
         Some(epoch) if epoch == entry.last_producer_epoch => (present, epoch),
         Some(_) => return Err(ErrorCode::ProducerFenced),
     };
     Ok(Entry { producer_epoch: epoch, last_producer_epoch: last, ..idle(entry, timeout, rules) })
 }
 
-/// The entry with a new producer id. `goes_on`: the request names the present session, so that the
-/// same producer may repeat it (KIP-360).
+/// Returns the entry with a new producer id. `goes_on` is true if the request carries the current
+/// session, in which case the same producer may retry it (KIP-360).
 pub(super) fn rotate(
     entry: &Entry,
     id: ProducerId,
     goes_on: bool,
     timeout: Duration,
-    rules: Rules,
+    rules: DecisionContext,
 ) -> Entry {
     Entry {
         producer_id: id,
@@ -117,7 +117,7 @@ pub(super) fn rotate(
     }
 }
 
-fn idle(entry: &Entry, timeout: Duration, rules: Rules) -> Entry {
+fn idle(entry: &Entry, timeout: Duration, rules: DecisionContext) -> Entry {
     Entry {
         timeout,
         state: TransactionState::Empty,
@@ -129,13 +129,13 @@ fn idle(entry: &Entry, timeout: Duration, rules: Rules) -> Entry {
     }
 }
 
-/// The producer id and epoch that a request names.
+/// The producer id and epoch in a request.
 pub(super) type Session = (ProducerId, ProducerEpoch);
 
-/// Checks that the session is the present one of the transactional id.
+/// Checks that the session is the current one for the transactional id.
 ///
 /// # Errors
-/// `INVALID_PRODUCER_ID_MAPPING` or `PRODUCER_FENCED`.
+/// Returns `INVALID_PRODUCER_ID_MAPPING` or `PRODUCER_FENCED`.
 pub(super) fn claim(entry: &Entry, (id, epoch): Session) -> Result<(), ErrorCode> {
     if id != entry.producer_id {
         Err(ErrorCode::InvalidProducerIdMapping)
@@ -146,10 +146,10 @@ pub(super) fn claim(entry: &Entry, (id, epoch): Session) -> Result<(), ErrorCode
     }
 }
 
-/// Checks that a partition is in the open transaction of this session.
+/// Checks that a partition is part of this session's open transaction.
 ///
 /// # Errors
-/// Those of [`claim`]; `CONCURRENT_TRANSACTIONS` once the outcome is decided;
+/// Returns the errors of [`claim`], `CONCURRENT_TRANSACTIONS` if the transaction is prepared, or
 /// `TRANSACTION_ABORTABLE` if the partition is not in the transaction.
 pub(super) fn verify(
     entry: &Entry,
@@ -166,19 +166,20 @@ pub(super) fn verify(
     }
 }
 
-/// Adds partitions to the transaction; none if it has all of them.
+/// Adds partitions to the transaction. Returns `None` if it already contains all of them.
 ///
 /// # Errors
-/// Those of [`claim`]; `CONCURRENT_TRANSACTIONS` while the last transaction is not complete.
+/// Returns the errors of [`claim`], or `CONCURRENT_TRANSACTIONS` while the previous transaction is
+/// not complete.
 pub(super) fn add(
     entry: &Entry,
     session: Session,
     partitions: &[(TopicName, i32)],
-    rules: Rules,
+    rules: DecisionContext,
 ) -> Result<Option<Entry>, ErrorCode> {
-    // KIP-98: late markers of the last transaction would end this one. (This check comes first,
-    // because the producer may name the session that it gets once the last transaction is
-    // complete.)
+    // KIP-98: late markers of the previous transaction would end this one. This check comes first,
+    // because the request may carry the session that becomes current only when the previous
+    // transaction completes.
     if entry.is_prepared() && !rules.defects.has(Defect::NewTxnBeforeComplete) {
         return Err(ErrorCode::ConcurrentTransactions);
     }
@@ -201,41 +202,42 @@ pub(super) fn add(
 
 /// An EndTxn request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Ending {
+pub(super) struct EndRequest {
     pub session: Session,
     pub commit: bool,
     pub version: TransactionVersion,
 }
 
-/// What EndTxn leads to.
+/// The decision for an EndTxn request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    /// The transaction has already ended in this way: the producer has missed the answer.
+pub(super) enum EndDecision {
+    /// The transaction has already ended with this result. The producer missed the response.
     Done,
     Prepare(Prepared),
 }
 
-/// A decided transaction, to be written to the log.
+/// A transaction in a prepare state, to be written to the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Prepared {
     pub entry: Entry,
-    /// Whether the producer id changes: then the caller has to add the next one to the entry.
+    /// Whether the producer id changes. If so, the caller must store the next producer id in the
+    /// entry.
     pub rotates: bool,
 }
 
-/// EndTxn of a client. `busy`: a transition of the entry is pending.
+/// Decides a client's EndTxn. `busy` is true if the entry has a pending transition.
 ///
 /// # Errors
-/// `INVALID_PRODUCER_ID_MAPPING`, `PRODUCER_FENCED`, `INVALID_TXN_STATE` or
+/// Returns `INVALID_PRODUCER_ID_MAPPING`, `PRODUCER_FENCED`, `INVALID_TXN_STATE` or
 /// `CONCURRENT_TRANSACTIONS`.
 pub(super) fn end(
     entry: &Entry,
-    ending: Ending,
+    ending: EndRequest,
     busy: bool,
-    rules: Rules,
-) -> Result<End, ErrorCode> {
-    // A decided transaction is busy until it is complete. (In Kafka its transition stays pending
-    // for so long.)
+    rules: DecisionContext,
+) -> Result<EndDecision, ErrorCode> {
+    // A prepared transaction is busy until it completes. In Kafka, its transition stays pending for
+    // that long.
     let busy = busy || entry.is_prepared();
     // KIP-890: each transaction has its own epoch, so that a late EndTxn cannot end the next one
     // (KAFKA-17754).
@@ -246,13 +248,14 @@ pub(super) fn end(
     }
 }
 
-/// EndTxn of version 1: all transactions of a session have the same epoch.
+/// Decides EndTxn for transaction version 1, in which all transactions of a session share one
+/// epoch.
 fn end_with_same_epoch(
     entry: &Entry,
-    Ending { session, commit, .. }: Ending,
+    EndRequest { session, commit, .. }: EndRequest,
     busy: bool,
-    rules: Rules,
-) -> Result<End, ErrorCode> {
+    rules: DecisionContext,
+) -> Result<EndDecision, ErrorCode> {
     claim(entry, session)?;
     if busy {
         return Err(ErrorCode::ConcurrentTransactions);
@@ -260,22 +263,22 @@ fn end_with_same_epoch(
     let done =
         if commit { TransactionState::CompleteCommit } else { TransactionState::CompleteAbort };
     if entry.state == TransactionState::Ongoing {
-        Ok(End::Prepare(prepare(entry, commit, false, rules)))
+        Ok(EndDecision::Prepare(prepare(entry, commit, false, rules)))
     } else if entry.state == done {
-        Ok(End::Done)
+        Ok(EndDecision::Done)
     } else {
         Err(ErrorCode::InvalidTxnState)
     }
 }
 
-/// EndTxn of version 2: the session gets a new epoch each time.
+/// Decides EndTxn for transaction version 2, which bumps the epoch after each transaction.
 fn end_with_bump(
     entry: &Entry,
-    Ending { session, commit, .. }: Ending,
+    EndRequest { session, commit, .. }: EndRequest,
     busy: bool,
-    rules: Rules,
-) -> Result<End, ErrorCode> {
-    // KAFKA-18660: this check comes first, for the session may be about to change.
+    rules: DecisionContext,
+) -> Result<EndDecision, ErrorCode> {
+    // KAFKA-18660: this check comes first, because the session may be about to change.
     if busy {
         return Err(ErrorCode::ConcurrentTransactions);
     }
@@ -286,28 +289,34 @@ fn end_with_bump(
         TransactionState::PrepareCommit
         | TransactionState::PrepareAbort
         | TransactionState::Dead
-        | TransactionState::PrepareEpochFence => panic!("never a resting state that is not busy"),
+        | TransactionState::PrepareEpochFence => {
+            panic!("a prepared entry is busy, and transient states are never stored")
+        }
     };
     if let Some(committed) = completed
         && is_retry(entry, session, rules)
     {
-        return if committed == commit { Ok(End::Done) } else { Err(ErrorCode::InvalidTxnState) };
+        return if committed == commit {
+            Ok(EndDecision::Done)
+        } else {
+            Err(ErrorCode::InvalidTxnState)
+        };
     }
     claim(entry, session)?;
     if entry.state == TransactionState::Ongoing {
-        Ok(End::Prepare(prepare(entry, commit, true, rules)))
+        Ok(EndDecision::Prepare(prepare(entry, commit, true, rules)))
     } else if commit {
         Err(ErrorCode::InvalidTxnState)
     } else {
-        // KIP-890: a client may abort a transaction that never began: it cannot know whether a send
-        // has begun it.
+        // KIP-890: a client may abort a transaction that never began, because it cannot know
+        // whether a send started it.
         let nothing = Entry { partitions: Arc::default(), start: rules.now, ..entry.clone() };
-        Ok(End::Prepare(prepare(&nothing, false, true, rules)))
+        Ok(EndDecision::Prepare(prepare(&nothing, false, true, rules)))
     }
 }
 
-/// Whether the session is the one whose transaction has ended last.
-fn is_retry(entry: &Entry, (id, epoch): Session, rules: Rules) -> bool {
+/// Returns whether the session is the one of the most recently completed transaction.
+fn is_retry(entry: &Entry, (id, epoch): Session, rules: DecisionContext) -> bool {
     let same_id = id == entry.producer_id && rules.above(epoch) == Some(entry.producer_epoch);
     let rotated = id == entry.previous_producer_id
         && entry.producer_epoch == ProducerEpoch(0)
@@ -315,16 +324,16 @@ fn is_retry(entry: &Entry, (id, epoch): Session, rules: Rules) -> bool {
     same_id || rotated
 }
 
-/// Decides an open transaction. With `bumps` the session gets the next epoch, or a new producer id
-/// if none is left.
-fn prepare(entry: &Entry, commit: bool, bumps: bool, rules: Rules) -> Prepared {
+/// Moves a transaction to a prepare state. If `bumps` is true, the session gets the next epoch, or
+/// a new producer id if no epoch is left.
+fn prepare(entry: &Entry, commit: bool, bumps: bool, rules: DecisionContext) -> Prepared {
     let state =
         if commit { TransactionState::PrepareCommit } else { TransactionState::PrepareAbort };
-    // Without a new epoch the markers are of version 1 (KIP-1228).
+    // Without an epoch bump, the markers use transaction version 1 (KIP-1228).
     let version = TransactionVersion::V1;
     let mut next = Entry { state, last_update: rules.now, version, ..entry.clone() };
-    // The greatest epoch is kept for this end. Only a log of another program can hold an open
-    // transaction that has it already; that one ends without a new epoch.
+    // The maximum epoch is reserved for this bump. Only a log written by another implementation can
+    // contain an open transaction that already has it. Such a transaction ends without a bump.
     if let Some(above) = rules.above(entry.producer_epoch).filter(|_| bumps) {
         next.producer_epoch = above;
         next.last_producer_epoch = entry.producer_epoch;
@@ -333,17 +342,17 @@ fn prepare(entry: &Entry, commit: bool, bumps: bool, rules: Rules) -> Prepared {
     Prepared { entry: next, rotates: bumps && rules.is_exhausted(entry.producer_epoch) }
 }
 
-/// Aborts an open transaction on the coordinator's own account. Unless `keeps_epoch`, it gets a new
-/// epoch, as EndTxn of version 2 gives it. A producer of version 1 is fenced by that. One of
-/// version 2 learns of the abort from the answer to its own EndTxn, and may go on (as in Kafka
-/// since 4.3).
-pub(super) fn fence(entry: &Entry, keeps_epoch: bool, rules: Rules) -> Prepared {
-    assert_eq!(entry.state, TransactionState::Ongoing, "only what is open is aborted");
+/// Aborts an open transaction on the coordinator's initiative. Unless `keeps_epoch` is true, the
+/// epoch is bumped as in a version 2 EndTxn. The bump fences a version 1 producer. A version 2
+/// producer sees the abort in the response to its own EndTxn and can continue (as in Kafka since
+/// 4.3).
+pub(super) fn fence(entry: &Entry, keeps_epoch: bool, rules: DecisionContext) -> Prepared {
+    assert_eq!(entry.state, TransactionState::Ongoing, "only an ongoing transaction is aborted");
     prepare(entry, false, !keeps_epoch, rules)
 }
 
-/// Completes a decided transaction, once all its markers are written.
-pub(super) fn complete(entry: &Entry, rules: Rules) -> Entry {
+/// Completes a prepared transaction after all its markers are written.
+pub(super) fn complete(entry: &Entry, rules: DecisionContext) -> Entry {
     let state = match entry.state {
         TransactionState::PrepareCommit => TransactionState::CompleteCommit,
         TransactionState::PrepareAbort => TransactionState::CompleteAbort,
@@ -352,7 +361,7 @@ pub(super) fn complete(entry: &Entry, rules: Rules) -> Entry {
         | TransactionState::CompleteCommit
         | TransactionState::CompleteAbort
         | TransactionState::Dead
-        | TransactionState::PrepareEpochFence => panic!("only what is decided completes"),
+        | TransactionState::PrepareEpochFence => panic!("only a prepared transaction can complete"),
     };
     let (producer_id, producer_epoch) = entry.next_session();
     Entry {

@@ -8,34 +8,33 @@ use crate::ids::{ProducerEpoch, ProducerId, TopicName};
 use crate::message::transaction::TransactionVersion;
 use crate::time::{Duration, Timestamp};
 
-/// Partitions of a transaction, in order.
+/// The partitions of a transaction, sorted.
 pub(super) type Partitions = Arc<BTreeSet<(TopicName, i32)>>;
 
 /// The committed state of a transactional id (Kafka's `TransactionMetadata`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub producer_id: ProducerId,
-    /// The producer id before the last transition; mostly the same.
+    /// The producer id before the last transition. Usually equal to `producer_id`.
     pub previous_producer_id: ProducerId,
-    /// The next producer id, once this transaction is complete, if the present one has no epoch
-    /// left.
+    /// The producer id to use after this transaction completes. Set only if the current one has no
+    /// epoch left.
     pub next_producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
-    /// The epoch before the present one. It is not in the log, as in Kafka, so the next coordinator
-    /// does not know it.
+    /// The previous epoch. As in Kafka, it is not stored in the log, so it is lost on failover.
     pub last_producer_epoch: ProducerEpoch,
     pub timeout: Duration,
     pub state: TransactionState,
     pub partitions: Arc<BTreeSet<(TopicName, i32)>>,
-    /// When the last transaction began; [`Timestamp::NONE`] if this session has had none.
+    /// When the last transaction began, or [`Timestamp::NONE`] if this session has had none.
     pub start: Timestamp,
     pub last_update: Timestamp,
-    /// The version that the client of the last transaction spoke.
+    /// The transaction protocol version of the last transaction.
     pub version: TransactionVersion,
 }
 
 impl Entry {
-    /// A new transactional id with its first producer id.
+    /// Creates the entry of a new transactional id with its first producer id.
     pub(super) fn new(producer_id: ProducerId, timeout: Duration, now: Timestamp) -> Self {
         Entry {
             producer_id,
@@ -52,12 +51,13 @@ impl Entry {
         }
     }
 
-    /// Whether the outcome of the transaction is decided, and its markers are not all written.
+    /// Returns whether the transaction is prepared: its outcome is decided, but it is not complete
+    /// yet.
     pub(super) fn is_prepared(&self) -> bool {
         self.state.decision().is_some()
     }
 
-    /// Whether no transaction is open or being completed.
+    /// Returns whether no transaction is open or being completed.
     pub(super) fn is_idle(&self) -> bool {
         matches!(
             self.state,
@@ -67,7 +67,7 @@ impl Entry {
         )
     }
 
-    /// The session with which the client goes on after this transaction.
+    /// Returns the session that the client uses after this transaction.
     pub(super) fn next_session(&self) -> (ProducerId, ProducerEpoch) {
         if self.next_producer_id == ProducerId::NONE {
             (self.producer_id, self.producer_epoch)
@@ -77,7 +77,7 @@ impl Entry {
     }
 }
 
-/// Which state may follow which (KIP-98, KIP-890).
+/// Returns whether the state transition is valid (KIP-98, KIP-890).
 pub(super) fn is_legal(from: TransactionState, to: TransactionState) -> bool {
     use TransactionState::{
         CompleteAbort, CompleteCommit, Dead, Empty, Ongoing, PrepareAbort, PrepareCommit,
@@ -87,7 +87,7 @@ pub(super) fn is_legal(from: TransactionState, to: TransactionState) -> bool {
         Empty => matches!(from, Empty | CompleteCommit | CompleteAbort),
         Ongoing => matches!(from, Ongoing | Empty | CompleteCommit | CompleteAbort),
         PrepareCommit => from == Ongoing,
-        // KIP-890: a client may abort a transaction that never began, and gets a new epoch by that.
+        // KIP-890: a client may abort a transaction that never began, which bumps its epoch.
         PrepareAbort => {
             matches!(from, Ongoing | PrepareEpochFence | Empty | CompleteCommit | CompleteAbort)
         }

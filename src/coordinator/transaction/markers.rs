@@ -1,4 +1,4 @@
-//! The markers that decided transactions have yet to write to their partitions.
+//! Tracks the markers that prepared transactions still need written to their partitions.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -10,13 +10,13 @@ use crate::event::TransactionState;
 use crate::ids::{LeaderEpoch, ProducerEpoch, ProducerId, TopicName, TopicRef};
 use crate::message::transaction::{TransactionVersion, TxnMarker};
 
-/// The transaction that a marker ends: its transactional id and its epoch.
+/// Identifies the transaction that a marker ends, by transactional id and producer epoch.
 pub type MarkerKey = (Arc<str>, ProducerEpoch);
 
 /// A marker for one partition. The broker delivers it to the partition's leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingMarker {
-    /// The partition of `__transaction_state` whose coordinator decided.
+    /// The `__transaction_state` partition of the coordinator that prepared the transaction.
     pub shard: i32,
     pub key: MarkerKey,
     pub topic: TopicName,
@@ -28,7 +28,7 @@ pub struct PendingMarker {
 }
 
 impl PendingMarker {
-    /// The marker as WriteTxnMarkers carries it.
+    /// Returns the marker as an entry of a WriteTxnMarkers request.
     #[must_use]
     pub fn marker(&self) -> TxnMarker {
         TxnMarker {
@@ -42,19 +42,19 @@ impl PendingMarker {
     }
 }
 
-/// What became of a marker.
+/// The outcome of a marker write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MarkerOutcome {
     Written,
-    /// The leader cannot write it now: deliver it again, to the leader of that time.
+    /// The leader cannot write the marker now. Retry with the current leader.
     Again,
-    /// Another coordinator has taken over, or the producer has a newer epoch: no marker of this
-    /// transaction is needed.
+    /// Another coordinator has taken over, or the producer has a newer epoch. No further markers
+    /// are needed for this transaction.
     Cancelled,
 }
 
 impl MarkerOutcome {
-    /// What the leader's answer means for the marker.
+    /// Maps the error code in the leader's response to an outcome.
     #[must_use]
     pub fn of(error: ErrorCode) -> Self {
         if error.is_ok() {
@@ -65,7 +65,7 @@ impl MarkerOutcome {
     }
 }
 
-/// All markers of a coordinator.
+/// All outstanding markers of a coordinator.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Markers {
     waiting: BTreeMap<Arc<str>, Waiting>,
@@ -80,7 +80,8 @@ struct Waiting {
 }
 
 impl Markers {
-    /// Makes the markers of a decided transaction. True if it has no partitions, and so no markers.
+    /// Creates the markers of a prepared transaction. Returns `true` if it has no partitions and
+    /// therefore needs no markers.
     pub(super) fn begin(
         &mut self,
         shard: i32,
@@ -113,7 +114,8 @@ impl Markers {
         core::mem::take(&mut self.fresh)
     }
 
-    /// Takes the outcome of a delivery. True if that was the last marker of its transaction.
+    /// Records the outcome of a marker write. Returns `true` if all markers of the transaction are
+    /// now written.
     pub(super) fn delivered(
         &mut self,
         (id, epoch): &MarkerKey,
@@ -140,7 +142,7 @@ impl Markers {
         false
     }
 
-    /// Whether a transaction still waits for markers to be written.
+    /// Returns whether a transaction still has unwritten markers.
     pub(super) fn is_waiting(&self, id: &str) -> bool {
         self.waiting.contains_key(id)
     }

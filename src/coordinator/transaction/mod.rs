@@ -1,13 +1,18 @@
-//! The transaction coordinator: one partition of `__transaction_state` (KIP-98, KIP-890).
+//! The transaction coordinator, which manages one partition of `__transaction_state` (KIP-98,
+//! KIP-890).
 //!
-//! Each transactional id has an [`Entry`], and at most one *pending* transition: one that is
-//! appended to the log and not committed yet. Until it is committed, every other request about the
-//! id gets CONCURRENT_TRANSACTIONS. Answers and markers follow from committed transitions only.
+//! Each transactional id has an [`Entry`] and at most one *pending* transition, which is appended
+//! to the log but not yet committed. While a transition is pending, other requests that would
+//! change the id fail with CONCURRENT_TRANSACTIONS. Responses and markers are sent only for
+//! committed transitions.
+//!
+//! A *session* is a producer id together with an epoch.
 //!
 //! - `decide`: pure functions from an entry and a request to the next entry.
-//! - `pending`: transitions that wait to be committed, and what follows once they are.
-//! - `serve`: requests; `sweep`: transactions that take too long, and ids that nobody uses;
-//!   `markers`: markers that decided transactions have yet to write to their partitions.
+//! - `pending`: pending transitions, and the actions that follow their commit.
+//! - `serve`: request handlers.
+//! - `sweep`: periodic tasks, such as aborting timed-out transactions and expiring unused ids.
+//! - `markers`: the markers of prepared transactions that are not written yet.
 
 mod decide;
 mod entry;
@@ -29,7 +34,7 @@ pub use entry::Entry;
 pub use markers::{MarkerKey, MarkerOutcome, PendingMarker};
 pub use pending::Transition;
 
-use crate::coordinator::transaction::decide::Rules;
+use crate::coordinator::transaction::decide::DecisionContext;
 use crate::coordinator::transaction::markers::Markers;
 use crate::coordinator::transaction::pending::Pending;
 use crate::coordinator::transaction::sweep::Sweep;
@@ -44,11 +49,11 @@ use crate::message::coordinator::CoordinatorKind;
 use crate::record::{BatchHeader, Records};
 use crate::time::{Instant, earliest};
 
-/// One partition's transaction coordinator.
+/// The transaction coordinator of one partition of `__transaction_state`.
 #[derive(Clone, Debug)]
 pub struct TransactionCoordinator {
     shard: i32,
-    /// The leader epoch in which this coordinator serves.
+    /// The leader epoch in which this coordinator is active.
     epoch: LeaderEpoch,
     /// The committed state of each transactional id.
     entries: Arc<BTreeMap<Arc<str>, Arc<Entry>>>,
@@ -58,24 +63,24 @@ pub struct TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    /// The committed state of a transactional id.
+    /// Returns the committed state of a transactional id.
     #[must_use]
     pub fn entry(&self, id: &str) -> Option<&Arc<Entry>> {
         self.entries.get(id)
     }
 
-    /// All transactional ids with their committed state.
+    /// Returns all transactional ids with their committed state.
     pub fn entries(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<Entry>)> {
         self.entries.iter()
     }
 
-    /// Takes the markers that the broker has to deliver. It tries each until it can call
+    /// Takes the markers that the broker must deliver. The broker retries each until it can call
     /// [`Self::delivered`] with a final outcome.
     pub fn take_markers(&mut self) -> Vec<PendingMarker> {
         self.markers.take_fresh()
     }
 
-    /// Takes the outcome of a marker's delivery. The last one completes the transaction.
+    /// Handles the outcome of a marker write. The last successful write completes the transaction.
     pub fn delivered(
         &mut self,
         ctx: &Context<'_>,
@@ -90,8 +95,8 @@ impl TransactionCoordinator {
         }
     }
 
-    fn rules(ctx: &Context<'_>) -> Rules {
-        Rules {
+    fn rules(ctx: &Context<'_>) -> DecisionContext {
+        DecisionContext {
             now: ctx.now.wall,
             epoch_max: ProducerEpoch(ctx.config.producer_epoch_max),
             defects: ctx.defects,
@@ -124,7 +129,7 @@ impl Coordinator for TransactionCoordinator {
         }
         let Ok(records) = Records::new(batch) else { return };
         for record in records.map_while(Result::ok) {
-            // Another program may have written this record: skip what makes no sense.
+            // Skip records that cannot be decoded, which another implementation may have written.
             let Some(Ok(Some(id))) = record.key.map(record::decode_key) else { continue };
             match record.value.map(record::decode_value) {
                 Some(Ok(entry)) => self.insert(id, Arc::new(entry)),
@@ -148,8 +153,8 @@ impl Coordinator for TransactionCoordinator {
         let prepared = self.entries.iter().filter(|(_, entry)| entry.is_prepared());
         let prepared: Vec<Arc<str>> = prepared.map(|(id, _)| Arc::clone(id)).collect();
         for id in prepared {
-            // KoP #1412: the coordinator that decided may have died before its markers were
-            // written.
+            // KoP #1412: the coordinator that prepared the transaction may have failed before its
+            // markers were written.
             if !ctx.defects.has(Defect::TcLoadDropsPrepare) {
                 self.tell_partitions(ctx, journal, &id, out);
             }
@@ -175,7 +180,7 @@ impl Coordinator for TransactionCoordinator {
         _offset: Offset,
         _out: &mut Effects,
     ) {
-        // No transaction writes to this topic, so a marker here ends nothing.
+        // No transaction writes to this topic, so markers are ignored.
     }
 
     fn committed(
@@ -226,9 +231,12 @@ impl Coordinator for TransactionCoordinator {
                 entry.state,
                 TransactionState::Dead | TransactionState::PrepareEpochFence
             );
-            assert!(resting, "{id}: {:?} is never a resting state", entry.state);
+            assert!(resting, "{id}: {:?} is never a stored state", entry.state);
             let open = entry.state == TransactionState::Ongoing || entry.is_prepared();
-            assert!(open || entry.partitions.is_empty(), "{id}: partitions without a transaction");
+            assert!(
+                open || entry.partitions.is_empty(),
+                "{id}: has partitions but no open transaction"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Transitions that are appended and not committed yet, and what follows once they are.
+//! Transitions that are appended but not yet committed, and the actions that follow their commit.
 
 use alloc::sync::Arc;
 
@@ -14,29 +14,29 @@ use crate::message::{Request, Response};
 use crate::record::Builder;
 use crate::time::Instant;
 
-/// A transition that is appended and not yet committed.
+/// A transition that is appended but not yet committed.
 #[derive(Clone, Debug)]
 pub(super) struct Pending {
-    /// The new entry; none if the transactional id is removed.
+    /// The new entry, or `None` if the transactional id is being removed.
     entry: Option<Entry>,
     /// The offset of the record.
     pub offset: Offset,
     waiting: Option<Waiting>,
 }
 
-/// The request that has caused a transition, and its answer.
+/// The request that caused a transition, and its response.
 #[derive(Clone, Debug)]
 pub(super) struct Waiting {
     pub to: Requester,
     pub request: Arc<Request>,
-    /// The answer to send once the transition is committed.
+    /// The response to send once the transition is committed.
     pub response: Response,
-    /// When the client is told to try again, if the log has not committed by then.
+    /// When the client receives a retriable error if the transition is still not committed.
     pub until: Instant,
 }
 
 impl Pending {
-    /// When the waiting request is refused.
+    /// Returns when the waiting request times out.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.waiting.as_ref().map(|waiting| waiting.until)
     }
@@ -47,7 +47,7 @@ impl Pending {
         }
     }
 
-    /// Refuses the waiting request.
+    /// Sends an error response to the waiting request, if any.
     pub(super) fn refuse(self, error: ErrorCode, out: &mut Effects) {
         if let Some(waiting) = self.waiting {
             refuse(waiting.to, &waiting.request, error, out);
@@ -55,7 +55,7 @@ impl Pending {
     }
 }
 
-/// The error for a client whose record the log has refused (KIP-98).
+/// Maps a log append error to the error for the client (KIP-98).
 pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
     let elsewhere = [ErrorCode::NotLeaderOrFollower, ErrorCode::KafkaStorageError];
     let too_large = [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge];
@@ -71,14 +71,14 @@ pub(super) fn append_error(error: ErrorCode) -> ErrorCode {
 /// A pending transition, for checkers.
 #[derive(Clone, Copy, Debug)]
 pub struct Transition<'a> {
-    /// None if the transactional id is removed.
+    /// The new entry, or `None` if the transactional id is being removed.
     pub entry: Option<&'a Entry>,
-    /// The answer that waits for it.
+    /// The response that waits for the commit.
     pub response: Option<&'a Response>,
 }
 
 impl TransactionCoordinator {
-    /// What is appended for a transactional id and not committed yet.
+    /// Returns the pending transition of a transactional id.
     #[must_use]
     pub fn transition(&self, id: &str) -> Option<Transition<'_>> {
         self.pending.get(id).map(|pending| Transition {
@@ -87,10 +87,10 @@ impl TransactionCoordinator {
         })
     }
 
-    /// Appends the record of a transition, and makes that the pending one.
+    /// Appends the record of a transition and makes it the pending transition.
     ///
     /// # Errors
-    /// The error for the client. The entry stays as it was.
+    /// Returns the error for the client if the append fails. The entry is then unchanged.
     pub(super) fn transit(
         &mut self,
         ctx: &Context<'_>,
@@ -100,10 +100,10 @@ impl TransactionCoordinator {
         waiting: Option<Waiting>,
         out: &mut Effects,
     ) -> Result<(), ErrorCode> {
-        assert!(!self.pending.contains_key(id), "one transition at a time");
+        assert!(!self.pending.contains_key(id), "at most one transition is pending");
         let known = self.entries.get(id);
-        // Only the last change of the producer id is kept: a producer that has missed more than one
-        // is a zombie.
+        // Only the latest producer id change is kept. A producer that missed more than one is a
+        // zombie.
         let entry = entry.map(|entry| {
             let previous_producer_id = known.map_or(entry.producer_id, |known| known.producer_id);
             Entry { previous_producer_id, ..entry }
@@ -111,13 +111,13 @@ impl TransactionCoordinator {
         let from = known.map_or(TransactionState::Empty, |entry| entry.state);
         let to = entry.as_ref().map_or(TransactionState::Dead, |entry| entry.state);
         let broken = ctx.defects.has(Defect::NewTxnBeforeComplete);
-        assert!(broken || is_legal(from, to), "{id}: {from:?} is not followed by {to:?}");
+        assert!(broken || is_legal(from, to), "{id}: invalid transition from {from:?} to {to:?}");
         if let Some(entry) = &entry {
             let kept = self.entries.get(id).map(|known| known.producer_epoch);
             let epoch = entry.producer_epoch;
-            // The log may be from a time with a greater limit.
+            // The log may have been written with a higher epoch limit.
             let given = epoch <= Self::rules(ctx).epoch_max || kept == Some(epoch);
-            assert!(given, "{id}: epoch {epoch} is beyond the greatest");
+            assert!(given, "{id}: epoch {epoch} exceeds the maximum");
         }
         let mut batch = Builder::new();
         let value = entry.as_ref().map(record::encode_value);
@@ -126,15 +126,15 @@ impl TransactionCoordinator {
         let pending = Pending { entry, offset, waiting };
         self.note(id, from, &pending, false, out);
         self.pending.insert(Arc::clone(id), pending);
-        // KIP-98: a decision that is not committed may be lost with this coordinator, and the next
-        // one may decide differently.
+        // KIP-98: an uncommitted decision may be lost with this coordinator, and the next
+        // coordinator may decide differently.
         if to.decision().is_some() && ctx.defects.has(Defect::TcDecideBeforeDurable) {
             self.settle(ctx, journal, id, out);
         }
         Ok(())
     }
 
-    /// A transition is committed: applies it, and sends the waiting answer.
+    /// Applies a committed transition and sends the waiting response.
     pub(super) fn settle(
         &mut self,
         ctx: &Context<'_>,
@@ -142,7 +142,7 @@ impl TransactionCoordinator {
         id: &Arc<str>,
         out: &mut Effects,
     ) {
-        let pending = self.pending.remove(id).expect("it was pending");
+        let pending = self.pending.remove(id).expect("the transition is pending");
         let from = self.entries.get(id).map_or(TransactionState::Empty, |entry| entry.state);
         self.note(id, from, &pending, true, out);
         let Pending { entry, waiting, .. } = pending;
@@ -164,7 +164,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Sends the markers of a decided transaction. Without partitions it is complete at once.
+    /// Sends the markers of a prepared transaction. A transaction without partitions completes
+    /// immediately.
     pub(super) fn tell_partitions(
         &mut self,
         ctx: &Context<'_>,
@@ -178,8 +179,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Completes a transaction whose markers are all written. If the log refuses the record, the
-    /// sweep tries again.
+    /// Completes a transaction whose markers are all written. If the append fails, the sweep
+    /// retries.
     pub(super) fn complete(
         &mut self,
         ctx: &Context<'_>,
@@ -194,8 +195,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Refuses requests that have waited too long. Their transitions stay pending: the log may
-    /// still commit them.
+    /// Fails the requests that have timed out. Their transitions stay pending, because the records
+    /// may still be committed.
     pub(super) fn give_up_waiting(&mut self, ctx: &Context<'_>, out: &mut Effects) {
         let forgets = ctx.defects.has(Defect::TcForgetsLateAppend);
         self.pending.retain(|_, pending| {

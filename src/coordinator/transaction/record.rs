@@ -27,10 +27,11 @@ pub(super) fn encode_key(transactional_id: &str) -> Vec<u8> {
     out.finish()
 }
 
-/// The transactional id of a key; none for a key of another kind, which is to be ignored.
+/// Decodes the transactional id in a key. Returns `None` for other key types, which callers should
+/// ignore.
 ///
 /// # Errors
-/// `Corrupt` if a key of this kind makes no sense.
+/// Returns `Corrupt` if the key is malformed.
 pub(super) fn decode_key(bytes: &[u8]) -> Result<Option<Arc<str>>, Corrupt> {
     let mut reader = Reader::new(bytes);
     if reader.i16()? != KEY_VERSION {
@@ -77,8 +78,10 @@ pub(super) fn encode_value(entry: &Entry) -> Vec<u8> {
     out.finish()
 }
 
+/// Decodes a value.
+///
 /// # Errors
-/// `Corrupt` if the value makes no sense.
+/// Returns `Corrupt` if the value is malformed.
 pub(super) fn decode_value(bytes: &[u8]) -> Result<Entry, Corrupt> {
     let mut reader = Reader::new(bytes);
     if reader.i16()? != VALUE_VERSION {
@@ -128,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_entry_survives_the_log_but_for_what_kafka_does_not_keep() {
+    fn entry_round_trips_except_for_the_last_producer_epoch() {
         let mut entry = Entry::new(ProducerId(7), Duration::from_secs(60), Timestamp(5));
         entry.producer_epoch = ProducerEpoch(3);
         entry.last_producer_epoch = ProducerEpoch(2);
@@ -137,12 +140,12 @@ mod tests {
         entry.state = TransactionState::PrepareCommit;
         entry.start = Timestamp(4);
         entry.partitions = Arc::new([("a".into(), 1), ("a".into(), 0), ("b".into(), 2)].into());
-        let read = decode_value(&encode_value(&entry)).expect("just written");
+        let read = decode_value(&encode_value(&entry)).expect("the value is valid");
         assert_eq!(read, Entry { last_producer_epoch: ProducerEpoch::NONE, ..entry });
     }
 
     #[test]
-    fn keys_and_damage_are_told_apart() {
+    fn unknown_keys_are_ignored_and_truncated_records_are_corrupt() {
         assert_eq!(decode_key(&encode_key("t")), Ok(Some("t".into())));
         assert_eq!(decode_key(&[0, 9]), Ok(None));
         assert_eq!(decode_key(&[0, 0, 0]), Err(Corrupt));

@@ -1,10 +1,12 @@
-//! Requests to a transaction coordinator.
+//! Request handlers of the transaction coordinator.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::coordinator::transaction::TransactionCoordinator;
-use crate::coordinator::transaction::decide::{self, End, Ending, Init, Prepared, Session};
+use crate::coordinator::transaction::decide::{
+    self, EndDecision, EndRequest, InitDecision, Prepared, Session,
+};
 use crate::coordinator::transaction::entry::Entry;
 use crate::coordinator::transaction::pending::Waiting;
 use crate::coordinator::{Context, Journal, Requester, pattern, refuse, respond, shard_of};
@@ -23,8 +25,8 @@ use crate::message::transaction::{
 use crate::message::{Request, Response};
 use crate::time::{Duration, Timestamp};
 
-/// A client's request, while it is served.
-struct Asked<'a> {
+/// The client request that is being handled.
+struct ClientRequest<'a> {
     to: Requester,
     request: &'a Arc<Request>,
 }
@@ -38,12 +40,12 @@ impl TransactionCoordinator {
         request: &Arc<Request>,
         out: &mut Effects,
     ) {
-        let asked = Asked { to, request };
+        let asked = ClientRequest { to, request };
         if let Request::InitProducerId(init) = &**request {
             self.init_producer_id(ctx, journal, &asked, init, out);
         } else if let Request::AddPartitionsToTxn(add) = &**request {
             let [add] = &*add.transactions else {
-                panic!("the broker takes requests apart by transactional id");
+                panic!("the broker splits requests by transactional id");
             };
             self.add_partitions(ctx, journal, &asked, add, out);
         } else if let Request::AddOffsetsToTxn(add) = &**request {
@@ -63,11 +65,12 @@ impl TransactionCoordinator {
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         init: &InitProducerIdRequest,
         out: &mut Effects,
     ) {
-        let id = init.transactional_id.as_ref().expect("it came here by its transactional id");
+        let id =
+            init.transactional_id.as_ref().expect("the request was routed by its transactional id");
         let result = self.decide_init(ctx, journal, id, init, out);
         let entry = match result {
             Ok(entry) => entry,
@@ -75,7 +78,7 @@ impl TransactionCoordinator {
         };
         let session = (entry.producer_id, entry.producer_epoch);
         let known = self.entries.get(id);
-        // KIP-360: the producer has repeated its request, and the entry is written already.
+        // KIP-360: the producer retried its request, and the entry is already written.
         if known.is_some_and(|known| known.producer_epoch == entry.producer_epoch)
             && known.is_some_and(|known| known.producer_id == entry.producer_id)
             && known.is_some_and(|known| known.state == TransactionState::Empty)
@@ -89,7 +92,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Decides InitProducerId. Gives the entry with the new session.
+    /// Decides InitProducerId and returns the entry with the new session.
     fn decide_init(
         &mut self,
         ctx: &Context<'_>,
@@ -117,12 +120,12 @@ impl TransactionCoordinator {
         let given = (init.producer_id != ProducerId::NONE)
             .then_some((init.producer_id, init.producer_epoch));
         match decide::init(&entry, given, timeout, rules)? {
-            Init::Write(entry) => Ok(entry),
-            Init::Rotate => {
+            InitDecision::Write(entry) => Ok(entry),
+            InitDecision::Rotate => {
                 let new = journal.producer_id().ok_or(ErrorCode::CoordinatorLoadInProgress)?;
                 Ok(decide::rotate(&entry, new, given.is_some(), timeout, rules))
             }
-            Init::Abort => {
+            InitDecision::Abort => {
                 // KAFKA-5231: with the old epoch the producer could still write after the abort
                 // marker.
                 let keeps_epoch = ctx.defects.has(Defect::InitpidNoBump);
@@ -132,7 +135,7 @@ impl TransactionCoordinator {
         }
     }
 
-    fn waiting(&self, ctx: &Context<'_>, asked: &Asked<'_>, response: Response) -> Waiting {
+    fn waiting(&self, ctx: &Context<'_>, asked: &ClientRequest<'_>, response: Response) -> Waiting {
         Waiting {
             to: asked.to,
             request: Arc::clone(asked.request),
@@ -141,7 +144,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// The entry of a transactional id, unless a transition is pending (KAFKA-18660).
+    /// Returns the entry of a transactional id, unless a transition is pending (KAFKA-18660).
     fn settled(&self, id: &str) -> Result<Arc<Entry>, ErrorCode> {
         if self.pending.contains_key(id) {
             return Err(ErrorCode::ConcurrentTransactions);
@@ -153,7 +156,7 @@ impl TransactionCoordinator {
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         add: &AddedTransaction,
         out: &mut Effects,
     ) {
@@ -167,16 +170,16 @@ impl TransactionCoordinator {
                 transactions: alloc::vec![(Arc::clone(id), results)],
             })
         };
-        // Adds all partitions or none: no marker could end the transaction in one that does not
-        // exist.
+        // Add all partitions or none. No marker could end the transaction in a partition that does
+        // not exist.
         let fault = |at: &(TopicName, i32)| addable(ctx, add, at).err();
         if add.partitions.iter().any(|at| fault(at).is_some()) {
             let error = |at: &_| fault(at).unwrap_or(ErrorCode::OperationNotAttempted);
             return respond(asked.to, done(&error), out);
         }
         if add.verify_only {
-            // A pending transition does not matter here: if it ends the transaction, its marker
-            // reaches the partition before the record is appended.
+            // A pending transition can be ignored. If it ends the transaction, the record is either
+            // appended before the marker or rejected by the partition leader.
             let entry = self.entries.get(id).ok_or(ErrorCode::InvalidProducerIdMapping);
             let verified = |at: &(TopicName, i32)| {
                 let verified = entry.and_then(|entry| decide::verify(entry, session, at));
@@ -195,7 +198,7 @@ impl TransactionCoordinator {
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         add: &AddOffsetsToTxnRequest,
         out: &mut Effects,
     ) {
@@ -215,13 +218,16 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Adds partitions to a transaction, and answers once that is committed.
-    #[expect(clippy::too_many_arguments, reason = "what a decision rests on, one by one")]
+    /// Adds partitions to a transaction, and responds once the change is committed.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "each input of the decision is a separate argument"
+    )]
     fn enrol(
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         (id, session): (&Arc<str>, Session),
         partitions: &[(TopicName, i32)],
         response: Response,
@@ -244,7 +250,7 @@ impl TransactionCoordinator {
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         end: &EndTxnRequest,
         out: &mut Effects,
     ) {
@@ -258,7 +264,7 @@ impl TransactionCoordinator {
         &mut self,
         ctx: &Context<'_>,
         journal: &mut impl Journal,
-        asked: &Asked<'_>,
+        asked: &ClientRequest<'_>,
         end: &EndTxnRequest,
         out: &mut Effects,
     ) -> Result<(), ErrorCode> {
@@ -267,17 +273,17 @@ impl TransactionCoordinator {
         let entry = entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
         let busy = self.pending.contains_key(id);
         let session = (end.producer_id, end.producer_epoch);
-        let ending = Ending { session, commit: end.commit, version: end.version };
+        let ending = EndRequest { session, commit: end.commit, version: end.version };
         let done = |(producer_id, producer_epoch)| {
             let error = ErrorCode::None;
             Response::EndTxn(EndTxnResponse { error, producer_id, producer_epoch })
         };
         match decide::end(&entry, ending, busy, Self::rules(ctx))? {
-            End::Done => {
+            EndDecision::Done => {
                 respond(asked.to, done(entry.next_session()), out);
                 Ok(())
             }
-            End::Prepare(Prepared { entry: mut next, rotates }) => {
+            EndDecision::Prepare(Prepared { entry: mut next, rotates }) => {
                 if rotates {
                     let new = journal.producer_id();
                     next.next_producer_id = new.ok_or(ErrorCode::CoordinatorLoadInProgress)?;
@@ -340,10 +346,10 @@ impl TransactionCoordinator {
     }
 }
 
-/// Whether this client may add the partition to a transaction.
+/// Checks that the sender may add the partition to a transaction.
 ///
 /// # Errors
-/// `TOPIC_AUTHORIZATION_FAILED` to a client that names an internal topic, or
+/// Returns `TOPIC_AUTHORIZATION_FAILED` if a client names an internal topic, or
 /// `UNKNOWN_TOPIC_OR_PARTITION`.
 fn addable(
     ctx: &Context<'_>,

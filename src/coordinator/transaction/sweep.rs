@@ -1,5 +1,5 @@
-//! What a coordinator does from time to time: it aborts transactions that take too long, removes
-//! unused transactional ids, and completes transactions whose record the log has refused.
+//! The transaction coordinator's periodic tasks: aborting timed-out transactions, expiring unused
+//! transactional ids, and retrying completions whose append failed.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -13,15 +13,15 @@ use crate::ids::ProducerId;
 use crate::machine::Effects;
 use crate::time::{Duration, Instant, earliest};
 
-/// How long to wait before the next try to complete a transaction.
-const RETRY: Duration = Duration::from_millis(100);
+/// The delay before retrying a transaction's completion.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// When each of these tasks is due.
+/// The deadlines of the periodic tasks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sweep {
     timeouts: Option<Instant>,
     expiry: Option<Instant>,
-    /// Transactions whose last record the log has refused, and when to try again.
+    /// Transactions whose completion record could not be appended. They are retried at `retry`.
     incomplete: BTreeSet<Arc<str>>,
     retry: Option<Instant>,
 }
@@ -34,7 +34,7 @@ impl Sweep {
 
     pub(super) fn incomplete(&mut self, ctx: &Context<'_>, id: &Arc<str>) {
         self.incomplete.insert(Arc::clone(id));
-        self.retry = Some(ctx.now.mono + RETRY);
+        self.retry = Some(ctx.now.mono + RETRY_BACKOFF);
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -70,13 +70,13 @@ impl TransactionCoordinator {
             let every = ctx.config.transactional_id_sweep_interval;
             self.sweep.expiry = Some(ctx.now.mono + every);
             for id in self.unused(ctx) {
-                // If the log refuses, the next sweep tries again.
+                // If the append fails, the next sweep retries.
                 let _refused = self.transit(ctx, journal, &id, None, None, out);
             }
         }
     }
 
-    /// Open transactions that are older than their timeout, by the wall clock.
+    /// Returns the open transactions that have exceeded their timeout, by wall-clock time.
     fn overdue(&self, ctx: &Context<'_>) -> Vec<Arc<str>> {
         let late = self.entries.iter().filter(|(id, entry)| {
             entry.state == TransactionState::Ongoing
@@ -96,9 +96,9 @@ impl TransactionCoordinator {
         old.map(|(id, _)| Arc::clone(id)).collect()
     }
 
-    /// Aborts an open transaction, with an epoch that fences its producer (KAFKA-6119, KAFKA-5231)
-    /// unless `keeps_epoch`. If the log refuses, the client's next request or the next sweep tries
-    /// again.
+    /// Aborts an open transaction. Unless `keeps_epoch` is true, bumps the epoch to fence its
+    /// producer (KAFKA-6119, KAFKA-5231). If the append fails, the client's next request or the
+    /// next sweep retries.
     pub(super) fn abort(
         &mut self,
         ctx: &Context<'_>,
@@ -107,11 +107,11 @@ impl TransactionCoordinator {
         keeps_epoch: bool,
         out: &mut Effects,
     ) {
-        let entry = Arc::clone(self.entries.get(id).expect("an open transaction"));
+        let entry = Arc::clone(self.entries.get(id).expect("an open transaction has an entry"));
         let mut prepared = decide::fence(&entry, keeps_epoch, Self::rules(ctx));
         if prepared.rotates {
             let Some(next) = journal.producer_id() else { return };
-            assert!(next != ProducerId::NONE, "a broker hands out real ids");
+            assert!(next != ProducerId::NONE, "the broker allocates valid producer ids");
             prepared.entry.next_producer_id = next;
         }
         let _refused = self.transit(ctx, journal, id, Some(prepared.entry), None, out);

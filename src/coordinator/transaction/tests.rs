@@ -6,7 +6,7 @@ use std::format;
 use std::string::String;
 
 use self::rig::{Rig, TIMEOUT, add, end, init};
-use super::decide::{End, Ending, Prepared};
+use super::decide::{EndDecision, EndRequest, Prepared};
 use super::*;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
@@ -18,7 +18,7 @@ use crate::message::transaction::{
 };
 use crate::time::{Duration, Timestamp};
 
-/// When the last transaction began, and whether it is listed among those older than that.
+/// Returns the start time of the last transaction, and whether it is listed as older than `age`.
 fn seen(rig: &mut Rig, age: Duration) -> (Timestamp, bool) {
     let transactional_ids = alloc::vec!["t".into()];
     rig.ask(Request::DescribeTransactions(DescribeTransactionsRequest { transactional_ids }));
@@ -36,7 +36,7 @@ fn seen(rig: &mut Rig, age: Duration) -> (Timestamp, bool) {
     (described.transactions[0].start, !listed.transactions.is_empty())
 }
 
-/// Error and number of the transactions `t` that are listed by that pattern.
+/// Returns the error code and the number of transactions that are listed for a pattern.
 fn matching(rig: &mut Rig, pattern: &str) -> (ErrorCode, usize) {
     let states = alloc::vec!["Empty".into(), "Asleep".into()];
     let pattern = Some(pattern.into());
@@ -50,7 +50,7 @@ fn matching(rig: &mut Rig, pattern: &str) -> (ErrorCode, usize) {
 }
 
 #[test]
-fn transactions_are_listed_by_filters_and_one_that_names_no_state_is_told() {
+fn list_transactions_applies_filters_and_reports_unknown_states() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
     for (pattern, found) in [("", 1), ("[s-u]", 1), ("tt?", 1), ("x", 0)] {
@@ -60,11 +60,15 @@ fn transactions_are_listed_by_filters_and_one_that_names_no_state_is_told() {
 }
 
 #[test]
-fn when_the_last_transaction_began_is_told_until_the_next_session() {
+fn start_time_is_reported_until_the_next_session() {
     let age = Duration::from_secs(10);
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
-    assert_eq!(seen(&mut rig, age), (Timestamp::NONE, true), "what never began is old to Kafka");
+    assert_eq!(
+        seen(&mut rig, age),
+        (Timestamp::NONE, true),
+        "as in Kafka, a transaction that never began counts as old"
+    );
     rig.bring_to(TransactionState::CompleteCommit);
     let began = rig.now.wall;
     assert_eq!(seen(&mut rig, age), (began, false));
@@ -79,7 +83,7 @@ fn when_the_last_transaction_began_is_told_until_the_next_session() {
 }
 
 #[test]
-fn nothing_is_answered_or_told_before_it_is_committed() {
+fn responses_and_markers_wait_for_the_commit() {
     let mut rig = Rig::new();
     rig.ask(init(None));
     assert_eq!(rig.error(), None);
@@ -101,7 +105,7 @@ fn nothing_is_answered_or_told_before_it_is_committed() {
 }
 
 #[test]
-fn with_the_switch_a_decision_is_told_before_it_is_durable() {
+fn decide_before_durable_defect_sends_markers_early() {
     let mut rig = Rig::with(Defects::NONE.with(Defect::TcDecideBeforeDurable));
     rig.bring_to(TransactionState::Ongoing);
     rig.ask(end((1001, 0), true, TransactionVersion::V2));
@@ -110,7 +114,7 @@ fn with_the_switch_a_decision_is_told_before_it_is_durable() {
 }
 
 #[test]
-fn a_transition_stays_pending_when_its_client_is_sent_away() {
+fn transition_stays_pending_after_its_request_times_out() {
     for forgotten in [false, true] {
         let defect = Defects::NONE.with(Defect::TcForgetsLateAppend);
         let mut rig = Rig::with(if forgotten { defect } else { Defects::NONE });
@@ -125,7 +129,7 @@ fn a_transition_stays_pending_when_its_client_is_sent_away() {
 }
 
 #[test]
-fn a_refused_append_leaves_the_entry_as_it_was() {
+fn failed_append_leaves_the_entry_unchanged() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Ongoing);
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
@@ -141,7 +145,7 @@ fn a_refused_append_leaves_the_entry_as_it_was() {
 }
 
 #[test]
-fn a_new_coordinator_delivers_the_markers_of_what_was_decided_before() {
+fn new_coordinator_delivers_the_markers_of_prepared_transactions() {
     for dropped in [false, true] {
         let defect = Defects::NONE.with(Defect::TcLoadDropsPrepare);
         let mut rig = Rig::with(if dropped { defect } else { Defects::NONE });
@@ -155,7 +159,7 @@ fn a_new_coordinator_delivers_the_markers_of_what_was_decided_before() {
 }
 
 #[test]
-fn a_transition_under_way_keeps_nobody_from_verifying() {
+fn pending_transition_does_not_block_verification() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Ongoing);
     let session = rig.session();
@@ -165,11 +169,11 @@ fn a_transition_under_way_keeps_nobody_from_verifying() {
     rig.commit();
     rig.answers();
     rig.ask(add(session, true));
-    assert_eq!(rig.error(), Some(ErrorCode::ConcurrentTransactions), "it is decided");
+    assert_eq!(rig.error(), Some(ErrorCode::ConcurrentTransactions), "the transaction is prepared");
 }
 
 #[test]
-fn of_partitions_that_are_not_all_known_none_is_added() {
+fn no_partition_is_added_if_one_is_unknown() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
     let Request::AddPartitionsToTxn(mut request) = add(rig.session(), false) else { panic!() };
@@ -181,7 +185,7 @@ fn of_partitions_that_are_not_all_known_none_is_added() {
     assert_eq!(rig.state(), TransactionState::Empty);
 }
 
-/// What became of each partition.
+/// Returns the error code for each partition in the AddPartitionsToTxn response.
 fn added_to(rig: &mut Rig) -> Vec<ErrorCode> {
     let answers = rig.answers();
     let [Response::AddPartitionsToTxn(answer)] = &*answers else { panic!("{answers:?}") };
@@ -189,7 +193,7 @@ fn added_to(rig: &mut Rig) -> Vec<ErrorCode> {
 }
 
 #[test]
-fn a_client_adds_no_internal_topic_to_its_transaction_and_a_broker_does() {
+fn only_a_broker_can_add_an_internal_topic_to_a_transaction() {
     for by_client in [true, false] {
         let mut rig = Rig::new();
         rig.bring_to(TransactionState::Empty);

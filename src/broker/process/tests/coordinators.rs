@@ -1,11 +1,12 @@
-//! Coordinators and changes of the metadata.
+//! Tests of how coordinators react to metadata changes.
 
 use super::rig::*;
 use super::*;
 use crate::message::commit::{CommittedPartition, Committer, OffsetCommitRequest};
 use crate::message::coordinator::CoordinatorKind;
 
-/// Broker 1 leads `t` and `__consumer_offsets`, alone.
+/// Returns an image in which broker 1 is the leader and only ISR member of `t` and
+/// `__consumer_offsets`.
 fn image_with_offsets(leader_epoch: i32) -> Image {
     let mut image = image_with(1, leader_epoch, &[NodeId(1)]);
     let (id, name) = (Uuid([8; 4]), CoordinatorKind::Group.topic());

@@ -1,9 +1,10 @@
-//! What a broker asks of the controller.
+//! Tests of a broker's requests to the controller.
 
 use super::rig::*;
 use super::*;
 
-/// A broker whose connection for work to controller 100 is open.
+/// Returns a broker that is opening its general-purpose connection to controller 100, and that
+/// connection.
 fn broker_with_controller(image: Image) -> (Broker, ConnId) {
     let mut out = Effects::new();
     let mut broker = broker(image);
@@ -11,12 +12,16 @@ fn broker_with_controller(image: Image) -> (Broker, ConnId) {
     errands.follow(now(), Some(NodeId(100)), node, partitions, &mut out);
     let create = Request::UnregisterBroker(UnregisterBrokerRequest { node: NodeId(9) });
     let effects = step(&mut broker, now(), request(90, create));
-    // The heartbeats' lane dials first.
-    let conn = effects.iter().filter_map(dialled).next_back().expect("the controller is dialled");
+    // The heartbeat connection is opened first.
+    let conn = effects
+        .iter()
+        .filter_map(controller_connection)
+        .next_back()
+        .expect("the broker connects to the controller");
     (broker, conn)
 }
 
-fn dialled(effect: &Effect) -> Option<ConnId> {
+fn controller_connection(effect: &Effect) -> Option<ConnId> {
     let Effect::Connect { conn, to } = effect else { return None };
     (*to == endpoint("c100")).then_some(*conn)
 }
@@ -24,7 +29,9 @@ fn dialled(effect: &Effect) -> Option<ConnId> {
 fn sent(effects: &[Effect]) -> Vec<(CorrelationId, &Request)> {
     let send = |effect: &'_ Effect| matches!(effect, Effect::Send { .. });
     let sent = effects.iter().filter(|effect| send(effect)).map(|effect| {
-        let Effect::Send { correlation, request, .. } = effect else { panic!("a send") };
+        let Effect::Send { correlation, request, .. } = effect else {
+            panic!("expected a Send effect")
+        };
         (*correlation, &**request)
     });
     sent.collect()
@@ -35,7 +42,7 @@ fn answer(conn: ConnId, number: CorrelationId, response: Response) -> Input {
 }
 
 #[test]
-fn what_the_controller_decides_is_forwarded_until_a_controller_answers() {
+fn forwarded_request_is_retried_until_the_active_controller_responds() {
     let (mut broker, conn) = broker_with_controller(image());
     let effects = step(&mut broker, now(), Input::Opened { conn });
     let [(number, Request::UnregisterBroker(_))] = sent(&effects)[..] else {
@@ -43,7 +50,7 @@ fn what_the_controller_decides_is_forwarded_until_a_controller_answers() {
     };
     let refused = |error| Response::UnregisterBroker(UnregisterBrokerResponse { error });
     let effects = step(&mut broker, now(), answer(conn, number, refused(ErrorCode::NotController)));
-    assert_eq!(effects, [], "somebody else is the controller now");
+    assert_eq!(effects, [], "NOT_CONTROLLER is not passed to the client");
     let again = later(Duration::from_millis(50));
     let effects = step(&mut broker, again, Input::Wake);
     let [(number, Request::UnregisterBroker(_))] = sent(&effects)[..] else {
@@ -55,7 +62,7 @@ fn what_the_controller_decides_is_forwarded_until_a_controller_answers() {
 }
 
 #[test]
-fn what_no_controller_answers_times_out() {
+fn forwarded_request_times_out_without_a_controller() {
     let (mut broker, _) = broker_with_controller(image());
     let late = later(broker.setup().broker.request_timeout);
     let effects = step(&mut broker, late, Input::Wake);
@@ -67,19 +74,19 @@ fn what_no_controller_answers_times_out() {
 }
 
 #[test]
-fn a_follower_that_fell_behind_is_proposed_out_of_the_isr_and_the_answer_counts() {
+fn lagging_follower_is_removed_from_the_isr_through_alter_partition() {
     let (mut broker, conn) = broker_with_controller(image_with(1, 0, BOTH));
     step(&mut broker, now(), Input::Opened { conn });
     Arc::make_mut(&mut broker.node.setup).broker.replica_lag_time_max = Duration::from_secs(10);
     step(&mut broker, now(), request(1, produce(Acks::All, "t")));
     let mut time = Instant::ZERO;
     let (conn, number, proposal) = loop {
-        time = broker.deadline().expect("the leader watches its followers").max(time);
+        time = broker.deadline().expect("the leader has a timer for follower lag").max(time);
         assert!(time < Instant::ZERO + Duration::from_secs(60));
         let now = Now { mono: time, wall: Timestamp(0) };
         let effects = step(&mut broker, now, Input::Wake);
-        // It has a connection of its own.
-        let conn = effects.iter().filter_map(dialled).next_back();
+        // AlterPartition has its own connection.
+        let conn = effects.iter().filter_map(controller_connection).next_back();
         let Some(conn) = conn else { continue };
         let effects = step(&mut broker, now, Input::Opened { conn });
         let proposed = sent(&effects).into_iter().find_map(|(number, request)| {

@@ -1,4 +1,4 @@
-//! A broker and what steps it.
+//! Test fixtures that build a broker and drive its steps.
 
 use alloc::sync::Arc;
 use alloc::vec;
@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::broker::lifecycle::Report;
+use crate::broker::lifecycle::LifecycleRequest;
 use crate::broker::process::*;
 use crate::config::{BrokerConfig, QuorumConfig, ServerConfig, Voter};
 use crate::defect::Defects;
@@ -56,7 +56,7 @@ pub fn later(by: Duration) -> Now {
     Now { mono: Instant::ZERO + by, wall: Timestamp(1_000) }
 }
 
-/// Brokers 1 and 2, registered with their own numbers as epochs.
+/// Returns an image with brokers 1 and 2. Each broker's epoch equals its id.
 pub fn image() -> Image {
     let mut image = Image::default();
     for node in [1, 2] {
@@ -75,7 +75,7 @@ pub fn image() -> Image {
     image
 }
 
-/// A topic `t` with one partition on both brokers.
+/// Returns an image with a topic `t` whose single partition is on both brokers.
 pub fn image_with(leader: i32, leader_epoch: i32, isr: &[NodeId]) -> Image {
     let mut image = image();
     let partition = PartitionImage {
@@ -97,7 +97,7 @@ pub fn image_with(leader: i32, leader_epoch: i32, isr: &[NodeId]) -> Image {
     image
 }
 
-/// Broker 1 with that image.
+/// Returns broker 1, registered and with this image applied.
 pub fn broker(image: Image) -> Broker {
     let mut out = Effects::new();
     let broker = Broker::start(&setup(1), [1; 32], now(), Survived::default(), &mut out);
@@ -111,7 +111,7 @@ pub fn broker(image: Image) -> Broker {
 }
 
 pub fn register(broker: &mut Broker) {
-    let Report::Register(_) =
+    let LifecycleRequest::Register(_) =
         broker.node.lifecycle.report(Instant::ZERO, &broker.node.setup, Offset::NONE, false)
     else {
         panic!("a new broker registers")
@@ -133,7 +133,7 @@ pub fn step(broker: &mut Broker, now: Now, input: Input) -> Vec<Effect> {
     out.drain().filter(|effect| !matches!(effect, Effect::Note(_))).collect()
 }
 
-/// A request on a connection of its own.
+/// Returns a request input on a separate connection.
 pub fn request(number: u32, request: Request) -> Input {
     on(ConnId::inbound(number.into()), number, request)
 }
@@ -184,20 +184,20 @@ pub fn fetch(replica: Option<(NodeId, BrokerEpoch)>, offset: i64, epoch: i32) ->
 
 pub fn response(effect: &Effect) -> (CorrelationId, &Response) {
     let Effect::Respond { correlation, response, .. } = effect else {
-        panic!("an answer, not {effect:?}")
+        panic!("expected a response, got {effect:?}")
     };
     (*correlation, response)
 }
 
 pub fn produced(effect: &Effect) -> (CorrelationId, ErrorCode, Offset) {
     let (correlation, Response::Produce(answer)) = response(effect) else { panic!("produce") };
-    let [partition] = &answer.partitions[..] else { panic!("one partition") };
+    let [partition] = &answer.partitions[..] else { panic!("expected one partition") };
     (correlation, partition.error, partition.base_offset)
 }
 
 pub fn fetched(effect: &Effect) -> (CorrelationId, &FetchedPartition) {
     let (correlation, Response::Fetch(answer)) = response(effect) else { panic!("fetch") };
-    let [partition] = &answer.partitions[..] else { panic!("one partition") };
+    let [partition] = &answer.partitions[..] else { panic!("expected one partition") };
     (correlation, partition)
 }
 

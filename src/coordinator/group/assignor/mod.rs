@@ -1,5 +1,5 @@
-//! The server-side assignors of KIP-848: pure functions from the members' subscriptions and old
-//! targets to their new ones.
+//! The server-side assignors of KIP-848. Each is a pure function from the members' subscriptions
+//! and previous target assignments to the new target assignments.
 
 mod range;
 #[cfg(test)]
@@ -12,28 +12,28 @@ use alloc::sync::Arc;
 use super::record::Partitions;
 use crate::ids::TopicId;
 
-/// The assignor of a group whose members name none.
+/// The assignor to use if no member requests one.
 pub(super) const DEFAULT: &str = "uniform";
 
 const RANGE: &str = "range";
 
-/// Whether there is an assignor of that name.
+/// Returns whether an assignor with this name exists.
 pub(super) fn is_known(name: &str) -> bool {
     name == DEFAULT || name == RANGE
 }
 
-/// A member, as an assignor sees it.
+/// An assignor's view of a member.
 #[derive(Clone, Debug)]
 pub(super) struct Subscriber<'a> {
-    /// The members are ordered by this name. A static member has the same after a restart.
+    /// The sort key of the member. A static member keeps the same key across restarts.
     pub place: Arc<str>,
     /// The existing topics that the member subscribes to.
     pub topics: BTreeSet<TopicId>,
-    /// The member's target assignment until now.
+    /// The member's previous target assignment.
     pub had: &'a Partitions,
 }
 
-/// The members, and their new target assignments, by member id.
+/// The members, by member id.
 type Subscribers<'a> = BTreeMap<Arc<str>, Subscriber<'a>>;
 type Targets = BTreeMap<Arc<str>, Partitions>;
 

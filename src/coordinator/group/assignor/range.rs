@@ -1,5 +1,6 @@
-//! `range`: each member gets a range of consecutive partitions of each topic. If the same members
-//! subscribe to two topics, partitions with the same number go to the same member.
+//! The `range` assignor. Each member gets a range of consecutive partitions of each topic. If the
+//! same members subscribe to two topics of equal size, partitions with the same number go to the
+//! same member.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -18,7 +19,7 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
             continue;
         }
         wanting.sort_by_key(|(_, member)| &member.place);
-        let members = i32::try_from(wanting.len()).expect("a group has a bound");
+        let members = i32::try_from(wanting.len()).expect("the member count fits in i32");
         let (least, more) = (partitions / members, partitions % members);
         let mut next = 0;
         for (index, (id, _)) in (0..).zip(wanting) {

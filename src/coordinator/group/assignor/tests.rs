@@ -50,7 +50,7 @@ fn range_orders_static_members_by_their_names() {
 
 #[test]
 fn uniform_moves_no_more_than_it_must() {
-    // A third member comes to two that have three each.
+    // A third member joins two members that have three partitions each.
     let first = set(&[(1, 0), (1, 1), (1, 2)]);
     let second = set(&[(1, 3), (1, 4), (1, 5)]);
     let had = [first, second, Partitions::new()];
@@ -63,7 +63,7 @@ fn uniform_moves_no_more_than_it_must() {
 }
 
 #[test]
-fn uniform_gives_what_only_one_wants_to_that_one() {
+fn uniform_assigns_a_topic_to_its_only_subscriber() {
     let had = [const { Partitions::new() }; 2];
     let members = members(&[&[1, 2], &[2]], &had);
     let targets = lists(assign("uniform", &members, &topics(&[(1, 3), (2, 3)])));
@@ -71,7 +71,7 @@ fn uniform_gives_what_only_one_wants_to_that_one() {
 }
 
 #[test]
-fn every_wanted_partition_goes_to_one_member_that_wants_it_and_equals_get_the_same() {
+fn each_partition_goes_to_one_subscriber_and_equal_subscriptions_are_balanced() {
     let mut rng = Rng::from_number(848);
     for case in 0..2_000 {
         let size = |rng: &mut Rng| i32::try_from(rng.below(7)).expect("small");

@@ -1,5 +1,5 @@
-//! `uniform`: all members get equally many partitions, as far as their subscriptions allow, and
-//! keep as many of their old ones as possible.
+//! The `uniform` assignor. It balances the partition counts as far as the subscriptions allow, and
+//! members keep as many of their previous partitions as possible.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use super::{Subscribers, Targets};
 use crate::ids::TopicId;
 
-/// The new targets, and the members in the order of how many partitions they have.
-struct Scale<'a> {
+/// The new target assignments, and the members ordered by partition count.
+struct Balancer<'a> {
     subscribers: &'a Subscribers<'a>,
     targets: Targets,
     by_load: BTreeSet<(usize, Arc<str>)>,
@@ -23,12 +23,13 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
     let mut targets = Targets::new();
     for (id, member) in subscribers {
         let kept = member.had.iter().filter(|(topic, _)| member.topics.contains(topic));
-        // Only the first member that had a partition keeps it: `left` has each one once.
+        // If several members had a partition, only the first keeps it, because it is then removed
+        // from `left`.
         let kept = kept.filter(|partition| left.remove(partition)).copied().collect();
         targets.insert(id.clone(), kept);
     }
     let by_load = targets.iter().map(|(id, target)| (target.len(), id.clone())).collect();
-    let mut scale = Scale { subscribers, targets, by_load };
+    let mut scale = Balancer { subscribers, targets, by_load };
     for partition in left {
         if let Some((_, id)) = scale.lightest(partition.0) {
             scale.give(&id, partition);
@@ -38,21 +39,21 @@ pub(super) fn assign(subscribers: &Subscribers<'_>, topics: &BTreeMap<TopicId, i
     scale.targets
 }
 
-impl Scale<'_> {
-    /// The member with the fewest partitions, of those that subscribe to the topic.
+impl Balancer<'_> {
+    /// Returns the subscriber of the topic that has the fewest partitions.
     fn lightest(&self, topic: TopicId) -> Option<(usize, Arc<str>)> {
         let wants = |id: &Arc<str>| self.subscribers[id].topics.contains(&topic);
         self.by_load.iter().find(|(_, id)| wants(id)).cloned()
     }
 
-    /// Moves one partition to a member that has at least two fewer; false if there is no such move.
-    /// Each move makes the sum of the squared counts smaller, so the moves come to an end.
+    /// Moves one partition to a member that has at least two fewer. Returns `false` if no such move
+    /// exists. Each move reduces the sum of the squared counts, so repeated calls terminate.
     fn shift(&mut self) -> bool {
         let Some((least, _)) = self.by_load.first().cloned() else { return false };
         let heavy = self.by_load.iter().rev().take_while(|(load, _)| *load >= least + 2);
         let heavy: Vec<(usize, Arc<str>)> = heavy.cloned().collect();
         for (load, from) in heavy {
-            // Tries a member's last partitions first, so that the others stay where they are.
+            // Try a member's last partitions first, so that its other partitions stay in place.
             let mut topic = None;
             for partition in self.targets[&from].iter().rev().copied() {
                 if topic == Some(partition.0) {
@@ -82,7 +83,7 @@ impl Scale<'_> {
     fn reweigh(&mut self, id: &Arc<str>, change: impl FnOnce(&mut super::Partitions) -> bool) {
         let target = self.targets.get_mut(id).expect("every member has a target");
         self.by_load.remove(&(target.len(), id.clone()));
-        assert!(change(target), "a partition goes from where it is to where it is not");
+        assert!(change(target), "a move changes the target assignment");
         self.by_load.insert((target.len(), id.clone()));
     }
 }

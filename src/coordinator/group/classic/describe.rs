@@ -69,7 +69,7 @@ impl ClassicGroup {
     }
 }
 
-/// The answer for a group that does not exist or is not a classic one.
+/// Describes a group that does not exist or is not a classic group.
 fn dead(name: &Arc<str>) -> DescribedGroup {
     DescribedGroup {
         group: name.clone(),

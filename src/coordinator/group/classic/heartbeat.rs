@@ -1,5 +1,5 @@
-//! Heartbeat. Also decides whether a request of a classic member is for a classic group or for a
-//! KIP-848 group.
+//! Heartbeat. Also dispatches classic protocol requests to a classic group or a consumer group
+//! (KIP-848).
 
 use alloc::sync::Arc;
 

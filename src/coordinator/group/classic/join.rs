@@ -5,18 +5,18 @@ use alloc::vec::Vec;
 
 use super::{ClassicGroup, ClassicMember, State};
 use crate::coordinator::Requester;
-use crate::coordinator::group::answer::join_error;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
+use crate::coordinator::group::response::join_error;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
 use crate::message::Request;
 use crate::message::group::JoinGroupRequest;
 use crate::time::Duration;
 
-/// The session of a new member until its first JoinGroup is answered. It does not know its id yet,
-/// so each retry makes another member, and this removes the old ones (Kafka's
-/// `group.coordinator.new.member.join.timeout`).
+/// The session timeout of a new member until its first JoinGroup completes (Kafka's
+/// `group.coordinator.new.member.join.timeout`). The client has no member id yet, so each retry
+/// creates another member. This timeout removes the abandoned ones.
 const NEW_MEMBER_JOIN_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Groups {
@@ -61,14 +61,14 @@ impl Groups {
         Ok(())
     }
 
-    /// KIP-848: an empty group becomes a classic one when a classic member joins.
+    /// Converts an empty consumer group to a classic group when a classic member joins (KIP-848).
     fn make_classic(&mut self, step: &mut Step<'_>, name: &Arc<str>) -> Result<(), ErrorCode> {
         let Some(consumer) = self.consumer(name) else { return Ok(()) };
         let (epoch, records) = (consumer.epoch, consumer.tombstones(name));
         self.append(step, &Author::nobody(), None, records)?;
         self.get_or_new(name);
         if let Some(classic) = self.classic_mut(name) {
-            // The generations continue the group epochs.
+            // Generation numbers continue from the group epoch.
             classic.generation = epoch;
         }
         Ok(())
@@ -90,7 +90,8 @@ impl Groups {
                 None => self.add(step, to, asked, id),
             }
         } else if asked.knows_member_id_required {
-            // KIP-394: the client gets its member id first, and joins with it in a second request.
+            // KIP-394: the client first receives a member id, and then joins with it in a second
+            // request.
             self.get_or_new(name);
             if let Some(classic) = self.classic_mut(name) {
                 classic.pending.insert(id.clone());
@@ -123,9 +124,9 @@ impl Groups {
         let same = classic.members.get(id).is_some_and(|old| old.protocols == asked.protocols);
         let repeats = match classic.state {
             State::Empty | State::PreparingRebalance => false,
-            // The member repeats its JoinGroup: it has missed the answer.
+            // The member retried JoinGroup because it missed the response.
             State::CompletingRebalance => same,
-            // When the leader of a stable group joins again, it wants a rebalance.
+            // A JoinGroup from the leader of a stable group always triggers a rebalance.
             State::Stable => same && !leads,
         };
         if repeats {
@@ -155,7 +156,7 @@ impl Groups {
         self.rebalance(step, name);
     }
 
-    /// A known member joins again. Takes over its new settings and subscription.
+    /// Handles a rejoin by a known member, and updates its settings and subscription.
     pub(super) fn update(
         &mut self,
         step: &mut Step<'_>,
@@ -185,7 +186,7 @@ fn check_shape(step: &Step<'_>, asked: &JoinGroupRequest) -> Result<(), ErrorCod
 }
 
 impl ClassicGroup {
-    /// Whether the group has room for the member, if it may have at most `limit`.
+    /// Returns whether the member can join without exceeding the maximum group size `limit`.
     fn has_room(&self, id: &str, limit: usize) -> bool {
         let member = self.members.get(id);
         match self.state {

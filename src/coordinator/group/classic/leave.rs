@@ -30,7 +30,7 @@ impl Groups {
 }
 
 impl ClassicGroup {
-    /// The id of the leaving member.
+    /// Resolves the id of the leaving member.
     fn leaver(&self, leaving: &LeavingMember) -> Result<Arc<str>, ErrorCode> {
         if leaving.member.is_empty() {
             let found = leaving.instance.as_ref().and_then(|name| self.statics.get(name));

@@ -17,16 +17,16 @@ pub struct ClassicMember {
     pub client_host: Arc<str>,
     pub session_timeout: Duration,
     pub rebalance_timeout: Duration,
-    /// The assignors that the member supports, its favourite first, each with its subscription.
+    /// The assignors that the member supports, in order of preference, each with its subscription.
     pub protocols: Vec<(Arc<str>, Bytes)>,
     pub assignment: Bytes,
     /// A JoinGroup that waits for the other members to join.
     pub joining: Option<Requester>,
     /// A SyncGroup that waits for the assignment.
     pub syncing: Option<Requester>,
-    /// The member has sent SyncGroup in this generation.
+    /// Whether the member has sent SyncGroup in this generation.
     pub synced: bool,
-    /// The member does not know its id yet, so it cannot send heartbeats.
+    /// Whether the member has yet to receive its id. It cannot send heartbeats until then.
     pub is_new: bool,
 }
 
@@ -64,7 +64,7 @@ impl ClassicMember {
         }
     }
 
-    /// Takes over the settings and subscriptions of a new JoinGroup.
+    /// Updates the settings and subscriptions from a new JoinGroup.
     pub(super) fn update(&mut self, asked: &JoinGroupRequest) {
         self.session_timeout = asked.session_timeout;
         self.rebalance_timeout = asked.rebalance_timeout;
@@ -83,7 +83,7 @@ impl ClassicMember {
         self.protocols.iter().any(|(name, _)| **name == *protocol)
     }
 
-    /// The member's subscription for an assignor.
+    /// Returns the member's subscription for an assignor.
     pub(in crate::coordinator::group) fn subscription(&self, protocol: Option<&str>) -> Bytes {
         let mut protocols = self.protocols.iter();
         let found = protocols.find(|(name, _)| Some(&**name) == protocol);

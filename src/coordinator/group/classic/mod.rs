@@ -1,8 +1,8 @@
-//! A group of the classic protocol: in each rebalance all members join, and their leader assigns
-//! the partitions.
+//! A group that uses the classic protocol. In each rebalance, all members join and the group leader
+//! assigns the partitions.
 //!
-//! The log holds only the outcome of a rebalance. How far one has come is known to this coordinator
-//! alone, so the next one starts it over.
+//! The log stores only the result of a rebalance. Its progress is kept in memory, so a rebalance
+//! restarts after a coordinator failover.
 
 pub(super) mod describe;
 pub(super) mod heartbeat;
@@ -30,17 +30,17 @@ use crate::time::{Duration, Timestamp};
 
 pub use member::ClassicMember;
 
-/// Kafka's states, but for Dead: a dead group has no entry.
+/// Kafka's classic group states, except `Dead`. A dead group has no entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr)]
 #[strum(const_into_str)]
 pub enum State {
     #[default]
     Empty,
-    /// A rebalance has begun, and the members join.
+    /// A rebalance has started, and members are joining.
     PreparingRebalance,
-    /// All members have joined, and the leader assigns the partitions.
+    /// All members have joined, and the leader is computing the assignment.
     CompletingRebalance,
-    /// The log has committed the assignment of every member.
+    /// The assignment is committed to the log.
     Stable,
 }
 
@@ -54,32 +54,32 @@ impl State {
 pub struct ClassicGroup {
     pub state: State,
     pub since: Timestamp,
-    /// None for a group that never had a member.
+    /// `None` if the group never had a member.
     pub protocol_type: Option<Arc<str>>,
     pub generation: i32,
     /// The assignor of this generation.
     pub protocol: Option<Arc<str>>,
     pub leader: Option<Arc<str>>,
     pub members: BTreeMap<Arc<str>, ClassicMember>,
-    /// Static members by their instance id (KIP-345).
+    /// The member id of each static member, by instance id (KIP-345).
     pub statics: BTreeMap<Arc<str>, Arc<str>>,
-    /// Member ids that the coordinator has given out, and that no JoinGroup has named yet
-    /// (KIP-394).
+    /// Member ids that the coordinator has issued but that no JoinGroup has used yet (KIP-394).
     pub pending: BTreeSet<Arc<str>>,
-    /// Only in the first rebalance of an empty group, which waits for more members.
+    /// Set during the initial rebalance delay of a previously empty group, which waits for more
+    /// members.
     pub first_round: Option<FirstRound>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FirstRound {
-    /// Another member has joined since the wait began.
+    /// Whether another member has joined during the current delay.
     pub grew: bool,
-    /// How much longer the wait may get in all.
+    /// The total time by which the delay may still be extended.
     pub left: Duration,
 }
 
 impl ClassicGroup {
-    /// The group as its record in the log describes it.
+    /// Restores a group from its log record.
     pub(super) fn load(value: &ClassicValue) -> Self {
         let empty = value.members.is_empty();
         let protocol = value.protocol.clone().or_else(|| (!empty).then(Arc::default));
@@ -102,7 +102,7 @@ impl ClassicGroup {
         classic
     }
 
-    /// The record that describes the group with these assignments.
+    /// Returns the record value for the group with these assignments.
     pub(super) fn value(&self, assignments: &BTreeMap<Arc<str>, Bytes>) -> ClassicValue {
         let members = self.members.iter().map(|(id, member)| ClassicMemberValue {
             member: id.clone(),
@@ -124,7 +124,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The present assignment of each member.
+    /// Returns the current assignment of each member.
     pub(super) fn assignments(&self) -> BTreeMap<Arc<str>, Bytes> {
         self.members.iter().map(|(id, member)| (id.clone(), member.assignment.clone())).collect()
     }
@@ -133,7 +133,7 @@ impl ClassicGroup {
         self.members.is_empty()
     }
 
-    /// Whether the group has no members, nobody is joining, and the log has no record of it.
+    /// Returns whether the group has no members, no pending members and no record in the log.
     pub(super) fn is_unused(&self) -> bool {
         self.is_empty() && self.pending.is_empty() && self.generation == 0
     }
@@ -148,7 +148,7 @@ impl ClassicGroup {
         self.members.insert(id, member);
     }
 
-    /// Removes a member. If it was the leader, another one becomes it.
+    /// Removes a member. If it was the leader, another member becomes the leader.
     pub(super) fn remove(&mut self, id: &str) -> Option<ClassicMember> {
         self.pending.remove(id);
         let member = self.members.remove(id)?;
@@ -165,21 +165,21 @@ impl ClassicGroup {
         self.leader.as_deref() == Some(id)
     }
 
-    /// Whether every member has joined this rebalance, and so has everyone who was given a member
-    /// id.
+    /// Returns whether every member has joined this rebalance and no member is pending.
     pub(super) fn has_all_joined(&self) -> bool {
         self.pending.is_empty() && self.members.values().all(ClassicMember::is_joining)
     }
 
-    /// The longest rebalance timeout of any member.
+    /// Returns the longest rebalance timeout of any member.
     pub(super) fn rebalance_timeout(&self) -> Duration {
         self.members.values().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }
 
-    /// Checks that this is a member, by its id and, for a static member, its instance id.
+    /// Validates a member id and, for a static member, its instance id.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another process has taken the instance id over.
+    /// Returns `UNKNOWN_MEMBER_ID`, or `FENCED_INSTANCE_ID` if another process has taken over the
+    /// instance id.
     pub(super) fn check_member(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         let Some(instance) = instance else {
             let known = self.members.contains_key(id);
@@ -187,13 +187,13 @@ impl ClassicGroup {
         };
         match self.statics.get(instance) {
             None => Err(ErrorCode::UnknownMemberId),
-            // KIP-345: the process that joined last under an instance id is the member.
+            // KIP-345: the process that joined last with an instance id owns it.
             Some(current) if **current != *id => Err(ErrorCode::FencedInstanceId),
             Some(_) => Ok(()),
         }
     }
 
-    /// [`super::groups::Group::check_commit`].
+    /// Implements [`super::groups::Group::check_commit`] for a classic group.
     pub(super) fn check_commit(
         &self,
         by: &Committer,
@@ -208,8 +208,8 @@ impl ClassicGroup {
                 return Err(ErrorCode::IllegalGeneration);
             }
         } else if !transactional && self.state != State::Empty {
-            // Only members may commit. Transactions are let through: clients before KIP-447 do not
-            // name the member.
+            // Only members may commit. Transactional commits are exempt, because clients before
+            // KIP-447 send no member id.
             return Err(ErrorCode::UnknownMemberId);
         }
         if !transactional && self.state == State::CompletingRebalance {
@@ -218,17 +218,17 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Whether the members are consumers, so that the coordinator can read their subscriptions.
+    /// Returns whether the members are consumers, whose subscriptions the coordinator can decode.
     pub(super) fn is_of_consumers(&self) -> bool {
         self.protocol_type.as_deref() == Some(embedded::CONSUMER)
     }
 
-    /// Whether the group once had members, and it is known when the last one left.
+    /// Returns whether the group has had members and the time of its last state change is known.
     pub(super) fn had_members(&self) -> bool {
         self.protocol_type.is_some() && self.since.0 >= 0
     }
 
-    /// Whether the coordinator knows now which topics the members subscribe to.
+    /// Returns whether the coordinator currently knows the members' subscribed topics.
     pub(super) fn tells_its_topics(&self) -> bool {
         self.is_of_consumers() && self.state == State::Stable
     }
@@ -242,14 +242,14 @@ impl ClassicGroup {
             })
     }
 
-    /// The assignors that all members support.
+    /// Returns the assignors that all members support.
     fn common(&self) -> Vec<&Arc<str>> {
         let Some(first) = self.members.values().next() else { return Vec::new() };
         let names = first.protocols.iter().map(|(name, _)| name);
         names.filter(|name| self.members.values().all(|member| member.speaks(name))).collect()
     }
 
-    /// Whether a consumer with these assignors can join the group.
+    /// Returns whether a member with this protocol type and these assignors can join the group.
     pub(super) fn accepts(&self, protocol_type: &str, protocols: &[(Arc<str>, Bytes)]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
@@ -258,8 +258,8 @@ impl ClassicGroup {
             && self.common().iter().any(|name| protocols.iter().any(|(other, _)| other == *name))
     }
 
-    /// The assignor of the next generation. Each member votes for its favourite among those that
-    /// all members support; a tie goes to the first by name.
+    /// Selects the assignor for the next generation. Each member votes for its most preferred
+    /// assignor among those that all members support. Ties are broken by name.
     pub(super) fn elect_protocol(&self) -> Option<Arc<str>> {
         let common = self.common();
         let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
@@ -273,7 +273,7 @@ impl ClassicGroup {
         votes.iter().find(|(_, count)| *count == most).map(|(name, _)| (*name).clone())
     }
 
-    /// The members, as the answer to the leader's JoinGroup lists them.
+    /// Returns the member list for the leader's JoinGroup response.
     pub(super) fn joined_members(&self) -> Vec<JoinedMember> {
         let members = self.members.iter().map(|(id, member)| JoinedMember {
             member: id.clone(),
@@ -283,7 +283,8 @@ impl ClassicGroup {
         members.collect()
     }
 
-    /// The assignment of each member, for checkers; empty if the members are not consumers.
+    /// Returns each member's assignment, for checkers. Assignments that cannot be decoded as
+    /// ConsumerProtocol are empty.
     pub(super) fn notes(&self) -> Vec<GroupMemberNote> {
         let members = self.members.iter().map(|(id, member)| GroupMemberNote {
             member: id.clone(),
@@ -294,34 +295,43 @@ impl ClassicGroup {
         members.collect()
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// Panics if an invariant is violated.
     pub(super) fn check(&self) {
         let empty = self.members.is_empty();
-        assert!(empty == self.leader.is_none(), "somebody leads a group that is not empty");
+        assert!(empty == self.leader.is_none(), "a group has a leader exactly when it has members");
         if let Some(leader) = &self.leader {
-            assert!(self.members.contains_key(leader), "a member leads");
+            assert!(self.members.contains_key(leader), "the leader is a member");
         }
         for (instance, id) in &self.statics {
             let member = self.members.get(id).and_then(|member| member.instance.as_ref());
-            assert_eq!(member, Some(instance), "an instance is the member that has its name");
+            assert_eq!(member, Some(instance), "each instance id maps to the member that has it");
         }
         match self.state {
-            State::Empty => assert!(empty, "nobody is in an empty group"),
+            State::Empty => assert!(empty, "an Empty group has no members"),
             State::PreparingRebalance => {}
             State::CompletingRebalance | State::Stable => {
-                assert!(!empty, "a round without members ends in an empty group");
+                assert!(!empty, "a rebalance without members ends in Empty");
                 assert!(self.protocol.is_some(), "a generation has a protocol");
             }
         }
         let preparing = self.state == State::PreparingRebalance;
-        assert!(self.first_round.is_none() || preparing, "a round ends with its state");
+        assert!(
+            self.first_round.is_none() || preparing,
+            "the initial delay occurs only in PreparingRebalance"
+        );
         for member in self.members.values() {
-            assert!(preparing || !member.is_joining(), "whoever joins is answered by the round");
+            assert!(
+                preparing || !member.is_joining(),
+                "JoinGroup waits only in PreparingRebalance"
+            );
             let completing = self.state == State::CompletingRebalance;
-            assert!(completing || !member.is_syncing(), "an assignment is waited for, not had");
+            assert!(
+                completing || !member.is_syncing(),
+                "SyncGroup waits only in CompletingRebalance"
+            );
         }
     }
 }

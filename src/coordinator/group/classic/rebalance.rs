@@ -1,4 +1,5 @@
-//! A rebalance, from the first JoinGroup to the answers that name the new generation.
+//! The join phase of a rebalance, from the first JoinGroup request to the responses with the new
+//! generation.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -8,10 +9,10 @@ use bytes::Bytes;
 
 use super::{ClassicGroup, ClassicMember, FirstRound, State};
 use crate::coordinator::Requester;
-use crate::coordinator::group::answer::{join_error, sync_error};
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::Record;
+use crate::coordinator::group::response::{join_error, sync_error};
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
 use crate::message::Response;
@@ -19,8 +20,8 @@ use crate::message::group::{JoinGroupResponse, JoinedMember};
 use crate::time::Duration;
 
 impl Groups {
-    /// The members have changed: begins a rebalance, or completes the present one if all have
-    /// joined.
+    /// Handles a membership change. Starts a rebalance, or completes the current join phase if all
+    /// members have joined.
     pub(in crate::coordinator::group) fn rebalance(
         &mut self,
         step: &mut Step<'_>,
@@ -42,7 +43,7 @@ impl Groups {
         let first = classic.state == State::Empty;
         classic.state = State::PreparingRebalance;
         if first {
-            // KIP-134: the first rebalance waits, since more members are likely to join soon.
+            // KIP-134: delay the first rebalance, because more members are likely to join soon.
             let left = classic.rebalance_timeout().saturating_sub(delay);
             classic.first_round = Some(FirstRound { grew: false, left });
             step.deadlines.set(Timer::Join(name.clone()), step.now() + delay);
@@ -53,7 +54,8 @@ impl Groups {
         }
     }
 
-    /// Does nothing in the first rebalance of a group: that ends only when its timer runs out.
+    /// Completes the join phase if all members have joined. Does nothing during the initial
+    /// rebalance delay, which ends only when its timer expires.
     pub(super) fn complete_round_if_all_joined(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         let complete = self.classic(name).is_some_and(|classic| {
             classic.state == State::PreparingRebalance
@@ -82,15 +84,16 @@ impl Groups {
         }
     }
 
-    /// All members have joined, or their time is up: begins the next generation.
+    /// Starts the next generation, after all members have joined or the rebalance timeout has
+    /// expired.
     fn complete_round(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         step.deadlines.cancel(&Timer::Join(name.clone()));
         self.drop_absent(step, name);
         let wall = step.ctx.now.wall;
         let Some(classic) = self.classic_mut(name) else { return };
         if !classic.members.is_empty() && !classic.elect_joined_leader() {
-            // Only static members are left, and none has joined: waits until one does, or their
-            // sessions run out.
+            // Only static members remain and none has joined. Wait until one joins or their
+            // sessions expire.
             let timeout = classic.rebalance_timeout();
             step.deadlines.set(Timer::Join(name.clone()), step.now() + timeout);
             return;
@@ -111,8 +114,8 @@ impl Groups {
         }
     }
 
-    /// Removes the dynamic members that have not joined. Static members stay: they may come back
-    /// (KIP-345).
+    /// Removes the dynamic members that have not joined. Static members are kept, because they may
+    /// return (KIP-345).
     fn drop_absent(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         let Some(classic) = self.classic(name) else { return };
         let absent = classic.members.iter();
@@ -126,8 +129,8 @@ impl Groups {
         }
     }
 
-    /// Stores that the group is empty. If the log refuses, it keeps the old generation, whose
-    /// members are gone and can do no harm.
+    /// Writes the record of an empty group. If the append fails, the log keeps the previous
+    /// generation, which is harmless because its members have left.
     fn store_empty(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         let Some(classic) = self.classic(name) else { return };
         let value = Some(classic.value(&BTreeMap::new()));
@@ -137,7 +140,8 @@ impl Groups {
         }
     }
 
-    /// Answers every JoinGroup with the new generation. The leader's answer also lists the members.
+    /// Responds to every JoinGroup with the new generation. The leader's response also lists the
+    /// members.
     fn answer_joins(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         let Some(classic) = self.classic_mut(name) else { return };
         let mut sessions = Vec::new();
@@ -162,8 +166,8 @@ impl Groups {
         }
     }
 
-    /// Takes back the assignments of an unfinished rebalance. Members that wait for theirs get the
-    /// error, and join again.
+    /// Clears the assignments of an unfinished rebalance. Members that wait in SyncGroup receive
+    /// `error` and must rejoin.
     pub(super) fn reset_assignments(
         &mut self,
         step: &mut Step<'_>,
@@ -182,13 +186,13 @@ impl Groups {
                 answered.push(id.clone());
             }
         }
-        // The sessions of waiting members do not count, and may have run out.
+        // Session timeouts are ignored while a member waits, so its timer may have expired.
         for id in answered {
             self.renew_session(step, name, &id);
         }
     }
 
-    /// Removes a member, or a member id that no JoinGroup has named yet, and rebalances.
+    /// Removes a member or a pending member, and rebalances.
     pub(super) fn remove_member(&mut self, step: &mut Step<'_>, name: &Arc<str>, id: &Arc<str>) {
         step.deadlines.cancel(&Timer::Session(name.clone(), id.clone()));
         let Some(classic) = self.classic_mut(name) else { return };
@@ -205,7 +209,7 @@ impl Groups {
         self.tidy(name);
     }
 
-    /// A member's session has run out: removes it, unless it waits for an answer.
+    /// Removes a member whose session has expired, unless it is waiting for a response.
     pub(in crate::coordinator::group) fn session_timed_out(
         &mut self,
         step: &mut Step<'_>,
@@ -213,8 +217,8 @@ impl Groups {
         id: &Arc<str>,
     ) {
         let waits = self.classic(name).and_then(|classic| classic.members.get(id));
-        // A member that waits for an answer sends no heartbeats, so it stays. A new member is
-        // removed all the same: the client may be gone, and if it is not it joins again.
+        // A member that waits for a response sends no heartbeats, so it is kept. A new member is
+        // removed anyway: its client may be gone, and otherwise it rejoins.
         let excused = waits
             .is_some_and(|member| !member.is_new && (member.is_joining() || member.is_syncing()));
         if !excused {
@@ -224,7 +228,7 @@ impl Groups {
 }
 
 impl Step<'_> {
-    /// Answers the open requests of a former member with an error.
+    /// Sends an error response to the outstanding requests of a removed member.
     pub(in crate::coordinator::group) fn send_away(
         &mut self,
         id: &Arc<str>,
@@ -241,7 +245,8 @@ impl Step<'_> {
 }
 
 impl ClassicGroup {
-    /// Makes sure that the leader is a member that has joined; false if none has.
+    /// Ensures that the leader is a member that has joined. Returns `false` if no member has
+    /// joined.
     fn elect_joined_leader(&mut self) -> bool {
         let leads = |id: &Arc<str>| self.members.get(id).is_some_and(ClassicMember::is_joining);
         if self.leader.as_ref().is_some_and(leads) {
@@ -253,7 +258,7 @@ impl ClassicGroup {
         true
     }
 
-    /// The answer to the JoinGroup of a member of this generation.
+    /// Builds the JoinGroup response for a member of this generation.
     pub(super) fn joined(
         &self,
         id: Arc<str>,
@@ -272,8 +277,8 @@ impl ClassicGroup {
         })
     }
 
-    /// Keeps a JoinGroup until all members have joined. An older JoinGroup of the same member is
-    /// refused.
+    /// Holds a JoinGroup until all members have joined. Rejects any earlier JoinGroup from the same
+    /// member.
     pub(super) fn await_join(&mut self, step: &mut Step<'_>, id: &Arc<str>, to: Requester) {
         let Some(member) = self.members.get_mut(id) else { return };
         if let Some(before) = member.joining.replace(to)

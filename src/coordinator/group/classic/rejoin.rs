@@ -1,4 +1,4 @@
-//! A static member comes back after a restart and gets a new member id (KIP-345).
+//! Rejoining of a static member, which gets a new member id after a restart (KIP-345).
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -14,9 +14,9 @@ use crate::message::Request;
 use crate::message::group::JoinGroupRequest;
 
 impl Groups {
-    /// Puts the new member id in the place of the old one. A stable group does not rebalance for
-    /// that, even if the member subscribes to other topics now: it keeps the old assignment until
-    /// the next rebalance.
+    /// Replaces the old member id with the new one. A stable group does not rebalance unless the
+    /// selected assignor changes. The member keeps its assignment until the next rebalance, even if
+    /// its subscription has changed.
     pub(super) fn replace(
         &mut self,
         step: &mut Step<'_>,
@@ -36,8 +36,7 @@ impl Groups {
             return self.replace_quietly(step, from, name, next, (old, id));
         }
         if let Some(before) = &before {
-            // KIP-345: of two processes with one instance id, the one that joined last is the
-            // member.
+            // KIP-345: fence the older of two processes with the same instance id.
             step.send_away(old, before, ErrorCode::FencedInstanceId);
         }
         self.swap(step, name, next, (old, &id));
@@ -57,7 +56,8 @@ impl Groups {
         let record = alloc::vec![Record::Classic { group: name.clone(), value }];
         match self.append(step, &Author::nobody(), None, record) {
             Ok(end) => {
-                // KIP-814: a leader must learn that it leads, and that it need not assign.
+                // KIP-814: the response must identify the member as the leader and make it skip the
+                // assignment.
                 let leads = next.leads(&id);
                 let list = if leads { next.joined_members() } else { Vec::new() };
                 let response = next.joined(id.clone(), list, leads);
@@ -85,7 +85,8 @@ impl Groups {
 }
 
 impl ClassicGroup {
-    /// Gives a member a new id, without its open requests. Returns the member as it was.
+    /// Moves a member to a new id, without its outstanding requests. Returns the member's previous
+    /// state.
     fn take_place(&mut self, old: &Arc<str>, id: Arc<str>) -> Option<ClassicMember> {
         let led = self.leads(old);
         let before = self.members.remove(old)?;

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader sends the assignments, and each member gets its own.
+//! SyncGroup: the leader sends the assignments, and each member receives its own.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::{ClassicGroup, ClassicMember, State};
 use crate::coordinator::Requester;
-use crate::coordinator::group::answer::sync_error;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::Record;
+use crate::coordinator::group::response::sync_error;
 use crate::coordinator::group::waiting::Waiting;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
@@ -57,7 +57,7 @@ impl Groups {
         }
     }
 
-    /// Stores the leader's assignments. The members get them once the log has committed them.
+    /// Appends the leader's assignments. The members receive them once the record is committed.
     fn assign(&mut self, step: &mut Step<'_>, asked: &SyncGroupRequest) {
         let name = &asked.group;
         let Some(classic) = self.classic(name) else { return };
@@ -69,8 +69,9 @@ impl Groups {
             }
         }
         let generation = classic.generation;
-        // A leader that has got no answer joins its generation again, and may assign otherwise.
-        // Members would get the first assignment here, and the second from the next coordinator.
+        // A leader that received no response can rejoin the same generation and send a different
+        // assignment. Rebalance instead of accepting it, or members would get the first assignment
+        // from this coordinator and the second from the next one.
         if step.log.waiting.assigned(name, generation).is_some_and(|first| *first != assignments) {
             return self.rebalance(step, name);
         }
@@ -87,8 +88,8 @@ impl Groups {
         }
     }
 
-    /// The log has committed the assignments of that generation: the group is stable, and the
-    /// members get them.
+    /// Handles the commit of a generation's assignments. The group becomes stable and the members
+    /// receive their assignments.
     pub(in crate::coordinator::group) fn assigned(
         &mut self,
         step: &mut Step<'_>,
@@ -97,7 +98,7 @@ impl Groups {
         assignments: &BTreeMap<Arc<str>, Bytes>,
     ) {
         let Some(classic) = self.classic_mut(name) else { return };
-        // Another rebalance may have begun in the meantime.
+        // Another rebalance may have started during the wait.
         if classic.state != State::CompletingRebalance || classic.generation != generation {
             return;
         }
@@ -121,7 +122,7 @@ impl Groups {
         }
     }
 
-    /// The log has not taken the leader's assignments, so all members join again.
+    /// Handles a failure to store the leader's assignments by starting a new rebalance.
     pub(in crate::coordinator::group) fn not_assigned(
         &mut self,
         step: &mut Step<'_>,
@@ -167,7 +168,7 @@ impl ClassicGroup {
         let differs = |asked: &Option<Arc<str>>, own: &Option<Arc<str>>| {
             asked.is_some() && own.is_some() && asked != own
         };
-        // KIP-559.
+        // KIP-559: the protocol type and name must match the group's.
         if differs(&asked.protocol_type, &self.protocol_type)
             || differs(&asked.protocol, &self.protocol)
         {

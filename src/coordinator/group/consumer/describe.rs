@@ -27,7 +27,7 @@ pub(in crate::coordinator::group) fn describe(
 }
 
 impl ConsumerGroup {
-    /// Kafka's name of the group's state.
+    /// Returns Kafka's name for the group's state.
     pub(in crate::coordinator::group) fn state(&self) -> &'static str {
         let reconciled = self.members.values().all(|member| member.is_at(self.target_epoch));
         if self.members.is_empty() {
@@ -75,7 +75,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The answer for a group that does not exist or is a classic one.
+/// Describes a group that does not exist or is a classic group.
 fn unknown(name: &Arc<str>) -> DescribedConsumerGroup {
     DescribedConsumerGroup {
         group: name.clone(),

@@ -1,11 +1,12 @@
-//! Collects the records that change a group, and shows the group as it will be with them.
+//! Collects the records that change a group, and provides a view of the group with those records
+//! applied.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::reconcile::{Goal, reconcile};
-use super::{AWAY, ConsumerGroup, ConsumerMember, Partitions, found};
+use super::reconcile::{ReconcileInput, reconcile};
+use super::{ConsumerGroup, ConsumerMember, LEAVE_STATIC_MEMBER_EPOCH, Partitions, found};
 use crate::coordinator::group::assignor::{self, Subscriber};
 use crate::coordinator::group::record::{ConsumerRecord, CurrentValue, Held, MemberValue};
 use crate::coordinator::pattern;
@@ -13,31 +14,31 @@ use crate::defect::Defects;
 use crate::error::ErrorCode;
 use crate::metadata::Image;
 
-/// The client that wants to join or to stay.
+/// The client that is joining the group or sending a heartbeat.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller<'a> {
     pub id: &'a Arc<str>,
     pub instance: Option<&'a Arc<str>>,
-    /// The member epoch that the client names; none in the classic protocol, whose JoinGroup has
-    /// none.
+    /// The member epoch in the request. `None` for the classic protocol, whose JoinGroup has no
+    /// epoch.
     pub epoch: Option<i32>,
-    /// The client joins, and may take the place of the member with the same instance id.
+    /// Whether the client is joining. If so, it may replace the member with the same instance id.
     pub joins: bool,
     pub owned: Option<&'a Partitions>,
 }
 
-/// What a new subscription of a member changes for the group.
+/// The effect of a member's new subscription on the group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct SubscriptionChange {
-    /// The member has changed its subscription.
+    /// Whether the member's subscription changed.
     pub changed: bool,
-    /// The new topics are known, so the group needs a new epoch. A new pattern must be looked up
-    /// first.
+    /// Whether the group needs a new epoch because the new topics are known. A new pattern must be
+    /// resolved first.
     pub assign: bool,
 }
 
-/// The group is copied with the first record only, so that a heartbeat without changes costs
-/// nothing.
+/// A group with pending changes. The group is cloned only when the first record is added, so a
+/// heartbeat without changes copies nothing.
 pub(super) struct GroupDraft<'a> {
     base: &'a ConsumerGroup,
     changed: Option<ConsumerGroup>,
@@ -89,28 +90,27 @@ impl<'a> GroupDraft<'a> {
         match (known, caller.epoch) {
             (Some(member), Some(epoch)) => check_epoch(&member.current, epoch, caller.owned),
             (Some(_), None) => Ok(()),
-            // A dynamic member of the classic protocol joins with the id that the coordinator has
-            // given it.
+            // A dynamic classic member joins with the id that the coordinator issued.
             (None, None) if caller.instance.is_none() => Ok(()),
             (None, _) if caller.joins => Ok(()),
             (None, _) => Err(ErrorCode::UnknownMemberId),
         }
     }
 
-    /// A static member comes back, as a rule under a new member id, and takes over the partitions
-    /// of the old one.
+    /// Transfers a static member's partitions to its returning instance, which usually has a new
+    /// member id.
     fn replace(&mut self, old: &Arc<str>, caller: Caller<'_>) -> Result<(), ErrorCode> {
         let Some(member) = self.member(old).cloned() else {
             return Err(ErrorCode::UnknownMemberId);
         };
         let both_new = caller.epoch.is_some() && member.about.classic.is_none();
-        if both_new && member.current.epoch != AWAY {
+        if both_new && member.current.epoch != LEAVE_STATIC_MEMBER_EPOCH {
             return Err(ErrorCode::UnreleasedInstanceId);
         }
         self.remove(old);
         let id = caller.id;
-        // A member id that comes back keeps the epochs in which it got its partitions: a commit
-        // from before then may still be on its way. Kafka sets them to 0, and takes that commit.
+        // A member that returns with the same id keeps its partitions' assignment epochs, because
+        // an older commit may still be in flight. Kafka resets them to 0 and accepts that commit.
         let pass_on = |held: &Held| if old == id { held.clone() } else { since_zero(held) };
         let assigned = pass_on(&member.current.assigned);
         let revoking = pass_on(&member.current.revoking);
@@ -128,12 +128,12 @@ impl<'a> GroupDraft<'a> {
         self.push(ConsumerRecord::Member(id.clone(), None));
     }
 
-    /// A static member leaves for a while. It keeps its partitions until it comes back or its
-    /// session runs out.
+    /// Marks a static member as temporarily absent. It keeps its partitions until it returns or its
+    /// session expires.
     pub fn send_away(&mut self, id: &Arc<str>) {
         let Some(member) = self.member(id).cloned() else { return };
         let current = CurrentValue {
-            epoch: AWAY,
+            epoch: LEAVE_STATIC_MEMBER_EPOCH,
             previous_epoch: member.current.epoch,
             state: super::MemberState::Stable,
             assigned: member.current.assigned.clone(),
@@ -142,10 +142,10 @@ impl<'a> GroupDraft<'a> {
         self.push(ConsumerRecord::Current(id.clone(), Some(current)));
     }
 
-    /// Takes over a member's subscription and settings.
+    /// Updates a member's subscription and settings.
     ///
     /// # Errors
-    /// INVALID_REGULAR_EXPRESSION
+    /// Returns `INVALID_REGULAR_EXPRESSION` if the member's pattern is invalid.
     pub fn update_member(
         &mut self,
         id: &Arc<str>,
@@ -176,7 +176,7 @@ impl<'a> GroupDraft<'a> {
         Ok(SubscriptionChange { changed: named || other, assign: named || (other && found) })
     }
 
-    /// Removes the patterns that no member subscribes to any more.
+    /// Removes the patterns that no member subscribes to.
     pub fn forget_patterns(&mut self) {
         let group = self.group();
         let unused = group.patterns.keys().filter(|pattern| !group.uses(pattern));
@@ -185,7 +185,7 @@ impl<'a> GroupDraft<'a> {
         }
     }
 
-    /// Begins a new group epoch if `anew` says so, or if a subscribed topic has changed.
+    /// Bumps the group epoch if `anew` is true or a subscribed topic has changed.
     pub fn renew_epoch(&mut self, anew: bool, image: &Image) {
         let group = self.group();
         let now = found(group.subscribed.keys(), image);
@@ -200,7 +200,8 @@ impl<'a> GroupDraft<'a> {
         }
     }
 
-    /// Makes the target assignment of a new group epoch; false if this epoch has one already.
+    /// Computes the target assignment for the group epoch. Returns `false` if the epoch already has
+    /// one.
     pub fn renew_target(&mut self) -> bool {
         let group = self.group();
         if group.epoch == group.target_epoch {
@@ -229,7 +230,7 @@ impl<'a> GroupDraft<'a> {
         true
     }
 
-    /// Moves a member one step towards its target. Gives its new assignment.
+    /// Moves a member one step toward its target and returns its new assignment.
     pub fn advance(
         &mut self,
         id: &Arc<str>,
@@ -243,7 +244,7 @@ impl<'a> GroupDraft<'a> {
             return member.current.clone();
         }
         let wants = &group.wanted_by(&member.about);
-        let goal = Goal { target_epoch, target, wants, changed, owned };
+        let goal = ReconcileInput { target_epoch, target, wants, changed, owned };
         let next = reconcile(&member.current, goal, |partition| group.is_free(partition));
         if next != member.current {
             self.push(ConsumerRecord::Current(id.clone(), Some(next.clone())));
@@ -253,7 +254,7 @@ impl<'a> GroupDraft<'a> {
 }
 
 impl ConsumerGroup {
-    /// The assignor that most members name; a tie goes to the first by name.
+    /// Returns the assignor that most members request. Ties are broken by name.
     pub(super) fn assignor(&self) -> &str {
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
@@ -267,23 +268,25 @@ impl ConsumerGroup {
     }
 }
 
-/// The same partitions, as if the member had had them since epoch 0: its successor begins there.
+/// Returns the same partitions with assignment epoch 0, the epoch at which a replacement member
+/// starts.
 fn since_zero(held: &Held) -> Held {
     held.keys().map(|partition| (*partition, 0)).collect()
 }
 
-/// Checks the member epoch that a heartbeat names.
+/// Validates the member epoch in a heartbeat.
 fn check_epoch(
     current: &CurrentValue,
     epoch: i32,
     owned: Option<&Partitions>,
 ) -> Result<(), ErrorCode> {
-    // KAFKA-19233: epoch 0 is always allowed: a fenced member joins again, and holds nothing.
+    // KAFKA-19233: epoch 0 is always allowed, because a fenced member rejoins with it and owns no
+    // partitions.
     if epoch == 0 || epoch == current.epoch {
         return Ok(());
     }
-    // The last answer was lost: the member is still in the previous epoch, and holds no more than
-    // it may.
+    // Accept the previous epoch if the last response was lost and the member owns only partitions
+    // that are still assigned to it.
     let missed = epoch < current.epoch
         && epoch == current.previous_epoch
         && owned.is_some_and(|owned| owned.iter().all(|at| current.assigned.contains_key(at)));

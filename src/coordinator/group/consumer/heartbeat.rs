@@ -1,10 +1,11 @@
-//! ConsumerGroupHeartbeat: members join, stay alive, and move to their target assignments.
+//! ConsumerGroupHeartbeat: members join, renew their sessions and reconcile with their target
+//! assignments.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::draft::{Caller, GroupDraft};
-use super::{AWAY, ConsumerGroup, ConsumerMember, Partitions};
+use super::{ConsumerGroup, ConsumerMember, LEAVE_STATIC_MEMBER_EPOCH, Partitions};
 use crate::coordinator::Requester;
 use crate::coordinator::group::assignor;
 use crate::coordinator::group::deadlines::Timer;
@@ -17,7 +18,7 @@ use crate::message::consumer_group::{
 };
 use crate::message::{Request, Response};
 
-type Answer = Result<ConsumerGroupHeartbeatResponse, ErrorCode>;
+type HeartbeatResult = Result<ConsumerGroupHeartbeatResponse, ErrorCode>;
 
 impl Groups {
     pub(in crate::coordinator::group) fn consumer_request(
@@ -53,7 +54,11 @@ impl Groups {
         }
     }
 
-    fn beat(&mut self, step: &mut Step<'_>, asked: &ConsumerGroupHeartbeatRequest) -> Answer {
+    fn beat(
+        &mut self,
+        step: &mut Step<'_>,
+        asked: &ConsumerGroupHeartbeatRequest,
+    ) -> HeartbeatResult {
         let (name, id) = (&asked.group, &asked.member);
         let joins = asked.member_epoch == 0;
         let made;
@@ -97,8 +102,8 @@ impl Groups {
         Ok(answer(step, asked, before.as_ref(), &after))
     }
 
-    /// Appends what a heartbeat has changed. If that turns a classic group into one of KIP-848,
-    /// members that wait for the others to join are told to join again.
+    /// Appends the records of a heartbeat. If they convert a classic group to a consumer group,
+    /// members with an outstanding JoinGroup or SyncGroup must rejoin.
     fn write(
         &mut self,
         step: &mut Step<'_>,
@@ -118,8 +123,7 @@ impl Groups {
         Ok(())
     }
 
-    /// Renews the member's session, and sets the time by which it must have given up revoked
-    /// partitions.
+    /// Renews the member's session, and sets or cancels its deadline for revoking partitions.
     fn set_member_deadlines(
         &self,
         step: &mut Step<'_>,
@@ -143,8 +147,8 @@ impl Groups {
 }
 
 impl Step<'_> {
-    /// Whether the group may get a new target assignment: each is kept for a minimum time
-    /// (KIP-1263), except the first.
+    /// Returns whether the group may get a new target assignment. The first is computed
+    /// immediately, and later ones only after a minimum interval (KIP-1263).
     pub(super) fn may_assign(&self, name: &Arc<str>, group: &ConsumerGroup) -> bool {
         let timer = Timer::Assigned(name.clone());
         group.target_epoch == 0 || !self.deadlines.is_ahead(&timer, self.now())
@@ -165,7 +169,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The member's subscription and settings, updated with the fields that a heartbeat carries.
+/// Returns the member's subscription and settings, updated with the fields in a heartbeat.
 fn about(
     asked: &ConsumerGroupHeartbeatRequest,
     known: Option<&Arc<ConsumerMember>>,
@@ -204,8 +208,8 @@ fn check_shape(asked: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     let wrong = anonymous
         || blank(&asked.instance)
         || blank(&asked.rack)
-        || asked.member_epoch < AWAY
-        || (asked.member_epoch == AWAY && asked.instance.is_none());
+        || asked.member_epoch < LEAVE_STATIC_MEMBER_EPOCH
+        || (asked.member_epoch == LEAVE_STATIC_MEMBER_EPOCH && asked.instance.is_none());
     if wrong || (joins && vague) {
         return Err(ErrorCode::InvalidRequest);
     }
@@ -215,13 +219,13 @@ fn check_shape(asked: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     }
 }
 
-/// Whether the heartbeat names a subscription, even an empty one.
+/// Returns whether the heartbeat contains a subscription, even an empty one.
 fn subscribes(asked: &ConsumerGroupHeartbeatRequest) -> bool {
     asked.subscribed_topics.is_some() || asked.subscribed_regex.is_some()
 }
 
-/// The answer to a heartbeat. It carries the assignment if that has changed, if the member joins,
-/// or if its request was a full one.
+/// Builds the heartbeat response. It includes the assignment if that changed, if the member is
+/// joining, or if the request was a full request.
 fn answer(
     step: &Step<'_>,
     asked: &ConsumerGroupHeartbeatRequest,

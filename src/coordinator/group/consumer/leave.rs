@@ -1,10 +1,10 @@
-//! Members leave, or are fenced because they were silent or too slow.
+//! Removes members that leave, whose session expires or that miss their rebalance timeout.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::draft::GroupDraft;
-use super::{AWAY, ConsumerRecord};
+use super::{ConsumerRecord, LEAVE_STATIC_MEMBER_EPOCH};
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::Record;
@@ -15,8 +15,8 @@ use crate::message::consumer_group::{
 };
 use crate::time::Duration;
 
-/// How long to wait before another try, if the log has refused to remove a member.
-const RETRY: Duration = Duration::from_millis(500);
+/// The delay before retrying a member's removal after a failed append.
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 impl Groups {
     pub(super) fn consumer_leave(
@@ -34,7 +34,7 @@ impl Groups {
         } else if !consumer.members.contains_key(id) {
             return Err(ErrorCode::UnknownMemberId);
         }
-        if asked.member_epoch == AWAY {
+        if asked.member_epoch == LEAVE_STATIC_MEMBER_EPOCH {
             let mut draft = GroupDraft::new(consumer, step.ctx.defects);
             draft.send_away(id);
             self.write_draft(step, name, draft.finish())?;
@@ -52,7 +52,7 @@ impl Groups {
         })
     }
 
-    /// Removes members, and begins a new group epoch in which the others get their partitions.
+    /// Removes members and bumps the group epoch, so that their partitions are reassigned.
     pub(super) fn fence(
         &mut self,
         step: &mut Step<'_>,
@@ -92,8 +92,7 @@ impl Groups {
         self.append(step, &Author::nobody(), None, records).map(|_| ())
     }
 
-    /// Removes a member: its session has run out, or it has not given up its revoked partitions in
-    /// time.
+    /// Removes a member whose session has expired or that did not revoke its partitions in time.
     pub(in crate::coordinator::group) fn fence_timed_out(
         &mut self,
         step: &mut Step<'_>,
@@ -101,7 +100,8 @@ impl Groups {
         id: &Arc<str>,
     ) {
         if self.fence(step, name, core::slice::from_ref(id)).is_err() {
-            step.deadlines.set(Timer::Session(name.clone(), id.clone()), step.now() + RETRY);
+            step.deadlines
+                .set(Timer::Session(name.clone(), id.clone()), step.now() + RETRY_BACKOFF);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! A group with members changes its protocol: to KIP-848 when the first such member joins, and back
-//! to the classic one when the last has left.
+//! Online migration between protocols. A group is upgraded to KIP-848 when the first consumer
+//! protocol member joins, and downgraded to the classic protocol when the last one leaves.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -25,11 +25,11 @@ use crate::metadata::Image;
 use crate::time::Timestamp;
 
 impl ClassicGroup {
-    /// The same group in the KIP-848 protocol, and the records that convert it. The generation
-    /// becomes the group epoch, and the members keep their partitions.
+    /// Returns the records that convert the group to a consumer group, and the converted group. The
+    /// generation becomes the group epoch, and the members keep their partitions.
     ///
     /// # Errors
-    /// GROUP_ID_NOT_FOUND if the group cannot be converted.
+    /// Returns `GROUP_ID_NOT_FOUND` if the group cannot be converted.
     pub(super) fn upgraded(
         &self,
         step: &Step<'_>,
@@ -38,7 +38,7 @@ impl ClassicGroup {
         let mut records = alloc::vec![Record::Classic { group: name.clone(), value: None }];
         let mut consumer = ConsumerGroup::default();
         if self.is_empty() {
-            // The group epochs continue the generations.
+            // Group epochs continue from the generation.
             consumer.epoch = self.generation;
             return Ok((records, consumer));
         }
@@ -55,8 +55,8 @@ impl ClassicGroup {
         Ok((records, consumer))
     }
 
-    /// The records of the converted group; none if a subscription or assignment has bytes that this
-    /// protocol cannot hold.
+    /// Returns the records of the converted group. Returns `None` if a subscription or assignment
+    /// cannot be decoded, or if an assignment has user data.
     fn as_consumer_records(&self, ctx: &Context<'_>) -> Option<Vec<ConsumerRecord>> {
         let protocol = self.protocol.clone().or_else(|| self.elect_protocol());
         let epoch = self.generation;
@@ -81,9 +81,9 @@ impl ClassicGroup {
         Some(records)
     }
 
-    /// The member that has each partition, or may still have it. The assignments here do not tell
-    /// all: an unfinished rebalance has cleared them, while members with a cooperative assignor
-    /// still hold the partitions that their JoinGroup has named.
+    /// Returns the member that owns, or may still own, each partition. The stored assignments are
+    /// not sufficient: an unfinished rebalance clears them, but members with a cooperative assignor
+    /// still own the partitions listed in their JoinGroup.
     fn owners(&self, protocol: Option<&str>, ctx: &Context<'_>) -> Option<Owners<'_>> {
         let mut owners = Owners::new();
         for (id, member) in &self.members {
@@ -126,8 +126,8 @@ impl ClassicMember {
 }
 
 impl Groups {
-    /// The group was just converted from `classic`: refuses the JoinGroup and SyncGroup requests
-    /// that wait there, and starts new sessions.
+    /// Finishes an upgrade from `classic`: rejects its outstanding JoinGroup and SyncGroup requests
+    /// and restarts the members' sessions.
     pub(super) fn has_upgraded(
         &self,
         step: &mut Step<'_>,
@@ -146,8 +146,8 @@ impl Groups {
         }
     }
 
-    /// Converts the group to the classic protocol if only classic members are left. If the log
-    /// refuses, the next member that leaves brings another try.
+    /// Converts the group to the classic protocol if only classic members remain. If the append
+    /// fails, the conversion is retried when the next member leaves or a classic member joins.
     pub(super) fn downgrade(&mut self, step: &mut Step<'_>, name: &Arc<str>) {
         let config = step.ctx.config;
         let limit = usize::try_from(config.group_max_size).unwrap_or(usize::MAX);
@@ -177,7 +177,8 @@ impl Groups {
 }
 
 impl ConsumerGroup {
-    /// The same group in the classic protocol; none if a member does not speak it.
+    /// Returns the equivalent classic group, or `None` if a member does not use the classic
+    /// protocol.
     fn as_classic(&self, image: &Image, since: Timestamp) -> Option<ClassicGroup> {
         let mut classic = ClassicGroup {
             state: State::Stable,
@@ -210,7 +211,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// A member's partitions, as an assignment of the classic protocol.
+    /// Encodes a member's partitions as a classic protocol assignment.
     pub(super) fn assignment_of(&self, member: &ConsumerMember, image: &Image) -> Bytes {
         let assigned = member.current.assigned.keys();
         let named = assigned.filter_map(|(id, at)| Some((self.name_of(*id, image)?, *at)));

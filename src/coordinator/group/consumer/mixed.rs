@@ -1,5 +1,6 @@
-//! Members that speak the classic protocol in a KIP-848 group. None of them is the leader. Each
-//! joins without waiting for the others, and gets the coordinator's assignment from SyncGroup.
+//! Classic protocol members in a consumer group (KIP-848). None of them is the group leader. Each
+//! joins without waiting for the others, and receives the coordinator's assignment through
+//! SyncGroup.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,11 +8,11 @@ use alloc::vec::Vec;
 use super::draft::{Caller, GroupDraft};
 use super::{ConsumerGroup, ConsumerMember, Partitions};
 use crate::coordinator::Requester;
-use crate::coordinator::group::answer::join_error;
 use crate::coordinator::group::deadlines::Timer;
 use crate::coordinator::group::embedded::{self, CONSUMER};
 use crate::coordinator::group::groups::Groups;
 use crate::coordinator::group::record::{ClassicMetadata, MemberState, MemberValue, Record};
+use crate::coordinator::group::response::join_error;
 use crate::coordinator::group::{Author, Step};
 use crate::error::ErrorCode;
 use crate::ids::{TopicId, TopicName};
@@ -23,11 +24,11 @@ use crate::message::{Request, Response};
 use crate::metadata::Image;
 use crate::time::Duration;
 
-type Answer = Result<Response, ErrorCode>;
+type ResponseResult = Result<Response, ErrorCode>;
 
 impl Groups {
-    /// Whether this is a KIP-848 group with members, so that classic requests about it are served
-    /// here.
+    /// Returns whether this is a non-empty consumer group. This module handles the classic requests
+    /// for such a group.
     pub(in crate::coordinator::group) fn is_mixed(&self, group: &str) -> bool {
         self.consumer(group).is_some_and(|consumer| !consumer.members.is_empty())
     }
@@ -37,7 +38,7 @@ impl Groups {
         step: &mut Step<'_>,
         from: (Requester, &Arc<Request>),
         group: &str,
-        answer: Answer,
+        answer: ResponseResult,
     ) {
         match answer {
             Ok(response) => step.answer_at(self.end_of(step, group), from, response),
@@ -73,15 +74,15 @@ impl Groups {
         step: &mut Step<'_>,
         asked: &JoinGroupRequest,
         id: &Arc<str>,
-    ) -> Answer {
+    ) -> ResponseResult {
         let (name, image) = (&asked.group, step.ctx.image);
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let first = asked.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
         let subscription = embedded::Subscription::read(&first.1);
         let subscription = subscription.map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
         let owned = found(&subscription.owned, image);
-        // A member that was put out has to learn that, as from a classic group. Otherwise it would
-        // commit old positions for partitions that others have had since.
+        // As in a classic group, a removed member must get an error. Otherwise it would commit
+        // stale offsets for partitions that other members have owned since.
         if !owned.is_empty()
             && asked.instance.is_none()
             && !asked.member.is_empty()
@@ -109,7 +110,7 @@ impl Groups {
         step.deadlines.set(session, step.now() + asked.session_timeout);
         let sync = Timer::Revoke(name.clone(), id.clone());
         step.deadlines.set(sync, step.now() + asked.rebalance_timeout);
-        // The client may have taken the place of the last member that spoke KIP-848.
+        // The client may have replaced the last member that used the consumer protocol.
         self.downgrade(step, name);
         Ok(Response::JoinGroup(JoinGroupResponse {
             error: ErrorCode::None,
@@ -133,7 +134,7 @@ impl Groups {
         self.answer_mixed(step, from, &asked.group, answer);
     }
 
-    fn synced_mixed(&self, step: &mut Step<'_>, asked: &SyncGroupRequest) -> Answer {
+    fn synced_mixed(&self, step: &mut Step<'_>, asked: &SyncGroupRequest) -> ResponseResult {
         let (name, id) = (&asked.group, &asked.member);
         let consumer = self.consumer(name).ok_or(ErrorCode::UnknownMemberId)?;
         let (member, classic) =
@@ -144,8 +145,7 @@ impl Groups {
         {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
-        // A member that must give partitions up gets its assignment first, and joins again after
-        // that.
+        // A member that must revoke partitions receives its assignment first and rejoins afterward.
         let is_behind = consumer.target_epoch > member.current.epoch
             && member.current.state != MemberState::UnrevokedPartitions;
         let (session, rebalance) = (classic.session_timeout, member.about.rebalance_timeout);
@@ -221,7 +221,7 @@ impl Groups {
 }
 
 impl Step<'_> {
-    /// The member was told to join again, and must do so within its rebalance timeout.
+    /// Starts the rebalance timeout of a member that must rejoin, unless it is already running.
     fn expect_join(&mut self, name: &Arc<str>, id: &Arc<str>, timeout: Duration) {
         let timer = Timer::Revoke(name.clone(), id.clone());
         if !self.deadlines.is_set(&timer) {
@@ -231,7 +231,7 @@ impl Step<'_> {
 }
 
 impl ConsumerGroup {
-    /// Whether the client supports an assignor that all classic members support.
+    /// Returns whether the client supports an assignor that all classic members support.
     fn understands(&self, asked: &JoinGroupRequest) -> bool {
         let classic = || self.members.values().filter_map(|member| member.about.classic.as_ref());
         let is_common = |name: &Arc<str>| {
@@ -241,7 +241,8 @@ impl ConsumerGroup {
             && asked.protocols.iter().map(|(name, _)| name).any(is_common)
     }
 
-    /// The classic member with this id, this generation and, for a static member, this instance id.
+    /// Returns the classic member with this id, after validating the generation and any instance
+    /// id.
     fn classic_member(
         &self,
         id: &Arc<str>,
@@ -260,7 +261,7 @@ impl ConsumerGroup {
         if is_current { Ok((member, classic)) } else { Err(ErrorCode::IllegalGeneration) }
     }
 
-    /// Whether the member gets closer to its target if it joins again.
+    /// Returns whether rejoining would move the member closer to its target.
     fn can_advance(&self, member: &ConsumerMember) -> bool {
         let current = &member.current;
         let lacks = |at: &&(TopicId, i32)| !current.assigned.contains_key(*at);
@@ -274,7 +275,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The id of the member that leaves, or that an admin client removes.
+    /// Resolves the id of a member that leaves or that an admin client removes.
     fn leaver(&self, leaving: &LeavingMember) -> Result<Arc<str>, ErrorCode> {
         let Some(instance) = &leaving.instance else {
             let known = self.members.contains_key(&leaving.member);

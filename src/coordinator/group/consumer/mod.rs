@@ -1,12 +1,12 @@
-//! A group of the KIP-848 protocol: the coordinator assigns the partitions, and brings each member
-//! to its target.
+//! A group that uses the consumer protocol of KIP-848. The coordinator computes the assignment and
+//! moves each member to its target.
 //!
-//! All of its state is in the log. When the members, their subscriptions or the topics change, the
-//! group gets a new epoch, and the epoch gets a target assignment. Each member moves to its target
-//! at its own pace. It gives partitions up before it gets new ones, so no partition ever has two
-//! owners.
+//! All state is stored in the log. A change to the members, their subscriptions or the topics bumps
+//! the group epoch, and the new epoch gets a target assignment. Each member reconciles with its
+//! target independently. It revokes partitions before it receives new ones, and a partition never
+//! has two owners.
 //!
-//! While a group moves from the classic protocol to this one, or back, it has members of both
+//! During a migration from or to the classic protocol, the group has members of both protocols
 //! ([`migrate`], [`mixed`]).
 
 pub(super) mod describe;
@@ -33,23 +33,24 @@ use crate::ids::{TopicId, TopicName};
 use crate::message::commit::Committer;
 use crate::metadata::Image;
 
-/// The epoch of a static member that is away and will come back.
-const AWAY: i32 = -2;
+/// The member epoch of a static member that has left temporarily.
+const LEAVE_STATIC_MEMBER_EPOCH: i32 = -2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConsumerGroup {
     pub epoch: i32,
-    /// The subscribed topics, as they were when this epoch began.
+    /// The id and partition count of each subscribed topic at the start of this epoch.
     pub topics: BTreeMap<TopicName, (TopicId, i32)>,
     /// The group epoch of the target assignment.
     pub target_epoch: i32,
     pub members: BTreeMap<Arc<str>, Arc<ConsumerMember>>,
     pub statics: BTreeMap<Arc<str>, Arc<str>>,
-    /// For each topic: how many members subscribe to it by name, plus how many patterns match it.
+    /// For each topic, the number of members that subscribe to it by name plus the number of
+    /// patterns that match it.
     pub subscribed: BTreeMap<TopicName, usize>,
-    /// The topics that each subscribed pattern matches, once that was looked up.
+    /// The topics that match each subscribed pattern, once the pattern has been resolved.
     pub patterns: BTreeMap<Arc<str>, PatternValue>,
-    /// The member that holds a partition, or may still hold it.
+    /// The member that owns each partition, including partitions that it is still revoking.
     pub owners: BTreeMap<(TopicId, i32), Arc<str>>,
 }
 
@@ -62,12 +63,12 @@ pub struct ConsumerMember {
 }
 
 impl ConsumerMember {
-    /// Whether the member has its whole target assignment of that epoch.
+    /// Returns whether the member is fully reconciled with the target assignment of this epoch.
     fn is_at(&self, target_epoch: i32) -> bool {
         self.current.state == MemberState::Stable && self.current.epoch == target_epoch
     }
 
-    /// The error for a request that names another epoch than the member's.
+    /// Returns the error for a request whose epoch differs from the member's.
     fn stale(&self) -> ErrorCode {
         let is_classic = self.about.classic.is_some();
         if is_classic { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch }
@@ -91,10 +92,10 @@ impl ConsumerGroup {
             }
             ConsumerRecord::Pattern(pattern, value) => self.set_pattern(pattern, value.clone()),
         }
-        // A compacted log that an unclean election has cut short may have lost the last record of
-        // an epoch with all earlier ones. No epoch may be given a second time for that. And the
-        // leader of such a log may write a lower epoch than that of a member which only other
-        // replicas still know.
+        // Never let the group's epochs fall below a member's epoch, so that no epoch is issued
+        // twice. If an unclean election truncates a compacted log, the latest epoch record can be
+        // lost while all earlier ones are already compacted away. The leader of such a log may also
+        // write an epoch below that of a member that only other replicas still have.
         if let ConsumerRecord::Current(_, Some(current)) = record {
             self.target_epoch = self.target_epoch.max(current.epoch);
         }
@@ -105,7 +106,8 @@ impl ConsumerGroup {
         self.epoch = self.epoch.max(self.target_epoch);
     }
 
-    /// The member, made if need be: after compaction any of its records may come first.
+    /// Returns the member, creating it if needed. After compaction, any of its records may come
+    /// first.
     fn member_mut(&mut self, id: &Arc<str>) -> &mut ConsumerMember {
         Arc::make_mut(self.members.entry(id.clone()).or_default())
     }
@@ -145,12 +147,12 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether any member subscribes to that pattern.
+    /// Returns whether any member subscribes to the pattern.
     fn uses(&self, pattern: &str) -> bool {
         self.members.values().any(|member| member.about.pattern.as_deref() == Some(pattern))
     }
 
-    /// The existing topics that a member subscribes to, by name or by pattern.
+    /// Returns the existing topics that a member subscribes to, by name or by pattern.
     fn wanted_by(&self, about: &MemberValue) -> BTreeSet<TopicId> {
         let matched = about.pattern.as_ref().and_then(|pattern| self.patterns.get(pattern));
         let matched = matched.into_iter().flat_map(|found| &found.topics);
@@ -171,8 +173,9 @@ impl ConsumerGroup {
         if target.is_empty() && !self.members.contains_key(id) {
             return;
         }
-        // KAFKA-16147: a member may get a partition back in its target while it is still giving it
-        // up. Until it has confirmed that, it remains the owner, and no other member may have it.
+        // KAFKA-16147: a partition may return to a member's target while the member is still
+        // revoking it. The member remains the owner until it acknowledges the revocation, and the
+        // partition must not be assigned to another member before then.
         if defects.has(Defect::DoubleAssign848) {
             let revoking = &self.member_mut(id).current.revoking;
             let again = revoking.keys().filter(|partition| target.contains(*partition));
@@ -196,7 +199,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Frees the partitions that a member held, unless another member owns them by now.
+    /// Releases the partitions that a member owned, unless another member now owns them.
     fn release(&mut self, id: &str, old: &CurrentValue) {
         for partition in old.held() {
             if self.owners.get(partition).is_some_and(|owner| **owner == *id) {
@@ -212,7 +215,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Whether no member holds the partition.
+    /// Returns whether the partition has no owner.
     fn is_free(&self, partition: &(TopicId, i32)) -> bool {
         !self.owners.contains_key(partition)
     }
@@ -221,7 +224,7 @@ impl ConsumerGroup {
         self.subscribed.contains_key(topic)
     }
 
-    /// [`super::groups::Group::check_commit`].
+    /// Implements [`super::groups::Group::check_commit`] for a consumer group.
     pub(super) fn check_commit(
         &self,
         by: &Committer,
@@ -231,7 +234,7 @@ impl ConsumerGroup {
         if by.generation < 0 && self.members.is_empty() {
             return Ok(());
         }
-        // In a transaction, clients before KIP-447 do not name the member.
+        // Clients before KIP-447 send no member id in a transactional commit.
         let unnamed = by.generation == -1 && by.member.is_empty() && by.instance.is_none();
         if transactional && unnamed {
             return Ok(());
@@ -239,41 +242,43 @@ impl ConsumerGroup {
         let member = self.members.get(&by.member).ok_or(ErrorCode::UnknownMemberId)?;
         let current = &member.current;
         let may = match by.generation.cmp(&current.epoch) {
-            // KIP-1251: the member may not know its new epoch yet. It may still commit for
-            // partitions that it has had since the epoch that it names.
+            // KIP-1251: the member may not have received its new epoch yet. It may still commit for
+            // partitions that it has owned since the epoch in the request.
             Ordering::Less => partitions()
                 .iter()
                 .all(|partition| current.since(partition).is_some_and(|it| it <= by.generation)),
             Ordering::Equal if current.epoch >= self.epoch => true,
-            // KIP-1263: until the next assignment, a member that was removed and has joined again
-            // has its old epoch and nothing else. It may still work on what it had in that epoch,
-            // so a transaction would do a second time what the new owner does.
+            // KIP-1263: a member that was removed and has rejoined has its old epoch and no
+            // partitions until the next assignment. It may still be processing the partitions that
+            // it had in that epoch, so its transaction would duplicate the new owner's work.
             Ordering::Equal if transactional && current.held().next().is_none() => false,
-            // A member that has given partitions up and must give up more is still in its epoch.
-            // Its late commit would take their new owner back. Kafka accepts that.
+            // A member that has revoked some partitions and must revoke more keeps its epoch. Its
+            // delayed commit for a revoked partition would rewind the new owner's offset, so it is
+            // rejected. Kafka accepts such a commit.
             Ordering::Equal => !partitions().iter().any(|it| self.is_taken_after(it, by)),
             Ordering::Greater => false,
         };
         if may { Ok(()) } else { Err(member.stale()) }
     }
 
-    /// Whether another member has got the partition in a later epoch than the committer's.
+    /// Returns whether another member received the partition in a later epoch than the committer's.
     fn is_taken_after(&self, partition: &(TopicId, i32), by: &Committer) -> bool {
         let owner = self.owners.get(partition).filter(|owner| **owner != by.member);
         let since = owner.and_then(|owner| self.members.get(owner)?.current.since(partition));
         since.is_some_and(|since| since > by.generation)
     }
 
-    /// Checks that this is a member, and in this epoch.
+    /// Checks that the member exists and has this epoch.
     ///
     /// # Errors
-    /// UNKNOWN_MEMBER_ID or STALE_MEMBER_EPOCH; for a classic member ILLEGAL_GENERATION instead.
+    /// Returns `UNKNOWN_MEMBER_ID` or `STALE_MEMBER_EPOCH`. A classic member gets
+    /// `ILLEGAL_GENERATION` instead of the latter.
     pub(super) fn check_epoch(&self, member: &str, epoch: i32) -> Result<(), ErrorCode> {
         let member = self.members.get(member).ok_or(ErrorCode::UnknownMemberId)?;
         if member.current.epoch == epoch { Ok(()) } else { Err(member.stale()) }
     }
 
-    /// The partitions of each member, for checkers.
+    /// Returns each member's partitions, for checkers.
     pub(super) fn notes(&self, image: &Image) -> Vec<GroupMemberNote> {
         let named = |partitions: &Held| -> Arc<[(TopicName, i32)]> {
             let named = partitions
@@ -290,8 +295,8 @@ impl ConsumerGroup {
         members.collect()
     }
 
-    /// The records that remove the group. The tombstone of the epoch comes last, since it removes
-    /// the rest.
+    /// Returns the tombstones that remove the group. The group epoch's tombstone is last, because
+    /// it removes the whole group.
     pub(super) fn tombstones(&self, group: &Arc<str>) -> Vec<Record> {
         let members = self.members.keys().flat_map(|id| {
             [
@@ -311,7 +316,7 @@ impl ConsumerGroup {
         records.map(|record| Record::Consumer { group: group.clone(), record }).collect()
     }
 
-    /// A topic's name, as the metadata has it or, for a deleted topic, as the group remembers it.
+    /// Returns a topic's name from the metadata or, for a deleted topic, from the group's state.
     fn name_of(&self, topic: TopicId, image: &Image) -> Option<TopicName> {
         if let Some(found) = image.topics.get(&topic) {
             return Some(found.name.clone());
@@ -320,28 +325,35 @@ impl ConsumerGroup {
         topics.find(|(_, (id, _))| *id == topic).map(|(name, _)| name.clone())
     }
 
-    /// Internal invariants.
+    /// Checks internal invariants.
     ///
     /// # Panics
-    /// If one is broken.
+    /// Panics if an invariant is violated.
     pub(super) fn check(&self) {
-        assert!(self.target_epoch <= self.epoch, "a target is made for an epoch that there was");
+        assert!(self.target_epoch <= self.epoch, "the target epoch is at most the group epoch");
         for (id, member) in &self.members {
             let current = &member.current;
-            assert!(current.epoch <= self.target_epoch, "{id} is at a target that there was");
+            assert!(
+                current.epoch <= self.target_epoch,
+                "the epoch of {id} is at most the target epoch"
+            );
             let both = current.revoking.keys().any(|at| current.assigned.contains_key(at));
-            assert!(!both, "held or to be given up");
+            assert!(!both, "no partition is both assigned and being revoked");
             let revokes = current.state == MemberState::UnrevokedPartitions;
-            assert_eq!(revokes, !current.revoking.is_empty(), "{id} knows what to give up");
+            assert_eq!(
+                revokes,
+                !current.revoking.is_empty(),
+                "the state of {id} matches its pending revocations"
+            );
         }
         for (instance, id) in &self.statics {
             let member = self.members.get(id).and_then(|member| member.about.instance.as_ref());
-            assert_eq!(member, Some(instance), "an instance is the member that has its name");
+            assert_eq!(member, Some(instance), "each instance id maps to the member that has it");
         }
     }
 }
 
-/// Those of the named topics that exist, each with its id and its number of partitions.
+/// Returns the named topics that exist, each with its id and partition count.
 fn found<'a>(
     names: impl Iterator<Item = &'a TopicName>,
     image: &Image,
@@ -349,7 +361,7 @@ fn found<'a>(
     names.filter_map(|name| {
         let id = *image.names.get(name)?;
         let count = image.topics.get(&id)?.partitions.len();
-        Some((name, (id, i32::try_from(count).expect("a topic's partitions are numbered"))))
+        Some((name, (id, i32::try_from(count).expect("the partition count fits in i32"))))
     })
 }
 
@@ -358,7 +370,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_record_takes_a_group_back_behind_one_of_its_members() {
+    fn group_epoch_never_falls_below_a_member_epoch() {
         let mut group = ConsumerGroup::default();
         let current = CurrentValue { epoch: 5, ..CurrentValue::default() };
         for record in [

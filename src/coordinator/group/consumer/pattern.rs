@@ -1,5 +1,5 @@
-//! Subscriptions by pattern. The coordinator looks up which topics each pattern matches, and does
-//! so again from time to time.
+//! Pattern subscriptions. The coordinator resolves each pattern to the matching topics and
+//! refreshes the result periodically.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -13,12 +13,11 @@ use crate::coordinator::group::record::{ConsumerRecord, PatternValue};
 use crate::coordinator::pattern;
 use crate::time::Duration;
 
-/// How often the patterns of a group are looked up.
-const REFRESH: Duration = Duration::from_secs(10);
+/// How often a group's patterns are resolved.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 impl Groups {
-    /// Looks up which topics the members' patterns match. If that has changed, begins a new group
-    /// epoch.
+    /// Resolves the members' patterns, and bumps the group epoch if the matching topics changed.
     pub(in crate::coordinator::group) fn look_up_patterns(
         &mut self,
         step: &mut Step<'_>,
@@ -44,15 +43,15 @@ impl Groups {
         if !draft.is_empty() {
             draft.renew_epoch(true, image);
         }
-        // If the log refuses, the next turn tries again.
+        // If the append fails, the next refresh retries.
         let _refused = self.write_draft(step, name, draft.finish());
-        step.deadlines.set(Timer::Patterns(name.clone()), step.now() + REFRESH);
+        step.deadlines.set(Timer::Patterns(name.clone()), step.now() + REFRESH_INTERVAL);
     }
 }
 
 impl ConsumerGroup {
-    /// Starts the timer for patterns if a member subscribes by pattern. The first pattern is looked
-    /// up at once, later ones with the next turn.
+    /// Starts the refresh timer if a member subscribes by pattern. The first pattern is resolved
+    /// immediately, and later ones at the next refresh.
     pub(in crate::coordinator::group) fn start_pattern_timer(
         &self,
         step: &mut Step<'_>,

@@ -1,4 +1,5 @@
-//! One step of a member towards its target assignment (Kafka's `CurrentAssignmentBuilder`).
+//! One reconciliation step of a member toward its target assignment (Kafka's
+//! `CurrentAssignmentBuilder`).
 
 use alloc::collections::BTreeSet;
 
@@ -6,24 +7,25 @@ use super::Partitions;
 use crate::coordinator::group::record::{CurrentValue, Held, MemberState};
 use crate::ids::TopicId;
 
-/// A member's target, and the partitions that the member says it holds.
+/// A member's target assignment, its subscription and the partitions that it reports as owned.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Goal<'a> {
+pub(super) struct ReconcileInput<'a> {
     pub target_epoch: i32,
     pub target: &'a Partitions,
-    /// The topics that the member subscribes to now. The target may be older.
+    /// The topics that the member currently subscribes to. The target may be based on an older
+    /// subscription.
     pub wants: &'a BTreeSet<TopicId>,
-    /// The member has just changed its subscription.
+    /// Whether the member has just changed its subscription.
     pub changed: bool,
-    /// None if the heartbeat does not say.
+    /// `None` if the heartbeat does not report the owned partitions.
     pub owned: Option<&'a Partitions>,
 }
 
-/// The member's assignment after this step. It stays the same if the member is at its target, or
-/// has yet to give partitions up.
+/// Returns the member's assignment after this step. Unless the subscription changed, it stays the
+/// same while the member is at its target or has pending revocations.
 pub(super) fn reconcile(
     current: &CurrentValue,
-    goal: Goal<'_>,
+    goal: ReconcileInput<'_>,
     is_free: impl Fn(&(TopicId, i32)) -> bool,
 ) -> CurrentValue {
     let waits = match current.state {
@@ -38,14 +40,14 @@ pub(super) fn reconcile(
     }
 }
 
-/// Whether the member may still hold one of these partitions.
+/// Returns whether the member may still own one of these partitions.
 fn holds(owned: Option<&Partitions>, partitions: &Held) -> bool {
     owned.is_none_or(|owned| partitions.keys().any(|partition| owned.contains(partition)))
 }
 
 /// Revokes the partitions of topics that the member no longer subscribes to, without waiting for a
 /// new target.
-fn drop_unwanted(current: &CurrentValue, goal: Goal<'_>) -> CurrentValue {
+fn drop_unwanted(current: &CurrentValue, goal: ReconcileInput<'_>) -> CurrentValue {
     let wanted = |(topic, _): &(TopicId, i32)| goal.wants.contains(topic);
     let (assigned, unwanted): (Held, Held) =
         current.assigned.iter().partition(|(partition, _)| wanted(partition));
@@ -64,7 +66,7 @@ fn drop_unwanted(current: &CurrentValue, goal: Goal<'_>) -> CurrentValue {
 
 fn next(
     current: &CurrentValue,
-    goal: Goal<'_>,
+    goal: ReconcileInput<'_>,
     is_free: impl Fn(&(TopicId, i32)) -> bool,
 ) -> CurrentValue {
     let shall = |partition: &(TopicId, i32)| {
@@ -74,8 +76,8 @@ fn next(
     let (mut assigned, revoking): (Held, Held) =
         current.assigned.iter().partition(|(partition, _)| shall(partition));
     if !revoking.is_empty() && holds(goal.owned, &revoking) {
-        // KIP-1251: the member stays in its epoch while it gives partitions up, so that it can
-        // still commit.
+        // KIP-1251: the member keeps its epoch while it revokes partitions, so that it can still
+        // commit.
         let (epoch, state) = (current.epoch, MemberState::UnrevokedPartitions);
         return CurrentValue { epoch, previous_epoch, state, assigned, revoking };
     }
@@ -84,7 +86,7 @@ fn next(
         if assigned.contains_key(partition) {
             continue;
         }
-        // A partition that this member has just given up has no other owner yet.
+        // A partition that this member has just revoked has no other owner yet.
         if is_free(partition) || current.revoking.contains_key(partition) {
             assigned.insert(*partition, goal.target_epoch);
         } else {
@@ -93,7 +95,7 @@ fn next(
     }
     let (epoch, revoking) = (goal.target_epoch, Held::new());
     let next = CurrentValue { epoch, previous_epoch, state, assigned, revoking };
-    // The member still waits for the same partitions.
+    // Keep the previous epoch if nothing else changed, to avoid writing a record.
     let kept = CurrentValue { previous_epoch: current.previous_epoch, ..next.clone() };
     if kept == *current { kept } else { next }
 }
@@ -122,25 +124,26 @@ mod tests {
         is_free: impl Fn(&(TopicId, i32)) -> bool,
     ) -> CurrentValue {
         let wants = &BTreeSet::from([Uuid([1; 4])]);
-        let goal = Goal { target_epoch: 5, target, wants, changed: false, owned };
+        let goal = ReconcileInput { target_epoch: 5, target, wants, changed: false, owned };
         reconcile(from, goal, is_free)
     }
 
     #[test]
-    fn what_a_member_has_just_given_up_is_nobody_elses_yet() {
+    fn just_revoked_partition_can_be_reassigned_to_the_same_member() {
         let from = at(3, MemberState::UnrevokedPartitions, &[0], &[1]);
         let next = step(&from, &set(&[0, 1]), Some(&set(&[])), |_| false);
-        // KIP-1251: it has the one since before, and the other since now.
+        // KIP-1251: the kept partition has its old assignment epoch, and the reassigned one has the
+        // new epoch.
         assert_eq!(next.assigned.values().copied().collect::<Vec<_>>(), [1, 5]);
         assert_eq!((next.epoch, next.state), (5, MemberState::Stable));
     }
 
     #[test]
-    fn a_member_gives_up_first_and_takes_what_is_free_after() {
+    fn member_revokes_before_it_receives_free_partitions() {
         use MemberState::{Stable, UnreleasedPartitions, UnrevokedPartitions};
         let (none, both) = (set(&[]), set(&[0, 1]));
         let again = at(3, UnrevokedPartitions, &[0, 1], &[2]);
-        // From, target of epoch 5, owned, taken by others, to.
+        // Columns: current state, target of epoch 5, owned, owned by others, expected state.
         let table = [
             (at(5, Stable, &[0], &[]), &[0][..], None, &[][..], at(5, Stable, &[0], &[])),
             (at(3, Stable, &[0], &[]), &[0, 1], None, &[], at(5, Stable, &[0, 1], &[])),
@@ -153,7 +156,7 @@ mod tests {
                 &[],
                 at(3, UnrevokedPartitions, &[0], &[1]),
             ),
-            // It holds none of them any more.
+            // The member no longer owns any of them.
             (at(3, Stable, &[0, 1], &[]), &[0], Some(&none), &[], at(5, Stable, &[0], &[])),
             (
                 at(3, UnrevokedPartitions, &[0], &[1]),
@@ -176,7 +179,7 @@ mod tests {
                 &[],
                 at(5, Stable, &[0, 2], &[]),
             ),
-            // It gave up what it had to, and must give up more: in the same epoch all the same.
+            // The member finished one revocation and must revoke more. It still keeps its epoch.
             (again, &[0], Some(&both), &[], at(3, UnrevokedPartitions, &[0], &[1])),
             (
                 at(5, UnreleasedPartitions, &[0], &[]),
@@ -205,11 +208,17 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_does_not_want_any_more_does_not_wait_for_a_new_target() {
+    fn unsubscribed_partitions_are_revoked_without_a_new_target() {
         use MemberState::{Stable, UnrevokedPartitions};
         let (target, both, none) = (set(&[0, 1]), set(&[0, 1]), set(&[]));
         let wants = &BTreeSet::new();
-        let goal = |owned| Goal { target_epoch: 5, target: &target, wants, changed: true, owned };
+        let goal = |owned| ReconcileInput {
+            target_epoch: 5,
+            target: &target,
+            wants,
+            changed: true,
+            owned,
+        };
         let from = at(5, Stable, &[0, 1], &[]);
         let next = reconcile(&from, goal(Some(&both)), |_| true);
         assert_eq!(next, at(5, UnrevokedPartitions, &[], &[0, 1]));

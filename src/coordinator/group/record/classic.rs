@@ -15,7 +15,7 @@ pub(in crate::coordinator::group) struct ClassicValue {
     pub generation: i32,
     pub protocol: Option<Arc<str>>,
     pub leader: Option<Arc<str>>,
-    /// Since when the group is in its state.
+    /// The time of the group's last state change.
     pub since: Timestamp,
     pub members: Vec<ClassicMemberValue>,
 }
@@ -55,7 +55,7 @@ impl ClassicValue {
         out.finish()
     }
 
-    /// Versions 0 to 3.
+    /// Decodes versions 0 to 3.
     pub fn decode(bytes: &[u8]) -> Result<Self, Corrupt> {
         let mut value = Reader::new(bytes);
         let version = value.i16()?;
@@ -84,7 +84,7 @@ impl ClassicMemberValue {
             instance,
             client_id,
             client_host,
-            // The oldest clients had one timeout for both.
+            // Version 0 uses the session timeout as the rebalance timeout.
             rebalance_timeout: rebalance_timeout.unwrap_or(session_timeout),
             session_timeout,
             subscription: value.blob()?,

@@ -1,5 +1,5 @@
-//! The records of a KIP-848 group. Each part of the group that changes by itself has a record of
-//! its own.
+//! The records of a consumer group (KIP-848). Each part of the group that changes independently has
+//! its own record.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -11,18 +11,18 @@ use crate::ids::{TopicId, TopicName, Uuid};
 use crate::record::schema::{Corrupt, Reader, Writer};
 use crate::time::{Duration, Timestamp, millis};
 
-/// Partitions, by topic.
+/// A set of partitions, sorted by topic id.
 pub(in crate::coordinator::group) type Partitions = BTreeSet<(TopicId, i32)>;
 
-/// Partitions of a member, each with the member epoch in which it got it (KIP-1251).
+/// A member's partitions, each with the member epoch in which it was assigned (KIP-1251).
 pub(in crate::coordinator::group) type Held = BTreeMap<(TopicId, i32), i32>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::coordinator::group) enum ConsumerRecord {
     /// ConsumerGroupMetadata (3): the group epoch.
     Epoch(Option<i32>),
-    /// ConsumerGroupPartitionMetadata (4): the topics that the epoch was decided on, with how many
-    /// partitions each had.
+    /// ConsumerGroupPartitionMetadata (4): the topics and partition counts that the group epoch is
+    /// based on.
     Topics(Option<BTreeMap<TopicName, (TopicId, i32)>>),
     /// ConsumerGroupMemberMetadata (5): a member's subscription and settings.
     Member(Arc<str>, Option<MemberValue>),
@@ -47,34 +47,34 @@ pub struct MemberValue {
     pub pattern: Option<Arc<str>>,
     pub rebalance_timeout: Duration,
     pub assignor: Option<Arc<str>>,
-    /// Only of a member that speaks the classic protocol.
+    /// Set only for a member that uses the classic protocol.
     pub classic: Option<ClassicMetadata>,
 }
 
-/// What a member has said in the classic protocol, while it is in a KIP-848 group.
+/// The JoinGroup settings of a classic protocol member in a consumer group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClassicMetadata {
     pub session_timeout: Duration,
-    /// Assignors with the member's subscription for each, the best first.
+    /// The member's assignors in order of preference, each with its subscription.
     pub protocols: Vec<(Arc<str>, Bytes)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PatternValue {
     pub topics: BTreeSet<TopicName>,
-    /// When the topics were looked up.
+    /// When the pattern was resolved.
     pub timestamp: Timestamp,
 }
 
-/// How far a member is with its target assignment (KIP-848).
+/// A member's reconciliation state (KIP-848).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberState {
-    /// The member has its target assignment of this epoch.
+    /// The member is fully reconciled with the target assignment of its epoch.
     #[default]
     Stable,
-    /// The member has yet to confirm that it has given up its revoked partitions.
+    /// The member has not yet acknowledged the revocation of some partitions.
     UnrevokedPartitions,
-    /// The member waits for partitions that other members still hold.
+    /// The member waits for partitions that other members still own.
     UnreleasedPartitions,
 }
 
@@ -84,12 +84,12 @@ pub struct CurrentValue {
     pub previous_epoch: i32,
     pub state: MemberState,
     pub assigned: Held,
-    /// Revoked partitions that the member may still hold.
+    /// Partitions pending revocation, which the member may still own.
     pub revoking: Held,
 }
 
 impl ConsumerRecord {
-    /// Whether the record is a tombstone.
+    /// Returns whether the record is a tombstone.
     pub fn removes(&self) -> bool {
         match self {
             ConsumerRecord::Epoch(value) | ConsumerRecord::TargetEpoch(value) => value.is_none(),
@@ -146,7 +146,8 @@ impl ConsumerRecord {
         Some(out.finish())
     }
 
-    /// The group and the record of a key of that kind.
+    /// Decodes a record of type `kind` and returns it with its group id. Returns `None` if `kind`
+    /// is not a consumer group record type.
     pub fn decode(
         kind: i16,
         key: &mut Reader<'_>,
@@ -189,7 +190,7 @@ impl ConsumerRecord {
     }
 }
 
-/// The tags of the optional fields in a member's value, and in the lists of its partitions.
+/// The tags of the optional fields in a member's value and in its partition lists.
 const CLASSIC_TAG: u32 = 0;
 const EPOCHS_TAG: u32 = 0;
 
@@ -271,7 +272,8 @@ impl PatternValue {
         for topic in &self.topics {
             out.compact_string(topic);
         }
-        // The metadata version of the look-up. With 0, a Kafka broker that reads this looks again.
+        // The metadata version at which the pattern was resolved. 0 makes a Kafka broker that reads
+        // this record resolve it again.
         out.i64(0);
         out.i64(self.timestamp.0);
     }
@@ -285,7 +287,7 @@ impl PatternValue {
 }
 
 impl MemberState {
-    /// The number of the state in Kafka's records.
+    /// Returns the state's number in Kafka's records.
     const fn number(self) -> i8 {
         match self {
             MemberState::Stable => 0,
@@ -305,12 +307,12 @@ impl MemberState {
 }
 
 impl CurrentValue {
-    /// All partitions that the member has or may still have.
+    /// Returns all partitions that are assigned to the member or pending revocation.
     pub(in crate::coordinator::group) fn held(&self) -> impl Iterator<Item = &(TopicId, i32)> {
         self.assigned.keys().chain(self.revoking.keys())
     }
 
-    /// The epoch in which the member got one of these.
+    /// Returns the epoch in which the partition was assigned to the member.
     pub(in crate::coordinator::group) fn since(&self, partition: &(TopicId, i32)) -> Option<i32> {
         self.assigned.get(partition).or(self.revoking.get(partition)).copied()
     }
@@ -406,7 +408,8 @@ fn write_held(out: &mut Writer, held: &Held) {
     }
 }
 
-/// Brokers before 4.3 wrote no epoch for each partition: then the member's epoch counts.
+/// Decodes partitions with their assignment epochs. Brokers before Kafka 4.3 wrote no per-partition
+/// epochs, in which case the member epoch is used.
 fn read_held(value: &mut Reader<'_>, epoch: i32) -> Result<Held, Corrupt> {
     let mut held = Held::new();
     for _ in 0..value.compact_length()? {
@@ -426,11 +429,11 @@ fn read_held(value: &mut Reader<'_>, epoch: i32) -> Result<Held, Corrupt> {
 }
 
 fn read_uuid(value: &mut Reader<'_>) -> Result<Uuid, Corrupt> {
-    let bytes = value.raw(16)?.try_into().expect("sixteen bytes were taken");
+    let bytes = value.raw(16)?.try_into().expect("16 bytes were read");
     Ok(Uuid::from_bytes(bytes))
 }
 
-/// Partitions as messages and records list them.
+/// Groups sorted partitions by topic, as messages and records list them.
 pub(in crate::coordinator::group) fn by_topic<'a>(
     partitions: impl IntoIterator<Item = &'a (TopicId, i32)>,
 ) -> Vec<(TopicId, Vec<i32>)> {

@@ -6,10 +6,10 @@ use super::*;
 use crate::ids::Uuid;
 use crate::time::Duration;
 
-fn round(record: &Record) {
+fn round_trip(record: &Record) {
     let (key, value) = record.encode();
     assert_eq!(Record::decode(&key, value.as_deref()), Ok(Some(record.clone())));
-    // Whatever is cut off is missed, and nothing panics.
+    // Truncated input is detected and does not panic.
     for len in 0..key.len() {
         assert_eq!(Record::decode(&key[..len], value.as_deref()), Err(Corrupt));
     }
@@ -34,7 +34,7 @@ fn offset() -> OffsetValue {
 }
 
 #[test]
-fn an_offset_is_kafkas_bytes() {
+fn offset_record_matches_kafkas_encoding() {
     let value = Some(offset());
     let record = Record::Offset { group: "g".into(), topic: "t".into(), partition: 3, value };
     let (key, value) = record.encode();
@@ -42,25 +42,25 @@ fn an_offset_is_kafkas_bytes() {
     let expected = [0, 3, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 2, 0, 1, b'm'];
     assert_eq!(value.as_deref().map(|value| &value[..17]), Some(&expected[..]));
     assert_eq!(value.as_deref().map(|value| &value[17..]), Some(&1_000_i64.to_be_bytes()[..]));
-    round(&record);
+    round_trip(&record);
 }
 
 #[test]
-fn an_offset_says_which_incarnation_of_its_topic_it_is_about() {
+fn offset_record_stores_the_topic_id() {
     let topic_id = Uuid([1, 2, 3, 4]);
     let value = Some(OffsetValue { topic_id, ..offset() });
     let record = Record::Offset { group: "g".into(), topic: "t".into(), partition: 3, value };
     let (_, value) = record.encode();
-    let value = value.expect("it is no tombstone");
+    let value = value.expect("the record is not a tombstone");
     assert_eq!(value[..16], [0, 4, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0, 0, 2, 2, b'm']);
     assert_eq!(value[24..27], [1, 0, 16]);
     assert_eq!(value[27..], topic_id.to_bytes());
-    round(&record);
+    round_trip(&record);
 }
 
 #[test]
-fn an_offset_of_an_old_kafka_is_understood() {
-    // Version 1: no leader epoch, and a time at which it expires.
+fn version_1_offset_record_is_decoded() {
+    // Version 1 has no leader epoch and has an expiration time.
     let mut value = Writer::new();
     value.i16(1);
     value.i64(5);
@@ -83,7 +83,7 @@ fn an_offset_of_an_old_kafka_is_understood() {
 }
 
 #[test]
-fn every_record_survives_its_bytes() {
+fn every_record_round_trips() {
     let member = ClassicMemberValue {
         member: "m-1".into(),
         instance: Some("i".into()),
@@ -104,14 +104,14 @@ fn every_record_survives_its_bytes() {
     };
     let topic = Uuid([1, 2, 3, 4]);
     let partitions = BTreeSet::from([(topic, 0), (topic, 5), (Uuid([9; 4]), 1)]);
-    round(&Record::Classic { group: "g".into(), value: Some(value) });
-    round(&Record::Classic { group: "g".into(), value: None });
+    round_trip(&Record::Classic { group: "g".into(), value: Some(value) });
+    round_trip(&Record::Classic { group: "g".into(), value: None });
     for epoch in [Some(4), None] {
-        round(&consumer(ConsumerRecord::Epoch(epoch)));
-        round(&consumer(ConsumerRecord::TargetEpoch(epoch)));
+        round_trip(&consumer(ConsumerRecord::Epoch(epoch)));
+        round_trip(&consumer(ConsumerRecord::TargetEpoch(epoch)));
     }
     let topics = BTreeMap::from([("orders".into(), (topic, 6))]);
-    round(&consumer(ConsumerRecord::Topics(Some(topics))));
+    round_trip(&consumer(ConsumerRecord::Topics(Some(topics))));
     let value = MemberValue {
         instance: None,
         rack: Some("r".into()),
@@ -123,35 +123,35 @@ fn every_record_survives_its_bytes() {
         assignor: Some("uniform".into()),
         classic: None,
     };
-    round(&consumer(ConsumerRecord::Member("m".into(), Some(value.clone()))));
+    round_trip(&consumer(ConsumerRecord::Member("m".into(), Some(value.clone()))));
     let classic = Some(ClassicMetadata {
         session_timeout: Duration::from_secs(10),
         protocols: alloc::vec![("range".into(), Bytes::from_static(b"wants"))],
     });
     let value = MemberValue { classic, ..value };
-    round(&consumer(ConsumerRecord::Member("m".into(), Some(value))));
+    round_trip(&consumer(ConsumerRecord::Member("m".into(), Some(value))));
     let value = PatternValue { topics: BTreeSet::from(["a".into()]), timestamp: Timestamp(7) };
-    round(&consumer(ConsumerRecord::Pattern("a.*".into(), Some(value))));
-    round(&consumer(ConsumerRecord::Pattern("a.*".into(), None)));
-    round(&consumer(ConsumerRecord::Target("m".into(), Some(partitions.clone()))));
+    round_trip(&consumer(ConsumerRecord::Pattern("a.*".into(), Some(value))));
+    round_trip(&consumer(ConsumerRecord::Pattern("a.*".into(), None)));
+    round_trip(&consumer(ConsumerRecord::Target("m".into(), Some(partitions.clone()))));
     for state in
         [MemberState::Stable, MemberState::UnrevokedPartitions, MemberState::UnreleasedPartitions]
     {
         let assigned = partitions.iter().map(|partition| (*partition, 2)).collect();
         let revoking = BTreeMap::from([((topic, 2), 1)]);
         let value = CurrentValue { epoch: 3, previous_epoch: 2, state, assigned, revoking };
-        round(&consumer(ConsumerRecord::Current("m".into(), Some(value))));
+        round_trip(&consumer(ConsumerRecord::Current("m".into(), Some(value))));
     }
-    round(&consumer(ConsumerRecord::Current("m".into(), None)));
+    round_trip(&consumer(ConsumerRecord::Current("m".into(), None)));
 }
 
 #[test]
-fn a_kind_of_record_that_is_not_known_is_passed_over() {
+fn unknown_record_type_is_skipped() {
     assert_eq!(Record::decode(&[0, 17, 0, 1, b'g'], Some(&[0, 0])), Ok(None));
 }
 
 #[test]
-fn partitions_of_a_broker_that_did_not_say_since_when_are_as_old_as_the_epoch() {
+fn missing_assignment_epochs_default_to_the_member_epoch() {
     let mut value = Writer::new();
     value.i16(0);
     value.i32(7);
@@ -169,7 +169,7 @@ fn partitions_of_a_broker_that_did_not_say_since_when_are_as_old_as_the_epoch() 
     let Ok(Some(Record::Consumer { record: ConsumerRecord::Current(_, Some(read)), .. })) =
         Record::decode(&key, Some(&value.finish()))
     else {
-        panic!("it is Kafka's")
+        panic!("expected a current assignment record")
     };
     assert_eq!(read.assigned.values().copied().collect::<Vec<_>>(), [7, 7]);
 }

@@ -13,7 +13,7 @@ use crate::record::schema::Writer;
 
 pub const SESSION: Duration = Duration::from_secs(10);
 pub const REBALANCE: Duration = Duration::from_secs(60);
-/// How long a group's first round takes, with all members joining at its beginning.
+/// The duration of a group's first rebalance if all members join at its start.
 pub const FIRST_ROUND: Duration = Duration::from_secs(6);
 
 pub fn subscription(topics: &[&str]) -> Bytes {
@@ -27,7 +27,7 @@ pub fn subscription(topics: &[&str]) -> Bytes {
     out.finish().into()
 }
 
-/// `orders` with these partitions.
+/// Encodes an assignment of these partitions of `orders`.
 pub fn assignment(partitions: &[i32]) -> Bytes {
     let mut out = Writer::new();
     out.i16(0);
@@ -105,14 +105,15 @@ pub fn state(rig: &mut Rig) -> Arc<str> {
     described(rig).state
 }
 
-/// A stable group of so many members, in its first generation. The first one leads.
+/// Returns a stable group with `members` members in its first generation. The first member is the
+/// leader.
 pub fn stable(members: i32) -> (Rig, Vec<Arc<str>>) {
     let mut rig = Rig::new();
     let ids = settle_in(&mut rig, members);
     (rig, ids)
 }
 
-/// Joins so many members and gives each one partition.
+/// Joins `members` members and assigns one partition to each.
 pub fn settle_in(rig: &mut Rig, members: i32) -> Vec<Arc<str>> {
     let asked: Vec<_> = (0..members).map(|_| rig.send(join(""))).collect();
     rig.pass(FIRST_ROUND);

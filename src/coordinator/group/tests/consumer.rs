@@ -13,7 +13,7 @@ use crate::message::consumer_group::{
 
 pub const REBALANCE: Duration = Duration::from_secs(30);
 
-/// A heartbeat without news.
+/// Builds a heartbeat without any optional fields.
 pub fn quiet(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group: GROUP.into(),
@@ -31,7 +31,7 @@ pub fn quiet(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// A first heartbeat, for `orders` and its four partitions.
+/// Builds a joining heartbeat that subscribes to `orders`, which has four partitions.
 pub fn joins(member: &str) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         rebalance_timeout: Some(REBALANCE),
@@ -41,7 +41,7 @@ pub fn joins(member: &str) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-/// A heartbeat that says which partitions of `orders` are held.
+/// Builds a heartbeat that reports the owned partitions of `orders`.
 pub fn holds(member: &str, epoch: i32, owned: &[i32]) -> ConsumerGroupHeartbeatRequest {
     let owned = Some(alloc::vec![(rig::topic_id(1), owned.to_vec())]);
     ConsumerGroupHeartbeatRequest { owned, ..quiet(member, epoch) }
@@ -63,7 +63,7 @@ pub fn beat(
     answer
 }
 
-/// Epoch and partitions of `orders`, if they are told.
+/// Returns the member epoch and, if the response has an assignment, its partitions of `orders`.
 pub fn told(answer: &ConsumerGroupHeartbeatResponse) -> (i32, Option<Vec<i32>>) {
     assert_eq!(answer.error, ErrorCode::None);
     let lists = answer.assignment.as_ref();
@@ -81,7 +81,7 @@ pub fn described(rig: &mut Rig) -> DescribedConsumerGroup {
     answer.groups.remove(0)
 }
 
-/// `a` and `b`, each with two partitions, in epoch 2.
+/// Returns a group in epoch 2 whose members `a` and `b` own two partitions each.
 pub fn two() -> Rig {
     let mut rig = Rig::new();
     assert_eq!(told(&beat(&mut rig, joins("a"))), (1, Some(alloc::vec![0, 1, 2, 3])));

@@ -1,14 +1,15 @@
 use super::*;
 use crate::coordinator::group::groups::Groups;
 
-/// What a coordinator knows of offsets, to compare.
+/// Returns the offsets of all groups, for comparison.
 fn offsets(groups: &Groups) -> Vec<(Arc<str>, crate::coordinator::group::offsets::Offsets)> {
     groups.iter().map(|(name, group)| (name.clone(), group.offsets.clone())).collect()
 }
 
 #[test]
-fn a_replay_comes_to_what_the_coordinator_had() {
-    // Each a decision: commit, stage, commit marker, abort marker, commit for another group.
+fn replay_restores_the_offsets() {
+    // Each base-5 digit selects an action: commit, transactional commit, commit marker, abort
+    // marker, or transactional commit for another group.
     for choices in 0..5_usize.pow(5) {
         let mut rig = Rig::new();
         let mut rest = choices;
@@ -34,7 +35,7 @@ fn a_replay_comes_to_what_the_coordinator_had() {
 }
 
 #[test]
-fn what_was_not_committed_is_not_known_to_the_next() {
+fn uncommitted_record_is_lost_on_failover() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
     rig.send(commit(nobody(), 6));
@@ -43,19 +44,23 @@ fn what_was_not_committed_is_not_known_to_the_next() {
 }
 
 #[test]
-fn a_commit_that_nobody_told_of_is_served_all_the_same() {
+fn unacknowledged_commit_is_served_after_failover() {
     let mut rig = Rig::new();
     let served = |rig: &Rig| rig.coordinator.committed("g", &"orders".into(), 0);
     rig.send(commit(nobody(), 6));
-    assert_eq!((served(&rig), rig.offset_notes().len()), (None, 0), "the log may still lose it");
-    // Its log commits it, and the coordinator dies before it has heard of that.
+    assert_eq!(
+        (served(&rig), rig.offset_notes().len()),
+        (None, 0),
+        "the record is not committed yet"
+    );
+    // The record is committed, but the coordinator fails before it is notified.
     rig.committed = rig.log.end;
     rig.fail_over();
     assert_eq!((served(&rig), rig.offset_notes().len()), (Some(Offset(6)), 0));
 }
 
 #[test]
-fn a_staged_offset_survives_its_coordinator() {
+fn pending_offset_survives_failover() {
     let mut rig = Rig::new();
     rig.settle(stage(nobody(), 9));
     rig.fail_over();
@@ -66,7 +71,7 @@ fn a_staged_offset_survives_its_coordinator() {
 }
 
 #[test]
-fn garbage_in_the_log_is_passed_over() {
+fn undecodable_records_are_skipped() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
     let mut builder = crate::record::Builder::new();

@@ -23,7 +23,7 @@ use crate::time::Duration;
 
 const GROUP: &str = "g";
 
-/// Nobody's commit: from outside of any membership.
+/// Returns a committer that is not a group member.
 fn nobody() -> Committer {
     Committer { group: GROUP.into(), member: Arc::default(), instance: None, generation: -1 }
 }
@@ -64,7 +64,7 @@ fn fetch(require_stable: bool) -> Request {
     Request::OffsetFetch(OffsetFetchRequest { groups, require_stable })
 }
 
-/// The first error of an answer.
+/// Returns the first error code in a response.
 fn error(response: &Response) -> ErrorCode {
     if let Response::OffsetCommit(answer) = response {
         return answer.partitions[0].2;
@@ -91,10 +91,10 @@ fn error(response: &Response) -> ErrorCode {
         let first = answer.partitions.first().map(|(_, _, error)| *error);
         return first.filter(|_| answer.error.is_ok()).unwrap_or(answer.error);
     }
-    panic!("no error in {response:?}")
+    panic!("no error code in {response:?}")
 }
 
-/// The offset of `orders-0`, or the error.
+/// Returns the offset of `orders-0`, or the error code.
 fn offset_of(response: &Response) -> Result<i64, ErrorCode> {
     let Response::OffsetFetch(answer) = response else { panic!("{response:?}") };
     let group = &answer.groups[0];

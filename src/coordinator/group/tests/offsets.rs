@@ -4,7 +4,7 @@ use crate::message::group::JoinGroupRequest;
 use crate::time::Timestamp;
 
 #[test]
-fn a_commit_is_answered_and_noted_when_the_log_has_committed_it() {
+fn commit_response_and_event_wait_for_the_high_watermark() {
     let mut rig = Rig::new();
     let asked = rig.send(commit(nobody(), 5));
     assert_eq!((rig.answer(asked), rig.events.len()), (None, 0));
@@ -28,7 +28,7 @@ fn a_commit_is_answered_and_noted_when_the_log_has_committed_it() {
 }
 
 #[test]
-fn a_fetch_waits_for_the_commit_that_it_tells_of() {
+fn fetch_waits_until_the_returned_offset_is_committed() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
     rig.send(commit(nobody(), 6));
@@ -39,13 +39,13 @@ fn a_fetch_waits_for_the_commit_that_it_tells_of() {
 }
 
 #[test]
-fn nothing_committed_is_no_error() {
+fn missing_offset_is_not_an_error() {
     let mut rig = Rig::new();
     assert_eq!(offset_of(&rig.ask(fetch(true))), Ok(-1));
 }
 
 #[test]
-fn a_refused_append_leaves_nothing_behind() {
+fn rejected_append_changes_nothing() {
     let table = [
         (ErrorCode::UnknownTopicOrPartition, ErrorCode::CoordinatorNotAvailable),
         (ErrorCode::NotEnoughReplicas, ErrorCode::CoordinatorNotAvailable),
@@ -67,7 +67,7 @@ fn a_refused_append_leaves_nothing_behind() {
 }
 
 #[test]
-fn a_commit_that_the_log_does_not_commit_in_time_is_answered_so() {
+fn commit_times_out_if_the_high_watermark_does_not_advance() {
     let mut rig = Rig::new();
     let asked = rig.send(commit(nobody(), 5));
     rig.pass(rig.config.offsets_commit_timeout - Duration::from_nanos(1));
@@ -75,14 +75,14 @@ fn a_commit_that_the_log_does_not_commit_in_time_is_answered_so() {
     rig.pass(Duration::from_nanos(1));
     let answer = rig.answer(asked).expect("answered");
     assert_eq!(error(&answer), ErrorCode::CoordinatorNotAvailable);
-    // It may still be committed, and then it holds.
+    // The record may still be committed later, and then takes effect.
     rig.commit();
     assert_eq!(offset_of(&rig.ask(fetch(true))), Ok(5));
     assert_eq!(rig.offset_notes().len(), 1);
 }
 
 #[test]
-fn a_coordinator_that_resigns_tells_all_who_wait() {
+fn resigning_coordinator_rejects_all_waiting_requests() {
     let mut rig = Rig::new();
     let asked = [rig.send(commit(nobody(), 5)), rig.send(fetch(true))];
     rig.fail_over();
@@ -92,7 +92,7 @@ fn a_coordinator_that_resigns_tells_all_who_wait() {
 }
 
 #[test]
-fn partitions_are_judged_one_by_one() {
+fn partitions_are_validated_individually() {
     let mut rig = Rig::new();
     let at = |topic: TopicRef, partition| CommittedPartition { topic, partition, ..orders(5) };
     let long = CommittedPartition { metadata: Some("m".repeat(4_097).into()), ..orders(5) };
@@ -119,7 +119,7 @@ fn partitions_are_judged_one_by_one() {
 }
 
 #[test]
-fn a_transactions_offsets_hold_from_its_marker_on() {
+fn transactional_offsets_take_effect_at_the_marker() {
     for (commits, expected) in [(true, 9), (false, 5)] {
         let mut rig = Rig::new();
         rig.settle(commit(nobody(), 5));
@@ -140,7 +140,7 @@ fn a_transactions_offsets_hold_from_its_marker_on() {
 }
 
 #[test]
-fn a_plain_commit_behind_a_staged_one_survives_its_marker() {
+fn plain_commit_after_a_pending_offset_survives_the_marker() {
     for (defect, expected) in [(None, 6), (Some(Defect::TxnOffsetLastWins), 9)] {
         let mut rig = defect.map_or_else(Rig::new, Rig::broken);
         rig.settle(stage(nobody(), 9));
@@ -152,7 +152,7 @@ fn a_plain_commit_behind_a_staged_one_survives_its_marker() {
 }
 
 #[test]
-fn an_unstable_offset_is_told_only_by_the_broken_rule() {
+fn offset_fetch_unstable_defect_ignores_pending_offsets() {
     let mut rig = Rig::broken(Defect::OffsetFetchUnstable);
     rig.settle(commit(nobody(), 5));
     rig.settle(stage(nobody(), 9));
@@ -160,7 +160,7 @@ fn an_unstable_offset_is_told_only_by_the_broken_rule() {
 }
 
 #[test]
-fn a_group_without_members_takes_anybodys_commit_and_nobodys_generation() {
+fn empty_group_accepts_only_commits_without_a_generation() {
     let mut rig = Rig::new();
     let stranger = Committer { generation: 3, ..nobody() };
     assert_eq!(error(&rig.ask(commit(stranger.clone(), 5))), ErrorCode::GroupIdNotFound);
@@ -171,7 +171,7 @@ fn a_group_without_members_takes_anybodys_commit_and_nobodys_generation() {
 }
 
 #[test]
-fn deleted_offsets_are_gone_at_once_and_the_group_when_offsets_are_looked_through() {
+fn offsets_are_deleted_immediately_and_the_group_at_the_next_expiration_check() {
     let mut rig = Rig::new();
     let delete = |topic: TopicName| {
         let partitions = alloc::vec![(topic, 0)];
@@ -206,7 +206,7 @@ fn old_offsets_expire_but_those_of_an_open_transaction_do_not() {
 }
 
 #[test]
-fn offsets_outlast_a_first_round_that_its_members_have_left() {
+fn offsets_survive_an_abandoned_first_rebalance() {
     let mut rig = Rig::new();
     rig.now.wall = Timestamp(1_700_000_000_000);
     rig.config.offsets_retention_check_interval = Duration::from_secs(1);
@@ -222,7 +222,7 @@ fn offsets_outlast_a_first_round_that_its_members_have_left() {
 }
 
 #[test]
-fn an_offset_that_a_transaction_has_staged_can_be_deleted_too() {
+fn pending_offset_can_be_deleted() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
     let partitions = alloc::vec![("orders".into(), 0)];
@@ -236,7 +236,7 @@ fn an_offset_that_a_transaction_has_staged_can_be_deleted_too() {
 }
 
 #[test]
-fn a_commit_is_a_sign_of_life_and_one_within_a_transaction_is_none() {
+fn plain_commit_renews_the_session_and_transactional_commit_does_not() {
     for is_staged in [false, true] {
         let (mut rig, ids) = classic::stable(1);
         for _ in 0..3 {
@@ -251,7 +251,7 @@ fn a_commit_is_a_sign_of_life_and_one_within_a_transaction_is_none() {
 }
 
 #[test]
-fn an_offset_is_told_with_the_leader_epoch_that_it_was_committed_with() {
+fn fetch_returns_the_committed_leader_epoch() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
     for staged in [false, true] {
@@ -261,13 +261,15 @@ fn an_offset_is_told_with_the_leader_epoch_that_it_was_committed_with() {
             rig.commit();
         }
         rig.fail_over();
-        let Response::OffsetFetch(answer) = rig.ask(fetch(true)) else { panic!("a fetch") };
+        let Response::OffsetFetch(answer) = rig.ask(fetch(true)) else {
+            panic!("expected an OffsetFetch response")
+        };
         assert_eq!(answer.groups[0].partitions[0].leader_epoch, LeaderEpoch(3));
     }
 }
 
-/// `orders` is deleted, and perhaps made again.
-fn reborn(rig: &mut Rig, again: bool) {
+/// Deletes `orders`, and recreates it if `again` is true.
+fn delete_orders(rig: &mut Rig, again: bool) {
     let image = Arc::make_mut(&mut rig.image);
     image.topics.remove(&rig::topic_id(1));
     image.names.remove("orders");
@@ -277,13 +279,13 @@ fn reborn(rig: &mut Rig, again: bool) {
 }
 
 #[test]
-fn offsets_of_a_deleted_topic_are_removed_with_what_is_staged_for_it() {
+fn committed_and_pending_offsets_of_a_deleted_topic_are_removed() {
     for again in [false, true] {
         let mut rig = Rig::new();
         rig.settle(commit(nobody(), 5));
         rig.settle(stage(nobody(), 9));
         rig.events.clear();
-        reborn(&mut rig, again);
+        delete_orders(&mut rig, again);
         rig.topics_deleted();
         rig.commit();
         let told: Vec<_> = rig.offset_notes().iter().map(|note| note.offset).collect();
@@ -302,11 +304,11 @@ fn offsets_of_a_deleted_topic_are_removed_with_what_is_staged_for_it() {
 }
 
 #[test]
-fn a_topic_that_was_deleted_while_nobody_led_leaves_no_offsets_to_the_next() {
+fn offsets_of_a_topic_deleted_during_failover_are_removed() {
     for again in [false, true] {
         let mut rig = Rig::new();
         rig.settle(commit(nobody(), 5));
-        reborn(&mut rig, again);
+        delete_orders(&mut rig, again);
         rig.fail_over();
         rig.commit();
         assert_eq!(rig.offset_notes().last().map(|note| note.offset), Some(Offset::NONE));
@@ -315,10 +317,10 @@ fn a_topic_that_was_deleted_while_nobody_led_leaves_no_offsets_to_the_next() {
 }
 
 #[test]
-fn offsets_of_a_deleted_topic_are_not_told_though_the_log_refuses_their_removal() {
+fn offsets_of_a_deleted_topic_are_hidden_even_if_the_tombstone_fails() {
     let mut rig = Rig::new();
     rig.settle(commit(nobody(), 5));
-    reborn(&mut rig, true);
+    delete_orders(&mut rig, true);
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
     rig.topics_deleted();
     assert_eq!(offset_of(&rig.ask(fetch(true))), Ok(-1));
@@ -328,7 +330,7 @@ fn offsets_of_a_deleted_topic_are_not_told_though_the_log_refuses_their_removal(
 }
 
 #[test]
-fn members_keep_the_offsets_of_topics_that_they_want_and_no_others() {
+fn only_offsets_of_subscribed_topics_are_exempt_from_expiration() {
     for is_classic in [true, false] {
         let mut rig = Rig::new();
         rig.config.offsets_retention_minutes = 60;
@@ -358,7 +360,7 @@ fn members_keep_the_offsets_of_topics_that_they_want_and_no_others() {
 }
 
 #[test]
-fn metadata_of_a_commit_is_as_long_as_the_limit_and_no_longer() {
+fn commit_metadata_is_accepted_up_to_the_limit() {
     let mut rig = Rig::new();
     for (length, expected) in [(4_096, ErrorCode::None), (4_097, ErrorCode::OffsetMetadataTooLarge)]
     {

@@ -1,4 +1,4 @@
-//! A coordinator on a log that the test commits by hand.
+//! A test harness for a group coordinator, in which the test advances the high watermark.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,7 +25,7 @@ use crate::time::{Duration, Instant, Now, Timestamp};
 
 pub const PRODUCER: (ProducerId, ProducerEpoch) = (ProducerId(70), ProducerEpoch(1));
 
-/// A log in memory.
+/// An in-memory log.
 #[derive(Clone, Debug, Default)]
 pub struct TestLog {
     pub batches: Vec<Bytes>,
@@ -35,7 +35,7 @@ pub struct TestLog {
 
 impl TestLog {
     pub fn push(&mut self, batch: &Bytes) -> Offset {
-        let header = BatchHeader::parse(batch).expect("a batch");
+        let header = BatchHeader::parse(batch).expect("the batch is valid");
         self.batches.push(stamp(batch, self.end, LeaderEpoch(1)));
         let last = self.end + i64::from(header.last_offset_delta);
         self.end = last.next();
@@ -66,9 +66,9 @@ pub struct Rig {
     pub defects: Defects,
     pub now: Now,
     asked: u32,
-    /// Each coordinator leads in an epoch of its own.
+    /// The leader epoch, which increases with each failover.
     epoch: LeaderEpoch,
-    /// What was answered and noted, since it was last looked at.
+    /// The responses and events that the test has not consumed yet.
     pub answers: Vec<(u32, Response)>,
     pub events: Vec<Event>,
 }
@@ -130,12 +130,12 @@ impl Rig {
             } else if let Effect::Note(event) = effect {
                 self.events.push(event);
             } else {
-                panic!("a coordinator does not do {effect:?}");
+                panic!("unexpected effect from a coordinator: {effect:?}");
             }
         }
     }
 
-    /// Sends a request. Gives its number.
+    /// Sends a request and returns its number.
     pub fn send(&mut self, request: Request) -> u32 {
         self.asked += 1;
         let (number, request) = (self.asked, Arc::new(request));
@@ -144,20 +144,20 @@ impl Rig {
         number
     }
 
-    /// Sends a request that is answered at once.
+    /// Sends a request and returns its response, which must be immediate.
     pub fn ask(&mut self, request: Request) -> Response {
         let number = self.send(request);
-        self.answer(number).expect("answered at once")
+        self.answer(number).expect("the response is immediate")
     }
 
-    /// Sends a request that is answered once everything is committed.
+    /// Sends a request, commits the log and returns the response.
     pub fn settle(&mut self, request: Request) -> Response {
         let number = self.send(request);
         self.commit();
-        self.answer(number).expect("answered when all is committed")
+        self.answer(number).expect("the response is sent once the log is committed")
     }
 
-    /// What was answered to a request.
+    /// Takes the response to a request, if it has been sent.
     pub fn answer(&mut self, number: u32) -> Option<Response> {
         let at = self.answers.iter().position(|(asked, _)| *asked == number)?;
         Some(self.answers.remove(at).1)
@@ -173,7 +173,7 @@ impl Rig {
         self.call(|coordinator, ctx, log, out| coordinator.committed(ctx, log, end, out));
     }
 
-    /// The image has lost topics.
+    /// Notifies the coordinator that topics were removed from the image.
     pub fn topics_deleted(&mut self) {
         self.call(GroupCoordinator::topics_deleted);
     }
@@ -184,7 +184,7 @@ impl Rig {
         self.call(|coordinator, ctx, log, out| coordinator.marker(ctx, log, &marker, at, out));
     }
 
-    /// Lets time pass, deadline by deadline.
+    /// Advances time, waking the coordinator at each deadline.
     pub fn pass(&mut self, time: Duration) {
         let end = self.now.mono + time;
         while let Some(at) = self.coordinator.deadline().filter(|at| *at <= end) {
@@ -197,7 +197,7 @@ impl Rig {
         self.now.mono = end;
     }
 
-    /// Lets time pass while all that is appended gets committed.
+    /// Advances time and commits everything that is appended.
     pub fn live(&mut self, time: Duration) {
         let end = self.now.mono + time;
         while self.now.mono < end {
@@ -207,7 +207,7 @@ impl Rig {
         }
     }
 
-    /// Another broker takes over, with what was committed.
+    /// Fails over to a new coordinator, which replays the committed records.
     pub fn fail_over(&mut self) {
         let mut next = GroupCoordinator::new(5);
         core::mem::swap(&mut next, &mut self.coordinator);
@@ -227,14 +227,14 @@ impl Rig {
         self.call(|coordinator, ctx, log, out| coordinator.lead(ctx, epoch, log, out));
     }
 
-    /// Whether a commit in that name would be taken now.
+    /// Returns whether a commit from this committer would be accepted now.
     pub fn accepts(&self, by: &Committer, (topic, partition): &(TopicName, i32)) -> bool {
         let found =
             || self.image.names.get(topic).map(|id| (*id, *partition)).into_iter().collect();
         self.coordinator.groups.check_commit(by, false, found).is_ok()
     }
 
-    /// Notes of offsets since the last look, in order.
+    /// Takes all events and returns the offset commits among them, in order.
     pub fn offset_notes(&mut self) -> Vec<OffsetNote> {
         let notes = core::mem::take(&mut self.events);
         let notes = notes.into_iter().filter_map(|event| {
@@ -244,13 +244,13 @@ impl Rig {
         notes.collect()
     }
 
-    /// The last note of the group.
+    /// Returns the latest group event.
     pub fn group_note(&self) -> GroupNote {
         let notes = self.events.iter().rev().find_map(|event| {
             let Event::Group(note) = event else { return None };
             Some((**note).clone())
         });
-        notes.expect("the group was noted")
+        notes.expect("a group event was emitted")
     }
 }
 

@@ -1,5 +1,5 @@
-//! Members of both protocols in one group, and commits from outside, in any order: what holds
-//! whatever they do.
+//! Randomized test of group invariants, with members of both protocols in one group and commits
+//! from non-members.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::event::Event;
 use crate::rng::Rng;
 use crate::time::Timestamp;
 
-/// A member of the KIP-848 protocol.
+/// A member that uses the consumer protocol (KIP-848).
 #[derive(Clone, Debug, Default)]
 struct New {
     id: Arc<str>,
@@ -33,19 +33,22 @@ impl Client {
         }
     }
 
-    /// Who it says it is, and what it believes to hold.
+    /// Returns the client's own view of its identity and its partitions.
     fn belief(&self) -> (Committer, BTreeSet<i32>) {
         match self {
             Client::Old(old) => {
                 let held = embedded::assigned(old.held.as_deref().unwrap_or_default());
-                let held = held.expect("its own").into_iter().map(|(_, partition)| partition);
+                let held = held
+                    .expect("the assignment is valid")
+                    .into_iter()
+                    .map(|(_, partition)| partition);
                 (member(&old.id, old.generation), held.collect())
             }
             Client::New(new) => (member(&new.id, new.epoch), new.held.clone()),
         }
     }
 
-    /// Takes the next step of its protocol; `is_late`: it gives nothing up yet.
+    /// Performs the client's next protocol step. If `is_late` is true, it delays its revocations.
     fn drive(&mut self, rig: &mut Rig, is_late: bool) {
         rig.commit();
         let new = match self {
@@ -91,9 +94,9 @@ impl Client {
     }
 }
 
-/// What was committed last of `orders-0`.
+/// The latest offset committed for `orders-0`.
 #[derive(Clone, Copy, Debug)]
-struct Kept {
+struct LastCommit {
     offset: i64,
     at: Timestamp,
 }
@@ -102,8 +105,8 @@ struct Group {
     rig: Rig,
     rng: Rng,
     clients: Vec<Client>,
-    kept: Option<Kept>,
-    /// When somebody was last in the group, or about to be.
+    kept: Option<LastCommit>,
+    /// The last time at which the group had a member or a joining member.
     used: Option<Timestamp>,
 }
 
@@ -124,7 +127,7 @@ impl Group {
         let at = self.rng.index(self.clients.len());
         match self.rng.below(20) {
             0 => self.clients[at].leave(&mut self.rig),
-            // A new process, which may speak the other protocol.
+            // Replace the client with a new process, which may use the other protocol.
             1 => {
                 self.clients[at] =
                     Client::new(at + 4 * self.rng.index(1_000), self.rng.chance(1, 2))
@@ -149,7 +152,7 @@ impl Group {
     fn commit(&mut self, by: Option<usize>, offset: i64) {
         let (by, held) = by.map_or((nobody(), BTreeSet::from([0])), |at| self.clients[at].belief());
         if held.contains(&0) && error(&self.rig.settle(commit(by, offset))).is_ok() {
-            self.kept = Some(Kept { offset, at: self.rig.now.wall });
+            self.kept = Some(LastCommit { offset, at: self.rig.now.wall });
         }
     }
 
@@ -159,18 +162,24 @@ impl Group {
             let mut seen = BTreeSet::new();
             let members = note.members.iter();
             let mut all = members.flat_map(|each| each.assigned.iter().chain(&*each.revoking));
-            assert!(all.all(|partition| seen.insert(partition)), "two own one: {note:?}");
+            assert!(
+                all.all(|partition| seen.insert(partition)),
+                "a partition has two owners: {note:?}"
+            );
         }
         let mut seen = BTreeSet::new();
         for (by, held) in self.clients.iter().map(Client::belief) {
             for partition in held {
                 let taken = self.rig.accepts(&by, &("orders".into(), partition));
-                assert!(!taken || seen.insert(partition), "{by:?} is not alone with {partition}");
+                assert!(
+                    !taken || seen.insert(partition),
+                    "{by:?} and another client can both commit partition {partition}"
+                );
             }
         }
     }
 
-    /// An offset is kept as long as it is new or its group in use.
+    /// Checks that the offset is retained while it is recent or its group is in use.
     fn check_offset(&mut self) {
         self.rig.commit();
         let now = self.rig.now.wall;
@@ -198,7 +207,7 @@ impl Group {
         }
     }
 
-    /// Everybody does what they shall, until nothing changes any more.
+    /// Drives all clients without faults for long enough that the group stabilizes.
     fn settle(&mut self) {
         for _ in 0..200 {
             for client in &mut self.clients {
@@ -211,7 +220,7 @@ impl Group {
 }
 
 #[test]
-fn whatever_members_do_each_partition_has_one_owner_and_offsets_stay() {
+fn random_actions_keep_one_owner_per_partition_and_retain_offsets() {
     for seed in 0..150 {
         let mut group = Group::new(seed);
         for number in 0..150 {

@@ -1,4 +1,4 @@
-//! The transition tables, as the code has them.
+//! Snapshot tests of the group transition tables, generated from the implementation.
 
 use std::fmt::Write as _;
 use std::string::String;
@@ -10,7 +10,7 @@ use crate::message::consumer_group::ConsumerGroupHeartbeatRequest;
 
 type Trigger = (&'static str, fn(&mut Rig, &Arc<str>));
 
-/// A group of one member, in each state; the member is in it, or was.
+/// Returns a classic group in each state, with the id of a current or former member.
 fn starts() -> [(&'static str, Rig, Arc<str>); 5] {
     let (stable, ids) = stable(1);
     let id = &ids[0];
@@ -36,10 +36,10 @@ fn generation(rig: &Rig) -> i32 {
 }
 
 const TRIGGERS: &[Trigger] = &[
-    ("newcomer joins", |rig, _| {
+    ("new member joins", |rig, _| {
         rig.send(join(""));
     }),
-    ("member joins again", |rig, id| {
+    ("member rejoins", |rig, id| {
         rig.send(join(id));
     }),
     ("leader syncs", |rig, id| {
@@ -49,7 +49,7 @@ const TRIGGERS: &[Trigger] = &[
         rig.send(sync(id, generation(rig), &[(id, &[0])]));
         rig.commit();
     }),
-    ("leader syncs, refused", |rig, id| {
+    ("leader syncs, rejected", |rig, id| {
         rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
         rig.send(sync(id, generation(rig), &[(id, &[0])]));
         rig.log.refuses = None;
@@ -66,8 +66,8 @@ const TRIGGERS: &[Trigger] = &[
     ("member commits", |rig, id| {
         rig.send(commit(member(id, generation(rig)), 5));
     }),
-    ("session ends", |rig, _| rig.pass(SESSION)),
-    ("rebalance time is over", |rig, _| rig.pass(Duration::from_secs(61))),
+    ("session timeout", |rig, _| rig.pass(SESSION)),
+    ("rebalance timeout", |rig, _| rig.pass(Duration::from_secs(61))),
     ("deleted", |rig, _| {
         let groups = alloc::vec![GROUP.into()];
         let delete = crate::message::group::DeleteGroupsRequest { groups };
@@ -105,7 +105,7 @@ fn the_classic_transition_table_is_known() {
 
 type Beat = (&'static str, fn(&mut Rig) -> Option<ConsumerGroupHeartbeatRequest>);
 
-/// The member `b` of two or three, in each state that a member may be in.
+/// Returns groups of two or three members in which member `b` is in each possible state.
 fn members() -> [(&'static str, Rig); 5] {
     let two = consumer::two();
     let mut shrinking = two.clone();
@@ -128,24 +128,24 @@ fn members() -> [(&'static str, Rig); 5] {
 
 const BEATS: &[Beat] = &[
     ("heartbeat", |rig| Some(consumer::quiet("b", epoch(rig)))),
-    ("holds what it shall", |rig| {
+    ("owns its assignment", |rig| {
         let held = current(rig).map(|current| current.assigned.clone()).unwrap_or_default();
         let held: Vec<i32> = held.keys().map(|(_, partition)| *partition).collect();
         Some(consumer::holds("b", epoch(rig), &held))
     }),
-    ("holds everything", |rig| Some(consumer::holds("b", epoch(rig), &[0, 1, 2, 3]))),
-    ("epoch of the future", |rig| Some(consumer::quiet("b", epoch(rig) + 1))),
-    ("joins again", |_| Some(consumer::joins("b"))),
+    ("owns all partitions", |rig| Some(consumer::holds("b", epoch(rig), &[0, 1, 2, 3]))),
+    ("future epoch", |rig| Some(consumer::quiet("b", epoch(rig) + 1))),
+    ("rejoins", |_| Some(consumer::joins("b"))),
     ("leaves", |_| Some(consumer::quiet("b", -1))),
     ("another leaves, heartbeat", |rig| {
         consumer::beat(rig, consumer::quiet("a", -1));
         Some(consumer::quiet("b", epoch(rig)))
     }),
-    ("rebalance time is over", |rig| {
+    ("rebalance timeout", |rig| {
         rig.live(consumer::REBALANCE);
         None
     }),
-    ("session ends", |rig| {
+    ("session timeout", |rig| {
         rig.live(rig.config.group_consumer_session_timeout);
         None
     }),
@@ -181,7 +181,7 @@ fn the_member_transition_table_is_known() {
                     let (has, gives) = (numbers(&now.assigned), numbers(&now.revoking));
                     write!(line, "{:?}, epoch {}, has {has:?}", now.state, now.epoch).unwrap();
                     if !gives.is_empty() {
-                        write!(line, ", gives up {gives:?}").unwrap();
+                        write!(line, ", revoking {gives:?}").unwrap();
                     }
                 }
             }

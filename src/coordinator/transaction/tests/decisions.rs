@@ -1,34 +1,34 @@
-//! Decisions on one entry, and what becomes of its markers.
+//! Tests of the decisions on one entry and of marker tracking.
 
 use super::*;
-use crate::coordinator::transaction::decide::{self, Rules, Session};
+use crate::coordinator::transaction::decide::{self, DecisionContext, Session};
 use crate::coordinator::transaction::entry::Entry;
 use crate::coordinator::transaction::markers::{MarkerKey, Markers};
 use crate::ids::{ProducerEpoch, ProducerId, TopicName};
 
-const RULES: Rules =
-    Rules { now: Timestamp(1_000), epoch_max: ProducerEpoch(5), defects: Defects::NONE };
+const CONTEXT: DecisionContext =
+    DecisionContext { now: Timestamp(1_000), epoch_max: ProducerEpoch(5), defects: Defects::NONE };
 const SESSION: Session = (ProducerId(7), ProducerEpoch(3));
 
 fn orders(partition: i32) -> (TopicName, i32) {
     ("orders".into(), partition)
 }
 
-fn added(entry: &Entry, partitions: &[i32], rules: Rules) -> Entry {
+fn added(entry: &Entry, partitions: &[i32], rules: DecisionContext) -> Entry {
     let partitions: Vec<_> = partitions.iter().map(|partition| orders(*partition)).collect();
-    let next = decide::add(entry, SESSION, &partitions, rules).expect("it has the id");
-    next.expect("there is something to add")
+    let next = decide::add(entry, SESSION, &partitions, rules).expect("the session is current");
+    next.expect("at least one partition is new")
 }
 
-/// An open transaction of that session.
+/// Returns an open transaction of `SESSION` with these partitions.
 fn open(partitions: &[i32]) -> Entry {
-    let idle = Entry::new(SESSION.0, TIMEOUT, RULES.now);
-    added(&Entry { producer_epoch: SESSION.1, ..idle }, partitions, RULES)
+    let idle = Entry::new(SESSION.0, TIMEOUT, CONTEXT.now);
+    added(&Entry { producer_epoch: SESSION.1, ..idle }, partitions, CONTEXT)
 }
 
 #[test]
-fn a_transaction_begins_with_its_first_partition_whatever_is_added_later() {
-    let later = Rules { now: Timestamp(9_000), ..RULES };
+fn start_time_is_set_by_the_first_partition() {
+    let later = DecisionContext { now: Timestamp(9_000), ..CONTEXT };
     let entry = added(&open(&[0]), &[1], later);
     let told = (entry.start, entry.last_update, entry.partitions.len());
     assert_eq!(told, (Timestamp(1_000), Timestamp(9_000), 2));
@@ -44,9 +44,10 @@ fn only_a_partition_of_the_open_transaction_is_verified() {
 }
 
 #[test]
-fn the_id_before_counts_only_for_whoever_has_used_it_up() {
+fn previous_producer_id_is_accepted_only_with_an_exhausted_epoch() {
     let table = [
-        // The entry's epoch and the one before it; what was given of the id before; whether taken.
+        // Columns: the entry's current and last epoch, the epoch sent with the previous producer
+        // id, and whether the request is accepted.
         ((0, 4), 4, true),
         ((1, 0), 1, false),
         ((1, 0), 0, false),
@@ -57,12 +58,12 @@ fn the_id_before_counts_only_for_whoever_has_used_it_up() {
             previous_producer_id: ProducerId(6),
             producer_epoch: ProducerEpoch(epoch),
             last_producer_epoch: ProducerEpoch(last),
-            ..Entry::new(SESSION.0, TIMEOUT, RULES.now)
+            ..Entry::new(SESSION.0, TIMEOUT, CONTEXT.now)
         };
         let given = Some((ProducerId(6), ProducerEpoch(given)));
-        let error = decide::init(&entry, given, TIMEOUT, RULES).err();
+        let error = decide::init(&entry, given, TIMEOUT, CONTEXT).err();
         let expected = (!taken).then_some(ErrorCode::ProducerFenced);
-        assert_eq!(error, expected, "{given:?} of {epoch}");
+        assert_eq!(error, expected, "{given:?} at epoch {epoch}");
     }
 }
 
@@ -73,6 +74,6 @@ fn a_marker_that_is_cancelled_completes_nothing() {
         let mut markers = Markers::default();
         assert!(!markers.begin(3, LeaderEpoch(7), &key.0, &open(partitions)));
         assert!(!markers.delivered(&key, &orders(0), MarkerOutcome::Cancelled), "{partitions:?}");
-        assert!(!markers.is_waiting("t"), "nothing of it is delivered any more");
+        assert!(!markers.is_waiting("t"), "no further markers are delivered");
     }
 }

@@ -1,11 +1,11 @@
-//! Sessions and their epochs: who is fenced, when, and what becomes of the last epoch.
+//! Tests of producer epochs: fencing and epoch exhaustion.
 
 use super::rig::{Rig, TIMEOUT, add, end, init};
 use super::*;
 use crate::ids::ProducerId;
 
 #[test]
-fn a_transaction_that_takes_too_long_is_aborted_with_an_epoch_that_fences() {
+fn timed_out_transaction_is_aborted_with_a_fencing_epoch() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Ongoing);
     rig.pass(Duration::from_secs(10));
@@ -33,7 +33,7 @@ fn a_transaction_that_takes_too_long_is_aborted_with_an_epoch_that_fences() {
 }
 
 #[test]
-fn an_abort_in_time_takes_one_epoch_whatever_was_spoken_before() {
+fn timeout_abort_bumps_the_epoch_once_for_either_version() {
     for version in [TransactionVersion::V1, TransactionVersion::V2] {
         let mut rig = Rig::new();
         rig.config.producer_epoch_max = 100;
@@ -56,7 +56,7 @@ fn an_abort_in_time_takes_one_epoch_whatever_was_spoken_before() {
 }
 
 #[test]
-fn a_session_that_goes_on_at_its_last_epoch_gets_another_id_and_the_same_one_when_it_asks_again() {
+fn exhausted_session_gets_a_new_producer_id_and_a_retry_gets_the_same_one() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
     let mut sessions = Vec::new();
@@ -76,7 +76,7 @@ fn a_session_that_goes_on_at_its_last_epoch_gets_another_id_and_the_same_one_whe
 }
 
 #[test]
-fn the_last_epoch_of_an_id_ends_its_open_transaction_and_the_next_id_goes_on() {
+fn maximum_epoch_aborts_the_open_transaction_and_rotates_the_producer_id() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
     for _ in 0..4 {
@@ -90,7 +90,7 @@ fn the_last_epoch_of_an_id_ends_its_open_transaction_and_the_next_id_goes_on() {
     rig.commit();
     assert_eq!((rig.state(), rig.session()), (TransactionState::PrepareAbort, (1001, 5)));
     rig.answers();
-    // Whoever knows the next id already has to wait for it.
+    // Requests with the next producer id must wait until the transaction completes.
     for request in
         [add((1002, 0), false), end((1002, 0), true, TransactionVersion::V2), init(Some((1002, 0)))]
     {
@@ -105,7 +105,7 @@ fn the_last_epoch_of_an_id_ends_its_open_transaction_and_the_next_id_goes_on() {
 }
 
 #[test]
-fn a_zombie_at_the_last_epoch_of_the_id_before_does_not_touch_its_successor() {
+fn zombie_with_the_previous_producer_id_does_not_affect_its_successor() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Empty);
     for _ in 0..4 {
@@ -126,7 +126,7 @@ fn a_zombie_at_the_last_epoch_of_the_id_before_does_not_touch_its_successor() {
 }
 
 #[test]
-fn init_producer_id_aborts_what_is_open_and_then_gives_a_session_above() {
+fn init_producer_id_aborts_the_open_transaction_and_then_bumps_the_epoch() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::Ongoing);
     rig.ask(init(None));
@@ -141,7 +141,7 @@ fn init_producer_id_aborts_what_is_open_and_then_gives_a_session_above() {
 }
 
 #[test]
-fn when_epochs_run_out_the_producer_goes_on_with_another_id() {
+fn producer_continues_with_a_new_id_when_epochs_run_out() {
     let mut rig = Rig::new();
     rig.bring_to(TransactionState::CompleteCommit);
     for _ in 0..10 {
@@ -153,7 +153,7 @@ fn when_epochs_run_out_the_producer_goes_on_with_another_id() {
         rig.deliver();
         rig.commit();
         assert!(rig.session().1 < 5);
-        // The answer was lost: the same question is asked again.
+        // The response was lost, so the client retries.
         rig.answers();
         rig.ask(end(session, true, TransactionVersion::V2));
         let answers = rig.answers();
@@ -165,7 +165,7 @@ fn when_epochs_run_out_the_producer_goes_on_with_another_id() {
 }
 
 #[test]
-fn an_end_that_comes_late_ends_no_other_transaction_but_with_one_epoch_for_all() {
+fn delayed_end_txn_ends_the_next_transaction_only_in_version_1() {
     for version in [TransactionVersion::V1, TransactionVersion::V2] {
         let mut rig = Rig::new();
         rig.ask(init(None));
@@ -194,7 +194,8 @@ fn the_last_epoch_fences_too() {
         state: TransactionState::Ongoing,
         ..Entry::new(ProducerId(1), TIMEOUT, Timestamp(0))
     };
-    let rules = Rules { now: Timestamp(9), epoch_max: ProducerEpoch(5), defects: Defects::NONE };
+    let rules =
+        DecisionContext { now: Timestamp(9), epoch_max: ProducerEpoch(5), defects: Defects::NONE };
     let fenced = |epoch| {
         let Prepared { entry, rotates } = decide::fence(&entry(epoch), false, rules);
         (entry.producer_epoch.0, entry.version, rotates)
@@ -202,15 +203,19 @@ fn the_last_epoch_fences_too() {
     assert_eq!(fenced(0), (1, TransactionVersion::V2, false));
     assert_eq!(fenced(3), (4, TransactionVersion::V2, false));
     assert_eq!(fenced(4), (5, TransactionVersion::V2, true));
-    assert_eq!(fenced(5), (5, TransactionVersion::V1, true), "another program's");
-    let ending = Ending {
+    assert_eq!(
+        fenced(5),
+        (5, TransactionVersion::V1, true),
+        "only another implementation writes this state"
+    );
+    let ending = EndRequest {
         session: (ProducerId(1), ProducerEpoch(4)),
         commit: true,
         version: TransactionVersion::V2,
     };
     let ended = decide::end(&entry(4), ending, false, rules);
-    let Ok(End::Prepare(Prepared { entry, rotates })) = ended else {
-        panic!("an open transaction")
+    let Ok(EndDecision::Prepare(Prepared { entry, rotates })) = ended else {
+        panic!("expected a prepared transaction")
     };
     assert_eq!((entry.producer_epoch.0, rotates), (5, true));
 }

@@ -1,4 +1,4 @@
-//! A coordinator of transactions and all that it asks, in memory.
+//! An in-memory test harness for a transaction coordinator.
 
 use super::*;
 use crate::config::BrokerConfig;
@@ -12,7 +12,7 @@ use crate::time::Now;
 pub const CLIENT: Requester = (ConnId(1), CorrelationId(1));
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A log in memory, which refuses when it is told to.
+/// An in-memory log that rejects appends while `refuses` is set.
 #[derive(Default)]
 pub struct Log {
     pub batches: Vec<Bytes>,
@@ -41,7 +41,7 @@ impl Log {
     }
 }
 
-/// A coordinator with everything around it.
+/// A coordinator with its log, configuration and clock.
 pub struct Rig {
     pub coordinator: TransactionCoordinator,
     pub log: Log,
@@ -88,7 +88,7 @@ impl Rig {
         });
     }
 
-    /// A new coordinator over the same log.
+    /// Fails over to a new coordinator, which replays the same log.
     pub fn fail_over(&mut self) {
         let old = core::mem::replace(&mut self.coordinator, TransactionCoordinator::new(3));
         old.resign(&mut self.out);
@@ -108,7 +108,7 @@ impl Rig {
         self.coordinator.check();
     }
 
-    /// Everything that is appended gets committed.
+    /// Commits everything that has been appended.
     pub fn commit(&mut self) {
         with_ctx!(self, |ctx, coordinator, log, out| {
             let end = log.end();
@@ -123,7 +123,7 @@ impl Rig {
         with_ctx!(self, |ctx, coordinator, log, out| coordinator.wake(ctx, log, out));
     }
 
-    /// Every marker that is to be delivered is written; how many.
+    /// Reports all pending markers as written and returns their number.
     pub fn deliver(&mut self) -> usize {
         let markers = self.coordinator.take_markers();
         for marker in &markers {
@@ -135,7 +135,7 @@ impl Rig {
         markers.len()
     }
 
-    /// The answers since the last look.
+    /// Takes the responses sent since the last call.
     pub fn answers(&mut self) -> Vec<Response> {
         let answered = |effect: Effect| {
             let Effect::Respond { response, .. } = effect else { return None };
@@ -166,7 +166,7 @@ impl Rig {
         (entry.producer_id.0, entry.producer_epoch.0)
     }
 
-    /// To the state, with producer id 1001.
+    /// Drives the transactional id to `state`, with producer id 1001.
     pub fn bring_to(&mut self, state: TransactionState) {
         use TransactionState::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareCommit};
         self.ask(init(None));

@@ -2,7 +2,7 @@ use super::*;
 use crate::event::GroupMemberNote;
 
 #[test]
-fn a_new_client_is_told_its_id_first_and_an_old_one_joins_at_once() {
+fn new_client_gets_its_member_id_first_and_old_client_joins_directly() {
     let mut rig = Rig::new();
     let knowing = JoinGroupRequest { knows_member_id_required: true, ..joins("") };
     let told = joined(Some(rig.ask(Request::JoinGroup(knowing.clone()))));
@@ -18,7 +18,7 @@ fn a_new_client_is_told_its_id_first_and_an_old_one_joins_at_once() {
 }
 
 #[test]
-fn the_first_round_waits_for_more_members_but_not_for_ever() {
+fn initial_delay_is_extended_up_to_the_rebalance_timeout() {
     let mut rig = Rig::new();
     let delay = rig.config.group_initial_rebalance_delay;
     let first = rig.send(join(""));
@@ -29,7 +29,7 @@ fn the_first_round_waits_for_more_members_but_not_for_ever() {
     rig.pass(delay);
     assert_eq!(joined(rig.answer(first)).members.len(), 2);
     assert_eq!(joined(rig.answer(second)).members.len(), 0);
-    // With somebody new in each interval it ends with the rebalance timeout.
+    // If a new member joins in each interval, the delay ends at the rebalance timeout.
     let mut rig = Rig::new();
     let first = rig.send(join(""));
     for _ in 0..19 {
@@ -42,7 +42,7 @@ fn the_first_round_waits_for_more_members_but_not_for_ever() {
 }
 
 #[test]
-fn the_leader_alone_is_told_who_is_in_and_all_get_their_part_once_it_is_in_the_log() {
+fn only_the_leader_gets_the_member_list_and_assignments_wait_for_the_commit() {
     let mut rig = Rig::new();
     let asked = [rig.send(join("")), rig.send(join(""))];
     rig.pass(FIRST_ROUND);
@@ -71,7 +71,7 @@ fn the_leader_alone_is_told_who_is_in_and_all_get_their_part_once_it_is_in_the_l
 }
 
 #[test]
-fn a_newcomer_makes_everybody_join_again() {
+fn new_member_triggers_a_rebalance() {
     let (mut rig, ids) = stable(2);
     let newcomer = rig.send(join(""));
     assert_eq!(error(&rig.ask(heartbeat(&ids[0], 1))), ErrorCode::RebalanceInProgress);
@@ -85,7 +85,7 @@ fn a_newcomer_makes_everybody_join_again() {
 }
 
 #[test]
-fn a_member_that_does_not_join_in_time_is_out() {
+fn member_that_does_not_rejoin_in_time_is_removed() {
     let (mut rig, ids) = stable(2);
     let newcomer = rig.send(join(""));
     let again = rig.send(join(&ids[0]));
@@ -101,7 +101,7 @@ fn a_member_that_does_not_join_in_time_is_out() {
 }
 
 #[test]
-fn a_silent_member_is_out_after_its_session_and_commits_nothing() {
+fn member_with_an_expired_session_is_removed_and_cannot_commit() {
     let (mut rig, ids) = stable(2);
     for _ in 0..3 {
         rig.pass(SESSION / 2);
@@ -110,12 +110,12 @@ fn a_silent_member_is_out_after_its_session_and_commits_nothing() {
     assert_eq!(error(&rig.ask(heartbeat(&ids[1], 1))), ErrorCode::UnknownMemberId);
     assert_eq!(error(&rig.ask(heartbeat(&ids[0], 1))), ErrorCode::RebalanceInProgress);
     assert_eq!(error(&rig.ask(commit(member(&ids[1], 1), 5))), ErrorCode::UnknownMemberId);
-    // The others may still commit what they did, until they join again.
+    // The other members may still commit until they rejoin.
     assert_eq!(error(&rig.settle(commit(member(&ids[0], 1), 5))), ErrorCode::None);
 }
 
 #[test]
-fn a_commit_is_a_sign_of_life() {
+fn commit_renews_the_session() {
     let (mut rig, ids) = stable(1);
     for _ in 0..4 {
         rig.pass(SESSION / 2);
@@ -145,7 +145,7 @@ fn commits_are_fenced_by_member_and_generation() {
 }
 
 #[test]
-fn between_join_and_sync_nobody_commits_but_a_transaction_may() {
+fn only_transactional_commits_are_accepted_between_join_and_sync() {
     let (mut rig, ids) = stable(1);
     let again = rig.send(join(&ids[0]));
     assert_eq!(joined(rig.answer(again)).generation, 2);
@@ -155,7 +155,7 @@ fn between_join_and_sync_nobody_commits_but_a_transaction_may() {
 }
 
 #[test]
-fn an_assignment_that_the_log_refuses_makes_everybody_join_again() {
+fn failed_assignment_append_triggers_a_rebalance() {
     let (mut rig, ids) = stable(2);
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
     let _ = again.map(|asked| joined(rig.answer(asked)));
@@ -170,7 +170,7 @@ fn an_assignment_that_the_log_refuses_makes_everybody_join_again() {
 }
 
 #[test]
-fn an_assignment_that_is_not_committed_in_time_makes_everybody_join_again() {
+fn assignment_commit_timeout_triggers_a_rebalance() {
     let mut rig = Rig::new();
     let asked = rig.send(join(""));
     rig.pass(FIRST_ROUND);
@@ -182,7 +182,7 @@ fn an_assignment_that_is_not_committed_in_time_makes_everybody_join_again() {
 }
 
 #[test]
-fn a_leader_that_assigns_one_generation_in_two_ways_makes_everybody_join_again() {
+fn conflicting_assignments_in_one_generation_trigger_a_rebalance() {
     for (second, error) in [(0, ErrorCode::None), (1, ErrorCode::RebalanceInProgress)] {
         let mut rig = Rig::new();
         let asked = rig.send(join(""));
@@ -197,7 +197,7 @@ fn a_leader_that_assigns_one_generation_in_two_ways_makes_everybody_join_again()
 }
 
 #[test]
-fn whoever_does_not_ask_for_its_part_is_out() {
+fn member_that_does_not_sync_is_removed() {
     let (mut rig, ids) = stable(2);
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
     let _ = again.map(|asked| joined(rig.answer(asked)));
@@ -213,7 +213,7 @@ fn whoever_does_not_ask_for_its_part_is_out() {
 }
 
 #[test]
-fn the_last_one_to_leave_leaves_an_empty_group_with_its_offsets() {
+fn group_keeps_its_offsets_after_the_last_member_leaves() {
     let (mut rig, ids) = stable(1);
     rig.settle(commit(member(&ids[0], 1), 5));
     assert_eq!(error(&rig.ask(leave(&ids[0], None))), ErrorCode::None);
@@ -227,14 +227,14 @@ fn the_last_one_to_leave_leaves_an_empty_group_with_its_offsets() {
 }
 
 #[test]
-fn members_survive_their_coordinator() {
+fn members_survive_failover() {
     let (mut rig, ids) = stable(2);
     rig.fail_over();
     assert_eq!(&*state(&mut rig), "Stable");
     assert_eq!(described(&mut rig).members[1].assignment, assignment(&[1]));
     assert_eq!(error(&rig.ask(heartbeat(&ids[1], 1))), ErrorCode::None);
     assert_eq!(error(&rig.settle(commit(member(&ids[1], 1), 5))), ErrorCode::None);
-    // An id that the new one makes up is new.
+    // The new coordinator generates member ids that were not used before.
     let newcomer = rig.send(join(""));
     let again = [rig.send(join(&ids[0])), rig.send(join(&ids[1]))];
     let _ = again.map(|asked| joined(rig.answer(asked)));
@@ -252,7 +252,7 @@ fn offsets_of_a_group_with_members_do_not_expire() {
         rig.send(heartbeat(&ids[0], 1));
     }
     assert_eq!(offset_of(&rig.ask(fetch(true))), Ok(5));
-    // KIP-211: once it is empty, the time counts from there.
+    // KIP-211: retention starts when the group becomes empty.
     rig.ask(leave(&ids[0], None));
     rig.live(Duration::from_secs(50 * 60));
     assert_eq!(offset_of(&rig.ask(fetch(true))), Ok(5));
@@ -284,7 +284,7 @@ fn a_group_in_use_is_not_deleted() {
 }
 
 #[test]
-fn a_stranger_without_a_common_protocol_is_refused_and_the_group_lives_on() {
+fn join_without_a_common_protocol_is_rejected_without_a_rebalance() {
     let (mut rig, ids) = stable(1);
     let protocols = alloc::vec![("sticky".into(), subscription(&["orders"]))];
     let stranger = JoinGroupRequest { protocols, ..joins("") };
@@ -297,7 +297,7 @@ fn a_stranger_without_a_common_protocol_is_refused_and_the_group_lives_on() {
 }
 
 #[test]
-fn the_protocol_with_the_most_votes_among_those_that_all_have_wins() {
+fn common_protocol_with_the_most_votes_wins() {
     let mut rig = Rig::new();
     let votes = [&["a", "b", "c"][..], &["c", "b"], &["b", "c"], &["c", "d", "b"]];
     let asked = votes.map(|names| {
@@ -312,7 +312,7 @@ fn the_protocol_with_the_most_votes_among_those_that_all_have_wins() {
 }
 
 #[test]
-fn an_unused_id_is_forgotten_after_a_session() {
+fn pending_member_id_expires_after_the_session_timeout() {
     let mut rig = Rig::new();
     let knowing = JoinGroupRequest { knows_member_id_required: true, ..joins("") };
     let told = joined(Some(rig.ask(Request::JoinGroup(knowing))));

@@ -8,7 +8,7 @@ fn named(instance: &str, member: &str, topics: &[&str]) -> Request {
     })
 }
 
-/// A stable group of two static members, `one` and `two`; `one` leads.
+/// Returns a stable group with the static members `one` and `two`. `one` is the leader.
 fn statics() -> (Rig, [Arc<str>; 2]) {
     let mut rig = Rig::new();
     let asked = [rig.send(named("one", "", &["orders"])), rig.send(named("two", "", &["orders"]))];
@@ -24,7 +24,7 @@ fn statics() -> (Rig, [Arc<str>; 2]) {
 }
 
 #[test]
-fn a_static_member_comes_back_without_a_round_and_its_old_id_is_fenced() {
+fn static_member_rejoins_without_a_rebalance_and_its_old_id_is_fenced() {
     let (mut rig, ids) = statics();
     let asked = rig.send(named("two", "", &["orders"]));
     assert_eq!(rig.answer(asked), None);
@@ -45,14 +45,14 @@ fn a_static_member_comes_back_without_a_round_and_its_old_id_is_fenced() {
     let old = Committer { instance: Some("two".into()), ..member(&ids[1], 1) };
     assert_eq!(error(&rig.ask(commit(old, 5))), ErrorCode::FencedInstanceId);
     assert_eq!(error(&rig.ask(heartbeat(&ids[0], 1))), ErrorCode::None);
-    // The next coordinator knows the new id.
+    // The new member id survives a failover.
     rig.fail_over();
     assert_eq!(error(&rig.ask(heartbeat(&answer.member, 1))), ErrorCode::None);
     assert_eq!(error(&rig.ask(heartbeat(&ids[1], 1))), ErrorCode::UnknownMemberId);
 }
 
 #[test]
-fn a_leader_that_comes_back_leads_and_has_nothing_to_assign() {
+fn returning_leader_stays_leader_and_skips_assignment() {
     let (mut rig, _) = statics();
     let answer = joined(Some(rig.settle(named("one", "", &["orders"]))));
     assert_eq!((answer.skip_assignment, answer.members.len()), (true, 2));
@@ -60,7 +60,7 @@ fn a_leader_that_comes_back_leads_and_has_nothing_to_assign() {
 }
 
 #[test]
-fn a_member_that_comes_back_wanting_other_topics_waits_for_the_next_round() {
+fn returning_member_with_a_new_subscription_waits_for_the_next_rebalance() {
     let (mut rig, ids) = statics();
     let answer = joined(Some(rig.settle(named("two", "", &["payments"]))));
     assert_eq!((answer.generation, answer.error), (1, ErrorCode::None));
@@ -70,7 +70,7 @@ fn a_member_that_comes_back_wanting_other_topics_waits_for_the_next_round() {
 }
 
 #[test]
-fn a_log_that_refuses_the_new_id_leaves_the_old_one() {
+fn failed_append_keeps_the_old_member_id() {
     let (mut rig, ids) = statics();
     rig.log.refuses = Some(ErrorCode::NotLeaderOrFollower);
     assert_eq!(error(&rig.ask(named("two", "", &["orders"]))), ErrorCode::NotCoordinator);
@@ -78,7 +78,7 @@ fn a_log_that_refuses_the_new_id_leaves_the_old_one() {
 }
 
 #[test]
-fn two_under_one_name_are_told_apart_at_once() {
+fn duplicate_instance_id_fences_the_older_member_immediately() {
     let (mut rig, ids) = statics();
     let first = rig.send(named("one", &ids[0], &["payments"]));
     let second = rig.send(named("one", "", &["orders"]));
@@ -87,18 +87,18 @@ fn two_under_one_name_are_told_apart_at_once() {
 }
 
 #[test]
-fn an_absent_static_member_keeps_its_place_until_its_session_ends() {
+fn absent_static_member_stays_until_its_session_expires() {
     let (mut rig, ids) = statics();
     let again = rig.send(named("one", &ids[0], &["orders"]));
     assert_eq!(rig.answer(again), None);
-    // Only the session of the other one ends the round: it is a member until then.
+    // The rebalance completes only when the absent member's session expires.
     rig.pass(SESSION);
     let answer = joined(rig.answer(again));
     assert_eq!((answer.generation, answer.members.len()), (2, 1));
 }
 
 #[test]
-fn an_admin_removes_a_static_member_by_its_name() {
+fn admin_removes_a_static_member_by_instance_id() {
     let (mut rig, ids) = statics();
     assert_eq!(error(&rig.ask(leave("", Some("nobody")))), ErrorCode::UnknownMemberId);
     assert_eq!(error(&rig.ask(leave("", Some("two")))), ErrorCode::None);
@@ -106,7 +106,7 @@ fn an_admin_removes_a_static_member_by_its_name() {
 }
 
 #[test]
-fn an_absent_static_member_stays_in_a_round_that_goes_on_without_it() {
+fn absent_static_member_survives_a_rebalance() {
     let joins = |instance: &str, member: &str| {
         Request::JoinGroup(JoinGroupRequest {
             instance: Some(instance.into()),
@@ -129,7 +129,7 @@ fn an_absent_static_member_stays_in_a_round_that_goes_on_without_it() {
     assert_eq!((answer.generation, answer.members.len()), (2, 2));
     rig.send(sync(&one, 2, &[(&one, &[0]), (&two, &[1])]));
     rig.commit();
-    // It comes back within its session, to the part that it has.
+    // The member returns within its session and receives its assignment.
     let back = joined(Some(rig.settle(joins("two", ""))));
     assert_eq!(back.generation, 2);
     let part = synced(Some(rig.ask(sync(&back.member, 2, &[]))));

@@ -1,5 +1,5 @@
-//! Members that come, go, fall silent and change coordinators: what the log has is fair, and in the
-//! end everybody is in.
+//! Randomized test with joins, leaves, session timeouts and failovers. Committed assignments never
+//! overlap, and the group eventually includes every client.
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,14 @@ pub struct Client {
     pub instance: Option<Arc<str>>,
     pub id: Arc<str>,
     pub generation: i32,
-    /// The request that it has no answer to.
+    /// The number of the client's outstanding request.
     waits: Option<u32>,
-    /// None before it has an assignment.
+    /// `None` until the client has an assignment.
     pub held: Option<Bytes>,
 }
 
 impl Client {
-    /// A new process under the same name.
+    /// Restarts the client with the same instance id.
     pub fn restart(&mut self) {
         *self = Client { instance: self.instance.clone(), ..Client::default() };
     }
@@ -104,7 +104,7 @@ fn step(rig: &mut Rig, rng: &mut Rng, clients: &mut [Client]) {
 }
 
 #[test]
-fn in_the_end_everybody_is_in_and_has_a_fair_part() {
+fn all_clients_eventually_join_with_a_balanced_assignment() {
     for seed in 0..60 {
         let (mut rig, mut rng) = (Rig::new(), Rng::from_number(seed));
         let mut clients = alloc::vec![Client::default(); 4];

@@ -1,4 +1,4 @@
-//! A member of the classic protocol that keeps what it has while it joins (KIP-429).
+//! A classic protocol client that keeps its partitions during a rebalance (KIP-429).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,16 +13,17 @@ pub struct Cooperative {
     pub instance: Option<Arc<str>>,
     generation: i32,
     pub held: BTreeSet<i32>,
-    /// The request that it has no answer to.
+    /// The number of the client's outstanding request.
     waits: Option<u32>,
-    /// It has nothing to join for.
+    /// Whether the client has no reason to rejoin.
     is_settled: bool,
-    /// It heard that it is no member any more, and gives everything up as it joins anew.
+    /// Whether the client was removed from the group. It drops all partitions when it rejoins.
     is_out: bool,
 }
 
 impl Cooperative {
-    /// One with a name of its own says nothing, and comes back under it (KIP-345).
+    /// Leaves the group. A static member sends no LeaveGroup and returns with the same instance id
+    /// (KIP-345).
     pub fn leave(&mut self, rig: &mut Rig) {
         if self.instance.is_none() && !self.id.is_empty() {
             rig.send(classic::leave(&self.id, None));
@@ -30,7 +31,7 @@ impl Cooperative {
         *self = Cooperative { instance: self.instance.clone(), ..Cooperative::default() };
     }
 
-    /// It gets to its next request, or to the answer that it waits for.
+    /// Sends the client's next request, or handles the response to its outstanding one.
     pub fn drive(&mut self, rig: &mut Rig) {
         let Some(number) = self.waits else {
             return if self.is_settled { self.beat(rig) } else { self.join(rig) };
@@ -43,9 +44,9 @@ impl Cooperative {
         } else if let Response::SyncGroup(answer) = answer
             && answer.error.is_ok()
         {
-            let told = embedded::assigned(&answer.assignment).expect("an assignment");
+            let told = embedded::assigned(&answer.assignment).expect("the assignment is valid");
             let told = told.into_iter().map(|(_, partition)| partition).collect();
-            // Whoever gives something up joins again, so that others may have it.
+            // A client that revokes partitions rejoins, so that they can be reassigned.
             self.is_settled = self.held.is_subset(&told);
             self.held = told;
         }
@@ -106,13 +107,13 @@ impl Cooperative {
     }
 }
 
-/// What a leader assigns: everybody keeps a fair part, and what somebody has to give up first is
-/// for the next round.
+/// Computes the leader's assignment. Each member keeps up to its fair share. Partitions that must
+/// be revoked first are assigned in the next rebalance.
 fn share(members: &[JoinedMember]) -> BTreeMap<Arc<str>, Vec<i32>> {
     let mut parts = BTreeMap::new();
     let mut kept = BTreeSet::new();
     for member in members {
-        let told = Subscription::read(&member.subscription).expect("a subscription");
+        let told = Subscription::read(&member.subscription).expect("the subscription is valid");
         let owned = told.owned.iter().map(|(_, partition)| *partition);
         let fair = 4_usize.div_ceil(members.len());
         parts.insert(member.member.clone(), owned.clone().take(fair).collect::<Vec<_>>());

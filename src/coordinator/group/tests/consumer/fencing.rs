@@ -5,9 +5,9 @@ fn epoch_error(rig: &Rig, request: ConsumerGroupHeartbeatRequest) -> ErrorCode {
 }
 
 #[test]
-fn a_member_goes_on_from_its_epoch_from_the_one_before_or_from_nothing() {
+fn heartbeat_accepts_the_current_epoch_the_previous_epoch_or_zero() {
     let mut rig = two();
-    // `b` leaves: `a` gets all in epoch 3, and the answer is lost.
+    // `b` leaves. `a` gets all partitions in epoch 3, but the response is lost.
     beat(&mut rig, quiet("b", -1));
     beat(&mut rig, quiet("a", 2));
     let table = [
@@ -29,7 +29,7 @@ fn a_member_goes_on_from_its_epoch_from_the_one_before_or_from_nothing() {
 }
 
 #[test]
-fn a_request_that_makes_no_sense_is_refused() {
+fn invalid_heartbeat_is_rejected() {
     let rig = two();
     let bad = ErrorCode::InvalidRequest;
     let owned = Some(alloc::vec![(rig::topic_id(1), alloc::vec![0])]);
@@ -62,7 +62,7 @@ fn commits_and_fetches_are_fenced_by_member_epoch() {
         (nobody(), ErrorCode::UnknownMemberId, ErrorCode::None),
         (member(&"x".into(), 2), ErrorCode::UnknownMemberId, ErrorCode::UnknownMemberId),
         (member(&"a".into(), 0), ErrorCode::StaleMemberEpoch, ErrorCode::IllegalGeneration),
-        // It has had the partition since then.
+        // `a` has owned the partition since epoch 1.
         (member(&"a".into(), 1), ErrorCode::None, ErrorCode::None),
         (member(&"a".into(), 3), ErrorCode::StaleMemberEpoch, ErrorCode::IllegalGeneration),
         (member(&"a".into(), 2), ErrorCode::None, ErrorCode::None),
@@ -84,16 +84,16 @@ fn commits_and_fetches_are_fenced_by_member_epoch() {
     assert_eq!(offset_of(&rig.ask(fetch_as("x", 1))), Err(ErrorCode::UnknownMemberId));
 }
 
-/// KIP-1251: the answer that took `a` to epoch 2 was on its way.
+/// KIP-1251: a commit may carry an old epoch while the response with the new epoch is in flight.
 #[test]
-fn an_epoch_is_good_for_the_partitions_that_a_member_has_had_since() {
+fn old_epoch_is_valid_for_partitions_owned_since_that_epoch() {
     let commits = |epoch, partition| {
         let partitions = alloc::vec![CommittedPartition { partition, ..orders(5) }];
         let committer = member(&"b".into(), epoch);
         Request::OffsetCommit(OffsetCommitRequest { committer, partitions })
     };
     let mut rig = two();
-    // `b` keeps 2 and 3 and gets 0 and 1, in epoch 3.
+    // In epoch 3, `b` keeps 2 and 3 and gets 0 and 1.
     beat(&mut rig, quiet("a", -1));
     assert_eq!(told(&beat(&mut rig, quiet("b", 2))), (3, Some(alloc::vec![0, 1, 2, 3])));
     for fails_over in [false, true] {
@@ -104,7 +104,7 @@ fn an_epoch_is_good_for_the_partitions_that_a_member_has_had_since() {
         assert_eq!(error(&rig.settle(commits(2, 0))), ErrorCode::StaleMemberEpoch);
         assert_eq!(error(&rig.settle(commits(3, 0))), ErrorCode::None);
     }
-    // What it shall give up it still has.
+    // A member still owns the partitions that it must revoke.
     beat(&mut rig, joins("c"));
     assert_eq!(told(&beat(&mut rig, quiet("b", 3))), (3, Some(alloc::vec![0, 1])));
     assert_eq!(error(&rig.settle(commits(2, 3))), ErrorCode::None);
@@ -114,7 +114,7 @@ fn an_epoch_is_good_for_the_partitions_that_a_member_has_had_since() {
 }
 
 #[test]
-fn a_member_that_stays_in_its_epoch_cannot_commit_what_another_has_got_since() {
+fn revoking_member_cannot_commit_a_reassigned_partition() {
     let commits = |partition| {
         let partitions = alloc::vec![CommittedPartition { partition, ..orders(5) }];
         let committer = member(&"a".into(), 1);
@@ -126,14 +126,14 @@ fn a_member_that_stays_in_its_epoch_cannot_commit_what_another_has_got_since() {
     assert_eq!(told(&beat(&mut rig, quiet("a", 1))), (1, Some(alloc::vec![0, 1])));
     beat(&mut rig, joins("c"));
     beat(&mut rig, joins("d"));
-    // It has given up 2 and 3, and is to give up 1.
+    // `a` has revoked 2 and 3, and must now revoke 1.
     assert_eq!(told(&beat(&mut rig, holds("a", 1, &[0, 1]))), (1, Some(alloc::vec![0])));
     assert_eq!(told(&beat(&mut rig, quiet("b", 2))), (4, Some(alloc::vec![2])));
     for fails_over in [false, true] {
         if fails_over {
             rig.fail_over();
         }
-        // Nobody has taken 3 yet.
+        // Partition 3 has no new owner yet.
         let errors = [0, 1, 2, 3].map(|partition| error(&rig.settle(commits(partition))));
         let good = ErrorCode::None;
         assert_eq!(errors, [good, good, ErrorCode::StaleMemberEpoch, good]);
@@ -141,10 +141,10 @@ fn a_member_that_stays_in_its_epoch_cannot_commit_what_another_has_got_since() {
 }
 
 #[test]
-fn a_static_member_that_said_it_would_be_back_gets_its_partitions_again() {
+fn static_member_regains_its_partitions_after_a_temporary_leave() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
-    // Not even itself, as long as it has not said that it goes.
+    // The instance id cannot be reused before the member has left, even with the same member id.
     for id in ["z", "a"] {
         let answer = beat(&mut rig, named("one", joins(id)));
         assert_eq!(answer.error, ErrorCode::UnreleasedInstanceId);
@@ -152,7 +152,7 @@ fn a_static_member_that_said_it_would_be_back_gets_its_partitions_again() {
     assert_eq!(beat(&mut rig, named("one", quiet("a", -2))).member_epoch, -2);
     assert_eq!(told(&beat(&mut rig, joins("b"))), (2, Some(alloc::vec![])));
     rig.fail_over();
-    // Its part of the new target is ready, and the rest was given up by its going.
+    // The member gets its new target immediately, because leaving released its other partitions.
     let answer = beat(&mut rig, named("one", joins("z")));
     assert_eq!(told(&answer), (2, Some(alloc::vec![0, 1])));
     assert_eq!(told(&beat(&mut rig, quiet("b", 2))), (2, Some(alloc::vec![2, 3])));
@@ -164,7 +164,7 @@ fn a_static_member_that_said_it_would_be_back_gets_its_partitions_again() {
 }
 
 #[test]
-fn a_static_member_that_comes_back_under_its_id_cannot_commit_what_it_had_lost_before() {
+fn returning_static_member_cannot_commit_with_a_stale_epoch() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
     beat(&mut rig, named("one", quiet("a", -1)));
@@ -179,7 +179,7 @@ fn a_static_member_that_comes_back_under_its_id_cannot_commit_what_it_had_lost_b
 }
 
 #[test]
-fn a_static_member_that_does_not_come_back_loses_its_partitions_with_its_session() {
+fn absent_static_member_loses_its_partitions_when_its_session_expires() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
     beat(&mut rig, named("one", quiet("a", -2)));

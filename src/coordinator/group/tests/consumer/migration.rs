@@ -1,11 +1,11 @@
-//! A group that changes its protocol while it has members.
+//! Tests of protocol migration in a group with members.
 
 use super::*;
 use crate::config::MigrationPolicy;
 use crate::message::group::{JoinGroupRequest, JoinGroupResponse};
 use crate::record::schema::Writer;
 
-/// A subscription to `orders` of a member that has these partitions of it.
+/// Encodes a subscription to `orders` with these owned partitions.
 fn keeps(owned: &[i32]) -> bytes::Bytes {
     let mut out = Writer::new();
     out.i16(1);
@@ -25,19 +25,19 @@ fn rejoins(rig: &mut Rig, member: &Arc<str>, owned: &[i32]) -> JoinGroupResponse
     classic::joined(Some(rig.settle(Request::JoinGroup(request))))
 }
 
-/// What the member is told to have in that generation.
+/// Sends SyncGroup and returns the member's assigned partitions.
 fn synced(rig: &mut Rig, member: &Arc<str>, generation: i32) -> Vec<i32> {
     let answer = classic::synced(Some(rig.settle(classic::sync(member, generation, &[]))));
     assert_eq!(answer.error, ErrorCode::None);
     let told = crate::coordinator::group::embedded::assigned(&answer.assignment);
-    told.expect("an assignment").into_iter().map(|(_, partition)| partition).collect()
+    told.expect("the assignment is valid").into_iter().map(|(_, partition)| partition).collect()
 }
 
 fn beats(rig: &mut Rig, member: &Arc<str>, generation: i32) -> ErrorCode {
     error(&rig.settle(classic::heartbeat(member, generation)))
 }
 
-/// A classic group of one member with all of `orders`, in its first generation.
+/// Returns a classic group in its first generation, with one member that owns all of `orders`.
 fn old() -> (Rig, Arc<str>) {
     let mut rig = Rig::new();
     let asked = rig.send(classic::join(""));
@@ -48,12 +48,12 @@ fn old() -> (Rig, Arc<str>) {
 }
 
 #[test]
-fn a_group_goes_over_to_the_new_protocol_and_back_with_members_in_it() {
+fn group_with_members_is_upgraded_and_downgraded() {
     let (mut rig, old) = old();
     rig.settle(commit(member(&old, 1), 5));
     assert_eq!(told(&beat(&mut rig, joins("new"))), (2, Some(alloc::vec![])));
     assert_eq!(described(&mut rig).members.len(), 2);
-    // The old member gives up what the new one shall have, joining as often as it has to.
+    // The classic member revokes the new member's partitions, rejoining as often as needed.
     assert_eq!(beats(&mut rig, &old, 1), ErrorCode::RebalanceInProgress);
     let answer = rejoins(&mut rig, &old, &[0, 1, 2, 3]);
     assert_eq!((answer.generation, &*answer.leader), (1, ""));
@@ -69,7 +69,7 @@ fn a_group_goes_over_to_the_new_protocol_and_back_with_members_in_it() {
     assert_eq!(error(&rig.settle(commit(member(&old, 2), 6))), ErrorCode::None);
     rig.fail_over();
     assert_eq!(beats(&mut rig, &old, 2), ErrorCode::None);
-    // The last one that spoke the new protocol goes: a round of the old one begins.
+    // The last consumer protocol member leaves, which starts a classic rebalance.
     beat(&mut rig, quiet("new", -1));
     assert_eq!(&*classic::state(&mut rig), "PreparingRebalance");
     rig.fail_over();
@@ -80,25 +80,25 @@ fn a_group_goes_over_to_the_new_protocol_and_back_with_members_in_it() {
 }
 
 #[test]
-fn who_waits_for_a_round_is_told_to_join_again_when_its_group_goes_over() {
+fn upgrade_makes_waiting_members_rejoin() {
     let (mut rig, _) = old();
     let waits = rig.send(classic::join(""));
     assert_eq!(rig.answer(waits), None);
     beat(&mut rig, joins("new"));
     assert_eq!(classic::joined(rig.answer(waits)).error, ErrorCode::RebalanceInProgress);
-    // In its first round nobody has anything yet.
+    // During the first rebalance, no member has partitions yet.
     let mut rig = Rig::new();
     let waits = rig.send(classic::join(""));
     assert_eq!(beat(&mut rig, joins("new")).error, ErrorCode::None);
     assert_eq!(classic::joined(rig.answer(waits)).error, ErrorCode::RebalanceInProgress);
 }
 
-/// Apache Kafka 4.3.0 gives the new member what the old one still has.
+/// Apache Kafka 4.3.0 gives the new member partitions that the classic member still owns.
 #[test]
-fn what_a_member_kept_through_a_broken_round_stays_its_own_when_its_group_goes_over() {
+fn upgrade_preserves_partitions_owned_during_an_unfinished_rebalance() {
     let (mut rig, old) = old();
     assert_eq!(rejoins(&mut rig, &old, &[0, 1, 2, 3]).generation, 2);
-    // Somebody else joins before the round is over: nobody is given anything in it.
+    // Another member joins before the rebalance completes, so it assigns no partitions.
     let waits = rig.send(classic::join(""));
     assert_eq!(rig.answer(waits), None);
     assert_eq!(told(&beat(&mut rig, joins("new"))).1, Some(alloc::vec![]));
@@ -112,7 +112,7 @@ fn what_a_member_kept_through_a_broken_round_stays_its_own_when_its_group_goes_o
 }
 
 #[test]
-fn a_classic_member_that_is_told_to_join_and_does_not_is_fenced() {
+fn classic_member_that_does_not_rejoin_is_fenced() {
     let (mut rig, old) = old();
     beat(&mut rig, joins("new"));
     for _ in 0..12 {
@@ -125,16 +125,16 @@ fn a_classic_member_that_is_told_to_join_and_does_not_is_fenced() {
 }
 
 #[test]
-fn a_static_member_is_itself_in_either_protocol() {
+fn static_member_keeps_its_identity_across_protocols() {
     let mut rig = Rig::new();
     beat(&mut rig, named("one", joins("a")));
-    // It was restarted with the old protocol, and is the only one: so is its group.
+    // The only member restarts with the classic protocol, so the group is downgraded.
     let request = JoinGroupRequest { instance: Some("one".into()), ..classic::joins("") };
     let answer = classic::joined(Some(rig.settle(Request::JoinGroup(request))));
     assert_eq!((answer.error, answer.generation), (ErrorCode::None, 1));
     assert_eq!(&*classic::state(&mut rig), "Stable");
     assert_eq!(synced(&mut rig, &answer.member, 1), [0, 1, 2, 3]);
-    // And with the new one again.
+    // The member restarts with the consumer protocol again.
     assert_eq!(told(&beat(&mut rig, named("one", joins("b")))).1, Some(alloc::vec![0, 1, 2, 3]));
     assert_eq!(described(&mut rig).members.len(), 1);
     assert_eq!(error(&rig.settle(classic::leave("", Some("one")))), ErrorCode::None);
@@ -143,7 +143,7 @@ fn a_static_member_is_itself_in_either_protocol() {
 }
 
 #[test]
-fn a_group_changes_only_as_its_coordinator_may_and_can() {
+fn migration_respects_the_policy_and_the_protocol_type() {
     let (mut rig, _) = old();
     rig.config.group_consumer_migration_policy = MigrationPolicy::Downgrade;
     assert_eq!(beat(&mut rig, joins("new")).error, ErrorCode::GroupIdNotFound);
@@ -151,14 +151,14 @@ fn a_group_changes_only_as_its_coordinator_may_and_can() {
     assert_eq!(beat(&mut rig, joins("new")).error, ErrorCode::None);
     beat(&mut rig, quiet("new", -1));
     assert_eq!(described(&mut rig).members.len(), 1);
-    // Members that are no consumers have nothing to do in it.
+    // Members with another protocol type are rejected.
     let other = JoinGroupRequest { protocol_type: "connect".into(), ..classic::joins("") };
     let refused = error(&rig.settle(Request::JoinGroup(other)));
     assert_eq!(refused, ErrorCode::InconsistentGroupProtocol);
 }
 
 #[test]
-fn a_classic_member_that_was_put_out_is_not_taken_back_with_what_it_had() {
+fn removed_classic_member_cannot_rejoin_with_owned_partitions() {
     let (mut rig, old) = old();
     beat(&mut rig, joins("new"));
     rig.settle(classic::leave(&old, None));

@@ -5,10 +5,11 @@ fn wants(member: &str, pattern: &str) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest { subscribed_topics, subscribed_regex, ..joins(member) }
 }
 
-/// How many partitions the member has, and of how many topics.
+/// Returns the number of partitions and the number of topics assigned to the member.
 fn has(rig: &mut Rig, member: &str) -> (usize, usize) {
     let group = described(rig);
-    let member = group.members.iter().find(|each| *each.member == *member).expect("a member");
+    let member =
+        group.members.iter().find(|each| *each.member == *member).expect("the member exists");
     let lists = member.assignment.iter();
     (lists.clone().map(|(_, _, list)| list.len()).sum(), lists.len())
 }
@@ -17,11 +18,11 @@ fn has(rig: &mut Rig, member: &str) -> (usize, usize) {
 fn a_member_gets_the_topics_that_its_pattern_matches() {
     let mut rig = Rig::new();
     assert_eq!(told(&beat(&mut rig, wants("a", "o.*"))), (1, Some(alloc::vec![])));
-    // It is looked up beside the request.
+    // The pattern is resolved asynchronously.
     rig.live(Duration::from_millis(1));
     assert_eq!(told(&beat(&mut rig, quiet("a", 1))), (2, Some(alloc::vec![0, 1, 2, 3])));
     assert!(rig.coordinator.groups.get(GROUP).expect("there").is_subscribed("orders"));
-    // Another pattern: what only the old one matched is given up, and the new one found.
+    // After a pattern change, the member is assigned the topics that match the new pattern.
     let other = ConsumerGroupHeartbeatRequest {
         subscribed_regex: Some(".*s".into()),
         ..holds("a", 2, &[0, 1, 2, 3])
@@ -33,7 +34,7 @@ fn a_member_gets_the_topics_that_its_pattern_matches() {
         beat(&mut rig, holds("a", epoch, &[]));
     }
     assert_eq!(has(&mut rig, "a"), (6, 2));
-    // Nobody wants anything by a pattern any more.
+    // The last pattern subscription is removed.
     let epoch = described(&mut rig).members[0].member_epoch;
     let none = ConsumerGroupHeartbeatRequest {
         subscribed_regex: Some("".into()),
@@ -45,7 +46,7 @@ fn a_member_gets_the_topics_that_its_pattern_matches() {
 }
 
 #[test]
-fn a_topic_that_comes_later_is_found_by_whoever_coordinates() {
+fn new_matching_topic_is_found_with_or_without_failover() {
     for fails_over in [false, true] {
         let mut rig = Rig::new();
         beat(&mut rig, wants("a", "new|orders"));

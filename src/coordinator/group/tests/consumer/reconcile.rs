@@ -3,12 +3,13 @@ use crate::coordinator::group::groups::Kind;
 use crate::event::GroupMemberNote;
 
 #[test]
-fn a_partition_goes_from_one_member_to_the_other_only_once_it_was_given_up() {
+fn partition_is_reassigned_only_after_it_is_revoked() {
     let mut rig = Rig::new();
     assert_eq!(told(&beat(&mut rig, joins("a"))), (1, Some(alloc::vec![0, 1, 2, 3])));
     assert_eq!(told(&beat(&mut rig, joins("b"))), (2, Some(alloc::vec![])));
     assert_eq!(&*described(&mut rig).state, "Reconciling");
-    // `a` is told, and holds on: its epoch stays and so does what `b` has.
+    // While `a` has not acknowledged the revocation, its epoch and the assignment of `b` stay the
+    // same.
     assert_eq!(told(&beat(&mut rig, quiet("a", 1))), (1, Some(alloc::vec![0, 1])));
     let note = rig.group_note();
     let at = |list: &[i32]| list.iter().map(|at| ("orders".into(), *at)).collect();
@@ -27,7 +28,7 @@ fn a_partition_goes_from_one_member_to_the_other_only_once_it_was_given_up() {
 }
 
 #[test]
-fn a_heartbeat_without_news_writes_nothing() {
+fn heartbeat_without_changes_writes_nothing() {
     let mut rig = two();
     let end = rig.log.end;
     let answer = rig.ask(Request::ConsumerGroupHeartbeat(quiet("a", 2)));
@@ -37,7 +38,7 @@ fn a_heartbeat_without_news_writes_nothing() {
 }
 
 #[test]
-fn an_answer_waits_for_the_log_and_a_refusal_changes_nothing() {
+fn response_waits_for_the_commit_and_a_failed_append_changes_nothing() {
     let mut rig = Rig::new();
     let asked = rig.send(Request::ConsumerGroupHeartbeat(joins("a")));
     assert_eq!((rig.answer(asked), rig.events.len()), (None, 0));
@@ -51,7 +52,7 @@ fn an_answer_waits_for_the_log_and_a_refusal_changes_nothing() {
 }
 
 #[test]
-fn what_a_leaver_had_goes_to_the_others() {
+fn partitions_of_a_leaving_member_are_reassigned() {
     let mut rig = two();
     assert_eq!(beat(&mut rig, quiet("b", -1)).member_epoch, -1);
     assert_eq!(&*described(&mut rig).state, "Assigning");
@@ -62,7 +63,7 @@ fn what_a_leaver_had_goes_to_the_others() {
 }
 
 #[test]
-fn a_silent_member_is_fenced_after_its_session() {
+fn member_is_fenced_when_its_session_expires() {
     let mut rig = two();
     for _ in 0..8 {
         rig.live(Duration::from_secs(5));
@@ -74,7 +75,7 @@ fn a_silent_member_is_fenced_after_its_session() {
 }
 
 #[test]
-fn a_member_that_does_not_give_up_in_time_is_fenced() {
+fn member_that_does_not_revoke_in_time_is_fenced() {
     let mut rig = two();
     beat(&mut rig, joins("c"));
     assert_eq!(told(&beat(&mut rig, quiet("a", 2))), (3, None));
@@ -88,7 +89,7 @@ fn a_member_that_does_not_give_up_in_time_is_fenced() {
 }
 
 #[test]
-fn a_new_coordinator_fences_who_does_not_give_up_what_the_last_one_asked_for() {
+fn revocation_timeout_is_enforced_after_failover() {
     let mut rig = two();
     beat(&mut rig, joins("c"));
     assert_eq!(told(&beat(&mut rig, quiet("b", 2))), (2, Some(alloc::vec![2])));
@@ -102,7 +103,7 @@ fn a_new_coordinator_fences_who_does_not_give_up_what_the_last_one_asked_for() {
 }
 
 #[test]
-fn a_removal_that_the_log_refuses_is_tried_again() {
+fn member_removal_is_retried_after_a_failed_append() {
     let mut rig = two();
     rig.log.refuses = Some(ErrorCode::NotEnoughReplicas);
     rig.live(Duration::from_secs(46));
@@ -113,7 +114,7 @@ fn a_removal_that_the_log_refuses_is_tried_again() {
 }
 
 #[test]
-fn a_topic_that_grows_or_goes_makes_a_new_epoch() {
+fn adding_partitions_or_deleting_a_topic_bumps_the_epoch() {
     let mut rig = two();
     rig::topic(Arc::make_mut(&mut rig.image), "orders", 1, 6);
     assert_eq!(told(&beat(&mut rig, quiet("a", 2))), (3, Some(alloc::vec![0, 1, 4])));
@@ -132,18 +133,18 @@ fn a_new_subscription_makes_a_new_epoch() {
     let more = ConsumerGroupHeartbeatRequest { subscribed_topics: both, ..quiet("a", 2) };
     let answer = beat(&mut rig, more);
     let held = answer.assignment.map(|lists| lists.iter().map(|(_, list)| list.len()).sum());
-    // Two that nobody else wants, and one of the others less.
+    // `a` will get both `payments` partitions, so it must first revoke one `orders` partition.
     assert_eq!((answer.member_epoch, held), (2, Some(1)));
     assert_eq!(described(&mut rig).group_epoch, 3);
 }
 
 #[test]
-fn a_target_stands_for_a_while_whatever_members_want() {
+fn target_is_kept_for_the_assignment_interval() {
     let mut rig = Rig::new();
     rig.config.group_consumer_assignment_interval = Duration::from_secs(1);
     assert_eq!(told(&beat(&mut rig, joins("a"))), (1, Some(alloc::vec![0, 1, 2, 3])));
     assert_eq!(told(&beat(&mut rig, joins("b"))), (1, Some(alloc::vec![])));
-    // A new subscription and an old target: what is not wanted goes at once.
+    // Unsubscribed partitions are revoked immediately, even though the target is unchanged.
     let other = Some(alloc::vec!["payments".into()]);
     let other = ConsumerGroupHeartbeatRequest { subscribed_topics: other, ..quiet("a", 1) };
     assert_eq!(told(&beat(&mut rig, other)), (1, Some(alloc::vec![])));
@@ -157,7 +158,7 @@ fn a_target_stands_for_a_while_whatever_members_want() {
 }
 
 #[test]
-fn a_member_that_is_back_in_its_old_epoch_commits_no_transaction() {
+fn member_that_rejoined_with_its_old_epoch_cannot_commit_transactionally() {
     let mut rig = Rig::new();
     rig.config.group_consumer_assignment_interval = Duration::from_secs(1);
     let stages = |rig: &mut Rig| error(&rig.settle(stage(member(&"a".into(), 1), 9)));
@@ -169,7 +170,7 @@ fn a_member_that_is_back_in_its_old_epoch_commits_no_transaction() {
 }
 
 #[test]
-fn the_next_coordinator_comes_to_the_same_group() {
+fn failover_restores_the_same_group() {
     let mut rig = two();
     beat(&mut rig, joins("c"));
     beat(&mut rig, quiet("a", 2));
@@ -177,12 +178,12 @@ fn the_next_coordinator_comes_to_the_same_group() {
     beat(&mut rig, quiet("b", -1));
     let group = |rig: &Rig| match &rig.coordinator.groups.get(GROUP).expect("there").kind {
         Kind::Consumer(consumer) => consumer.clone(),
-        Kind::Classic(_) => panic!("it has members"),
+        Kind::Classic(_) => panic!("expected a consumer group"),
     };
     let live = group(&rig);
     rig.fail_over();
     assert_eq!(group(&rig), live);
-    // Sessions begin anew.
+    // Sessions restart after the failover.
     rig.live(Duration::from_secs(46));
     assert_eq!(&*described(&mut rig).state, "Empty");
 }
@@ -208,7 +209,7 @@ fn an_empty_group_changes_its_protocol_and_keeps_its_offsets() {
     let ids = classic::settle_in(&mut rig, 1);
     rig.settle(commit(member(&ids[0], 1), 5));
     rig.settle(classic::leave(&ids[0], None));
-    // Epochs go on where generations were: no checker sees a group fall back.
+    // Epochs continue from the generation, so checkers never see the number decrease.
     assert_eq!(told(&beat(&mut rig, joins("a"))).0, 3);
     rig.fail_over();
     assert_eq!(described(&mut rig).members.len(), 1);

@@ -1,4 +1,5 @@
-//! Many members that come, go, dawdle and lose answers: no partition has two owners.
+//! Randomized test with members that join, leave, revoke late and lose responses. No partition ever
+//! has two owners.
 
 use std::collections::BTreeSet;
 
@@ -11,21 +12,21 @@ use crate::rng::Rng;
 struct Client {
     epoch: i32,
     held: BTreeSet<i32>,
-    /// What it was told to have.
+    /// The latest assignment that the client received.
     told: BTreeSet<i32>,
-    /// It missed an answer: it tells everything, and is told everything.
+    /// Whether the client missed a response. It then sends a full request to get a full response.
     missed: bool,
 }
 
-struct Storm {
+struct RandomGroup {
     rig: Rig,
     rng: Rng,
     clients: Vec<Client>,
-    /// Members of the classic protocol: the group changes its own with them.
+    /// Classic protocol members, which cause the group to migrate between protocols.
     others: Vec<Cooperative>,
 }
 
-/// The partitions that two members hold or may hold, as the coordinator sees it.
+/// Returns the partitions that, in the coordinator's view, more than one member owns or may own.
 fn shared(note: &GroupNote) -> Vec<i32> {
     let mut seen = BTreeSet::new();
     let all = note.members.iter().flat_map(|member| {
@@ -34,7 +35,7 @@ fn shared(note: &GroupNote) -> Vec<i32> {
     all.filter(|partition| !seen.insert(*partition)).collect()
 }
 
-impl Storm {
+impl RandomGroup {
     fn new(seed: u64, clients: usize, others: usize) -> Self {
         let mut rig = Rig::new();
         rig.config.group_initial_rebalance_delay = Duration::ZERO;
@@ -42,7 +43,7 @@ impl Storm {
         if let Some(first) = others.first_mut() {
             first.instance = Some("static".into());
         }
-        Storm {
+        RandomGroup {
             rig,
             rng: Rng::from_number(seed),
             clients: alloc::vec![Client::default(); clients],
@@ -83,10 +84,13 @@ impl Storm {
             }
         }
         let mut held = BTreeSet::new();
-        assert!(self.held().all(|partition| held.insert(partition)), "two believe to hold it");
+        assert!(
+            self.held().all(|partition| held.insert(partition)),
+            "two clients own the same partition"
+        );
     }
 
-    /// What all members believe to hold.
+    /// Returns the partitions that the clients consider their own.
     fn held(&self) -> impl Iterator<Item = i32> {
         let others = self.others.iter().flat_map(|client| &client.held);
         self.clients.iter().flat_map(|client| &client.held).chain(others).copied()
@@ -98,7 +102,7 @@ impl Storm {
         } else {
             self.others[at].drive(&mut self.rig);
         }
-        // A first round is over at once.
+        // Complete the first rebalance, which has no initial delay here.
         self.rig.pass(Duration::from_millis(1));
     }
 
@@ -119,12 +123,12 @@ impl Storm {
         client.epoch = epoch;
         if let Some(list) = list {
             client.told = list.into_iter().collect();
-            // It takes what is new at once, and gives up when it comes to it.
+            // The client takes new partitions immediately and revokes old ones in a later step.
             client.held = client.held.union(&client.told).copied().collect();
         }
     }
 
-    fn calm(&mut self) {
+    fn stabilize(&mut self) {
         for _ in 0..40 {
             for at in 0..self.clients.len() {
                 let request = self.request(at);
@@ -145,22 +149,22 @@ impl Storm {
             for at in 0..self.others.len() {
                 self.drive(at, false);
             }
-            // Of some the group has not heard that they left.
+            // Let the sessions expire of clients that left without notifying the group.
             self.rig.live(Duration::from_secs(1));
         }
     }
 }
 
 #[test]
-fn no_partition_has_two_owners_and_in_the_end_each_has_one() {
+fn no_partition_has_two_owners_and_each_eventually_has_one() {
     for (clients, others) in [(4, 0), (2, 2), (1, 3)] {
         for seed in 0..60 {
-            let mut storm = Storm::new(seed, clients, others);
+            let mut storm = RandomGroup::new(seed, clients, others);
             for _ in 0..150 {
                 storm.step();
             }
-            storm.calm();
-            let place = std::format!("seed {seed} with {others} others");
+            storm.stabilize();
+            let place = std::format!("seed {seed} with {others} classic members");
             assert_eq!(&*described(&mut storm.rig).state, "Stable", "{place}");
             let mut held: Vec<i32> = storm.held().collect();
             held.sort_unstable();
@@ -169,15 +173,16 @@ fn no_partition_has_two_owners_and_in_the_end_each_has_one() {
     }
 }
 
-/// KAFKA-16147: the target flips back before `a` has given up, and then away once more.
+/// KAFKA-16147: partitions return to the target of `a` before it has revoked them, and then move
+/// away again.
 #[test]
-fn a_partition_to_be_given_up_is_not_free_because_its_owner_shall_have_it_again() {
+fn partition_pending_revocation_is_not_freed_when_it_returns_to_the_target() {
     for (defect, expected) in [(None, &[][..]), (Some(Defect::DoubleAssign848), &[2, 3])] {
         let mut rig = defect.map_or_else(Rig::new, Rig::broken);
         beat(&mut rig, joins("a"));
         beat(&mut rig, joins("b"));
         beat(&mut rig, quiet("a", 1));
-        // `b` goes: all is `a`'s again.
+        // `b` leaves, so all partitions are in the target of `a` again.
         beat(&mut rig, quiet("b", -1));
         beat(&mut rig, holds("a", 1, &[0, 1, 2, 3]));
         beat(&mut rig, joins("c"));

@@ -1,4 +1,4 @@
-//! Batches that have waited for their transaction's coordinator.
+//! Tests of transactional batches that wait for verification by their coordinator.
 
 use super::rig::*;
 use super::*;
@@ -6,7 +6,7 @@ use crate::ids::{ProducerEpoch, ProducerId};
 use crate::message::produce::ProducePartition;
 use crate::message::transaction::AddPartitionsToTxnResponse;
 
-/// The first batch of a producer's transaction.
+/// Builds the first batch of a producer's transaction.
 fn first_of(producer: i64) -> Records {
     let builder = Builder::new().producer(ProducerId(producer), ProducerEpoch(0), 0);
     let mut builder = builder.transactional();
@@ -14,7 +14,7 @@ fn first_of(producer: i64) -> Records {
     Records::Inline(vec![builder.build()])
 }
 
-/// A request with one, for `t`.
+/// Builds a Produce request for `t` with the first batch of a transaction.
 fn first_batch() -> Request {
     let Request::Produce(mut ask) = produce(Acks::Leader, "t") else { panic!("produce") };
     ask.transactional_id = Some("a".into());
@@ -22,16 +22,16 @@ fn first_batch() -> Request {
     Request::Produce(ask)
 }
 
-/// What the producer is told when the broker goes on with its request.
-fn outcome(broker: &mut Broker, enrolled: transaction::Enrolled) -> ErrorCode {
+/// Resumes a request after verification and returns the error code in its response.
+fn outcome(broker: &mut Broker, enrolled: transaction::VerificationResult) -> ErrorCode {
     let mut out = Effects::new();
     broker.enrolled(now(), [enrolled], &mut out);
     let answer = out.drain().find(|effect| matches!(effect, Effect::Respond { .. }));
-    produced(&answer.expect("an answer")).1
+    produced(&answer.expect("a response is sent")).1
 }
 
 #[test]
-fn a_new_leader_does_not_trust_what_it_has_asked_as_a_follower() {
+fn new_leader_discards_a_verification_started_as_follower() {
     for (first_leader, error) in [(1, ErrorCode::None), (2, ErrorCode::NotEnoughReplicas)] {
         let mut broker = broker(image_with(first_leader, 0, BOTH));
         step(&mut broker, now(), request(1, first_batch()));
@@ -42,19 +42,19 @@ fn a_new_leader_does_not_trust_what_it_has_asked_as_a_follower() {
         let agreed = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
         let enrolments = &mut broker.transactions.enrolments;
         let enrolled = enrolments.answered(Instant::ZERO, broker.node.image(), 0, &agreed);
-        assert_eq!(outcome(&mut broker, enrolled.expect("it waits")), error);
+        assert_eq!(outcome(&mut broker, enrolled.expect("the request is pending")), error);
     }
 }
 
 #[test]
-fn no_transaction_begins_in_a_partition_that_its_coordinator_was_not_asked_about() {
+fn no_transaction_begins_in_an_unverified_partition() {
     for (leader, asked, error) in [
         (1, 0, ErrorCode::None),
         (1, 1, ErrorCode::NotEnoughReplicas),
         (2, 1, ErrorCode::NotLeaderOrFollower),
     ] {
         let mut broker = broker(image_with(leader, 0, BOTH));
-        let enrolled = transaction::Enrolled {
+        let enrolled = transaction::VerificationResult {
             client: (CLIENT, CorrelationId(1)),
             request: Arc::new(first_batch()),
             verdicts: [(PartitionId { topic: TOPIC, partition: asked }, ErrorCode::None)].into(),
@@ -64,7 +64,7 @@ fn no_transaction_begins_in_a_partition_that_its_coordinator_was_not_asked_about
 }
 
 #[test]
-fn a_request_with_transactions_of_two_producers_is_refused() {
+fn request_with_transactions_of_two_producers_is_rejected() {
     let Request::Produce(mut ask) = first_batch() else { panic!("produce") };
     ask.partitions.push(ProducePartition { records: first_of(2), ..ask.partitions[0].clone() });
     let mut broker = broker(image_with(1, 0, BOTH));

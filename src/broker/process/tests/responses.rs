@@ -1,4 +1,4 @@
-//! What a broker answers by itself.
+//! Tests of requests that a broker handles locally.
 
 use alloc::string::ToString;
 
@@ -17,7 +17,7 @@ use crate::message::transaction::{DescribeProducersRequest, DescribeTransactions
 use crate::record::{Compression, HEADER_BYTES, repack, verify};
 
 #[test]
-fn a_follower_describes_the_producers_that_it_knows_of() {
+fn follower_describes_its_producers() {
     for (leader, partition, error) in [
         (1, 0, ErrorCode::None),
         (2, 0, ErrorCode::None),
@@ -33,7 +33,7 @@ fn a_follower_describes_the_producers_that_it_knows_of() {
 }
 
 #[test]
-fn what_has_no_name_is_refused_where_it_needs_one() {
+fn empty_id_is_rejected_where_an_id_is_required() {
     let mut image = image();
     let topic = TopicImage { name: "t".into(), partitions: vec![], config: Arc::default() };
     for (number, kind) in [(8, CoordinatorKind::Group), (9, CoordinatorKind::Transaction)] {
@@ -57,8 +57,8 @@ fn what_has_no_name_is_refused_where_it_needs_one() {
         answer.transactions[0].error
     };
     let described = DescribeGroupsRequest { groups: groups.clone() };
-    let nobodys = error(Request::DescribeGroups(described));
-    assert_eq!(nobodys, ErrorCode::NotCoordinator, "a matter of the coordinator");
+    let unnamed = error(Request::DescribeGroups(described));
+    assert_eq!(unnamed, ErrorCode::NotCoordinator, "the request is routed to the coordinator");
     let described = ConsumerGroupDescribeRequest { groups };
     assert_eq!(error(Request::ConsumerGroupDescribe(described)), ErrorCode::InvalidGroupId);
     let described = DescribeTransactionsRequest { transactional_ids };
@@ -66,7 +66,7 @@ fn what_has_no_name_is_refused_where_it_needs_one() {
 }
 
 #[test]
-fn a_coordinator_of_no_known_kind_is_an_invalid_request_and_makes_no_topic() {
+fn unknown_coordinator_type_is_invalid_and_creates_no_topic() {
     let mut broker = broker(image());
     let ask = FindCoordinatorRequest { kind: None, keys: vec!["a".into(), "b".into()] };
     let effects = step(&mut broker, now(), request(1, Request::FindCoordinator(ask)));
@@ -89,13 +89,13 @@ fn at(time: i64) -> Request {
 }
 
 #[test]
-fn a_time_is_looked_up_inside_a_batch() {
+fn timestamp_lookup_searches_inside_a_batch() {
     let mut builder = Builder::new();
     for timestamp in [100, 200, 300] {
         builder.append(Timestamp(timestamp), None, Some(b"x"));
     }
     let plain = builder.build();
-    let header = verify(&plain).expect("just built");
+    let header = verify(&plain).expect("the batch is valid");
     let packed = repack(&header, Compression::Zstd, &plain[HEADER_BYTES..]);
     for (batch, time, found) in
         [(plain.clone(), 150, (200, 1)), (plain, 301, (-1, -1)), (packed, 150, (200, 1))]
@@ -118,7 +118,7 @@ fn a_time_is_looked_up_inside_a_batch() {
 }
 
 #[test]
-fn a_partition_that_is_asked_about_twice_is_answered_neither_time() {
+fn duplicate_partition_in_list_offsets_fails_both_entries() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     let Request::ListOffsets(mut ask) = at(0) else { panic!("offsets") };
     ask.partitions.push(ask.partitions[0].clone());
@@ -129,7 +129,7 @@ fn a_partition_that_is_asked_about_twice_is_answered_neither_time() {
 }
 
 #[test]
-fn a_batch_that_is_never_read_is_not_waited_for_longer_than_a_request_takes() {
+fn lookup_times_out_if_the_batch_is_never_read() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     let mut builder = Builder::new();
     builder.append(Timestamp(100), None, Some(b"x"));
@@ -148,9 +148,9 @@ fn a_batch_that_is_never_read_is_not_waited_for_longer_than_a_request_takes() {
 }
 
 #[test]
-fn the_records_of_a_coordinator_are_not_a_clients_to_delete() {
+fn clients_cannot_delete_records_from_internal_topics() {
     let mut image = image_with(1, 0, &[NodeId(1)]);
-    let topic = image.topics.get_mut(&TOPIC).expect("there is one");
+    let topic = image.topics.get_mut(&TOPIC).expect("the topic exists");
     topic.name = CoordinatorKind::Group.topic().into();
     image.names = [(topic.name.clone(), TOPIC)].into();
     let mut broker = broker(image);
@@ -163,7 +163,7 @@ fn the_records_of_a_coordinator_are_not_a_clients_to_delete() {
 }
 
 #[test]
-fn a_special_time_is_known_or_refused() {
+fn special_timestamp_is_resolved_or_rejected() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     for (spec, error, offset) in [
         (OffsetSpec::Tiered, ErrorCode::None, -1),
@@ -180,7 +180,7 @@ fn a_special_time_is_known_or_refused() {
 }
 
 #[test]
-fn a_broker_tells_how_large_its_logs_are() {
+fn describe_log_dirs_reports_log_sizes() {
     let mut broker = broker(image_with(1, 0, &[NodeId(1)]));
     step(&mut broker, now(), request(1, produce(Acks::Leader, "t")));
     for (partitions, found) in [
@@ -197,7 +197,7 @@ fn a_broker_tells_how_large_its_logs_are() {
 }
 
 #[test]
-fn settings_tell_where_they_come_from_and_what_they_fall_back_to() {
+fn describe_configs_reports_sources_and_synonyms() {
     use crate::message::admin::{
         ConfigResource, ConfigSource, DescribeConfigsRequest, DescribedConfigs,
     };
@@ -218,7 +218,8 @@ fn settings_tell_where_they_come_from_and_what_they_fall_back_to() {
         answer.resources[0].clone()
     };
     let found = |told: &DescribedConfigs, name: &str| {
-        let entry = told.configs.iter().find(|entry| *entry.name == *name).expect("it is listed");
+        let entry =
+            told.configs.iter().find(|entry| *entry.name == *name).expect("the setting is listed");
         let synonyms = entry.detail.synonyms.iter();
         let synonyms = synonyms.map(|each| (each.name.to_string(), each.value.to_string()));
         (entry.value.to_string(), entry.source, synonyms.collect::<Vec<_>>())
@@ -242,7 +243,7 @@ fn settings_tell_where_they_come_from_and_what_they_fall_back_to() {
 }
 
 #[test]
-fn a_produce_that_nobody_could_stand_for_is_refused_whole() {
+fn produce_with_invalid_acks_or_missing_transactional_id_is_rejected() {
     let mut builder = Builder::new().producer(ProducerId(5), ProducerEpoch(0), 0).transactional();
     builder.append(Timestamp(900), None, Some(b"x"));
     let transactional = Records::Inline(vec![builder.build()]);

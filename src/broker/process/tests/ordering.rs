@@ -1,4 +1,4 @@
-//! What one client sends on one connection, whatever each request has to wait for.
+//! Tests that the requests on one connection complete in order, regardless of what each waits for.
 
 use alloc::collections::VecDeque;
 
@@ -9,68 +9,68 @@ use super::*;
 use crate::message::transaction::{AddPartitionsToTxnResponse, AddedTransaction};
 
 #[derive(Clone, Copy, Debug)]
-enum Ask {
+enum ClientRequest {
     Produce(Acks),
-    /// Waits for the coordinator, and then for the follower.
+    /// A transactional produce, which waits for the coordinator and then for the follower.
     InTransaction,
-    /// Waits for more than there is.
+    /// A fetch that waits for more bytes than are available.
     Fetch,
     Metadata,
 }
 
-fn ask() -> impl Strategy<Value = Ask> {
+fn ask() -> impl Strategy<Value = ClientRequest> {
     prop_oneof![
-        Just(Ask::Produce(Acks::None)),
-        Just(Ask::Produce(Acks::Leader)),
-        Just(Ask::Produce(Acks::All)),
-        Just(Ask::InTransaction),
-        Just(Ask::InTransaction),
-        Just(Ask::Fetch),
-        Just(Ask::Metadata),
+        Just(ClientRequest::Produce(Acks::None)),
+        Just(ClientRequest::Produce(Acks::Leader)),
+        Just(ClientRequest::Produce(Acks::All)),
+        Just(ClientRequest::InTransaction),
+        Just(ClientRequest::InTransaction),
+        Just(ClientRequest::Fetch),
+        Just(ClientRequest::Metadata),
     ]
 }
 
-/// What happens around the broker.
+/// An event in the broker's environment.
 #[derive(Clone, Copy, Debug)]
-enum Turn {
+enum Action {
     ClientSends,
     PeerAnswers,
     FollowerFetches,
     TimePasses,
 }
 
-fn turn() -> impl Strategy<Value = Turn> {
+fn turn() -> impl Strategy<Value = Action> {
     prop_oneof![
-        3 => Just(Turn::ClientSends),
-        1 => Just(Turn::PeerAnswers),
-        1 => Just(Turn::FollowerFetches),
-        1 => Just(Turn::TimePasses),
+        3 => Just(Action::ClientSends),
+        1 => Just(Action::PeerAnswers),
+        1 => Just(Action::FollowerFetches),
+        1 => Just(Action::TimePasses),
     ]
 }
 
-struct Scene {
+struct Harness {
     broker: Broker,
     now: Now,
-    /// Answers of broker 2, which coordinates, on their way.
+    /// In-flight inputs from broker 2, the transaction coordinator.
     answers: VecDeque<Input>,
-    /// What it says of partitions that are added to a transaction.
+    /// The error code that the coordinator returns for AddPartitionsToTxn.
     verdict: ErrorCode,
     sequence: i32,
-    /// Connections of the follower.
+    /// The number of the follower's latest connection.
     others: u32,
-    /// In the order in which they came out.
+    /// The appended batches, in order.
     appended: Vec<Bytes>,
     done: Vec<u32>,
 }
 
-impl Scene {
+impl Harness {
     fn new() -> Self {
         let mut image = image_with(1, 0, BOTH);
         let mut coordinators = image_with(2, 0, BOTH).topics[&TOPIC].clone();
         coordinators.name = "__transaction_state".into();
         image.names.insert(coordinators.name.clone(), Uuid([8; 4]));
         image.topics.insert(Uuid([8; 4]), coordinators);
-        Scene {
+        Harness {
             broker: broker(image),
             now: now(),
             answers: VecDeque::new(),
@@ -82,31 +82,35 @@ impl Scene {
         }
     }
 
-    fn request(&mut self, number: u32, ask: Ask) -> Request {
+    fn request(&mut self, number: u32, ask: ClientRequest) -> Request {
         let value = number.to_be_bytes();
         let (mut builder, mut transactional_id) = (Builder::new(), None);
         let acks = match ask {
-            Ask::Produce(acks) => acks,
-            Ask::InTransaction => {
+            ClientRequest::Produce(acks) => acks,
+            ClientRequest::InTransaction => {
                 transactional_id = Some("t".into());
                 let producer = (ProducerId(5), ProducerEpoch(0));
                 builder = builder.producer(producer.0, producer.1, self.sequence).transactional();
                 self.sequence += 1;
                 Acks::All
             }
-            Ask::Fetch => {
-                let Request::Fetch(mut fetch) = fetch(None, 0, 0) else { panic!("a fetch") };
+            ClientRequest::Fetch => {
+                let Request::Fetch(mut fetch) = fetch(None, 0, 0) else {
+                    panic!("expected a Fetch request")
+                };
                 fetch.min_bytes = 1 << 20;
                 return Request::Fetch(fetch);
             }
-            Ask::Metadata => {
+            ClientRequest::Metadata => {
                 let topics = None;
                 let ask = MetadataRequest { topics, allow_auto_topic_creation: false };
                 return Request::Metadata(ask);
             }
         };
         builder.append(Timestamp(900), None, Some(&value));
-        let Request::Produce(mut produce) = produce(acks, "t") else { panic!("a produce") };
+        let Request::Produce(mut produce) = produce(acks, "t") else {
+            panic!("expected a Produce request")
+        };
         produce.transactional_id = transactional_id;
         produce.partitions[0].records = Records::Inline(vec![builder.build()]);
         Request::Produce(produce)
@@ -142,25 +146,25 @@ impl Scene {
         }
     }
 
-    fn turn(&mut self, turn: Turn, asks: &mut VecDeque<(u32, Ask)>) {
+    fn turn(&mut self, turn: Action, asks: &mut VecDeque<(u32, ClientRequest)>) {
         match turn {
-            Turn::ClientSends => {
+            Action::ClientSends => {
                 if let Some((number, ask)) = asks.pop_front() {
                     let request = self.request(number, ask);
                     self.step(on(CLIENT, number, request));
                 }
             }
-            Turn::PeerAnswers => {
+            Action::PeerAnswers => {
                 if let Some(answer) = self.answers.pop_front() {
                     self.step(answer);
                 }
             }
-            Turn::FollowerFetches => {
+            Action::FollowerFetches => {
                 self.others += 1;
                 let end = self.broker.replica(P0).expect("hosted").log().end_offset();
                 self.step(request(self.others, fetch(FOLLOWER, end.0, 0)));
             }
-            Turn::TimePasses => {
+            Action::TimePasses => {
                 self.now.mono += Duration::from_millis(500);
                 self.step(Input::Wake);
             }
@@ -170,20 +174,23 @@ impl Scene {
 
 proptest! {
     #[test]
-    fn requests_of_one_connection_are_finished_in_their_order(
+    fn requests_on_one_connection_complete_in_order(
         asks in proptest::collection::vec(ask(), 1..12),
         turns in proptest::collection::vec(turn(), 0..40),
     ) {
         let count = u32::try_from(asks.len()).expect("few");
-        let mut asks: VecDeque<(u32, Ask)> = (0..).zip(asks).collect();
-        let mut scene = Scene::new();
+        let mut asks: VecDeque<(u32, ClientRequest)> = (0..).zip(asks).collect();
+        let mut scene = Harness::new();
         for turn in turns {
             scene.turn(turn, &mut asks);
         }
         for _ in 0..100 {
-            for turn in
-                [Turn::ClientSends, Turn::PeerAnswers, Turn::FollowerFetches, Turn::TimePasses]
-            {
+            for turn in [
+                Action::ClientSends,
+                Action::PeerAnswers,
+                Action::FollowerFetches,
+                Action::TimePasses,
+            ] {
                 scene.turn(turn, &mut asks);
             }
         }
@@ -195,14 +202,15 @@ proptest! {
     }
 }
 
-/// Kafka: `add.partitions.to.txn.retry.backoff.max.ms`. By then the last one may be over.
+/// The broker briefly retries CONCURRENT_TRANSACTIONS, because the previous transaction may
+/// complete in that time (Kafka's `add.partitions.to.txn.retry.backoff.max.ms`).
 #[test]
-fn a_client_hears_within_moments_that_its_last_transaction_is_not_complete() {
-    for (verdict, patience) in
+fn concurrent_transactions_is_retried_briefly_and_then_returned() {
+    for (verdict, retry_ms) in
         [(ErrorCode::ConcurrentTransactions, 100), (ErrorCode::NotCoordinator, 0)]
     {
-        let mut scene = Scene { verdict, ..Scene::new() };
-        let request = scene.request(0, Ask::InTransaction);
+        let mut scene = Harness { verdict, ..Harness::new() };
+        let request = scene.request(0, ClientRequest::InTransaction);
         scene.step(on(CLIENT, 0, request));
         let began = scene.now.mono;
         while scene.done.is_empty() {
@@ -215,8 +223,8 @@ fn a_client_hears_within_moments_that_its_last_transaction_is_not_complete() {
             }
         }
         let waited = scene.now.mono.since(began);
-        assert!(waited >= Duration::from_millis(patience), "{verdict:?} {waited:?}");
-        assert!(waited <= Duration::from_millis(patience + 50), "{verdict:?} {waited:?}");
+        assert!(waited >= Duration::from_millis(retry_ms), "{verdict:?} {waited:?}");
+        assert!(waited <= Duration::from_millis(retry_ms + 50), "{verdict:?} {waited:?}");
         assert!(scene.appended.is_empty());
     }
 }

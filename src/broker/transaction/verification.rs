@@ -1,10 +1,12 @@
-//! Before a transaction's first record goes into a partition, its coordinator must know of the
-//! partition, or no marker would ever end it there (KIP-890).
+//! Transaction verification (KIP-890). A partition must be registered with the transaction
+//! coordinator before the transaction's first record is appended to it. Otherwise no marker would
+//! ever end the transaction in that partition.
 //!
-//! Clients of version 1 add the partition themselves, and the broker only verifies that. For
-//! clients of version 2 the broker adds it. Meanwhile the client's request waits. If a marker
-//! reaches the partition during that time, the transaction has ended here, whatever the coordinator
-//! answers. If the broker begins to lead the partition during that time, it cannot tell.
+//! With transaction version 1, the client adds the partition and the broker only verifies it. With
+//! version 2, the broker adds it. The client's request is delayed in both cases. If a marker
+//! reaches the partition during the delay, the transaction has ended there, regardless of the
+//! coordinator's response. If the broker becomes the partition's leader during the delay, it may
+//! have missed such a marker.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -13,7 +15,9 @@ use alloc::vec::Vec;
 use crate::broker::node::Node;
 use crate::broker::partitions::Replicas;
 use crate::broker::retries::Retries;
-use crate::broker::transaction::{Connection, Enrolled, PeerRequest, RETRY, Transactions};
+use crate::broker::transaction::{
+    Connection, PeerRequest, RETRY_BACKOFF, Transactions, VerificationResult,
+};
 use crate::coordinator::{Requester, shard_of};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -27,43 +31,43 @@ use crate::message::transaction::{
 use crate::metadata::Image;
 use crate::time::{Duration, Instant, earliest};
 
-/// How long a client's request waits for the coordinator.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a client request waits for the coordinator.
+const VERIFICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the broker repeats its request while the producer's last transaction is being
-/// completed. That is over soon, so the client need not send its records again. (Kafka:
-/// `add.partitions.to.txn.retry.backoff.max.ms`)
-const PERSISTENCE: Duration = Duration::from_millis(100);
+/// How long the broker retries while the producer's previous transaction is being completed
+/// (Kafka's `add.partitions.to.txn.retry.backoff.max.ms`). Completion is usually quick, so this
+/// saves the client from resending its records.
+const CONCURRENT_TRANSACTIONS_RETRY_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The coordinator's outcome for each partition of a request.
-pub(in crate::broker) type Verdicts = BTreeMap<PartitionId, ErrorCode>;
+/// The coordinator's result for each partition of a request.
+pub(in crate::broker) type PartitionResults = BTreeMap<PartitionId, ErrorCode>;
 
-/// Clients' requests that wait for their transaction's coordinator, by number.
+/// Client requests that wait for their transaction coordinator, by sequence number.
 #[derive(Clone, Debug)]
-pub(in crate::broker) struct Enrolments(Retries<Enrolment>);
+pub(in crate::broker) struct Verifications(Retries<Verification>);
 
 #[derive(Clone, Debug)]
-struct Enrolment {
+struct Verification {
     client: Requester,
     request: Arc<Request>,
     transactional_id: Arc<str>,
     session: (ProducerId, ProducerEpoch),
     version: TransactionVersion,
     partitions: BTreeSet<PartitionId>,
-    /// Partitions that a marker has reached meanwhile.
+    /// Partitions in which a marker ended the transaction during the wait.
     ended: BTreeSet<PartitionId>,
-    /// Partitions that this broker has begun to lead meanwhile.
+    /// Partitions for which this broker became the leader during the wait.
     newly_led: BTreeSet<PartitionId>,
-    /// Until then the request is repeated after CONCURRENT_TRANSACTIONS.
+    /// Until this time, the request is retried after CONCURRENT_TRANSACTIONS.
     persists: Option<Instant>,
 }
 
-impl Enrolments {
+impl Verifications {
     pub(super) fn new() -> Self {
-        Enrolments(Retries::new(RETRY))
+        Verifications(Retries::new(RETRY_BACKOFF))
     }
 
-    /// The coordinator cannot be reached: refuses the client's request.
+    /// Fails the client's request because the coordinator is unavailable.
     pub(super) fn lost(&mut self, now: Instant, number: u64) {
         self.0.give_up(now, number);
     }
@@ -72,7 +76,7 @@ impl Enrolments {
         earliest([self.due(), self.0.deadline()])
     }
 
-    /// When the next one is to be sent.
+    /// Returns when the next AddPartitionsToTxn request is due.
     pub(super) fn due(&self) -> Option<Instant> {
         self.0.due()
     }
@@ -85,8 +89,8 @@ impl Enrolments {
         self.0.retain(|enrolment| enrolment.client.0 != conn);
     }
 
-    /// A marker has ended this producer's transaction in the partition. Notes that for the requests
-    /// that wait for the coordinator.
+    /// Records in the pending verifications that a marker ended this producer's transaction in the
+    /// partition.
     pub(super) fn ended(
         &mut self,
         id: PartitionId,
@@ -94,7 +98,7 @@ impl Enrolments {
     ) {
         for pending in self.0.iter_mut() {
             let (own, began) = pending.session;
-            // KAFKA-18575: with version 2, a marker of the present epoch has ended the previous
+            // KAFKA-18575: with version 2, a marker with the current epoch ends the previous
             // transaction, not this one.
             let ends = match pending.version {
                 TransactionVersion::V1 => epoch >= began,
@@ -106,8 +110,8 @@ impl Enrolments {
         }
     }
 
-    /// This broker begins to lead the partition. The leader before it may have written a marker
-    /// since the coordinator was asked, so the requests that wait have to be sent again.
+    /// Records that this broker became the partition's leader. The previous leader may have written
+    /// a marker after the verification was sent, so the clients must retry the pending requests.
     pub(in crate::broker) fn began_to_lead(&mut self, id: PartitionId) {
         for pending in self.0.iter_mut().filter(|pending| pending.partitions.contains(&id)) {
             pending.newly_led.insert(id);
@@ -115,24 +119,24 @@ impl Enrolments {
     }
 }
 
-/// The transaction and the partitions of a waiting request.
+/// The transaction and the partitions to verify for a request.
 #[derive(Clone, Debug)]
-pub(in crate::broker) struct Claim {
+pub(in crate::broker) struct VerificationTarget {
     pub transactional_id: Arc<str>,
     pub session: (ProducerId, ProducerEpoch),
     pub version: TransactionVersion,
     pub partitions: BTreeSet<PartitionId>,
 }
 
-/// Whether the producer has an open transaction in the partition, so that the coordinator surely
-/// knows of it.
+/// Returns whether the producer has an open transaction in the partition. If so, the partition is
+/// already registered with the coordinator.
 pub(in crate::broker) fn is_enrolled(
     replicas: &Replicas<'_>,
     id: PartitionId,
     (producer, epoch): (ProducerId, ProducerEpoch),
 ) -> bool {
-    // KAFKA-14402: if the broker did not ask, a record that arrives after its marker would leave a
-    // transaction open for ever.
+    // KAFKA-14402: without verification, a record that arrives after its marker opens a transaction
+    // that never ends.
     if replicas.node.setup.server.defects.has(Defect::ProduceAfterMarker) {
         return true;
     }
@@ -141,18 +145,18 @@ pub(in crate::broker) fn is_enrolled(
     known.is_some_and(|state| state.epoch == epoch && state.transaction_start.is_some())
 }
 
-impl Enrolments {
-    /// Lets a request wait until the coordinator knows of its partitions.
+impl Verifications {
+    /// Delays a request until the coordinator has added or verified its partitions.
     pub(in crate::broker) fn add(
         &mut self,
         now: Instant,
         client: Requester,
         request: &Arc<Request>,
-        claim: Claim,
+        claim: VerificationTarget,
     ) {
-        let Claim { transactional_id, session, version, partitions } = claim;
+        let VerificationTarget { transactional_id, session, version, partitions } = claim;
         let adds = matches!(**request, Request::Produce(_)) && version == TransactionVersion::V2;
-        let enrolment = Enrolment {
+        let enrolment = Verification {
             client,
             request: Arc::clone(request),
             transactional_id,
@@ -161,20 +165,20 @@ impl Enrolments {
             partitions,
             ended: BTreeSet::new(),
             newly_led: BTreeSet::new(),
-            persists: adds.then(|| now + PERSISTENCE),
+            persists: adds.then(|| now + CONCURRENT_TRANSACTIONS_RETRY_TIMEOUT),
         };
-        self.0.add(now, Some(now + PATIENCE), enrolment);
+        self.0.add(now, Some(now + VERIFICATION_TIMEOUT), enrolment);
     }
 
-    /// The coordinator has answered. Gives the client's request back, unless the broker has to ask
-    /// again.
+    /// Handles the coordinator's response. Returns the client's request with its results, or `None`
+    /// if the verification will be retried, will expire or is no longer pending.
     pub(in crate::broker) fn answered(
         &mut self,
         now: Instant,
         image: &Image,
         number: u64,
         answer: &AddPartitionsToTxnResponse,
-    ) -> Option<Enrolled> {
+    ) -> Option<VerificationResult> {
         let results: Vec<&(TopicName, i32, ErrorCode)> =
             answer.transactions.iter().flat_map(|(_, each)| each).collect();
         if !answer.error.is_ok() {
@@ -203,23 +207,24 @@ impl Enrolments {
             refusal(error, pending.version)
         };
         let verdicts = pending.partitions.iter().map(|id| (*id, verdict(id))).collect();
-        Some(Enrolled { client: pending.client, request: pending.request, verdicts })
+        Some(VerificationResult { client: pending.client, request: pending.request, verdicts })
     }
 
-    /// The requests that have waited too long for the coordinator.
-    pub(in crate::broker) fn expire(&mut self, now: Instant) -> Vec<Enrolled> {
+    /// Removes the requests that timed out waiting for the coordinator, and returns them with a
+    /// retriable error.
+    pub(in crate::broker) fn expire(&mut self, now: Instant) -> Vec<VerificationResult> {
         let late = self.0.expire(now).into_iter();
-        let expired = late.map(|Enrolment { client, request, partitions, .. }| {
+        let expired = late.map(|Verification { client, request, partitions, .. }| {
             let ids = partitions.into_iter();
             let verdicts = ids.map(|id| (id, ErrorCode::NotEnoughReplicas)).collect();
-            Enrolled { client, request, verdicts }
+            VerificationResult { client, request, verdicts }
         });
         expired.collect()
     }
 }
 
 impl Transactions {
-    /// Sends the due requests to the coordinators.
+    /// Sends the AddPartitionsToTxn requests that are due.
     pub(in crate::broker) fn enrol(&mut self, now: Instant, node: &Node, out: &mut Effects) {
         for number in self.enrolments.0.take_due(now) {
             if !self.send_enrolment(now, node, number, out) {
@@ -244,7 +249,7 @@ impl Transactions {
             self.enrolments.lost(now, number);
             return false;
         };
-        let peer = (leader, Connection::Enrolments);
+        let peer = (leader, Connection::Verifications);
         if !self.channels.ready(now, &peer, &broker.endpoint, out) {
             return false;
         }
@@ -259,22 +264,22 @@ impl Transactions {
             by_client: false,
             partitions: pending.partitions.iter().filter_map(name).collect(),
         };
-        let until = self.enrolments.0.deadline_of(number).unwrap_or(now + PATIENCE);
+        let until = self.enrolments.0.deadline_of(number).unwrap_or(now + VERIFICATION_TIMEOUT);
         let request = AddPartitionsToTxnRequest { transactions: alloc::vec![asked] };
         let request = Arc::new(Request::AddPartitionsToTxn(request));
-        let errand = PeerRequest::Enrolment(number);
+        let errand = PeerRequest::Verification(number);
         self.channels.send(&peer, request, until, errand, out);
         true
     }
 }
 
-/// The producer's error for an error of the coordinator.
+/// Maps a coordinator error to the error for the producer.
 fn refusal(error: ErrorCode, version: TransactionVersion) -> ErrorCode {
     match (error, version) {
-        // Produce has a different error code for a fenced producer.
+        // Produce uses a different error code for a fenced producer.
         (ErrorCode::ProducerFenced, _) => ErrorCode::InvalidProducerEpoch,
         (ErrorCode::TransactionAbortable, TransactionVersion::V1) => ErrorCode::InvalidTxnState,
-        // An error after which old clients try again, without refreshing their metadata.
+        // Old clients retry this error without refreshing their metadata.
         (
             ErrorCode::CoordinatorLoadInProgress
             | ErrorCode::CoordinatorNotAvailable
@@ -294,16 +299,16 @@ mod tests {
     use crate::ids::CorrelationId;
 
     #[test]
-    fn a_marker_of_the_transaction_before_ends_nothing() {
+    fn marker_of_the_previous_transaction_does_not_end_this_one() {
         let id = PartitionId { topic: crate::ids::Uuid([1; 4]), partition: 0 };
         for (version, epoch, ends) in [
             (TransactionVersion::V1, 3, true),
             (TransactionVersion::V2, 3, false),
             (TransactionVersion::V2, 4, true),
         ] {
-            let mut enrolments = Enrolments::new();
+            let mut enrolments = Verifications::new();
             let request = AddPartitionsToTxnRequest { transactions: Vec::new() };
-            let claim = Claim {
+            let claim = VerificationTarget {
                 transactional_id: "t".into(),
                 session: (ProducerId(1), ProducerEpoch(3)),
                 version,

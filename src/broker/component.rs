@@ -5,7 +5,7 @@ use crate::raft::Raft;
 use crate::time::Instant;
 
 /// A part of the broker that has its own state.
-pub(super) trait Room {
+pub(super) trait Component {
     /// Returns when the component next needs to be woken by a timer.
     fn deadline(&self) -> Option<Instant>;
 
@@ -19,7 +19,7 @@ pub(super) trait Room {
     fn check(&self) {}
 }
 
-impl Room for Raft {
+impl Component for Raft {
     fn deadline(&self) -> Option<Instant> {
         Raft::deadline(self)
     }

@@ -1,4 +1,4 @@
-//! Answers, which wait until the records that they rest on are committed.
+//! Responses, which wait until the records that they depend on are committed.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -31,7 +31,7 @@ impl Step<'_> {
         self.answer(to, refused(request, error));
     }
 
-    /// Answers once everything below `end` is committed.
+    /// Sends the response once all records below `end` are committed.
     pub(super) fn answer_at(
         &mut self,
         end: Offset,
@@ -47,7 +47,7 @@ impl Step<'_> {
         self.limit_wait(end, number);
     }
 
-    /// Lets an answer wait no longer than `offsets.commit.timeout.ms`.
+    /// Limits a response's wait to `offsets.commit.timeout.ms`.
     pub(super) fn limit_wait(&mut self, end: Offset, number: u64) {
         let at = self.now() + self.ctx.config.offsets_commit_timeout;
         self.deadlines.set(Timer::Write(end, number), at);
@@ -55,10 +55,10 @@ impl Step<'_> {
 }
 
 fn refused(request: &Request, error: ErrorCode) -> Response {
-    refusal::coordinated(request, error).expect("what a coordinator serves, it can refuse")
+    refusal::coordinated(request, error).expect("every coordinator request has an error response")
 }
 
-/// The error for a client whose records the log has refused (Kafka's
+/// Maps a log append error to the error for the client (Kafka's
 /// `CoordinatorOperationExceptionHelper`).
 pub(super) const fn refusal_of_log(error: ErrorCode) -> ErrorCode {
     if matches!(
@@ -81,7 +81,7 @@ pub(super) const fn refusal_of_log(error: ErrorCode) -> ErrorCode {
     }
 }
 
-/// A refused JoinGroup.
+/// Builds a JoinGroup error response.
 pub(super) fn join_error(member: Arc<str>, error: ErrorCode) -> Response {
     Response::JoinGroup(JoinGroupResponse {
         error,
@@ -95,7 +95,7 @@ pub(super) fn join_error(member: Arc<str>, error: ErrorCode) -> Response {
     })
 }
 
-/// A refused SyncGroup.
+/// Builds a SyncGroup error response.
 pub(super) fn sync_error(error: ErrorCode) -> Response {
     Response::SyncGroup(SyncGroupResponse {
         error,
@@ -106,8 +106,8 @@ pub(super) fn sync_error(error: ErrorCode) -> Response {
 }
 
 impl Groups {
-    /// The log has not committed the records in time: refuses the request that waits. The log may
-    /// still commit them later.
+    /// Fails a request whose records were not committed in time. The records may still be committed
+    /// later.
     pub(super) fn write_timed_out(&mut self, step: &mut Step<'_>, end: Offset, number: u64) {
         match step.log.give_up(end, number) {
             Some(Waiting::Answer { to, request, .. }) => {
@@ -117,11 +117,11 @@ impl Groups {
                 let error = refusal_of_log(ErrorCode::RequestTimedOut);
                 self.not_assigned(step, &group, generation, error);
             }
-            Some(Waiting::Note(_)) | None => panic!("only what somebody waits for has a bound"),
+            Some(Waiting::Note(_)) | None => panic!("only client requests have a write timeout"),
         }
     }
 
-    /// Refuses every request that waits for an answer.
+    /// Rejects every request that waits for a response.
     pub(super) fn refuse_all(self, log: CoordinatorLog, out: &mut Effects, error: ErrorCode) {
         let mut refuse = |(to, correlation), response| {
             out.push(Effect::Respond { to, correlation, response: Arc::new(response) });
@@ -144,7 +144,7 @@ impl Groups {
                         }
                     }
                 }
-                // Its members wait only for the log, so their requests are refused above.
+                // Consumer protocol requests wait only for the log, so they were rejected above.
                 Kind::Consumer(_) => {}
             }
         }

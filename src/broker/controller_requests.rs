@@ -4,14 +4,14 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
+use crate::broker::component::Component;
 use crate::broker::controller_channel::{Connection, ControllerChannel, ControllerRequest};
 use crate::broker::forwards::Forwards;
 use crate::broker::isr_changes::IsrChanges;
-use crate::broker::lifecycle::Report;
+use crate::broker::lifecycle::LifecycleRequest;
 use crate::broker::node::Node;
 use crate::broker::partitions::{Partitions, Replicas};
 use crate::broker::producer_ids::{ProducerIds, id_answer};
-use crate::broker::room::Room;
 use crate::coordinator::Requester;
 use crate::coordinator::respond;
 use crate::error::ErrorCode;
@@ -26,7 +26,7 @@ use crate::time::{Instant, Now, earliest};
 
 /// All requests to the controller, pending or in flight.
 #[derive(Clone, Debug)]
-pub(super) struct Errands {
+pub(super) struct ControllerRequests {
     channel: ControllerChannel,
     pub forwards: Forwards,
     pub isr_changes: IsrChanges,
@@ -35,9 +35,9 @@ pub(super) struct Errands {
     creating: BTreeSet<TopicName>,
 }
 
-impl Errands {
+impl ControllerRequests {
     pub(super) fn new() -> Self {
-        Errands {
+        ControllerRequests {
             channel: ControllerChannel::new(),
             forwards: Forwards::new(),
             isr_changes: IsrChanges::default(),
@@ -100,10 +100,10 @@ impl Errands {
         let deadline = now.mono + node.setup.broker.broker_heartbeat_interval * 2;
         let (request, errand) =
             match node.lifecycle.report(now.mono, &node.setup, applied, caught_up) {
-                Report::Register(request) => {
+                LifecycleRequest::Register(request) => {
                     (Request::BrokerRegistration(request), ControllerRequest::Registration)
                 }
-                Report::Heartbeat(request) => {
+                LifecycleRequest::Heartbeat(request) => {
                     (Request::BrokerHeartbeat(request), ControllerRequest::Heartbeat)
                 }
             };
@@ -319,7 +319,7 @@ impl Errands {
     }
 }
 
-impl Room for Errands {
+impl Component for ControllerRequests {
     fn deadline(&self) -> Option<Instant> {
         let (forwards, ids) = (self.forwards.deadline(), self.producer_ids.deadline());
         earliest([forwards, ids, self.channel.deadline()])
