@@ -66,7 +66,7 @@ pub enum Event {
     /// A consumer without a position in a partition requested or received a reset offset.
     Reset(Arc<ResetNote>),
     /// A coverage point was reached.
-    Sometimes(Mark),
+    Sometimes(CoveragePoint),
     /// A Kafka setting that has no effect here was set on a topic, a broker or a group.
     SettingWithoutEffect { name: Arc<str> },
     /// A quorum voter found corrupt data on its disk and does not start. `what` names the data.
@@ -76,7 +76,7 @@ pub enum Event {
 /// A coverage point: a rare code path that some run is expected to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case", const_into_str)]
-pub enum Mark {
+pub enum CoveragePoint {
     /// Log recovery truncated the data after the last complete batch.
     TornTailCut,
     /// A follower truncated records that its leader does not have (KIP-101, KIP-279).
@@ -140,8 +140,12 @@ pub enum Mark {
     ConsumerReset,
 }
 
-impl Mark {
-    pub const ALL: &'static [Mark] = Mark::VARIANTS;
+/// Former name of [`CoveragePoint`].
+#[doc(hidden)]
+pub use CoveragePoint as Mark;
+
+impl CoveragePoint {
+    pub const ALL: &'static [CoveragePoint] = CoveragePoint::VARIANTS;
 
     /// Returns the name used in reports and scenarios.
     #[must_use]

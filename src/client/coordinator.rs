@@ -197,7 +197,7 @@ pub(crate) const fn is_elsewhere(error: ErrorCode) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::network::{NetworkConfig, News};
+    use crate::client::network::{NetworkConfig, NetworkEvent};
     use crate::client::testing::{endpoint, metadata, ms, secs};
     use crate::ids::{ConnId, CorrelationId};
     use crate::machine::{Effect, Input};
@@ -254,7 +254,9 @@ mod tests {
             let (conn, correlation) = (ConnId::outbound(3, 0), CorrelationId(lookup));
             let input = Input::Response { conn, correlation, response };
             let news = self.network.take(now, input, &mut self.rng, &mut self.out);
-            let News::Answer(_, (), response) = news else { panic!("no lookup is in flight") };
+            let NetworkEvent::Answer(_, (), response) = news else {
+                panic!("no lookup is in flight")
+            };
             let Fixture { network, coordinator, rng, .. } = self;
             coordinator.found(now, &response, network, rng).expect("the error is retriable");
         }

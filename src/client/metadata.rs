@@ -44,7 +44,7 @@ pub struct Metadata {
     /// be lagging.
     gone: BTreeMap<TopicName, TopicMetadata>,
     /// Observed leader epochs of partitions that are not in the metadata yet.
-    heard: BTreeMap<(TopicName, i32), Heard>,
+    heard: BTreeMap<(TopicName, i32), ObservedEpoch>,
     /// Topics with a permanent error: an invalid name or an authorization failure.
     refused: BTreeMap<TopicName, ErrorCode>,
     version: Version,
@@ -97,25 +97,29 @@ pub struct Leader {
 
 /// A leader epoch that a client has observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Heard {
+pub struct ObservedEpoch {
     /// The topic id, or zero if it is unknown.
     pub topic: TopicId,
     pub epoch: LeaderEpoch,
 }
 
-impl Heard {
+/// Former name of [`ObservedEpoch`].
+#[doc(hidden)]
+pub use ObservedEpoch as Heard;
+
+impl ObservedEpoch {
     /// Returns the newer of two epochs. If they belong to different topics, returns `self` unless
     /// it has no epoch.
     #[must_use]
-    pub fn or_newer(self, other: Heard) -> Heard {
+    pub fn or_newer(self, other: ObservedEpoch) -> ObservedEpoch {
         let is_newer = self.topic == other.topic && self.epoch < other.epoch;
         if is_newer || self.epoch == LeaderEpoch::NONE { other } else { self }
     }
 }
 
-impl From<LeaderEpoch> for Heard {
+impl From<LeaderEpoch> for ObservedEpoch {
     fn from(epoch: LeaderEpoch) -> Self {
-        Heard { topic: TopicId::ZERO, epoch }
+        ObservedEpoch { topic: TopicId::ZERO, epoch }
     }
 }
 
@@ -184,12 +188,12 @@ impl Metadata {
 
     /// Returns the newest leader epoch that the client has observed for a partition.
     #[must_use]
-    pub fn epoch(&self, topic: &TopicName, partition: i32) -> Heard {
+    pub fn epoch(&self, topic: &TopicName, partition: i32) -> ObservedEpoch {
         let index = usize::try_from(partition).ok();
         let known = self.topics.get(topic).or_else(|| self.gone.get(topic));
         let known = known.and_then(|topic| Some((topic.id, topic.partitions.get(index?)?.epoch)));
         let heard = || self.heard.get(&(topic.clone(), partition)).copied();
-        let known = known.map(|(topic, epoch)| Heard { topic, epoch });
+        let known = known.map(|(topic, epoch)| ObservedEpoch { topic, epoch });
         known.or_else(heard).unwrap_or(LeaderEpoch::NONE.into())
     }
 
@@ -273,7 +277,7 @@ impl Metadata {
 
     /// Records a leader epoch that came with an offset. Leaders with an older epoch are ignored
     /// from then on (KIP-320). Returns `true` if this leaves the partition without a known leader.
-    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, new: Heard) -> bool {
+    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, new: ObservedEpoch) -> bool {
         let index = usize::try_from(partition).ok();
         let known = self.topics.get_mut(topic);
         if known.as_ref().is_some_and(|known| ![known.id, TopicId::ZERO].contains(&new.topic)) {
@@ -385,7 +389,7 @@ mod tests {
     #[test]
     fn epoch_of_another_topic_id_is_ignored() {
         let (orders, mut known) = (TopicName::from("orders"), Metadata::default());
-        let old = Heard { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
+        let old = ObservedEpoch { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
         known.note_epoch(&orders, 0, old);
         known.update(&metadata(&[(1, 0)]));
         assert_eq!(leader(&known), Some((1, 0)));

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::channel::{Backoff, Channels};
-use crate::client::metadata::{Heard, Metadata};
+use crate::client::metadata::{Metadata, ObservedEpoch};
 use crate::ids::{ConnId, CorrelationId, Endpoint, NodeId, TopicName, TopicRef};
 use crate::machine::{Effects, Input};
 use crate::message::metadata::MetadataRequest;
@@ -77,7 +77,7 @@ struct Refresh {
 
 /// The result of an input that the client must handle.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum News<T> {
+pub(crate) enum NetworkEvent<T> {
     /// The input only affected connections or metadata.
     Nothing,
     /// These requests timed out or lost their connection. The oldest is first.
@@ -136,7 +136,7 @@ impl<T> Network<T> {
 
     /// Records a leader epoch that came with an offset ([`Metadata::note_epoch`]), and requests a
     /// metadata refresh if the epoch is new.
-    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
+    pub fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
         if self.metadata.note_epoch(topic, partition, heard) {
             self.request_refresh();
         }
@@ -276,16 +276,16 @@ impl<T> Network<T> {
         input: Input,
         rng: &mut Rng,
         out: &mut Effects,
-    ) -> News<T> {
+    ) -> NetworkEvent<T> {
         match input {
-            Input::Wake => News::Failed(self.expire(now, rng, out)),
+            Input::Wake => NetworkEvent::Failed(self.expire(now, rng, out)),
             Input::Opened { conn } => {
                 self.channels.opened(conn);
-                News::Nothing
+                NetworkEvent::Nothing
             }
             Input::Closed { conn } => match self.channels.closed(now, conn, rng) {
-                Some((_, tags)) => News::Failed(self.failed(now, tags, rng)),
-                None => News::Nothing,
+                Some((_, tags)) => NetworkEvent::Failed(self.failed(now, tags, rng)),
+                None => NetworkEvent::Nothing,
             },
             Input::Response { conn, correlation, response } => {
                 self.answered(now, conn, correlation, response, rng)
@@ -298,7 +298,7 @@ impl<T> Network<T> {
             | Input::Loaded { .. }
             | Input::Lost { .. }
             | Input::LostFile { .. }
-            | Input::Identified { .. } => News::Nothing,
+            | Input::Identified { .. } => NetworkEvent::Nothing,
         }
     }
 
@@ -341,10 +341,10 @@ impl<T> Network<T> {
         correlation: CorrelationId,
         response: Arc<Response>,
         rng: &mut Rng,
-    ) -> News<T> {
+    ) -> NetworkEvent<T> {
         match self.channels.answered(conn, correlation) {
-            None => News::Nothing,
-            Some((node, Tag::Owner(tag))) => News::Answer(node, tag, response),
+            None => NetworkEvent::Nothing,
+            Some((node, Tag::Owner(tag))) => NetworkEvent::Answer(node, tag, response),
             Some((node, Tag::Metadata(wants))) => {
                 self.wants.1 = wants;
                 self.refresh.in_flight = false;
@@ -360,7 +360,7 @@ impl<T> Network<T> {
                 // Back off even if the metadata changed: other brokers may not have the change yet.
                 self.back_off(now, rng);
                 self.refresh.wanted |= self.metadata.brokers.is_empty();
-                News::Nothing
+                NetworkEvent::Nothing
             }
         }
     }

@@ -19,8 +19,8 @@ use alloc::vec::Vec;
 use crate::channel::Backoff;
 use crate::client::coordinator::{Coordinator, Reach, is_elsewhere};
 use crate::client::errors::is_stale_metadata;
-use crate::client::metadata::{Heard, Metadata};
-use crate::client::network::{Network, NetworkConfig, News};
+use crate::client::metadata::{Metadata, ObservedEpoch};
+use crate::client::network::{Network, NetworkConfig, NetworkEvent};
 use crate::config::AdminConfig;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
@@ -375,7 +375,7 @@ impl Admin {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
         self.network.note_epoch(topic, partition, heard);
     }
 
@@ -397,7 +397,7 @@ impl Admin {
     }
 
     /// Returns the newest leader epoch that this client has observed for a partition.
-    pub(crate) fn leader_epoch(&self, topic: &TopicName, partition: i32) -> Heard {
+    pub(crate) fn leader_epoch(&self, topic: &TopicName, partition: i32) -> ObservedEpoch {
         self.network.metadata.epoch(topic, partition)
     }
 
@@ -474,9 +474,9 @@ impl Machine for Admin {
             self.called(now, call, &op, out);
         } else {
             match self.network.take(now.mono, input, &mut self.rng, out) {
-                News::Nothing => {}
-                News::Failed(requests) => self.unanswered(now.mono, requests),
-                News::Answer(_, asked, response) if asked.lookup => {
+                NetworkEvent::Nothing => {}
+                NetworkEvent::Failed(requests) => self.unanswered(now.mono, requests),
+                NetworkEvent::Answer(_, asked, response) if asked.lookup => {
                     if let Some(error) = self.looked_up(now.mono, asked.task, &response) {
                         let task = self
                             .tasks
@@ -485,7 +485,7 @@ impl Machine for Admin {
                         give_up(&task, error, out);
                     }
                 }
-                News::Answer(node, asked, response) => {
+                NetworkEvent::Answer(node, asked, response) => {
                     if let Some(done) = self.answered(now.mono, node, &asked, &response) {
                         let task = self
                             .tasks

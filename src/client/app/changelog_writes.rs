@@ -17,9 +17,9 @@ use crate::op::Outcome;
 
 /// The offset of the last record that the open transaction wrote to each changelog partition.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Written(BTreeMap<i32, Offset>);
+pub(super) struct ChangelogWrites(BTreeMap<i32, Offset>);
 
-impl Written {
+impl ChangelogWrites {
     /// Records the outcome of a send to the changelog.
     pub fn add(&mut self, outcome: &Outcome) {
         if let Outcome::Sent { partition, offset, .. } = *outcome {
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn epoch_is_taken_only_from_a_leader_that_has_the_records() {
-        let mut written = Written::default();
+        let mut written = ChangelogWrites::default();
         for (partition, offset) in [(0, 7), (1, 32), (1, 31)] {
             let (offset, timestamp) = (Offset(offset), Timestamp(0));
             written.add(&Outcome::Sent { partition, offset, timestamp });
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn write_without_an_offset_cannot_be_confirmed() {
-        let mut written = Written::default();
+        let mut written = ChangelogWrites::default();
         for offset in [Offset(7), Offset::NONE] {
             written.add(&Outcome::Sent { partition: 0, offset, timestamp: Timestamp(0) });
         }

@@ -26,8 +26,8 @@ use core::mem::take;
 
 use crate::client::app::AppSetup;
 use crate::client::app::commit::{Reached, carried};
-use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
-use crate::client::app::lane::{Lane, Right, Work};
+use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
+use crate::client::app::partition_state::{PartitionState, Work, WriteAccess};
 use crate::client::app::processor::Processor;
 use crate::client::app::task::TaskRef;
 use crate::defect::Defect;
@@ -90,15 +90,15 @@ fn scope(setup: &AppSetup, (topic, partition): &Partition) -> Arc<str> {
 
 /// Returns the token to attach to each write, so that the store rejects a process that has lost the
 /// partition.
-pub(super) fn fence(setup: &AppSetup, partition: &Partition, right: Right) -> Option<Fence> {
+pub(super) fn fence(setup: &AppSetup, partition: &Partition, right: WriteAccess) -> Option<Fence> {
     // A member may not have detected yet that it lost its partitions, and must not write. KIP-447
     // applies the same rule to commits.
     if setup.defects.has(Defect::ZombieConsumerEffect) {
         return None;
     }
     match right {
-        Right::Held(token) => Some(Fence { scope: scope(setup, partition), token }),
-        Right::Wanted | Right::Free => None,
+        WriteAccess::Held(token) => Some(Fence { scope: scope(setup, partition), token }),
+        WriteAccess::Wanted | WriteAccess::Free => None,
     }
 }
 
@@ -121,7 +121,7 @@ pub(super) fn store_response(outcome: &Outcome) -> Option<&StoreResponse> {
 
 impl<P: Processor> Engine<P> {
     /// Advances the claim for partitions that need a token.
-    pub(super) fn claim_lanes(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn claim_lanes(&mut self, now: Instant, todo: &mut TurnOutput) {
         match self.claims.stage {
             Stage::Idle { not_before } => {
                 let targets = self.claimable();
@@ -133,7 +133,7 @@ impl<P: Processor> Engine<P> {
                 }
                 let scopes = targets.iter().map(|target| scope(&self.setup, &target.partition));
                 let request = StoreRequest::Tokens { scopes: scopes.collect() };
-                todo.asks.push(Ask::Store(Purpose::Tokens, request));
+                todo.asks.push(Command::Store(Purpose::Tokens, request));
                 self.claims = Claims { stage: Stage::Asking, targets };
             }
             Stage::Seen if !self.is_transactional() && self.commit.in_flight.is_none() => {
@@ -147,12 +147,13 @@ impl<P: Processor> Engine<P> {
     /// first, because the commit in step 2 overwrites the changelog epoch that the previous owner
     /// committed.
     fn claimable(&self) -> Vec<Target> {
-        let waits = |(partition, lane): &(&Partition, &Lane)| {
-            let wants = lane.right == Right::Wanted && lane.restored && !lane.entries.is_empty();
+        let waits = |(partition, lane): &(&Partition, &PartitionState)| {
+            let wants =
+                lane.right == WriteAccess::Wanted && lane.restored && !lane.entries.is_empty();
             wants
                 && (!self.leaves(partition) || lane.begun().is_some() || self.has_unfinished(lane))
         };
-        let target = |(partition, lane): (&Partition, &Lane)| Target {
+        let target = |(partition, lane): (&Partition, &PartitionState)| Target {
             partition: partition.clone(),
             ownership: lane.ownership,
             token: 0,
@@ -180,7 +181,7 @@ impl<P: Processor> Engine<P> {
     /// the partitions.
     pub(super) fn claimed_positions(&mut self, now: Instant) -> Vec<Reached> {
         let (first, lanes) = (self.commits_first(), &self.lanes);
-        let stands = |lane: &Lane| {
+        let stands = |lane: &PartitionState| {
             let reached: Option<Offset> = if first { lane.committed } else { lane.done };
             reached.or(lane.start)
         };
@@ -200,7 +201,7 @@ impl<P: Processor> Engine<P> {
         positions
     }
 
-    fn commit_claimed(&mut self, now: Instant, todo: &mut Todo) {
+    fn commit_claimed(&mut self, now: Instant, todo: &mut TurnOutput) {
         let positions = self.claimed_positions(now);
         if positions.is_empty() {
             return;
@@ -208,11 +209,16 @@ impl<P: Processor> Engine<P> {
         let op = Op::Commit(Some(carried(&positions)));
         // No other commit may be in flight at the same time, or the two could be reordered.
         self.commit.in_flight = Some(positions);
-        todo.asks.push(Ask::Consumer(Purpose::CommitClaimed, op));
+        todo.asks.push(Command::Consumer(Purpose::CommitClaimed, op));
     }
 
     /// Handles the result of step 2: claims the tokens, or starts over if the commit failed.
-    pub(super) fn claimed_committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn claimed_committed(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         let positions = self.commit.in_flight.take().unwrap_or_default();
         if *outcome == Outcome::Done {
             self.commit_accepted(&positions);
@@ -225,7 +231,12 @@ impl<P: Processor> Engine<P> {
 
     /// Handles the end of a transaction. If it was step 2 of a claim, continues with step 3, or
     /// starts over if it was aborted.
-    pub(super) fn claim_transacted(&mut self, now: Instant, is_committed: bool, todo: &mut Todo) {
+    pub(super) fn claim_transacted(
+        &mut self,
+        now: Instant,
+        is_committed: bool,
+        todo: &mut TurnOutput,
+    ) {
         match (self.claims.is_committing(), is_committed) {
             (true, true) => self.claim(todo),
             (true, false) => self.claim_again(now),
@@ -233,21 +244,21 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    fn claim(&mut self, todo: &mut Todo) {
+    fn claim(&mut self, todo: &mut TurnOutput) {
         let fence = |target: &Target| Fence {
             scope: scope(&self.setup, &target.partition),
             token: target.token,
         };
         let fences = self.claims.targets.iter().map(fence).collect();
         self.claims.stage = Stage::Claiming;
-        todo.asks.push(Ask::Store(Purpose::Claim, StoreRequest::Claim { fences }));
+        todo.asks.push(Command::Store(Purpose::Claim, StoreRequest::Claim { fences }));
     }
 
     /// Drops the unclaimed partitions that are being given up anyway. There is no time for a retry,
     /// and the next owner processes the remaining records.
     fn leave_unclaimed(&mut self) {
         for target in take(&mut self.claims.targets) {
-            let is_it = |lane: &Lane| lane.right == Right::Wanted;
+            let is_it = |lane: &PartitionState| lane.right == WriteAccess::Wanted;
             if self.leaves(&target.partition)
                 && self.lanes.get(&target.partition).is_some_and(is_it)
             {
@@ -268,7 +279,7 @@ impl<P: Processor> Engine<P> {
             if let Some(lane) = self.lanes.get_mut(&target.partition)
                 && (lane.ownership, *given) == (target.ownership, true)
             {
-                lane.right = Right::Held(target.token);
+                lane.right = WriteAccess::Held(target.token);
             }
         }
         let not_before =
@@ -286,8 +297,8 @@ impl<P: Processor> Engine<P> {
             .get_mut(&task.partition)
             .expect("the partition holds the entry that was just found");
         // This process may already have a newer token.
-        if token(request).map(Right::Held) == Some(lane.right) {
-            lane.right = Right::Wanted;
+        if token(request).map(WriteAccess::Held) == Some(lane.right) {
+            lane.right = WriteAccess::Wanted;
         }
     }
 }

@@ -13,13 +13,13 @@ use rustc_hash::FxBuildHasher;
 use crate::channel::Backoff;
 use crate::client::admin::{Admin, AdminSetup};
 use crate::client::app::AppSetup;
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::changelog_writes::ChangelogWrites;
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::restore::{ask_for_ends, note};
-use crate::client::app::sought::Sought;
+use crate::client::app::rewind_epochs::RewindEpochs;
 use crate::client::app::store_client::StoreClient;
-use crate::client::app::written::Written;
 use crate::client::consumer::{Consumer, ConsumerSetup, GroupSetup};
-use crate::client::metadata::Heard;
+use crate::client::metadata::ObservedEpoch;
 use crate::client::producer::{Producer, ProducerSetup};
 use crate::config::{AdminConfig, Delivery, IsolationLevel, OffsetReset};
 use crate::defect::Defect;
@@ -53,7 +53,7 @@ pub(super) struct Clients {
     asked: IndexMap<CallId, PendingCall, FxBuildHasher>,
     /// The producer's open and opening connections.
     producer_conns: Vec<ConnId>,
-    sought: Sought,
+    sought: RewindEpochs,
     /// A reusable empty buffer for the effects of a client's step.
     spare: Effects,
 }
@@ -71,7 +71,7 @@ struct PendingCall {
 struct Changelog {
     restorer: Consumer,
     admin: Admin,
-    written: Written,
+    written: ChangelogWrites,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,35 +107,42 @@ impl Clients {
             asked: IndexMap::default(),
             spare: Effects::new(),
             producer_conns: Vec::new(),
-            sought: Sought::default(),
+            sought: RewindEpochs::default(),
         }
     }
 
     /// Calls a client, or replaces the producer.
-    pub fn ask(&mut self, now: Now, ask: Ask, rng: &mut Rng, inbox: &mut Inbox, out: &mut Effects) {
+    pub fn ask(
+        &mut self,
+        now: Now,
+        ask: Command,
+        rng: &mut Rng,
+        inbox: &mut Inbox,
+        out: &mut Effects,
+    ) {
         let (client, purpose, op) = match ask {
-            Ask::Consumer(purpose, op) => (Client::Consumer, purpose, op),
-            Ask::Producer(purpose, op @ Op::SendOffsets { .. }) => {
+            Command::Consumer(purpose, op) => (Client::Consumer, purpose, op),
+            Command::Producer(purpose, op @ Op::SendOffsets { .. }) => {
                 return self.send_offsets(now, purpose, op, inbox, out);
             }
-            Ask::Producer(purpose, op) => {
+            Command::Producer(purpose, op) => {
                 if let (Op::BeginTransaction, Some(changelog)) = (&op, &mut self.changelog) {
-                    changelog.written = Written::default();
+                    changelog.written = ChangelogWrites::default();
                 }
                 (Client::Producer, purpose, op)
             }
-            Ask::Restorer(purpose, op) => (Client::Restorer, purpose, op),
-            Ask::Admin(purpose, op) => (Client::Admin, purpose, op),
-            Ask::Store(purpose, request) => {
+            Command::Restorer(purpose, op) => (Client::Restorer, purpose, op),
+            Command::Admin(purpose, op) => (Client::Admin, purpose, op),
+            Command::Store(purpose, request) => {
                 let store = self.store.as_mut().expect(
                     "the processor called the external store, but the application has no store \
                      configured",
                 );
                 return store.ask(now.mono, purpose, request, out);
             }
-            Ask::RenewProducer => return self.renew_producer(now, rng, out),
-            Ask::ReadAgain => return self.read_again(now, rng, inbox, out),
-            Ask::NoteEpoch(topic, partition, heard) => {
+            Command::RenewProducer => return self.renew_producer(now, rng, out),
+            Command::ReadAgain => return self.read_again(now, rng, inbox, out),
+            Command::NoteEpoch(topic, partition, heard) => {
                 return self.note_epoch(&topic, partition, heard);
             }
         };
@@ -208,10 +215,10 @@ impl Clients {
             Op::Seek { topic, partition, to }
         };
         if let Some(at) = restored {
-            self.ask(now, Ask::Restorer(Purpose::Reread, seek(at)), rng, inbox, out);
+            self.ask(now, Command::Restorer(Purpose::Reread, seek(at)), rng, inbox, out);
         }
         if let Some(at) = self.consumer.unreadable() {
-            self.ask(now, Ask::Consumer(Purpose::Reread, seek(at)), rng, inbox, out);
+            self.ask(now, Command::Consumer(Purpose::Reread, seek(at)), rng, inbox, out);
         }
     }
 
@@ -243,7 +250,7 @@ impl Clients {
     }
 
     /// Makes the clients ignore changelog leaders with an older epoch.
-    fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
+    fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
         self.producer.note_epoch(topic, partition, heard);
         if let Some(changelog) = &mut self.changelog {
             changelog.restorer.note_epoch(topic, partition, heard);
@@ -428,7 +435,7 @@ fn changelog(setup: &AppSetup, rng: &mut Rng, now: Now, out: &mut Effects) -> Op
         Changelog {
             restorer: Consumer::start(&Arc::new(restorer_setup(setup)), seed(rng), now, out),
             admin: Admin::start(&admin, seed(rng), now, out),
-            written: Written::default(),
+            written: ChangelogWrites::default(),
         }
     })
 }

@@ -8,7 +8,7 @@
 
 use alloc::vec::Vec;
 
-use crate::client::app::engine::{Ask, Closing, Engine, Partition, Purpose, Todo};
+use crate::client::app::engine::{Closing, Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::processor::Processor;
 use crate::ids::{LeaderEpoch, Offset};
 use crate::op::{Op, Outcome, Position, SeekTo};
@@ -76,7 +76,7 @@ pub(super) fn carried(reached: &[Reached]) -> Vec<Position> {
 impl<P: Processor> Engine<P> {
     /// Commits the offsets that have advanced. Only one commit is in flight at a time, so commits
     /// are not reordered.
-    pub(super) fn commit_positions(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn commit_positions(&mut self, now: Instant, todo: &mut TurnOutput) {
         if self.commit.in_flight.is_some() || self.commit.is_rewinding() {
             return;
         }
@@ -111,11 +111,11 @@ impl<P: Processor> Engine<P> {
         found
     }
 
-    fn ask_commit(&mut self, now: Instant, positions: Vec<Reached>, todo: &mut Todo) {
+    fn ask_commit(&mut self, now: Instant, positions: Vec<Reached>, todo: &mut TurnOutput) {
         let op = Op::Commit(Some(carried(&positions)));
         self.commit.in_flight = Some(positions.clone());
         self.commit.not_before = now + self.setup.config.commit_interval;
-        todo.asks.push(Ask::Consumer(Purpose::Commit(positions), op));
+        todo.asks.push(Command::Consumer(Purpose::Commit(positions), op));
     }
 
     /// Commits the processed records of revoked partitions. Returns `true` if nothing is left to
@@ -124,7 +124,7 @@ impl<P: Processor> Engine<P> {
         &mut self,
         now: Instant,
         partitions: &[Partition],
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) -> bool {
         if self.commit.in_flight.is_some() {
             return false;
@@ -171,7 +171,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Starts a rewind if one was requested.
-    pub(super) fn rewind(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn rewind(&mut self, now: Instant, todo: &mut TurnOutput) {
         let Rewind::Wanted { not_before } = self.commit.rewind else { return };
         // Until the outcome of the last transaction is known, its offsets may or may not be
         // committed.
@@ -188,7 +188,7 @@ impl<P: Processor> Engine<P> {
         }
         self.commit.rewind = Rewind::Asked { is_stale: false };
         let partitions = self.lanes.keys().cloned().collect();
-        todo.asks.push(Ask::Consumer(Purpose::Committed, Op::Committed(partitions)));
+        todo.asks.push(Command::Consumer(Purpose::Committed, Op::Committed(partitions)));
     }
 
     /// Drops the records that will be polled again. Late outcomes for them are ignored.
@@ -210,7 +210,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Handles the fetched committed offsets and seeks to them.
-    pub(super) fn committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn committed(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         let Rewind::Asked { is_stale } = self.commit.rewind else { return };
         let Outcome::Committed(positions) = outcome else {
             let not_before = now + self.setup.config.retry_backoff;
@@ -241,7 +241,7 @@ impl<P: Processor> Engine<P> {
             let Some(to) = committed.or(lane.start) else { continue };
             let (topic, partition) = partition;
             let seek = Op::Seek { topic, partition, to: SeekTo::Offset(to) };
-            todo.asks.push(Ask::Consumer(Purpose::Seek, seek));
+            todo.asks.push(Command::Consumer(Purpose::Seek, seek));
             unanswered += 1;
         }
         self.commit.rewind =

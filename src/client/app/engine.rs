@@ -1,4 +1,4 @@
-//! Decides an application's next action. The engine sends [`Ask`]s to the embedded clients and
+//! Decides an application's next action. The engine sends [`Command`]s to the embedded clients and
 //! handles their outcomes.
 
 use alloc::collections::BTreeMap;
@@ -9,13 +9,13 @@ use core::mem::take;
 use crate::client::app::AppSetup;
 use crate::client::app::claim::Claims;
 use crate::client::app::commit::Commit;
-use crate::client::app::lane::{Entry, Lane, Order, Work};
 use crate::client::app::membership::Membership;
+use crate::client::app::partition_state::{Entry, Order, PartitionState, Work};
 use crate::client::app::processor::Processor;
 use crate::client::app::restore::Restore;
 use crate::client::app::task::{Resend, TaskRef};
 use crate::client::app::transaction::Transaction;
-use crate::client::metadata::Heard;
+use crate::client::metadata::ObservedEpoch;
 use crate::config::{AppConfig, Delivery};
 use crate::defect::Defect;
 use crate::event::{ApplicationNote, Counters};
@@ -59,7 +59,7 @@ pub enum Purpose {
     RestoreAssign,
     RestoreSeek,
     RestorePoll,
-    /// The seek that [`Ask::ReadAgain`] causes.
+    /// The seek that [`Command::ReadAgain`] causes.
     Reread,
     CloseConsumer,
     CloseProducer,
@@ -67,7 +67,7 @@ pub enum Purpose {
 
 /// A command from the engine to the embedded clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum Command {
     Consumer(Purpose, Op),
     Producer(Purpose, Op),
     /// A call to the changelog consumer.
@@ -80,13 +80,13 @@ pub enum Ask {
     ReadAgain,
     /// Makes the clients ignore leaders of this partition with an older epoch (see
     /// `client::metadata`).
-    NoteEpoch(TopicName, i32, Heard),
+    NoteEpoch(TopicName, i32, ObservedEpoch),
 }
 
 /// The commands and notes that the engine produces in one turn.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Todo {
-    pub asks: Vec<Ask>,
+pub(super) struct TurnOutput {
+    pub asks: Vec<Command>,
     pub notes: Vec<ApplicationNote>,
     /// Whether the process must exit because another one may have taken its `group.instance.id`.
     pub ends: bool,
@@ -110,7 +110,7 @@ pub(super) struct Engine<P> {
     pub setup: Arc<AppSetup>,
     pub processor: P,
     pub rng: Rng,
-    pub lanes: BTreeMap<Partition, Lane>,
+    pub lanes: BTreeMap<Partition, PartitionState>,
     pub ownerships: u64,
     pub membership: Membership,
     pub commit: Commit,
@@ -181,7 +181,13 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Handles the outcome of a call.
-    pub fn returned(&mut self, now: Now, purpose: Purpose, outcome: &Outcome, todo: &mut Todo) {
+    pub fn returned(
+        &mut self,
+        now: Now,
+        purpose: Purpose,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         match purpose {
             Purpose::Subscribe => self.subscribed(now.mono, outcome),
             Purpose::Poll => self.polled(now.mono, outcome, todo),
@@ -216,7 +222,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Performs all work that is possible now and schedules the next wake-up.
-    pub fn work(&mut self, now: Now, todo: &mut Todo) {
+    pub fn work(&mut self, now: Now, todo: &mut TurnOutput) {
         self.wake = None;
         if !matches!(self.closing, Closing::No | Closing::Draining) {
             return;
@@ -250,12 +256,12 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Closes the clients once everything is finished and committed.
-    fn shut_down(&mut self, todo: &mut Todo) {
+    fn shut_down(&mut self, todo: &mut TurnOutput) {
         if self.closing != Closing::Draining || !self.is_settled() {
             return;
         }
-        todo.asks.push(Ask::Consumer(Purpose::CloseConsumer, Op::Close));
-        todo.asks.push(Ask::Producer(Purpose::CloseProducer, Op::Close));
+        todo.asks.push(Command::Consumer(Purpose::CloseConsumer, Op::Close));
+        todo.asks.push(Command::Producer(Purpose::CloseProducer, Op::Close));
         self.processor.closing();
         self.closing = Closing::Clients { open: 2 };
     }
@@ -278,7 +284,7 @@ impl<P: Processor> Engine<P> {
 
     /// Returns whether the partition holds records whose offsets are already committed. No other
     /// member will receive them.
-    pub(super) fn has_unfinished(&self, lane: &Lane) -> bool {
+    pub(super) fn has_unfinished(&self, lane: &PartitionState) -> bool {
         self.commits_first()
             && lane.entries.iter().any(|entry| Some(entry.record.offset) < lane.committed)
     }
@@ -294,7 +300,7 @@ impl<P: Processor> Engine<P> {
                 "an ownership number must not exceed the counter"
             );
             held += lane.entries.len();
-            // Count independently of `Lane::busy`, which is what enforces the worker limit.
+            // Count independently of `PartitionState::busy`, which enforces the worker limit.
             let at_work = |entry: &Entry| !matches!(entry.work, Work::Waiting { .. } | Work::Done);
             for (index, entry) in lane.entries.iter().enumerate().filter(|(_, e)| at_work(e)) {
                 busy += 1;

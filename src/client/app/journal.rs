@@ -3,19 +3,23 @@
 
 use alloc::vec::Vec;
 
-use crate::client::app::engine::Todo;
-pub use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::TurnOutput;
+pub use crate::client::app::engine::{Command, Purpose};
 pub use crate::client::app::task::TaskRef;
+
 use crate::event::ApplicationNote;
 use crate::ids::Offset;
 use crate::op::Outcome;
 use crate::time::Instant;
+/// Former name of [`Command`].
+#[doc(hidden)]
+pub use Command as Ask;
 
 /// The actions that an application took for one cause.
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub cause: Cause,
-    pub asks: Vec<Ask>,
+    pub asks: Vec<Command>,
     pub notes: Vec<ApplicationNote>,
 }
 
@@ -53,7 +57,7 @@ impl Journal {
     }
 
     /// Records the commands and notes that `cause` added to the turn.
-    pub fn write(&mut self, cause: Option<Cause>, todo: &Todo) {
+    pub fn write(&mut self, cause: Option<Cause>, todo: &TurnOutput) {
         let (Some(cause), Some(entries)) = (cause, &mut self.entries) else { return };
         let (asks, notes) = self.written;
         self.written = match cause {

@@ -5,8 +5,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::replace;
 
-use crate::client::app::engine::{Ask, Closing, Engine, Partition, Purpose, Todo};
-use crate::client::app::lane::{Lane, Right, Work};
+use crate::client::app::engine::{Closing, Command, Engine, Partition, Purpose, TurnOutput};
+use crate::client::app::partition_state::{PartitionState, Work, WriteAccess};
 use crate::client::app::processor::Processor;
 use crate::error::ErrorCode;
 use crate::event::ApplicationNote;
@@ -52,7 +52,7 @@ impl Membership {
 }
 
 impl<P: Processor> Engine<P> {
-    pub(super) fn subscribe(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn subscribe(&mut self, now: Instant, todo: &mut TurnOutput) {
         if self.membership.subscription != Subscription::Wanted || self.closing != Closing::No {
             return;
         }
@@ -60,7 +60,8 @@ impl<P: Processor> Engine<P> {
             return self.wake_at(self.membership.poll_not_before);
         }
         self.membership.subscription = Subscription::Asked;
-        todo.asks.push(Ask::Consumer(Purpose::Subscribe, Op::Subscribe(self.setup.inputs.clone())));
+        todo.asks
+            .push(Command::Consumer(Purpose::Subscribe, Op::Subscribe(self.setup.inputs.clone())));
     }
 
     pub(super) fn subscribed(&mut self, now: Instant, outcome: &Outcome) {
@@ -73,7 +74,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Polls for as many records as fit in the buffer. Does not poll while a revocation is pending.
-    pub(super) fn poll(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn poll(&mut self, now: Instant, todo: &mut TurnOutput) {
         let Membership { subscription, polling, poll_not_before, heard, ref revoked, .. } =
             self.membership;
         let may = subscription == Subscription::Done && !polling && revoked.is_none();
@@ -95,10 +96,10 @@ impl<P: Processor> Engine<P> {
         self.membership.polling = true;
         let max_records = self.setup.config.max_poll_records.min(room);
         let poll = Op::Poll { max_records, timeout };
-        todo.asks.push(Ask::Consumer(Purpose::Poll, poll));
+        todo.asks.push(Command::Consumer(Purpose::Poll, poll));
     }
 
-    pub(super) fn polled(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn polled(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         self.membership.polling = false;
         self.membership.heard = now;
         match outcome {
@@ -110,7 +111,7 @@ impl<P: Processor> Engine<P> {
             }
             Outcome::Failed(error) => {
                 self.membership.poll_not_before = now + self.setup.config.retry_backoff;
-                todo.asks.push(Ask::ReadAgain);
+                todo.asks.push(Command::ReadAgain);
                 // After these errors the consumer does not rejoin on its own, so subscribe again.
                 if matches!(error, ErrorCode::UnreleasedInstanceId | ErrorCode::GroupIdNotFound) {
                     self.membership.subscription = Subscription::Wanted;
@@ -172,10 +173,14 @@ impl<P: Processor> Engine<P> {
                     self.commit.request_rewind();
                 }
                 let restored = !self.has_changelog();
-                let right = if self.setup.store.is_some() { Right::Wanted } else { Right::Free };
+                let right = if self.setup.store.is_some() {
+                    WriteAccess::Wanted
+                } else {
+                    WriteAccess::Free
+                };
                 for partition in partitions {
                     self.ownerships += 1;
-                    let lane = Lane::new(self.ownerships, right, restored);
+                    let lane = PartitionState::new(self.ownerships, right, restored);
                     self.lanes.insert(partition.clone(), lane);
                 }
                 self.processor.assigned(partitions);
@@ -184,7 +189,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Releases the revoked partitions once their started records are finished and committed.
-    pub(super) fn give_up(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn give_up(&mut self, now: Instant, todo: &mut TurnOutput) {
         let Some(revoked) = self.membership.revoked.take() else { return };
         let (transactional, first) = (self.is_transactional(), self.commits_first());
         let mut ready = if transactional {

@@ -26,6 +26,7 @@
 //! - `changelog_writes` finds the changelog leader epochs that contain a transaction's writes.
 //! - `clients` holds the embedded clients, and `store_client` the connection to the store.
 
+mod changelog_writes;
 mod claim;
 mod clients;
 mod commit;
@@ -33,32 +34,32 @@ pub mod copy;
 mod engine;
 pub mod format;
 pub mod journal;
-mod lane;
 pub mod ledger;
 mod membership;
+mod partition_state;
 pub mod processor;
 mod restore;
 pub mod retry;
-mod sought;
+mod rewind_epochs;
 pub mod store;
 mod store_client;
 mod task;
+pub mod test_driver;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
 mod tests;
 pub mod tickets;
 mod transaction;
-pub mod trial;
-mod written;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::app::clients::{Clients, Inbox};
-use crate::client::app::engine::{Closing, Engine, Todo};
+use crate::client::app::engine::{Closing, Engine, TurnOutput};
 use crate::client::app::journal::{Cause, Entry, Journal};
 pub use crate::client::app::processor::{Context, Processor};
+
 use crate::config::{AppConfig, ConsumerConfig, ProducerConfig};
 use crate::defect::Defects;
 use crate::error::ErrorCode;
@@ -68,6 +69,9 @@ use crate::machine::{Effect, Effects, Input, Machine};
 use crate::op::{Op, Outcome};
 use crate::rng::Rng;
 use crate::time::{Instant, Now, earliest};
+/// Former name of [`test_driver`].
+#[doc(hidden)]
+pub use test_driver as trial;
 
 /// The parameters for starting an application process.
 #[derive(Clone, Debug)]
@@ -202,7 +206,7 @@ impl<P: Processor> App<P> {
                 turn < MAX_TURNS,
                 "infinite loop: a call that returns immediately is being repeated"
             );
-            let mut todo = Todo::default();
+            let mut todo = TurnOutput::default();
             while let Some((purpose, outcome)) = inbox.pop_front() {
                 let cause = self.journal.cause(|| Cause::Outcome(purpose.clone(), outcome.clone()));
                 self.engine.returned(now, purpose, &outcome, &mut todo);

@@ -12,7 +12,7 @@ use crate::time::{Instant, earliest};
 
 /// The state of a partition from its assignment until it is revoked or lost.
 #[derive(Clone, Debug)]
-pub(super) struct Lane {
+pub(super) struct PartitionState {
     /// A number that changes with each assignment and rewind. Outcomes with an older number are
     /// ignored.
     pub ownership: u64,
@@ -31,12 +31,12 @@ pub(super) struct Lane {
     pub undo: Vec<(Offset, Bytes, Option<Bytes>)>,
     /// Whether the state is restored from the changelog.
     pub restored: bool,
-    pub right: Right,
+    pub right: WriteAccess,
 }
 
 /// Whether the application may write to the external store for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Right {
+pub(super) enum WriteAccess {
     /// There is no external store.
     Free,
     /// A token must be claimed before any record is processed.
@@ -80,9 +80,9 @@ pub(super) enum Order {
     Transaction,
 }
 
-impl Lane {
-    pub fn new(ownership: u64, right: Right, restored: bool) -> Self {
-        Lane {
+impl PartitionState {
+    pub fn new(ownership: u64, right: WriteAccess, restored: bool) -> Self {
+        PartitionState {
             ownership,
             entries: VecDeque::new(),
             start: None,
@@ -169,7 +169,7 @@ impl Lane {
         let mut found = Vec::new();
         let mut later = None;
         let mut blocked: BTreeSet<&Bytes> = BTreeSet::new();
-        let may_write = self.restored && self.right != Right::Wanted;
+        let may_write = self.restored && self.right != WriteAccess::Wanted;
         if !may_write || !self.has_waiting() {
             return (found, later);
         }

@@ -92,12 +92,12 @@ pub struct Context<'a> {
     pub(super) client: &'a Arc<str>,
     pub(super) group: &'a Arc<str>,
     pub(super) fence: Option<Fence>,
-    pub(super) wishes: Wishes,
+    pub(super) wishes: Actions,
 }
 
 /// The actions that the processor requested for one record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Wishes {
+pub(super) struct Actions {
     pub emitted: Vec<SendRecord>,
     /// The state changes in order, each as a key and its old value.
     pub changed: Vec<(Bytes, Option<Bytes>)>,
@@ -224,7 +224,7 @@ impl Context<'_> {
     }
 
     /// Ends the processor's invocation and returns the requested actions.
-    pub(super) fn conclude(self) -> Wishes {
+    pub(super) fn conclude(self) -> Actions {
         let Context { state, mut wishes, .. } = self;
         if wishes.again_after.is_some() {
             wishes.call = None;

@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
+use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::processor::{Processor, digest};
-use crate::client::metadata::Heard;
+use crate::client::metadata::ObservedEpoch;
 use crate::event::{ApplicationNote, RestoredNote};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicRef};
 use crate::message::fetch::Isolation;
@@ -70,15 +70,15 @@ impl Default for Restore {
 /// it.
 const METADATA_PREFIX: &str = "changelog=";
 
-pub(super) fn note(heard: Heard) -> Option<Arc<str>> {
-    let Heard { topic, epoch } = heard;
+pub(super) fn note(heard: ObservedEpoch) -> Option<Arc<str>> {
+    let ObservedEpoch { topic, epoch } = heard;
     (epoch != LeaderEpoch::NONE).then(|| format!("{METADATA_PREFIX}{topic}/{}", epoch.0).into())
 }
 
-fn noted(position: &Position) -> Option<Heard> {
+fn noted(position: &Position) -> Option<ObservedEpoch> {
     let (topic, epoch) =
         position.metadata.as_deref()?.strip_prefix(METADATA_PREFIX)?.split_once('/')?;
-    Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
+    Some(ObservedEpoch { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
 /// Builds a request for the end offsets of changelog partitions. The offsets include open
@@ -108,7 +108,7 @@ pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> 
 
 impl<P: Processor> Engine<P> {
     /// Advances the restore of partitions whose state is not restored yet.
-    pub(super) fn restore_lanes(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn restore_lanes(&mut self, now: Instant, todo: &mut TurnOutput) {
         if self.setup.changelog.is_none() {
             return;
         }
@@ -135,7 +135,7 @@ impl<P: Processor> Engine<P> {
                 if !self.restore.polling {
                     self.restore.polling = true;
                     let poll = Op::Poll { max_records: POLL_RECORDS, timeout: POLL_TIMEOUT };
-                    todo.asks.push(Ask::Restorer(Purpose::RestorePoll, poll));
+                    todo.asks.push(Command::Restorer(Purpose::RestorePoll, poll));
                 }
             }
             Stage::AskingEpochs | Stage::AskingEnds | Stage::Seeking { .. } => {}
@@ -143,7 +143,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Fetches the committed offsets, which carry the changelog's leader epochs.
-    fn ask_epochs(&mut self, todo: &mut Todo) {
+    fn ask_epochs(&mut self, todo: &mut TurnOutput) {
         let mut targets = Vec::new();
         for (partition, lane) in self.lanes.iter_mut().filter(|(_, lane)| !lane.restored) {
             lane.state.clear();
@@ -153,10 +153,15 @@ impl<P: Processor> Engine<P> {
         let partitions = targets.iter().map(|target| target.lane.clone()).collect();
         self.restore.stage = Stage::AskingEpochs;
         self.restore.targets = targets;
-        todo.asks.push(Ask::Consumer(Purpose::Epochs, Op::Committed(partitions)));
+        todo.asks.push(Command::Consumer(Purpose::Epochs, Op::Committed(partitions)));
     }
 
-    pub(super) fn epochs_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn epochs_received(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         let Some(changelog) = self.setup.changelog.clone() else { return };
         let Outcome::Committed(positions) = outcome else {
             let not_before = now + self.setup.config.retry_backoff;
@@ -165,22 +170,22 @@ impl<P: Processor> Engine<P> {
         };
         for position in positions.iter() {
             if let Some(heard) = noted(position) {
-                todo.asks.push(Ask::NoteEpoch(changelog.clone(), position.partition, heard));
+                todo.asks.push(Command::NoteEpoch(changelog.clone(), position.partition, heard));
             }
         }
         self.restore.stage = Stage::AskingEnds;
         let partitions = self.restore.targets.iter().map(|target| target.lane.1);
-        todo.asks.push(Ask::Admin(Purpose::Ends, ask_for_ends(&changelog, partitions)));
+        todo.asks.push(Command::Admin(Purpose::Ends, ask_for_ends(&changelog, partitions)));
     }
 
-    pub(super) fn ends_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn ends_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         let Some(changelog) = self.setup.changelog.clone() else { return };
         for found in ends_in(outcome) {
             let targets = &mut self.restore.targets;
             if let Some(target) = targets.iter_mut().find(|of| of.lane.1 == found.partition) {
                 target.end = found.offset;
                 let heard = found.leader_epoch.into();
-                todo.asks.push(Ask::NoteEpoch(changelog.clone(), found.partition, heard));
+                todo.asks.push(Command::NoteEpoch(changelog.clone(), found.partition, heard));
             }
         }
         if self.restore.targets.iter().any(|target| target.end == Offset::MAX) {
@@ -190,11 +195,11 @@ impl<P: Processor> Engine<P> {
         }
         let list: Vec<Partition> =
             self.restore.targets.iter().map(|target| (changelog.clone(), target.lane.1)).collect();
-        todo.asks.push(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(list.clone())));
+        todo.asks.push(Command::Restorer(Purpose::RestoreAssign, Op::Assign(list.clone())));
         self.restore.stage = Stage::Seeking { unanswered: list.len() };
         for (topic, partition) in list {
             let seek = Op::Seek { topic, partition, to: SeekTo::Earliest };
-            todo.asks.push(Ask::Restorer(Purpose::RestoreSeek, seek));
+            todo.asks.push(Command::Restorer(Purpose::RestoreSeek, seek));
         }
     }
 
@@ -207,11 +212,16 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    pub(super) fn restore_polled(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn restore_polled(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         self.restore.polling = false;
         let Outcome::Polled(records) = outcome else {
             self.restore.poll_not_before = now + self.setup.config.retry_backoff;
-            todo.asks.push(Ask::ReadAgain);
+            todo.asks.push(Command::ReadAgain);
             return;
         };
         for record in records.iter() {
@@ -242,7 +252,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    fn restored(&mut self, now: Instant, todo: &mut Todo) {
+    fn restored(&mut self, now: Instant, todo: &mut TurnOutput) {
         let changelog = self.setup.changelog.as_ref().expect("a restore requires a changelog");
         for target in core::mem::take(&mut self.restore.targets) {
             if let Some(lane) = self.lanes.get_mut(&target.lane)

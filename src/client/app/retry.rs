@@ -228,7 +228,7 @@ impl Processor for Retry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::app::driver::Trial;
+    use crate::client::app::test_driver::TestDriver;
     use crate::ids::Offset;
     use Decision::{Again, GiveUp, Handle, TooEarly};
 
@@ -244,7 +244,7 @@ mod tests {
         let passed = |attempt: &str, fails: u32| {
             let message = Message { id: "m".into(), body: "hello".into(), fails };
             let own = [header(NOT_BEFORE, "0"), header(ATTEMPT, attempt)];
-            let mut driver = Trial::new(pipeline.clone());
+            let mut driver = TestDriver::new(pipeline.clone());
             let done = driver.take(ConsumedRecord {
                 topic: "mail".into(),
                 partition: 0,

@@ -12,9 +12,9 @@ use crate::ids::{LeaderEpoch, Offset};
 use crate::op::Position;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sought(BTreeMap<Partition, (Offset, LeaderEpoch)>);
+pub(super) struct RewindEpochs(BTreeMap<Partition, (Offset, LeaderEpoch)>);
 
-impl Sought {
+impl RewindEpochs {
     /// Records the committed offsets that the coordinator returned.
     pub fn add(&mut self, committed: &[Position], delivery: Delivery) {
         for at in committed {
@@ -49,14 +49,14 @@ mod tests {
         Position { topic: "in".into(), partition, offset, leader_epoch, metadata: None }
     }
 
-    fn epochs<const N: usize>(sought: &Sought, mut positions: [Position; N]) -> [i32; N] {
+    fn epochs<const N: usize>(sought: &RewindEpochs, mut positions: [Position; N]) -> [i32; N] {
         sought.add_epochs(&mut positions);
         positions.map(|at| at.leader_epoch.0)
     }
 
     #[test]
     fn epoch_is_added_only_to_the_same_offset_without_one() {
-        let mut sought = Sought::default();
+        let mut sought = RewindEpochs::default();
         sought.add(&[at(0, 13, 2)], Delivery::AtLeastOnce);
         let positions = [at(0, 13, -1), at(0, 13, 3), at(0, 12, -1), at(0, 14, -1), at(1, 13, -1)];
         assert_eq!(epochs(&sought, positions), [2, 3, -1, -1, -1]);
@@ -66,7 +66,7 @@ mod tests {
     fn a_lower_position_replaces_a_higher_one_only_without_transactions() {
         for (delivery, due) in [(Delivery::AtLeastOnce, [-1, 1]), (Delivery::ExactlyOnce, [2, -1])]
         {
-            let mut sought = Sought::default();
+            let mut sought = RewindEpochs::default();
             sought.add(&[at(0, 13, 2)], delivery);
             sought.add(&[at(0, 7, 1)], delivery);
             assert_eq!(epochs(&sought, [at(0, 13, -1), at(0, 7, -1)]), due, "{delivery:?}");

@@ -8,9 +8,9 @@ use core::mem::take;
 use bytes::Bytes;
 
 use crate::client::app::claim::{fence, store_response};
-use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
-use crate::client::app::lane::{Lane, Order, Work};
-use crate::client::app::processor::{Context, Processor, Wishes};
+use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
+use crate::client::app::partition_state::{Order, PartitionState, Work};
+use crate::client::app::processor::{Actions, Context, Processor};
 use crate::config::Delivery;
 use crate::defect::Defect;
 use crate::event::{ApplicationNote, UnsentNote};
@@ -32,14 +32,14 @@ pub struct TaskRef {
 pub(super) struct Resend {
     pub at: Instant,
     pub task: TaskRef,
-    pub what: Ask,
+    pub what: Command,
 }
 
 impl<P: Processor> Engine<P> {
     /// Starts processing one record per free worker.
-    pub(super) fn start_tasks(&mut self, now: Now, todo: &mut Todo) {
+    pub(super) fn start_tasks(&mut self, now: Now, todo: &mut TurnOutput) {
         // Fast path: most steps only deliver responses.
-        if !self.lanes.values().any(Lane::has_waiting) {
+        if !self.lanes.values().any(PartitionState::has_waiting) {
             return;
         }
         let order = self.order();
@@ -81,7 +81,7 @@ impl<P: Processor> Engine<P> {
 
     /// Returns the number of records in progress across all partitions.
     fn busy(&self) -> usize {
-        self.lanes.values().map(Lane::busy).sum()
+        self.lanes.values().map(PartitionState::busy).sum()
     }
 
     /// Returns the offset below which records of the partition may be started.
@@ -103,7 +103,7 @@ impl<P: Processor> Engine<P> {
         now: Now,
         task: &TaskRef,
         answer: Option<(&StoreRequest, &StoreResponse)>,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) -> bool {
         let lane =
             self.lanes.get_mut(&task.partition).expect("only buffered records are processed");
@@ -118,7 +118,7 @@ impl<P: Processor> Engine<P> {
             client: &self.setup.client_id,
             group: &self.setup.group,
             fence,
-            wishes: Wishes::default(),
+            wishes: Actions::default(),
         };
         match answer {
             None => {
@@ -140,7 +140,7 @@ impl<P: Processor> Engine<P> {
         task: TaskRef,
         request: StoreRequest,
         outcome: &Outcome,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) {
         if self.entry(&task).is_none_or(|entry| entry.work != Work::Calling) {
             return;
@@ -163,17 +163,23 @@ impl<P: Processor> Engine<P> {
             request
         };
         let at = now.mono + self.setup.config.retry_backoff;
-        let what = Ask::Store(Purpose::Store(task.clone(), request.clone()), request);
+        let what = Command::Store(Purpose::Store(task.clone(), request.clone()), request);
         self.resend.push(Resend { at, task, what });
     }
 
-    fn carry_out(&mut self, now: Instant, task: &TaskRef, wishes: Wishes, todo: &mut Todo) -> bool {
+    fn carry_out(
+        &mut self,
+        now: Instant,
+        task: &TaskRef,
+        wishes: Actions,
+        todo: &mut TurnOutput,
+    ) -> bool {
         wishes.notes.iter().for_each(|note| self.count(note));
         todo.notes.extend(wishes.notes);
         if let Some(request) = wishes.call {
             self.entry(task).expect("the record was just processed").work = Work::Calling;
             let purpose = Purpose::Store(task.clone(), request.clone());
-            todo.asks.push(Ask::Store(purpose, request));
+            todo.asks.push(Command::Store(purpose, request));
             return false;
         }
         let mut emitted = wishes.emitted;
@@ -193,7 +199,7 @@ impl<P: Processor> Engine<P> {
         }
         for record in emitted {
             let purpose = Purpose::Send(task.clone(), record.clone());
-            todo.asks.push(Ask::Producer(purpose, Op::Send(record)));
+            todo.asks.push(Command::Producer(purpose, Op::Send(record)));
         }
         self.finish(task, todo);
         is_done
@@ -212,7 +218,7 @@ impl<P: Processor> Engine<P> {
         lane.undo.extend(undo);
     }
 
-    pub(super) fn entry(&mut self, task: &TaskRef) -> Option<&mut super::lane::Entry> {
+    pub(super) fn entry(&mut self, task: &TaskRef) -> Option<&mut super::partition_state::Entry> {
         let lane = self.lanes.get_mut(&task.partition)?;
         if lane.ownership != task.ownership {
             return None;
@@ -221,7 +227,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Marks a record as done if all of its sends are acknowledged.
-    fn finish(&mut self, task: &TaskRef, todo: &mut Todo) {
+    fn finish(&mut self, task: &TaskRef, todo: &mut TurnOutput) {
         let Some(entry) = self.entry(task) else { return };
         if entry.work != (Work::Sending { unanswered: 0 }) {
             return;
@@ -257,7 +263,7 @@ impl<P: Processor> Engine<P> {
         task: TaskRef,
         record: SendRecord,
         outcome: &Outcome,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) {
         let accepted = matches!(outcome, Outcome::Sent { .. });
         if accepted {
@@ -272,8 +278,10 @@ impl<P: Processor> Engine<P> {
         match self.setup.config.delivery {
             Delivery::AtLeastOnce if !accepted => {
                 let at = now + self.setup.config.retry_backoff;
-                let what =
-                    Ask::Producer(Purpose::Send(task.clone(), record.clone()), Op::Send(record));
+                let what = Command::Producer(
+                    Purpose::Send(task.clone(), record.clone()),
+                    Op::Send(record),
+                );
                 return self.resend.push(Resend { at, task, what });
             }
             Delivery::ExactlyOnce if !accepted => {
@@ -290,7 +298,7 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Retries failed sends and store requests, unless their record is no longer buffered.
-    pub(super) fn send_again(&mut self, now: Instant, todo: &mut Todo) {
+    pub(super) fn send_again(&mut self, now: Instant, todo: &mut TurnOutput) {
         for resend in take(&mut self.resend) {
             if self.entry(&resend.task).is_none() {
                 continue;

@@ -6,7 +6,7 @@ use core::mem::take;
 
 use bytes::Bytes;
 
-use crate::client::app::processor::{Context, Processor, State, Wishes};
+use crate::client::app::processor::{Actions, Context, Processor, State};
 use crate::event::ApplicationNote;
 use crate::ids::{Offset, TopicName};
 use crate::message::store::{Fence, StoreRequest, StoreResponse};
@@ -25,7 +25,7 @@ use crate::time::{Duration, Instant, Now, Timestamp};
 /// assert!(result.is_acked());
 /// ```
 #[derive(Clone, Debug)]
-pub struct Trial<P> {
+pub struct TestDriver<P> {
     pub processor: P,
     /// The partition's state.
     pub state: State,
@@ -40,9 +40,13 @@ pub struct Trial<P> {
     asked: Option<StoreRequest>,
 }
 
+/// Former name of [`TestDriver`].
+#[doc(hidden)]
+pub use TestDriver as Trial;
+
 /// The actions that a processor requested for one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct ProcessResult {
     pub emitted: Vec<SendRecord>,
     /// The redelivery delay, if the processor called [`Context::nack`].
     pub again_after: Option<Duration>,
@@ -51,7 +55,11 @@ pub struct Done {
     pub notes: Vec<ApplicationNote>,
 }
 
-impl Done {
+/// Former name of [`ProcessResult`].
+#[doc(hidden)]
+pub use ProcessResult as Done;
+
+impl ProcessResult {
     /// Returns whether the record is done.
     #[must_use]
     pub fn is_acked(&self) -> bool {
@@ -59,11 +67,11 @@ impl Done {
     }
 }
 
-impl<P: Processor> Trial<P> {
+impl<P: Processor> TestDriver<P> {
     /// Creates a driver with an empty state, clocks at zero and a fixed random seed.
     #[must_use]
     pub fn new(processor: P) -> Self {
-        Trial {
+        TestDriver {
             processor,
             state: State::new(),
             now: Now { mono: Instant::ZERO, wall: Timestamp(0) },
@@ -76,7 +84,12 @@ impl<P: Processor> Trial<P> {
     }
 
     /// Processes a record with this key and value at the next offset.
-    pub fn process(&mut self, topic: &str, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Done {
+    pub fn process(
+        &mut self,
+        topic: &str,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> ProcessResult {
         self.take(ConsumedRecord {
             topic: TopicName::from(topic),
             partition: 0,
@@ -89,7 +102,7 @@ impl<P: Processor> Trial<P> {
     }
 
     /// Processes this record.
-    pub fn take(&mut self, record: ConsumedRecord) -> Done {
+    pub fn take(&mut self, record: ConsumedRecord) -> ProcessResult {
         self.next = record.offset.next();
         self.open = Some((record, 0));
         self.once(None)
@@ -99,7 +112,7 @@ impl<P: Processor> Trial<P> {
     ///
     /// # Panics
     /// Panics if the last record is already done.
-    pub fn again(&mut self, after: Duration) -> Done {
+    pub fn again(&mut self, after: Duration) -> ProcessResult {
         self.now.mono += after;
         self.once(None)
     }
@@ -108,7 +121,7 @@ impl<P: Processor> Trial<P> {
     ///
     /// # Panics
     /// Panics if the processor has no pending store request.
-    pub fn answer(&mut self, response: &StoreResponse) -> Done {
+    pub fn answer(&mut self, response: &StoreResponse) -> ProcessResult {
         let request = self.asked.take().expect("the processor has no pending store request");
         self.once(Some((&request, response)))
     }
@@ -121,7 +134,7 @@ impl<P: Processor> Trial<P> {
         self.asked = None;
     }
 
-    fn once(&mut self, answer: Option<(&StoreRequest, &StoreResponse)>) -> Done {
+    fn once(&mut self, answer: Option<(&StoreRequest, &StoreResponse)>) -> ProcessResult {
         let (record, attempts) = self.open.take().expect("there is no unfinished record");
         let (client, group): (Arc<str>, Arc<str>) = ("x1".into(), "group".into());
         let mut context = Context {
@@ -132,7 +145,7 @@ impl<P: Processor> Trial<P> {
             client: &client,
             group: &group,
             fence: self.fence.clone(),
-            wishes: Wishes::default(),
+            wishes: Actions::default(),
         };
         let attempts = match answer {
             None => {
@@ -147,7 +160,7 @@ impl<P: Processor> Trial<P> {
         let mut wishes = context.conclude();
         self.processor.check();
         self.asked.clone_from(&wishes.call);
-        let done = Done {
+        let done = ProcessResult {
             emitted: take(&mut wishes.emitted),
             again_after: wishes.again_after,
             call: wishes.call,
@@ -190,25 +203,25 @@ mod tests {
         }
     }
 
-    fn value(done: &Done) -> Option<&[u8]> {
+    fn value(done: &ProcessResult) -> Option<&[u8]> {
         done.emitted.first().and_then(|record| record.value.as_deref())
     }
 
     #[test]
     fn driver_returns_the_actions_of_the_processor() {
-        let mut trial = Trial::new(Counting);
-        let first = trial.process("in", "a", "x");
+        let mut driver = TestDriver::new(Counting);
+        let first = driver.process("in", "a", "x");
         assert_eq!(first.again_after, Some(Duration::from_millis(5)));
         assert!(
-            !first.is_acked() && trial.state.is_empty(),
+            !first.is_acked() && driver.state.is_empty(),
             "the state change is undone: {first:?}"
         );
-        let second = trial.again(Duration::from_millis(5));
+        let second = driver.again(Duration::from_millis(5));
         assert!(second.is_acked());
         assert_eq!(value(&second), Some(&b"+"[..]));
-        trial.taken_over_by(Counting);
-        let _ = trial.process("in", "a", "x");
-        assert_eq!(value(&trial.again(Duration::ZERO)), Some(&b"++"[..]), "the state is kept");
+        driver.taken_over_by(Counting);
+        let _ = driver.process("in", "a", "x");
+        assert_eq!(value(&driver.again(Duration::ZERO)), Some(&b"++"[..]), "the state is kept");
     }
 
     /// Requests immediate redelivery of every record.
@@ -223,17 +236,17 @@ mod tests {
 
     #[test]
     fn zero_delay_is_raised_to_the_minimum() {
-        let done = Trial::new(AlwaysNack).process("in", "k", "v");
+        let done = TestDriver::new(AlwaysNack).process("in", "k", "v");
         assert_eq!(done.again_after, Some(LEAST_DELAY));
     }
 
     #[test]
     fn store_request_waits_for_its_response() {
-        let mut trial = Trial::new(Counting);
-        let asked = trial.process("in", "ask", "x");
+        let mut driver = TestDriver::new(Counting);
+        let asked = driver.process("in", "ask", "x");
         assert_eq!(asked.call, Some(StoreRequest::Get { key: "k".into() }));
         assert!(!asked.is_acked() && asked.emitted.is_empty());
-        let answered = trial.answer(&StoreResponse::Value(None));
+        let answered = driver.answer(&StoreResponse::Value(None));
         assert!(answered.is_acked());
     }
 
@@ -250,10 +263,10 @@ mod tests {
 
     #[test]
     fn state_can_be_iterated_in_full_and_by_prefix() {
-        let mut trial = Trial::new(Listing);
+        let mut driver = TestDriver::new(Listing);
         for key in ["a", "b", "ba", "c"] {
-            trial.state.insert(key.into(), Bytes::new());
+            driver.state.insert(key.into(), Bytes::new());
         }
-        assert!(trial.process("in", "k", "v").is_acked());
+        assert!(driver.process("in", "k", "v").is_acked());
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::client::app::AppSetup;
 use crate::client::app::copy::Copy;
-use crate::client::app::engine::{Ask, Engine, Purpose, Todo};
+use crate::client::app::engine::{Command, Engine, Purpose, TurnOutput};
 use crate::client::app::processor::Processor;
 use crate::client::testing::endpoint;
 use crate::config::{AppConfig, ConsumerConfig, Delivery, ProducerConfig};
@@ -42,7 +42,7 @@ pub struct Rig<P> {
     pub engine: Engine<P>,
     pub now: Now,
     /// The engine's pending commands, oldest first.
-    pub asks: Vec<Ask>,
+    pub asks: Vec<Command>,
     /// The notes that the engine emitted.
     pub notes: Vec<ApplicationNote>,
 }
@@ -67,16 +67,16 @@ pub fn record(partition: i32, offset: i64, key: &str, value: &str) -> ConsumedRe
     }
 }
 
-impl Ask {
+impl Command {
     /// Returns the purpose of a call, or `None` for a command that has no outcome.
     pub fn purpose(&self) -> Option<&Purpose> {
         match self {
-            Ask::Consumer(purpose, _)
-            | Ask::Producer(purpose, _)
-            | Ask::Restorer(purpose, _)
-            | Ask::Admin(purpose, _)
-            | Ask::Store(purpose, _) => Some(purpose),
-            Ask::RenewProducer | Ask::ReadAgain | Ask::NoteEpoch(..) => None,
+            Command::Consumer(purpose, _)
+            | Command::Producer(purpose, _)
+            | Command::Restorer(purpose, _)
+            | Command::Admin(purpose, _)
+            | Command::Store(purpose, _) => Some(purpose),
+            Command::RenewProducer | Command::ReadAgain | Command::NoteEpoch(..) => None,
         }
     }
 }
@@ -97,8 +97,8 @@ impl<P: Processor> Rig<P> {
         rig
     }
 
-    fn turn(&mut self, before: impl FnOnce(&mut Engine<P>, Now, &mut Todo)) {
-        let mut todo = Todo::default();
+    fn turn(&mut self, before: impl FnOnce(&mut Engine<P>, Now, &mut TurnOutput)) {
+        let mut todo = TurnOutput::default();
         before(&mut self.engine, self.now, &mut todo);
         self.engine.work(self.now, &mut todo);
         self.engine.check();
@@ -137,8 +137,8 @@ impl<P: Processor> Rig<P> {
 
     /// Completes a claim, granting the token that follows `newest`.
     pub fn claims(&mut self, newest: i64) {
-        let told = answered(StoreResponse::Tokens([newest].into()));
-        self.answer(|asked| *asked == Purpose::Tokens, told);
+        let response = answered(StoreResponse::Tokens([newest].into()));
+        self.answer(|asked| *asked == Purpose::Tokens, response);
         self.done(&Purpose::CommitClaimed);
         let given = answered(StoreResponse::Claimed([true].into()));
         self.answer(|asked| *asked == Purpose::Claim, given);
@@ -162,12 +162,12 @@ impl<P: Processor> Rig<P> {
         let mut calls = Vec::new();
         for ask in &self.asks {
             calls.push(match ask {
-                Ask::Consumer(_, op) | Ask::Producer(_, op) => describe(op),
-                Ask::Restorer(_, op) => alloc::format!("restorer: {}", describe(op)),
-                Ask::Admin(..) => "ends?".into(),
-                Ask::Store(_, request) => alloc::format!("{request:?}"),
-                Ask::RenewProducer => "new producer".into(),
-                Ask::NoteEpoch(..) | Ask::ReadAgain => "note epoch".into(),
+                Command::Consumer(_, op) | Command::Producer(_, op) => describe(op),
+                Command::Restorer(_, op) => alloc::format!("restorer: {}", describe(op)),
+                Command::Admin(..) => "ends?".into(),
+                Command::Store(_, request) => alloc::format!("{request:?}"),
+                Command::RenewProducer => "new producer".into(),
+                Command::NoteEpoch(..) | Command::ReadAgain => "note epoch".into(),
             });
         }
         calls.retain(|call| call != "poll" && call != "note epoch");

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::client::app::commit::{carried, position};
-use crate::client::app::engine::{Ask, Closing, Engine, Partition, Purpose, Todo};
-use crate::client::app::lane::{Lane, Work};
+use crate::client::app::engine::{Closing, Command, Engine, Partition, Purpose, TurnOutput};
+use crate::client::app::partition_state::{PartitionState, Work};
 use crate::client::app::processor::Processor;
 use crate::defect::Defect;
 use crate::error::ErrorCode;
@@ -99,7 +99,7 @@ fn is_fenced(outcome: &Outcome) -> bool {
 }
 
 /// Returns the offset after the partition's last processed record in the open transaction.
-fn reached(lane: &Lane) -> Option<Offset> {
+fn reached(lane: &PartitionState) -> Option<Offset> {
     let done = lane.entries.iter().take_while(|entry| entry.work == Work::Done);
     done.last().map(|entry| entry.record.offset.next())
 }
@@ -112,19 +112,19 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Advances the transaction.
-    pub(super) fn transact(&mut self, now: Now, todo: &mut Todo) {
+    pub(super) fn transact(&mut self, now: Now, todo: &mut TurnOutput) {
         match self.transaction.stage {
             Stage::Fresh { not_before } if not_before > now.mono => self.wake_at(not_before),
             Stage::Fresh { .. } => {
                 if self.closing == Closing::No {
                     self.transaction.stage = Stage::Initialising;
-                    todo.asks.push(Ask::Producer(Purpose::Init, Op::InitTransactions));
+                    todo.asks.push(Command::Producer(Purpose::Init, Op::InitTransactions));
                 }
             }
             Stage::Between => {
                 if self.may_begin(now.mono) {
                     self.transaction.stage = Stage::Beginning;
-                    todo.asks.push(Ask::Producer(Purpose::Begin, Op::BeginTransaction));
+                    todo.asks.push(Command::Producer(Purpose::Begin, Op::BeginTransaction));
                 }
             }
             Stage::Open { until } => {
@@ -171,7 +171,7 @@ impl<P: Processor> Engine<P> {
         any
     }
 
-    pub(super) fn initialised(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn initialised(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         if *outcome == Outcome::Done {
             self.transaction.stage = Stage::Between;
         } else {
@@ -179,7 +179,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    pub(super) fn begun(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn begun(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         if *outcome != Outcome::Done {
             return self.renew(now, todo);
         }
@@ -193,12 +193,17 @@ impl<P: Processor> Engine<P> {
 
     /// Handles a failed send in the transaction. Aborts the transaction, or starts a new producer
     /// if this one is fenced.
-    pub(super) fn transaction_broke(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn transaction_broke(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         if is_fenced(outcome) { self.renew(now, todo) } else { self.transaction.break_off() }
     }
 
     /// Adds the input offsets to the transaction, together with the current group metadata.
-    fn send_offsets(&mut self, todo: &mut Todo) {
+    fn send_offsets(&mut self, todo: &mut TurnOutput) {
         let positions: Vec<_> = self
             .lanes
             .iter()
@@ -207,7 +212,7 @@ impl<P: Processor> Engine<P> {
         self.add_offsets(positions, todo);
     }
 
-    fn add_offsets(&mut self, positions: Vec<Position>, todo: &mut Todo) {
+    fn add_offsets(&mut self, positions: Vec<Position>, todo: &mut TurnOutput) {
         if positions.is_empty() {
             return self.ask_to_commit(todo);
         }
@@ -219,7 +224,7 @@ impl<P: Processor> Engine<P> {
         self.transaction.offsets = moved.collect();
         let group = self.group_metadata();
         self.transaction.stage = Stage::SendingOffsets;
-        todo.asks.push(Ask::Producer(Purpose::Offsets, Op::SendOffsets { positions, group }));
+        todo.asks.push(Command::Producer(Purpose::Offsets, Op::SendOffsets { positions, group }));
     }
 
     fn group_metadata(&self) -> GroupMetadata {
@@ -237,7 +242,7 @@ impl<P: Processor> Engine<P> {
         self.membership.metadata.clone().unwrap_or_else(bare)
     }
 
-    pub(super) fn offsets_sent(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn offsets_sent(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         if *outcome == Outcome::Done && self.transaction.stage == Stage::SendingOffsets {
             self.ask_to_commit(todo);
         } else if is_fenced(outcome) {
@@ -247,7 +252,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    fn ask_to_commit(&mut self, todo: &mut Todo) {
+    fn ask_to_commit(&mut self, todo: &mut TurnOutput) {
         let mut done: Vec<(Partition, Offset)> = Vec::new();
         for (partition, lane) in &self.lanes {
             let entries = lane.entries.iter().take_while(|entry| entry.work == Work::Done);
@@ -257,14 +262,14 @@ impl<P: Processor> Engine<P> {
             .extend(done.iter().map(|(partition, offset)| self.processed(partition, *offset)));
         self.counters.processed += u64::try_from(done.len()).expect("a length fits u64");
         self.transaction.stage = Stage::Committing;
-        todo.asks.push(Ask::Producer(Purpose::EndCommit, Op::CommitTransaction));
+        todo.asks.push(Command::Producer(Purpose::EndCommit, Op::CommitTransaction));
     }
 
     pub(super) fn transaction_committed(
         &mut self,
         now: Instant,
         outcome: &Outcome,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) {
         match outcome {
             Outcome::Done => {
@@ -308,12 +313,17 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    fn abort(&mut self, todo: &mut Todo) {
+    fn abort(&mut self, todo: &mut TurnOutput) {
         self.transaction.stage = Stage::Aborting;
-        todo.asks.push(Ask::Producer(Purpose::EndAbort, Op::AbortTransaction));
+        todo.asks.push(Command::Producer(Purpose::EndAbort, Op::AbortTransaction));
     }
 
-    pub(super) fn transaction_aborted(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn transaction_aborted(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         if *outcome != Outcome::Done {
             return self.renew(now, todo);
         }
@@ -322,15 +332,15 @@ impl<P: Processor> Engine<P> {
     }
 
     /// Starts a new producer. Initializing it commits or aborts the last transaction.
-    fn renew(&mut self, now: Instant, todo: &mut Todo) {
+    fn renew(&mut self, now: Instant, todo: &mut TurnOutput) {
         let not_before = now + self.setup.config.retry_backoff;
         self.transaction.stage = Stage::Fresh { not_before };
-        todo.asks.push(Ask::RenewProducer);
+        todo.asks.push(Command::RenewProducer);
         self.start_over(now, todo);
     }
 
     /// Arranges for the records of a failed transaction to be processed again.
-    fn start_over(&mut self, now: Instant, todo: &mut Todo) {
+    fn start_over(&mut self, now: Instant, todo: &mut TurnOutput) {
         self.claim_transacted(now, false, todo);
         // An abort discards the output, so the consumer must rewind too (KAFKA-17582).
         if self.setup.defects.has(Defect::NoRewindOnAbort) {

@@ -6,7 +6,7 @@ use crate::time::Instant;
 
 /// A point at which the consumer may auto-commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trigger {
+pub(crate) enum Moment {
     /// The application calls poll, which means that it has processed all earlier records.
     Poll,
     /// Records are being returned to the application.
@@ -21,15 +21,15 @@ impl Consumer {
     }
 
     /// Commits if `auto.commit.interval.ms` has passed.
-    pub(super) fn auto_commit(&mut self, now: Instant, moment: Trigger) {
+    pub(super) fn auto_commit(&mut self, now: Instant, moment: Moment) {
         // Records count as processed when the application polls again. If they were committed
         // earlier, a crash in between would skip them (found by Jepsen).
         let right = if self.setup.config.auto_commit_in_background {
-            Trigger::Timer
+            Moment::Timer
         } else if self.setup.defects.has(Defect::AutocommitLatestPoll) {
-            Trigger::Delivery
+            Moment::Delivery
         } else {
-            Trigger::Poll
+            Moment::Poll
         };
         let interval = self.setup.config.auto_commit_interval;
         let Some(group) = &mut self.group else { return };

@@ -40,7 +40,7 @@ pub(crate) struct Reached {
 
 /// The settings for reading batches.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct ReadOptions {
     pub isolation: Isolation,
     pub check_crcs: bool,
     pub defects: Defects,
@@ -67,7 +67,7 @@ impl Buffer {
         position: Offset,
         chunks: &[Bytes],
         aborted: &[AbortedTransaction],
-        how: Reading,
+        how: ReadOptions,
     ) {
         self.bad = self.take(position, chunks, aborted, how).err();
     }
@@ -77,7 +77,7 @@ impl Buffer {
         position: Offset,
         chunks: &[Bytes],
         aborted: &[AbortedTransaction],
-        how: Reading,
+        how: ReadOptions,
     ) -> Result<(), BatchError> {
         if chunks.is_empty() {
             return Ok(());
@@ -173,7 +173,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(aborted: &[AbortedTransaction], how: Reading) -> Self {
+    fn new(aborted: &[AbortedTransaction], how: ReadOptions) -> Self {
         let mut pending: Vec<AbortedTransaction> = match how.isolation {
             Isolation::ReadCommitted => aborted.to_vec(),
             Isolation::ReadUncommitted => Vec::new(),

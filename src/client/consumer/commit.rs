@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::consumer::assignor::Partition;
-use crate::client::consumer::fetcher::Asked;
+use crate::client::consumer::fetcher::RequestTag;
 use crate::client::consumer::position::Slot;
 use crate::client::consumer::{Consumer, Group};
 use crate::client::errors::is_retriable;
@@ -162,7 +162,7 @@ impl Consumer {
         });
         let partitions = partitions.collect();
         let request = Request::OffsetCommit(OffsetCommitRequest { committer, partitions });
-        self.network.send(now, node, request, Asked::Commit, out);
+        self.network.send(now, node, request, RequestTag::Commit, out);
     }
 
     pub(super) fn committed(

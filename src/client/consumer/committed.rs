@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::client::consumer::Consumer;
 use crate::client::consumer::assignor::Partition;
-use crate::client::consumer::fetcher::Asked;
+use crate::client::consumer::fetcher::RequestTag;
 use crate::client::consumer::position::{self, Slot, State};
 use crate::client::errors::is_retriable;
 use crate::error::ErrorCode;
@@ -94,7 +94,7 @@ impl Consumer {
                 of.push(slot.fence);
             }
             let request = self.offset_fetch(&partitions);
-            self.network.send(now, node, request, Asked::Committed(of), out);
+            self.network.send(now, node, request, RequestTag::Committed(of), out);
         }
         let Some(group) = &mut self.group else { return };
         let mut asked = Vec::new();
@@ -106,7 +106,7 @@ impl Consumer {
         }
         for (call, partitions) in asked {
             let request = self.offset_fetch(&partitions);
-            self.network.send(now, node, request, Asked::Lookup(call), out);
+            self.network.send(now, node, request, RequestTag::Lookup(call), out);
         }
     }
 

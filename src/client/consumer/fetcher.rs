@@ -5,14 +5,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::client::consumer::Consumer;
-use crate::client::consumer::buffer::Reading;
+use crate::client::consumer::buffer::ReadOptions;
 use crate::client::consumer::membership::Sent;
-use crate::client::consumer::position::{Position, Question, Slot, State};
+use crate::client::consumer::position::{LeaderRequest, Position, Slot, State};
 use crate::client::errors::{is_retriable, is_stale_metadata};
 use crate::client::metadata::{Leader, reference};
 use crate::config::{IsolationLevel, OffsetReset};
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark, ResetNote};
+use crate::event::{CoveragePoint, Event, ResetNote};
 use crate::ids::{CallId, LeaderEpoch, NodeId, Offset, TopicRef};
 use crate::machine::Effects;
 use crate::message::fetch::{FetchPartition, FetchRequest, FetchedPartition, Isolation};
@@ -25,7 +25,7 @@ use crate::time::{Instant, earliest};
 
 /// The tag of an in-flight request. Partitions are identified by the fence of their slot.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestTag {
     Records {
         node: NodeId,
         of: Vec<(u64, Position)>,
@@ -46,18 +46,18 @@ pub(crate) enum Asked {
 
 /// The requests to send to one broker.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Questions {
+pub(super) struct NodeRequests {
     node: NodeId,
     records: Vec<(usize, Position, LeaderEpoch)>,
     offsets: Vec<(usize, OffsetSpec, LeaderEpoch)>,
     epoch_ends: Vec<(usize, Position, LeaderEpoch)>,
 }
 
-impl Questions {
+impl NodeRequests {
     /// Returns the entry for `node` in a list sorted by broker, inserting it if needed.
-    fn to(node: NodeId, all: &mut Vec<Questions>) -> &mut Questions {
+    fn to(node: NodeId, all: &mut Vec<NodeRequests>) -> &mut NodeRequests {
         let place = all.binary_search_by_key(&node, |it| it.node).unwrap_or_else(|place| {
-            all.insert(place, Questions { node, ..Questions::default() });
+            all.insert(place, NodeRequests { node, ..NodeRequests::default() });
             place
         });
         &mut all[place]
@@ -73,11 +73,11 @@ impl Questions {
         self.epoch_ends.clear();
     }
 
-    fn add(&mut self, index: usize, question: Question, epoch: LeaderEpoch) {
+    fn add(&mut self, index: usize, question: LeaderRequest, epoch: LeaderEpoch) {
         match question {
-            Question::Records(position) => self.records.push((index, position, epoch)),
-            Question::Offset(spec) => self.offsets.push((index, spec, epoch)),
-            Question::EpochEnd(position) => self.epoch_ends.push((index, position, epoch)),
+            LeaderRequest::Records(position) => self.records.push((index, position, epoch)),
+            LeaderRequest::Offset(spec) => self.offsets.push((index, spec, epoch)),
+            LeaderRequest::EpochEnd(position) => self.epoch_ends.push((index, position, epoch)),
         }
     }
 }
@@ -119,9 +119,9 @@ impl Consumer {
             match slot.question(leader, topic) {
                 None => {}
                 Some(_) if slot.not_before > now => next = earliest([next, Some(slot.not_before)]),
-                Some(Question::Records(_)) if self.fetching.contains(&node) => {}
+                Some(LeaderRequest::Records(_)) if self.fetching.contains(&node) => {}
                 Some(question) => {
-                    Questions::to(node, &mut self.questions).add(index, question, epoch)
+                    NodeRequests::to(node, &mut self.questions).add(index, question, epoch)
                 }
             }
         }
@@ -131,7 +131,13 @@ impl Consumer {
         next
     }
 
-    fn ask_node(&mut self, now: Instant, node: NodeId, questions: &Questions, out: &mut Effects) {
+    fn ask_node(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        questions: &NodeRequests,
+        out: &mut Effects,
+    ) {
         if !questions.offsets.is_empty() {
             self.ask_offsets(now, node, &questions.offsets, out);
         }
@@ -203,7 +209,7 @@ impl Consumer {
         if config.fetch_max_wait >= patience {
             patience += config.fetch_max_wait;
         }
-        let asked = Asked::Records { node, of };
+        let asked = RequestTag::Records { node, of };
         self.network.send_within(now + patience, node, request, asked, out);
     }
 
@@ -224,7 +230,7 @@ impl Consumer {
         }
         let isolation = self.isolation();
         let request = Request::ListOffsets(ListOffsetsRequest { isolation, partitions });
-        self.network.send(now, node, request, Asked::Offsets(of), out);
+        self.network.send(now, node, request, RequestTag::Offsets(of), out);
     }
 
     #[cold]
@@ -251,18 +257,18 @@ impl Consumer {
             replica: None,
             partitions,
         });
-        self.network.send(now, node, request, Asked::EpochEnds(of), out);
+        self.network.send(now, node, request, RequestTag::EpochEnds(of), out);
     }
 
     pub(super) fn answered(
         &mut self,
         now: Instant,
         node: NodeId,
-        asked: Asked,
+        asked: RequestTag,
         response: &Response,
         out: &mut Effects,
     ) {
-        if let (Asked::Records { node, of }, Response::Fetch(response)) = (&asked, response)
+        if let (RequestTag::Records { node, of }, Response::Fetch(response)) = (&asked, response)
             && response.error.is_ok()
         {
             self.fetching.retain(|other| other != node);
@@ -273,11 +279,11 @@ impl Consumer {
             return self.left_out(now, left_out.map(|(fence, _)| *fence));
         }
         let of = asked.fences();
-        if let (Asked::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
+        if let (RequestTag::Offsets(of), Response::ListOffsets(response)) = (&asked, response) {
             for (fence, answer) in of.iter().zip(&response.partitions) {
                 self.listed(now, *fence, answer, out);
             }
-        } else if let (Asked::EpochEnds(of), Response::OffsetForLeaderEpoch(response)) =
+        } else if let (RequestTag::EpochEnds(of), Response::OffsetForLeaderEpoch(response)) =
             (&asked, response)
         {
             for ((fence, position), answer) in of.iter().zip(&response.partitions) {
@@ -301,9 +307,9 @@ impl Consumer {
     }
 
     /// Schedules retries of requests that received no response or an invalid one.
-    pub(super) fn unanswered(&mut self, now: Instant, requests: Vec<Asked>) {
+    pub(super) fn unanswered(&mut self, now: Instant, requests: Vec<RequestTag>) {
         for asked in requests {
-            if let Asked::Records { node, .. } = &asked {
+            if let RequestTag::Records { node, .. } = &asked {
                 self.fetching.retain(|other| other != node);
             }
             self.group_unanswered(now, &asked);
@@ -354,7 +360,7 @@ impl Consumer {
         out: &mut Effects,
     ) {
         let Some(index) = self.answered_slot(fence) else { return };
-        let reading = Reading {
+        let reading = ReadOptions {
             isolation: self.isolation(),
             check_crcs: self.setup.config.check_crcs,
             defects: self.setup.defects,
@@ -364,7 +370,7 @@ impl Consumer {
             return;
         }
         if answer.error == ErrorCode::OffsetOutOfRange {
-            out.note(Event::Sometimes(Mark::ConsumerReset));
+            out.note(Event::Sometimes(CoveragePoint::ConsumerReset));
             return self.reset(index, ErrorCode::OffsetOutOfRange);
         }
         if !answer.error.is_ok() {
@@ -488,16 +494,16 @@ impl Consumer {
     }
 }
 
-impl Asked {
+impl RequestTag {
     fn fences(&self) -> Vec<u64> {
         match self {
-            Asked::Offsets(of) | Asked::Committed(of) => of.clone(),
-            Asked::Coordinator
-            | Asked::Member(_)
-            | Asked::Commit
-            | Asked::Lookup(_)
-            | Asked::Farewell => Vec::new(),
-            Asked::Records { node: _, of } | Asked::EpochEnds(of) => {
+            RequestTag::Offsets(of) | RequestTag::Committed(of) => of.clone(),
+            RequestTag::Coordinator
+            | RequestTag::Member(_)
+            | RequestTag::Commit
+            | RequestTag::Lookup(_)
+            | RequestTag::Farewell => Vec::new(),
+            RequestTag::Records { node: _, of } | RequestTag::EpochEnds(of) => {
                 of.iter().map(|(fence, _)| *fence).collect()
             }
         }
@@ -506,13 +512,13 @@ impl Asked {
     /// Returns whether this is a group request and not a request to a partition leader.
     fn is_coordinators(&self) -> bool {
         match self {
-            Asked::Records { .. } | Asked::Offsets(_) | Asked::EpochEnds(_) => false,
-            Asked::Coordinator
-            | Asked::Member(_)
-            | Asked::Commit
-            | Asked::Committed(_)
-            | Asked::Lookup(_)
-            | Asked::Farewell => true,
+            RequestTag::Records { .. } | RequestTag::Offsets(_) | RequestTag::EpochEnds(_) => false,
+            RequestTag::Coordinator
+            | RequestTag::Member(_)
+            | RequestTag::Commit
+            | RequestTag::Committed(_)
+            | RequestTag::Lookup(_)
+            | RequestTag::Farewell => true,
         }
     }
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::channel::Backoff;
 use crate::client::consumer::commit::Commit;
 use crate::client::consumer::committed::{Lookup, offsets};
-use crate::client::consumer::fetcher::Asked;
+use crate::client::consumer::fetcher::RequestTag;
 use crate::client::consumer::membership::holding::Holding;
 use crate::client::consumer::membership::{Context, Membership, error_of};
 use crate::client::consumer::{Consumer, GroupSetup};
@@ -256,8 +256,13 @@ impl Consumer {
         if !(commit || committed || beat || group.leave_request.is_some()) {
             return Blocked::No;
         }
-        let reach =
-            group.coordinator.reach(now, &mut self.network, Asked::Coordinator, &mut self.rng, out);
+        let reach = group.coordinator.reach(
+            now,
+            &mut self.network,
+            RequestTag::Coordinator,
+            &mut self.rng,
+            out,
+        );
         let Reach::Ready(node) = reach else {
             let Reach::Wait(at) = reach else { return Blocked::No };
             return Blocked::Until(at);
@@ -299,11 +304,11 @@ impl Consumer {
         let leave_request = group.leave_request.take();
         if let Some(outgoing) = outgoing {
             let patience = outgoing.patience.unwrap_or(self.setup.config.request_timeout);
-            let asked = Asked::Member(outgoing.sent);
+            let asked = RequestTag::Member(outgoing.sent);
             self.network.send_within(now + patience, node, outgoing.request, asked, out);
         }
         if let Some(leave_request) = leave_request {
-            self.network.send(now, node, leave_request, Asked::Farewell, out);
+            self.network.send(now, node, leave_request, RequestTag::Farewell, out);
         }
     }
 
@@ -312,7 +317,7 @@ impl Consumer {
         &mut self,
         now: Instant,
         node: NodeId,
-        asked: &Asked,
+        asked: &RequestTag,
         response: &Response,
         out: &mut Effects,
     ) {
@@ -326,14 +331,14 @@ impl Consumer {
             group.coordinator.forget(node);
         }
         match asked {
-            Asked::Coordinator => {
+            RequestTag::Coordinator => {
                 let found =
                     group.coordinator.found(now, response, &mut self.network, &mut self.rng);
                 if let Err(error) = found {
                     self.no_coordinator(now, error, out);
                 }
             }
-            Asked::Member(sent) => {
+            RequestTag::Member(sent) => {
                 if let Some((mut ctx, group)) = self.context(now)
                     && let Some(membership) = &mut group.membership
                 {
@@ -344,36 +349,36 @@ impl Consumer {
                     self.watch_topics();
                 }
             }
-            Asked::Commit => self.committed(now, node, response, out),
-            Asked::Committed(of) => self.found_committed(now, of, response),
-            Asked::Lookup(call) => self.looked_up(now, *call, response, out),
-            Asked::Farewell => self.farewell_heard(now),
-            Asked::Records { .. } | Asked::Offsets(_) | Asked::EpochEnds(_) => {
+            RequestTag::Commit => self.committed(now, node, response, out),
+            RequestTag::Committed(of) => self.found_committed(now, of, response),
+            RequestTag::Lookup(call) => self.looked_up(now, *call, response, out),
+            RequestTag::Farewell => self.farewell_heard(now),
+            RequestTag::Records { .. } | RequestTag::Offsets(_) | RequestTag::EpochEnds(_) => {
                 panic!("leader responses are handled by the fetcher")
             }
         }
     }
 
     /// Handles a group request that timed out or lost its connection.
-    pub(super) fn group_unanswered(&mut self, now: Instant, asked: &Asked) {
+    pub(super) fn group_unanswered(&mut self, now: Instant, asked: &RequestTag) {
         let Some(group) = &mut self.group else { return };
         match asked {
-            Asked::Coordinator => group.coordinator.unanswered(now, &mut self.rng),
-            Asked::Member(sent) => {
+            RequestTag::Coordinator => group.coordinator.unanswered(now, &mut self.rng),
+            RequestTag::Member(sent) => {
                 if let Some((mut ctx, group)) = self.context(now)
                     && let Some(membership) = &mut group.membership
                 {
                     membership.unanswered(&mut ctx, *sent);
                 }
             }
-            Asked::Commit => self.commit_unanswered(now),
-            Asked::Lookup(call) => self.look_up_later(now, *call),
-            Asked::Farewell => self.farewell_heard(now),
+            RequestTag::Commit => self.commit_unanswered(now),
+            RequestTag::Lookup(call) => self.look_up_later(now, *call),
+            RequestTag::Farewell => self.farewell_heard(now),
             // The caller marks their slots as failed.
-            Asked::Committed(_)
-            | Asked::Records { .. }
-            | Asked::Offsets(_)
-            | Asked::EpochEnds(_) => {}
+            RequestTag::Committed(_)
+            | RequestTag::Records { .. }
+            | RequestTag::Offsets(_)
+            | RequestTag::EpochEnds(_) => {}
         }
     }
 

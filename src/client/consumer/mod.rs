@@ -32,13 +32,13 @@ use alloc::vec::Vec;
 use crate::channel::Backoff;
 use crate::client::consumer::assignor::CustomAssignor;
 use crate::client::consumer::autocommit::Moment;
-use crate::client::consumer::fetcher::{Asked, Questions};
+use crate::client::consumer::fetcher::{NodeRequests, RequestTag};
 use crate::client::consumer::group::Group;
 use crate::client::consumer::membership::holding::Partitions;
 use crate::client::consumer::poll::Poll;
 use crate::client::consumer::position::{Position, Slot, State};
-use crate::client::metadata::Heard;
-use crate::client::network::{Network, NetworkConfig, News};
+use crate::client::metadata::ObservedEpoch;
+use crate::client::network::{Network, NetworkConfig, NetworkEvent};
 use crate::config::ConsumerConfig;
 use crate::defect::Defects;
 use crate::error::ErrorCode;
@@ -78,7 +78,7 @@ pub struct GroupSetup {
 pub struct Consumer {
     setup: Arc<ConsumerSetup>,
     rng: Rng,
-    network: Network<Asked>,
+    network: Network<RequestTag>,
     /// Sorted by topic and partition.
     slots: Vec<Slot>,
     /// The member's assignment, if `slots` is known to match it.
@@ -87,7 +87,7 @@ pub struct Consumer {
     /// Brokers with a fetch in flight.
     fetching: Vec<NodeId>,
     /// This field and the next are scratch buffers. They are empty between steps.
-    questions: Vec<Questions>,
+    questions: Vec<NodeRequests>,
     taken: Vec<ConsumedRecord>,
     /// Rotates the partition order, so that each partition is first in some fetch and some poll.
     turn: usize,
@@ -320,7 +320,7 @@ impl Consumer {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
         self.network.note_epoch(topic, partition, heard);
     }
 
@@ -370,9 +370,9 @@ impl Machine for Consumer {
             self.called(now.mono, call, &op, out);
         } else {
             match self.network.take(now.mono, input, &mut self.rng, out) {
-                News::Nothing => {}
-                News::Failed(requests) => self.unanswered(now.mono, requests),
-                News::Answer(node, asked, response) => {
+                NetworkEvent::Nothing => {}
+                NetworkEvent::Failed(requests) => self.unanswered(now.mono, requests),
+                NetworkEvent::Answer(node, asked, response) => {
                     self.answered(now.mono, node, asked, &response, out);
                 }
             }

@@ -4,7 +4,7 @@ use crate::client::consumer::buffer::{Buffer, Reached};
 use crate::client::metadata::{Cached, Leader, Metadata};
 use crate::config::OffsetReset;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName};
 use crate::machine::Effects;
 use crate::message::offsets::OffsetSpec;
@@ -65,7 +65,7 @@ pub(crate) struct Position {
 
 /// The next request to send to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Question {
+pub(crate) enum LeaderRequest {
     Offset(OffsetSpec),
     /// Requests the end offset of the last record's epoch in the new leader's log (KIP-320).
     EpochEnd(Position),
@@ -121,12 +121,12 @@ impl Slot {
     }
 
     /// Returns the next request to send to the leader, or `None` if none is needed now.
-    pub fn question(&mut self, leader: Leader, topic: TopicId) -> Option<Question> {
+    pub fn question(&mut self, leader: Leader, topic: TopicId) -> Option<LeaderRequest> {
         if self.asked || self.paused || !self.buffer.is_empty() {
             return None;
         }
         match &mut self.state {
-            State::Reset(spec) => Some(Question::Offset(*spec)),
+            State::Reset(spec) => Some(LeaderRequest::Offset(*spec)),
             State::Committed | State::Failed(_) => None,
             State::At(position) => {
                 if position.topic == TopicId::ZERO {
@@ -140,11 +140,11 @@ impl Slot {
                 }
                 if position.validated < leader.epoch {
                     if position.epoch != LeaderEpoch::NONE {
-                        return Some(Question::EpochEnd(*position));
+                        return Some(LeaderRequest::EpochEnd(*position));
                     }
                     position.validated = leader.epoch;
                 }
-                Some(Question::Records(*position))
+                Some(LeaderRequest::Records(*position))
             }
         }
     }
@@ -154,7 +154,7 @@ impl Slot {
     pub fn go_back(&mut self, policy: OffsetReset, out: &mut Effects) {
         let State::At(position) = &mut self.state else { return };
         let Some(parted) = position.parted.take() else { return };
-        out.note(Event::Sometimes(Mark::ConsumerTruncated));
+        out.note(Event::Sometimes(CoveragePoint::ConsumerTruncated));
         (position.offset, position.epoch) = parted;
         if policy == OffsetReset::None {
             self.state = State::Failed(ErrorCode::OffsetOutOfRange);

@@ -1,9 +1,9 @@
 //! Tests of the consumer's requests and delivered records on a scripted cluster.
 
+mod failures;
 mod group;
-mod mishaps;
-mod others;
-mod storm;
+mod other_clients;
+mod randomized;
 mod table;
 
 use alloc::vec;

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use crate::client::metadata::{Leader, Metadata};
 use crate::client::producer::batch::{Batch, Limit};
-use crate::client::producer::partitioner::Spread;
+use crate::client::producer::partitioner::PartitionerState;
 use crate::client::producer::queue::Queue;
 use crate::ids::{CallId, TopicName};
 use crate::op::{Op, SendRecord};
@@ -34,7 +34,7 @@ pub(crate) struct Accumulator {
 #[derive(Clone, Debug)]
 pub(crate) struct Topic {
     pub name: TopicName,
-    pub spread: Spread,
+    pub spread: PartitionerState,
     /// The index of each partition's queue.
     queues: Vec<Option<usize>>,
 }
@@ -63,7 +63,7 @@ pub(crate) struct Flush {
 }
 
 /// A record whose partition has been chosen.
-pub(crate) struct Placed<'a> {
+pub(crate) struct PartitionedRecord<'a> {
     pub call: CallId,
     pub ticket: u64,
     pub record: &'a SendRecord,
@@ -97,7 +97,8 @@ impl Accumulator {
             return (*index, false);
         }
         let index = self.topics.len();
-        let topic = Topic { name: name.clone(), spread: Spread::default(), queues: Vec::new() };
+        let topic =
+            Topic { name: name.clone(), spread: PartitionerState::default(), queues: Vec::new() };
         self.topics.push(topic);
         self.by_name.insert(name.clone(), index);
         (index, true)
@@ -143,7 +144,7 @@ impl Accumulator {
         &mut self,
         now: Instant,
         topic: usize,
-        placed: &Placed<'_>,
+        placed: &PartitionedRecord<'_>,
         limit: Limit,
     ) -> Appended {
         let queue = self.queue(topic, placed.partition);
@@ -157,7 +158,7 @@ impl Accumulator {
             queue.batches.push_back(batch);
         }
         let batch = queue.batches.back_mut().expect("the queue has an open batch");
-        let Placed { call, ticket, record, timestamp, size, partition: _ } = *placed;
+        let PartitionedRecord { call, ticket, record, timestamp, size, partition: _ } = *placed;
         batch.append(call, ticket, record, timestamp, size);
         self.next_record += 1;
         self.used += size;

@@ -44,7 +44,7 @@ pub(crate) struct Limit {
 
 /// How many batches need distinct sequence numbers at the same time. A partition keeps the last
 /// five to detect duplicates (KAFKA-5494), and up to five more are in flight.
-const NUMBERED: u32 = 10;
+const NUMBERED_BATCHES: u32 = 10;
 
 impl Limit {
     /// Computes the limit. If sequence numbers wrap around early, batches must be small. Otherwise
@@ -52,7 +52,7 @@ impl Limit {
     /// as a duplicate.
     pub fn new(batch_size: u32, sequence_max: i32) -> Self {
         let numbers = sequence_max.unsigned_abs() + 1;
-        let records = (numbers / NUMBERED).max(1);
+        let records = (numbers / NUMBERED_BATCHES).max(1);
         Limit {
             bytes: usize::try_from(batch_size).expect("a u32 fits in a usize"),
             records: usize::try_from(records).expect("a u32 fits in a usize"),

@@ -22,9 +22,11 @@ mod transaction;
 use alloc::sync::Arc;
 
 use crate::channel::Backoff;
-use crate::client::metadata::{Heard, Metadata};
-use crate::client::network::{Network, NetworkConfig, News};
-use crate::client::producer::accumulator::{Accumulator, Appended, Flush, Placed, Waiting};
+use crate::client::metadata::{Metadata, ObservedEpoch};
+use crate::client::network::{Network, NetworkConfig, NetworkEvent};
+use crate::client::producer::accumulator::{
+    Accumulator, Appended, Flush, PartitionedRecord, Waiting,
+};
 use crate::client::producer::batch::{Limit, Session, size_of};
 use crate::client::producer::sender::Sent;
 use crate::client::producer::transaction::Transaction;
@@ -113,7 +115,7 @@ struct Closing {
 }
 
 /// The result of trying to append a record to a batch.
-enum Taken {
+enum AppendResult {
     Appended(Appended),
     /// The send must wait because the topic or partition is missing from the metadata.
     NoMetadata,
@@ -248,8 +250,8 @@ impl Producer {
             return;
         }
         match self.take(now, call, ticket, record) {
-            Taken::Appended(Appended { full: true, .. }) => self.work(now, out),
-            Taken::Appended(Appended { new_batch: true, .. }) => {
+            AppendResult::Appended(Appended { full: true, .. }) => self.work(now, out),
+            AppendResult::Appended(Appended { new_batch: true, .. }) => {
                 if self.setup.config.linger.is_zero() {
                     self.work(now, out);
                 } else {
@@ -258,12 +260,12 @@ impl Producer {
                     self.wake = earliest([self.wake, Some(ready.min(expires))]);
                 }
             }
-            Taken::Appended(Appended { new_batch: false, full: false }) => {}
-            Taken::Refused(error) => {
+            AppendResult::Appended(Appended { new_batch: false, full: false }) => {}
+            AppendResult::Refused(error) => {
                 fail(call, error, out);
                 self.send_failed(error, out);
             }
-            Taken::NoMetadata | Taken::NoMemory => {
+            AppendResult::NoMetadata | AppendResult::NoMemory => {
                 let op = Arc::clone(op);
                 self.accumulator.waiting.push_back(Waiting { call, op, ticket, until });
                 self.work(now, out);
@@ -272,12 +274,12 @@ impl Producer {
     }
 
     /// Appends a record to a batch, if its partition is known and memory is available.
-    fn take(&mut self, now: Now, call: CallId, ticket: u64, record: &SendRecord) -> Taken {
+    fn take(&mut self, now: Now, call: CallId, ticket: u64, record: &SendRecord) -> AppendResult {
         let config = &self.setup.config;
         let size = size_of(record);
         let size32 = u32::try_from(size).unwrap_or(u32::MAX);
         if size32 > config.max_request_size || u64::from(size32) > config.buffer_memory / 2 {
-            return Taken::Refused(ErrorCode::MessageTooLarge);
+            return AppendResult::Refused(ErrorCode::MessageTooLarge);
         }
         let (index, new) = self.accumulator.topic(&record.topic);
         if new {
@@ -285,25 +287,25 @@ impl Producer {
         }
         let Some(topic) = self.network.metadata.topic(&record.topic) else {
             if let Some(error) = self.network.metadata.refusal(&record.topic) {
-                return Taken::Refused(error);
+                return AppendResult::Refused(error);
             }
-            return Taken::NoMetadata;
+            return AppendResult::NoMetadata;
         };
         let count =
             i32::try_from(topic.partitions.len()).expect("the partition count fits in an i32");
         let known = 0..count;
         if record.partition.is_some_and(|partition| partition < 0) {
-            return Taken::Refused(ErrorCode::UnknownTopicOrPartition);
+            return AppendResult::Refused(ErrorCode::UnknownTopicOrPartition);
         }
         if count == 0 || record.partition.is_some_and(|partition| !known.contains(&partition)) {
-            return Taken::NoMetadata;
+            return AppendResult::NoMetadata;
         }
         let own = record.partition.or_else(|| self.setup.partitioner.map(|own| own(record, count)));
         if own.is_some_and(|partition| !known.contains(&partition)) {
-            return Taken::Refused(ErrorCode::UnknownTopicOrPartition);
+            return AppendResult::Refused(ErrorCode::UnknownTopicOrPartition);
         }
         if !self.accumulator.has_memory(size + crate::record::HEADER_BYTES, config.buffer_memory) {
-            return Taken::NoMemory;
+            return AppendResult::NoMemory;
         }
         let partition = own.unwrap_or_else(|| {
             let spread = &mut self.accumulator.topic_mut(index).spread;
@@ -311,8 +313,8 @@ impl Producer {
             spread.pick(how, key, size32, config.batch_size, topic, &mut self.rng)
         });
         let timestamp = record.timestamp.unwrap_or(now.wall);
-        let placed = Placed { call, ticket, record, timestamp, size, partition };
-        Taken::Appended(self.accumulator.append(now.mono, index, &placed, self.limit()))
+        let placed = PartitionedRecord { call, ticket, record, timestamp, size, partition };
+        AppendResult::Appended(self.accumulator.append(now.mono, index, &placed, self.limit()))
     }
 
     fn send_failed(&mut self, error: ErrorCode, out: &mut Effects) {
@@ -339,16 +341,16 @@ impl Producer {
                 return true;
             }
             match self.take(now, entry.call, entry.ticket, entry.record()) {
-                Taken::Appended(_) => false,
-                Taken::NoMetadata => {
+                AppendResult::Appended(_) => false,
+                AppendResult::NoMetadata => {
                     self.network.request_refresh();
                     true
                 }
-                Taken::NoMemory => {
+                AppendResult::NoMemory => {
                     self.memory_short = true;
                     true
                 }
-                Taken::Refused(error) => {
+                AppendResult::Refused(error) => {
                     fail(entry.call, error, out);
                     self.send_failed(error, out);
                     false
@@ -398,7 +400,7 @@ impl Producer {
 
     /// Records a leader epoch that another client observed. Leaders with an older epoch are ignored
     /// from then on.
-    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: Heard) {
+    pub(crate) fn note_epoch(&mut self, topic: &TopicName, partition: i32, heard: ObservedEpoch) {
         self.network.note_epoch(topic, partition, heard);
     }
 
@@ -438,9 +440,11 @@ impl Machine for Producer {
             return;
         }
         match self.network.take(now.mono, input, &mut self.rng, out) {
-            News::Nothing => {}
-            News::Failed(requests) => self.unanswered(now.mono, requests, out),
-            News::Answer(_, sent, response) => self.answered(now.mono, sent, &response, out),
+            NetworkEvent::Nothing => {}
+            NetworkEvent::Failed(requests) => self.unanswered(now.mono, requests, out),
+            NetworkEvent::Answer(_, sent, response) => {
+                self.answered(now.mono, sent, &response, out)
+            }
         }
         self.work(now, out);
     }

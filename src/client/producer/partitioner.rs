@@ -43,13 +43,13 @@ pub fn partition_of_key(key: &[u8], partitions: i32) -> i32 {
 
 /// The partitioner state of one topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Spread {
+pub(crate) struct PartitionerState {
     /// The sticky partition (KIP-480) and the number of bytes sent to it (KIP-794).
     sticky: Option<(i32, u32)>,
     turn: u64,
 }
 
-impl Spread {
+impl PartitionerState {
     /// Picks a partition for a record of `size` bytes.
     pub fn pick(
         &mut self,
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn round_robin_visits_every_partition_with_a_leader() {
-        let (mut spread, mut rng) = (Spread::default(), Rng::from_number(1));
+        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
         let topic = topic(&[1, -1, 2]);
         let picks: Vec<i32> = (0..4)
             .map(|_| spread.pick(Partitioner::RoundRobin, None, 1, 9, &topic, &mut rng))
@@ -145,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_sticky_partition_changes_after_a_batch_of_bytes() {
-        let (mut spread, mut rng) = (Spread::default(), Rng::from_number(1));
+        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
         let topic = topic(&[1, 2]);
         let mut pick = || spread.pick(Partitioner::Sticky, Some(b"k"), 5, 10, &topic, &mut rng);
         let first = pick();
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn key_determines_the_partition_even_without_a_leader() {
-        let (mut spread, mut rng) = (Spread::default(), Rng::from_number(1));
+        let (mut spread, mut rng) = (PartitionerState::default(), Rng::from_number(1));
         let topic = topic(&[-1, -1, -1, -1]);
         let pick = spread.pick(Partitioner::Murmur2, Some(b"foobar"), 5, 10, &topic, &mut rng);
         assert_eq!(pick, partition_of_key(b"foobar", 4));

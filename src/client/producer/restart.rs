@@ -5,7 +5,7 @@ use crate::client::producer::queue::Queue;
 use crate::client::producer::{Identity, Producer};
 use crate::config::SequenceRestart;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::ProducerEpoch;
 use crate::machine::Effects;
 use crate::time::Instant;
@@ -67,6 +67,6 @@ impl Producer {
             Some(epoch) => Identity::Held(Session { id: session.id, epoch: ProducerEpoch(epoch) }),
             None => Identity::Wanted { not_before: Instant::ZERO, failures: 0 },
         };
-        out.note(Event::Sometimes(Mark::ProducerEpochBumped));
+        out.note(Event::Sometimes(CoveragePoint::ProducerEpochBumped));
     }
 }

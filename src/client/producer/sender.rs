@@ -10,7 +10,7 @@ use crate::client::producer::transaction::{Step, Transaction};
 use crate::client::producer::{Identity, Producer};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 use crate::machine::{Effect, Effects};
 use crate::message::produce::{
@@ -386,7 +386,7 @@ impl Producer {
         batch.doubt |= doubt;
         if error == ErrorCode::MessageTooLarge && batch.count() > 1 {
             queue.halve(index, self.setup.config.sequence_max, self.setup.defects);
-            out.note(Event::Sometimes(Mark::BatchSplit));
+            out.note(Event::Sometimes(CoveragePoint::BatchSplit));
             return self.settle(queue_index, out);
         }
         let (attempts, sent_to) = (batch.attempts, batch.sent_to);
@@ -410,7 +410,7 @@ impl Producer {
         } else if numbers {
             queue.out_of_order(index);
             self.restarting |= self.restarts_all();
-            out.note(Event::Sometimes(Mark::OutOfOrderRetried));
+            out.note(Event::Sometimes(CoveragePoint::OutOfOrderRetried));
         }
         let name = self.accumulator.topic_of(&self.accumulator.queues[queue_index]);
         let partition = self.accumulator.queues[queue_index].partition;
@@ -439,7 +439,7 @@ impl Producer {
                 expired = true;
             }
             if expired {
-                out.note(Event::Sometimes(Mark::BatchExpired));
+                out.note(Event::Sometimes(CoveragePoint::BatchExpired));
                 self.settle(index, out);
             }
         }

@@ -1,8 +1,8 @@
 //! Tests of the producer's requests and record outcomes on a scripted cluster.
 
-mod halves;
 mod order;
 mod restart;
+mod split;
 mod table;
 mod transaction;
 

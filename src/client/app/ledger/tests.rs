@@ -3,7 +3,7 @@ use alloc::vec::Vec;
 
 use super::format::{Action, Formats, LedgerRequest};
 use super::{Design, Ledger, LedgerSetup};
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::format::Format;
 use crate::client::app::testing::{Rig, answered, record, setup};
 use crate::client::testing::endpoint;
@@ -59,7 +59,7 @@ fn sent(defects: Defects, requests: &[String]) -> Vec<String> {
     rig.done(&Purpose::Begin);
     let mut sent = Vec::new();
     for ask in &rig.asks {
-        let Ask::Producer(_, Op::Send(record)) = ask else { continue };
+        let Command::Producer(_, Op::Send(record)) = ask else { continue };
         sent.push(match Formats::json().postings.decode(record.value.as_ref()) {
             Ok(posting) => {
                 let balance = posting.balance.map_or("?".into(), |balance| balance.to_string());
@@ -146,8 +146,8 @@ fn asked(design: Design, defects: Defects, value: &str, answers: &[StoreResponse
     rig.claims(0);
     let mut asked = Vec::new();
     for answer in answers {
-        let Some(Ask::Store(_, request)) =
-            rig.asks.iter().find(|ask| matches!(ask, Ask::Store(..)))
+        let Some(Command::Store(_, request)) =
+            rig.asks.iter().find(|ask| matches!(ask, Command::Store(..)))
         else {
             break;
         };

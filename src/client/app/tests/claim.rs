@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::testing::{Rig, answered, record, setup};
 use crate::client::app::tests::store::Caller;
 use crate::client::testing::endpoint;
@@ -28,25 +28,28 @@ fn calling() -> Rig<Caller> {
 
 /// Describes the pending calls, except polls. Writes are shown with their tokens.
 fn asked(rig: &Rig<Caller>) -> Vec<String> {
-    let told = |ask: &Ask| match ask {
-        Ask::Store(_, StoreRequest::Apply(apply)) => {
+    let describe = |ask: &Command| match ask {
+        Command::Store(_, StoreRequest::Apply(apply)) => {
             let fence = apply.fence.as_ref().expect("every write has a token");
             Some(alloc::format!("apply {} {}", fence.scope, fence.token))
         }
-        Ask::Store(_, StoreRequest::Tokens { scopes }) => Some(alloc::format!("newest {scopes:?}")),
-        Ask::Store(_, StoreRequest::Claim { fences }) => {
+        Command::Store(_, StoreRequest::Tokens { scopes }) => {
+            Some(alloc::format!("newest {scopes:?}"))
+        }
+        Command::Store(_, StoreRequest::Claim { fences }) => {
             Some(alloc::format!("claim {}", fences[0].token))
         }
-        Ask::Store(_, StoreRequest::Get { .. } | StoreRequest::Put { .. }) => panic!("{ask:?}"),
-        Ask::Consumer(Purpose::Poll, _) | Ask::ReadAgain | Ask::NoteEpoch(..) => None,
-        Ask::Consumer(..)
-        | Ask::Producer(..)
-        | Ask::Restorer(..)
-        | Ask::Admin(..)
-        | Ask::RenewProducer => Some(alloc::format!("{ask:?}")),
+        Command::Store(_, StoreRequest::Get { .. } | StoreRequest::Put { .. }) => panic!("{ask:?}"),
+        Command::Consumer(Purpose::Poll, _) | Command::ReadAgain | Command::NoteEpoch(..) => None,
+        Command::Consumer(..)
+        | Command::Producer(..)
+        | Command::Restorer(..)
+        | Command::Admin(..)
+        | Command::RenewProducer => Some(alloc::format!("{ask:?}")),
     };
     let commits = rig.calls().into_iter().filter(|call| call.starts_with("commit"));
-    let others = rig.asks.iter().filter_map(told).filter(|told| !told.contains("Commit"));
+    let others =
+        rig.asks.iter().filter_map(describe).filter(|describe| !describe.contains("Commit"));
     commits.chain(others).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the application's counters and buffer limit.
 
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, copy, record, setup};
 use crate::config::Delivery;
@@ -100,7 +100,7 @@ fn exactly_once_counts_a_record_when_the_commit_starts() {
 /// Returns `max_records` of the pending poll.
 fn asked<P>(rig: &Rig<P>) -> Option<usize> {
     rig.asks.iter().find_map(|ask| {
-        let Ask::Consumer(_, Op::Poll { max_records, .. }) = ask else { return None };
+        let Command::Consumer(_, Op::Poll { max_records, .. }) = ask else { return None };
         Some(*max_records)
     })
 }

@@ -5,10 +5,10 @@ use alloc::string::String;
 use bytes::Bytes;
 
 use crate::client::app::AppSetup;
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, copy, record, setup};
-use crate::client::metadata::Heard;
+use crate::client::metadata::ObservedEpoch;
 use crate::config::Delivery;
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
@@ -115,7 +115,7 @@ fn fenced_producer_is_replaced_before_offsets_are_fetched() {
     let fenced = Outcome::Failed(ErrorCode::ProducerFenced);
     rig.answer(|purpose| *purpose == Purpose::EndCommit, fenced);
     assert_eq!(rig.calls(), ["new producer"]);
-    rig.asks.retain(|ask| *ask != Ask::RenewProducer);
+    rig.asks.retain(|ask| *ask != Command::RenewProducer);
     rig.pass(COMMIT);
     assert_eq!(rig.calls(), ["init"]);
     rig.done(&Purpose::Init);
@@ -137,7 +137,7 @@ fn unknown_commit_resumes_at_the_committed_offset() {
     rig.done(&Purpose::Offsets);
     let unknown = Outcome::Unknown(ErrorCode::RequestTimedOut);
     rig.answer(|purpose| *purpose == Purpose::EndCommit, unknown);
-    rig.asks.retain(|ask| *ask != Ask::RenewProducer);
+    rig.asks.retain(|ask| *ask != Command::RenewProducer);
     rig.pass(COMMIT);
     rig.done(&Purpose::Init);
     rig.answer(|purpose| *purpose == Purpose::Committed, committed(8));
@@ -234,8 +234,8 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
         |purpose| *purpose == Purpose::Epochs,
         noted("changelog=00000008000000080000000800000008/6"),
     );
-    let heard = Heard { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
-    let heed = Ask::NoteEpoch("log".into(), 0, heard);
+    let heard = ObservedEpoch { topic: Uuid([8; 4]), epoch: LeaderEpoch(6) };
+    let heed = Command::NoteEpoch("log".into(), 0, heard);
     assert!(rig.asks.contains(&heed), "older changelog leaders are ignored");
     assert_eq!(rig.calls(), ["ends?"]);
     rig.answer(|purpose| *purpose == Purpose::Ends, ends(3));
@@ -255,8 +255,8 @@ fn nothing_is_processed_before_the_changelog_is_read_to_its_end() {
     assert_eq!(rig.calls(), ["begin"]);
     rig.done(&Purpose::Begin);
     assert_eq!(rig.calls(), ["send log a=xxx"]);
-    let fixed = |ask: &Ask| {
-        let Ask::Producer(_, Op::Send(record)) = ask else { return false };
+    let fixed = |ask: &Command| {
+        let Command::Producer(_, Op::Send(record)) = ask else { return false };
         record.partition == Some(0)
     };
     assert!(rig.asks.iter().any(fixed), "the changelog is partitioned like the input");
@@ -363,7 +363,7 @@ fn state_is_kept_if_an_unknown_transaction_committed() {
     add_offsets(&mut rig);
     let unknown = Outcome::Unknown(ErrorCode::RequestTimedOut);
     rig.answer(|purpose| *purpose == Purpose::EndCommit, unknown);
-    rig.asks.retain(|ask| *ask != Ask::RenewProducer);
+    rig.asks.retain(|ask| *ask != Command::RenewProducer);
     rig.pass(COMMIT);
     rig.done(&Purpose::Init);
     assert_eq!(after(rig.clone(), 6), (1, ["send out b=2".into()].into()));

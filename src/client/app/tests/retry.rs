@@ -7,19 +7,19 @@ use bytes::Bytes;
 
 use crate::client::app::format::Format;
 use crate::client::app::retry::{ATTEMPT, Message, NOT_BEFORE, Retry, Schedule};
+use crate::client::app::test_driver::{ProcessResult, TestDriver};
 use crate::client::app::testing::record;
-use crate::client::app::trial::{Done, Trial};
 use crate::event::ApplicationNote;
 use crate::message::store::StoreResponse;
 use crate::op::ConsumedRecord;
 use crate::time::{Duration, Timestamp};
 
-fn trial() -> Trial<Retry> {
+fn driver() -> TestDriver<Retry> {
     let (name, output) = ("mail".into(), "handled".into());
     let schedule = Schedule::default();
-    let mut trial = Trial::new(Retry { name, output, format: Format::json(), schedule });
-    trial.now.wall = Timestamp(1_000);
-    trial
+    let mut driver = TestDriver::new(Retry { name, output, format: Format::json(), schedule });
+    driver.now.wall = Timestamp(1_000);
+    driver
 }
 
 /// Returns a record with these headers whose first `fails` attempts fail.
@@ -34,7 +34,7 @@ fn message(fails: u32, headers: &[(&str, i64)]) -> ConsumedRecord {
 }
 
 /// Returns the topics of the emitted records and a description of each note.
-fn summary(done: &Done) -> (Vec<&str>, Vec<String>) {
+fn summary(done: &ProcessResult) -> (Vec<&str>, Vec<String>) {
     let note = |note: &ApplicationNote| match note {
         ApplicationNote::Retried { id, attempt, .. } => alloc::format!("retried {id} {attempt}"),
         ApplicationNote::DeadLettered { id, .. } => alloc::format!("dead {id}"),
@@ -61,7 +61,7 @@ fn each_failure_goes_to_the_next_retry_topic_with_its_backoff() {
         (&[(ATTEMPT, 2)], "mail-retry-3", "retried m 3", [3, 1_400]),
     ];
     for (headers, topic, note, [attempt, not_before]) in table {
-        let done = trial().take(message(9, headers));
+        let done = driver().take(message(9, headers));
         assert_eq!(summary(&done), ([topic].into(), [note.into()].into()));
         let header = |key: &str, value: i64| (key.into(), Some(Bytes::from(value.to_string())));
         let expected = [header(ATTEMPT, attempt), header(NOT_BEFORE, not_before)];
@@ -72,7 +72,7 @@ fn each_failure_goes_to_the_next_retry_topic_with_its_backoff() {
 
 #[test]
 fn early_message_is_postponed_without_a_note() {
-    let done = trial().take(message(2, &[(ATTEMPT, 1), (NOT_BEFORE, 1_070)]));
+    let done = driver().take(message(2, &[(ATTEMPT, 1), (NOT_BEFORE, 1_070)]));
     assert_eq!(summary(&done), ([].into(), [].into()));
     assert_eq!(done.again_after, Some(Duration::from_millis(70)));
 }
@@ -83,7 +83,7 @@ fn a_dead_letter_is_sent_and_noted_once() {
     let table =
         [(message(9, &[(ATTEMPT, 3)]), &["dead m"][..]), (malformed, &["malformed", "dead "])];
     for (record, notes) in table {
-        let done = trial().take(record);
+        let done = driver().take(record);
         let notes = notes.iter().map(|note| (*note).into()).collect();
         assert_eq!(summary(&done), (["mail-dlt"].into(), notes));
         assert!(done.is_acked());
@@ -92,8 +92,8 @@ fn a_dead_letter_is_sent_and_noted_once() {
 
 #[test]
 fn duplicate_is_forwarded_and_noted_once() {
-    let mut trial = trial();
-    assert_eq!(summary(&trial.take(message(0, &[]))), ([].into(), [].into()));
-    let done = trial.answer(&StoreResponse::Duplicate);
+    let mut driver = driver();
+    assert_eq!(summary(&driver.take(message(0, &[]))), ([].into(), [].into()));
+    let done = driver.answer(&StoreResponse::Duplicate);
     assert_eq!(summary(&done), (["handled"].into(), ["duplicate m".into()].into()));
 }

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use crate::client::app::engine::{Ask, Purpose};
+use crate::client::app::engine::{Command, Purpose};
 use crate::client::app::processor::{Context, Processor};
 use crate::client::app::testing::{Rig, answered, copy, record, setup};
 use crate::config::Delivery;
@@ -41,7 +41,7 @@ fn calling(defects: Defects) -> Rig<Caller> {
 }
 
 fn asked(rig: &Rig<Caller>) -> usize {
-    rig.asks.iter().filter(|ask| matches!(ask, Ask::Store(..))).count()
+    rig.asks.iter().filter(|ask| matches!(ask, Command::Store(..))).count()
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn timed_out_request_is_retried_with_the_same_id() {
         rig.answer(|purpose| matches!(purpose, Purpose::Store(..)), unknown);
         assert_eq!(asked(&rig), 1);
         rig.pass(Duration::from_millis(100));
-        let Some(Ask::Store(_, StoreRequest::Apply(again))) = rig.asks.last() else {
+        let Some(Command::Store(_, StoreRequest::Apply(again))) = rig.asks.last() else {
             panic!("expected a retry")
         };
         let same = again.once.as_deref() == Some("r");

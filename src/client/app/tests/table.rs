@@ -110,7 +110,7 @@ const COMMON: &[Named] = &[
         rebalances(rig, Rebalance::Revoked([("in".into(), 0)].into()));
     }),
     ("its partition is lost", |rig| rebalances(rig, Rebalance::Lost([("in".into(), 0)].into()))),
-    ("is closed", Rig::close),
+    ("close is called", Rig::close),
     ("a client is closed", |rig| {
         let closes =
             |purpose: &Purpose| matches!(purpose, Purpose::CloseConsumer | Purpose::CloseProducer);
@@ -119,9 +119,9 @@ const COMMON: &[Named] = &[
 ];
 
 const PLAIN: &[Named] = &[
-    ("a record that comes again is polled", |rig| polls(rig, "again")),
-    ("a record that calls is polled", |rig| polls(rig, "call")),
-    ("the store answers", |rig| {
+    ("a record that is nacked is polled", |rig| polls(rig, "again")),
+    ("a record for the store is polled", |rig| polls(rig, "call")),
+    ("the store responds", |rig| {
         let response = Response::Store(StoreResponse::Value(None));
         let outcome = Outcome::Answered(Arc::new(response));
         answer(rig, |purpose| matches!(purpose, Purpose::Store(..)), outcome);
@@ -137,12 +137,14 @@ const TRANSACTION: &[Named] = &[
     ("InitTransactions fails", |rig| {
         answer(rig, |purpose| *purpose == Purpose::Init, failed(ErrorCode::RequestTimedOut));
     }),
-    ("has begun", |rig| answer(rig, |purpose| *purpose == Purpose::Begin, Outcome::Done)),
+    ("the transaction begins", |rig| {
+        answer(rig, |purpose| *purpose == Purpose::Begin, Outcome::Done)
+    }),
     ("a send is fenced", |rig| sends(rig, failed(ErrorCode::ProducerFenced))),
     ("offsets are added", |rig| {
         answer(rig, |purpose| *purpose == Purpose::Offsets, Outcome::Done);
     }),
-    ("offsets are refused", |rig| {
+    ("offsets are rejected", |rig| {
         let refused = failed(ErrorCode::IllegalGeneration);
         answer(rig, |purpose| *purpose == Purpose::Offsets, refused);
     }),
@@ -150,21 +152,25 @@ const TRANSACTION: &[Named] = &[
         let fenced = failed(ErrorCode::ProducerFenced);
         answer(rig, |purpose| *purpose == Purpose::Offsets, fenced);
     }),
-    ("is committed", |rig| answer(rig, |purpose| *purpose == Purpose::EndCommit, Outcome::Done)),
-    ("the commit is refused", |rig| {
+    ("the commit succeeds", |rig| {
+        answer(rig, |purpose| *purpose == Purpose::EndCommit, Outcome::Done)
+    }),
+    ("the commit is rejected", |rig| {
         let refused = failed(ErrorCode::InvalidTxnState);
         answer(rig, |purpose| *purpose == Purpose::EndCommit, refused);
     }),
-    ("nobody knows of the commit", |rig| {
+    ("the commit outcome is unknown", |rig| {
         let unknown = Outcome::Unknown(ErrorCode::RequestTimedOut);
         answer(rig, |purpose| *purpose == Purpose::EndCommit, unknown);
     }),
-    ("is aborted", |rig| answer(rig, |purpose| *purpose == Purpose::EndAbort, Outcome::Done)),
+    ("the abort succeeds", |rig| {
+        answer(rig, |purpose| *purpose == Purpose::EndAbort, Outcome::Done)
+    }),
     ("the abort fails", |rig| {
         let failed = failed(ErrorCode::RequestTimedOut);
         answer(rig, |purpose| *purpose == Purpose::EndAbort, failed);
     }),
-    ("is back at its positions", goes_back),
+    ("the rewind completes", goes_back),
 ];
 
 fn begin(delivery: Delivery, steps: &[Step]) -> Rig<Scripted> {
@@ -218,9 +224,9 @@ fn plain(delivery: Delivery) -> String {
     let after =
         |value: Step, more: &[Step]| begin(delivery, &[&[ASSIGNED, value], first, more].concat());
     let starts = [
-        ("nothing in hand", begin(delivery, &[ASSIGNED])),
+        ("idle", begin(delivery, &[ASSIGNED])),
         ("polled", begin(delivery, &[ASSIGNED, polled])),
-        ("waits to come again", after(again, &[])),
+        ("waits for redelivery", after(again, &[])),
         ("waits for the store", after(calls, &[])),
         ("sends", after(polled, &[])),
         ("sent", after(polled, &[is_sent])),

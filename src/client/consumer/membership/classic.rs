@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::embedded::{self, PROTOCOL_TYPE, Subscription};
 use super::holding::{Holding, Partitions};
-use super::{Context, Outgoing, Sent, What, error_of, is_passing, leader};
+use super::{Context, Outgoing, RequestKind, Sent, error_of, is_passing, leader};
 use crate::client::consumer::assignor::{Counts, Partition};
 use crate::error::ErrorCode;
 use crate::ids::TopicName;
@@ -40,7 +40,7 @@ pub(super) struct Classic {
     led_by: Option<Counts>,
     /// For the group leader: the topics of all members.
     extra_topics: Vec<TopicName>,
-    beat: Beat,
+    beat: HeartbeatState,
     not_before: Instant,
     failures: u32,
     round: u64,
@@ -65,7 +65,7 @@ pub(super) enum State {
 
 /// The heartbeat schedule.
 #[derive(Clone, Copy, Debug)]
-struct Beat {
+struct HeartbeatState {
     at: Instant,
     in_flight: bool,
     failures: u32,
@@ -84,7 +84,7 @@ impl Classic {
             memory: None,
             led_by: None,
             extra_topics: Vec::new(),
-            beat: Beat { at: now, in_flight: false, failures: 0 },
+            beat: HeartbeatState { at: now, in_flight: false, failures: 0 },
             not_before: now,
             failures: 0,
             round,
@@ -167,9 +167,9 @@ impl Classic {
     pub fn is_confirmed_by(&self, sent: Sent) -> bool {
         sent.round == self.round
             && match sent.what {
-                What::Join => false,
-                What::Sync => true,
-                What::Beat => self.standing().is_ok(),
+                RequestKind::Join => false,
+                RequestKind::Sync => true,
+                RequestKind::Heartbeat => self.standing().is_ok(),
             }
     }
 
@@ -222,7 +222,7 @@ impl Classic {
             return self.ask_sync(ctx, assignments);
         }
         assert!(self.is_beat_due(ctx.now), "the caller checked that a request is due");
-        self.beat = Beat {
+        self.beat = HeartbeatState {
             at: ctx.now + ctx.setup.config.heartbeat_interval,
             in_flight: true,
             failures: self.beat.failures,
@@ -233,7 +233,7 @@ impl Classic {
             member: self.member.clone(),
             instance: ctx.group.instance.clone(),
         });
-        let sent = Sent { round: self.round, what: What::Beat };
+        let sent = Sent { round: self.round, what: RequestKind::Heartbeat };
         Outgoing { request, sent, patience: None }
     }
 
@@ -262,7 +262,7 @@ impl Classic {
             protocols: [(assignor.name().into(), subscription.encode())].into(),
             knows_member_id_required: true,
         });
-        let sent = Sent { round: self.round, what: What::Join };
+        let sent = Sent { round: self.round, what: RequestKind::Join };
         Outgoing { request, sent, patience: Some(config.join_timeout()) }
     }
 
@@ -277,7 +277,7 @@ impl Classic {
             protocol: Some(ctx.assignor().name().into()),
             assignments,
         });
-        let sent = Sent { round: self.round, what: What::Sync };
+        let sent = Sent { round: self.round, what: RequestKind::Sync };
         Outgoing { request, sent, patience: Some(config.join_timeout()) }
     }
 
@@ -292,17 +292,17 @@ impl Classic {
             return;
         }
         let error = error_of(response);
-        if sent.what == What::Beat {
+        if sent.what == RequestKind::Heartbeat {
             self.beat.in_flight = false;
             return self.heard(ctx, holding, error);
         }
         if let Response::JoinGroup(response) = response
-            && sent.what == What::Join
+            && sent.what == RequestKind::Join
             && (error.is_ok() || error == ErrorCode::MemberIdRequired)
         {
             self.joined(ctx, holding, response);
         } else if let Response::SyncGroup(response) = response
-            && sent.what == What::Sync
+            && sent.what == RequestKind::Sync
             && error.is_ok()
         {
             self.synced(holding, response);
@@ -317,11 +317,11 @@ impl Classic {
             return;
         }
         match sent.what {
-            What::Beat => {
+            RequestKind::Heartbeat => {
                 self.beat.in_flight = false;
                 self.beat_later(ctx);
             }
-            What::Join | What::Sync => self.join_elsewhere(ctx),
+            RequestKind::Join | RequestKind::Sync => self.join_elsewhere(ctx),
         }
     }
 
@@ -342,7 +342,7 @@ impl Classic {
         self.claimed_until = response.generation;
         self.failures = 0;
         self.not_before = ctx.now;
-        self.beat = Beat {
+        self.beat = HeartbeatState {
             at: ctx.now + ctx.setup.config.heartbeat_interval,
             in_flight: false,
             failures: 0,

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::holding::{Holding, Partitions};
-use super::{Context, Outgoing, Sent, What, error_of, is_passing};
+use super::{Context, Outgoing, RequestKind, Sent, error_of, is_passing};
 use crate::client::metadata::Metadata;
 use crate::config::Setting as _;
 use crate::error::ErrorCode;
@@ -17,14 +17,14 @@ use crate::message::{Request, Response};
 use crate::time::{Duration, Instant};
 
 /// The member epoch with which a member leaves permanently.
-const LEAVE: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 /// The member epoch with which a static member leaves temporarily.
-const AWAY: i32 = -2;
+const STATIC_LEAVE_EPOCH: i32 = -2;
 /// After this many incremental heartbeats, the member sends a full one, which requests the whole
 /// assignment. The coordinator reports a change only once, possibly in the response to a delayed
 /// heartbeat that the member never reads. Within one epoch nothing else reveals the change, so the
 /// new partitions would not be consumed.
-const BRIEF_IN_A_ROW: u32 = 9;
+const MAX_INCREMENTAL_HEARTBEATS: u32 = 9;
 
 #[derive(Clone, Debug)]
 pub(super) struct Consumer848 {
@@ -67,7 +67,7 @@ struct Reported {
     /// See [`Consumer848::untaken`].
     untaken: Vec<(TopicId, i32)>,
     topics: Arc<Vec<TopicName>>,
-    /// Whether this is a periodic full heartbeat (see [`BRIEF_IN_A_ROW`]).
+    /// Whether this is a periodic full heartbeat (see [`MAX_INCREMENTAL_HEARTBEATS`]).
     is_check: bool,
 }
 
@@ -231,7 +231,7 @@ impl Consumer848 {
     pub fn ask(&mut self, ctx: &Context<'_>, holding: &Holding) -> Outgoing {
         assert!(self.wants(ctx.now, holding), "the caller checked that a request is due");
         let (owned, untaken) = (holding.owned().clone(), self.untaken(holding));
-        let is_check = self.brief_beats >= BRIEF_IN_A_ROW && self.target.is_none();
+        let is_check = self.brief_beats >= MAX_INCREMENTAL_HEARTBEATS && self.target.is_none();
         let topics = self.topics.clone();
         let now = Reported { epoch: self.epoch, owned, untaken, topics, is_check };
         let reported = self.reported.as_ref().filter(|_| self.state == State::Member && !is_check);
@@ -256,7 +256,7 @@ impl Consumer848 {
         self.in_flight = Some(now);
         self.brief_beats = if all { 0 } else { self.brief_beats.saturating_add(1) };
         let request = Request::ConsumerGroupHeartbeat(request);
-        let sent = Sent { round: self.round, what: What::Beat };
+        let sent = Sent { round: self.round, what: RequestKind::Heartbeat };
         Outgoing { request, sent, patience: None }
     }
 
@@ -382,7 +382,7 @@ impl Consumer848 {
 
     /// See [`super::Membership::leave_request`].
     pub fn leave_request(&self, ctx: &Context<'_>) -> Option<Request> {
-        let epoch = if ctx.group.instance.is_some() { AWAY } else { LEAVE };
+        let epoch = if ctx.group.instance.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH };
         match self.state {
             // The coordinator may already have registered a joining member.
             State::Joining | State::Member => {

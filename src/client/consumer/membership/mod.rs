@@ -80,14 +80,14 @@ impl Context<'_> {
 pub(crate) struct Sent {
     /// Responses from an older round are ignored.
     round: u64,
-    what: What,
+    what: RequestKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum What {
+enum RequestKind {
     Join,
     Sync,
-    Beat,
+    Heartbeat,
 }
 
 /// The next request of a member.

@@ -23,7 +23,7 @@ fn max_poll_interval_applies_after_a_failed_poll() {
     script.answer(&asked, Response::FindCoordinator(FindCoordinatorResponse { coordinators }));
     assert!(script.take_returned().contains(&(6, Outcome::Failed(error))));
     script.pass(secs(11));
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn changed_subscription_is_resent_in_each_new_epoch() {
     // Responds to the next heartbeat with `epoch`, and returns the number of topics in the request.
     let names = |script: &mut Script<Consumer>, epoch| {
         let asked = asked_of(script, is_beat);
-        script.answer(&asked, led(epoch, None));
+        script.answer(&asked, kip848(epoch, None));
         let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("{asked:?}") };
         request.subscribed_topics.as_ref().map(Vec::len)
     };
@@ -64,14 +64,14 @@ fn periodic_full_heartbeat_recovers_a_missed_assignment() {
             let asked = asked_of(script, is_beat);
             let Request::ConsumerGroupHeartbeat(it) = &*asked.request else { panic!("{asked:?}") };
             let is_full = it.rebalance_timeout.is_some();
-            script.answer(&asked, led(1, is_full.then_some(assignment)));
+            script.answer(&asked, kip848(1, is_full.then_some(assignment)));
             is_full
         })
     };
     assert_eq!(incremental_beats(&mut script, &[]), Some(0), "the first heartbeat is full");
-    assert!(matches!(told(&mut script), Some(Rebalance::Assigned(..))));
+    assert!(matches!(notice(&mut script), Some(Rebalance::Assigned(..))));
     assert_eq!(incremental_beats(&mut script, &[1]), Some(9));
-    let Some(Rebalance::Assigned(given, _)) = told(&mut script) else { panic!("assigned") };
+    let Some(Rebalance::Assigned(given, _)) = notice(&mut script) else { panic!("assigned") };
     assert_eq!(given, orders(&[1]));
 }
 

@@ -137,7 +137,7 @@ pub(super) fn synced(error: ErrorCode, partitions: &[i32]) -> Response {
     })
 }
 
-pub(super) fn beaten(error: ErrorCode) -> Response {
+pub(super) fn heartbeat(error: ErrorCode) -> Response {
     Response::Heartbeat(HeartbeatResponse { error })
 }
 
@@ -162,7 +162,7 @@ fn stored(error: ErrorCode, offsets: &[(i32, i64)]) -> Response {
 }
 
 /// Polls and returns the rebalance notification, if any.
-pub(super) fn told(script: &mut Script<Consumer>) -> Option<Rebalance> {
+pub(super) fn notice(script: &mut Script<Consumer>) -> Option<Rebalance> {
     script.call(77, Op::Poll { max_records: 9, timeout: Duration::ZERO });
     script.machine.check();
     let returned = script.take_returned();
@@ -194,7 +194,7 @@ pub(super) fn holding(
     let offsets: Vec<(i32, i64)> = partitions.iter().map(|partition| (*partition, 5)).collect();
     script.answer(&asked, stored(ErrorCode::None, &offsets));
     let assigned = Rebalance::Assigned(orders(partitions), as_member(1));
-    assert_eq!(told(&mut script), Some(assigned));
+    assert_eq!(notice(&mut script), Some(assigned));
     script
 }
 
@@ -202,7 +202,7 @@ pub(super) fn holding(
 fn beat(script: &mut Script<Consumer>, error: ErrorCode) {
     script.pass(secs(3));
     let asked = asked_of(script, is_beat);
-    script.answer(&asked, beaten(error));
+    script.answer(&asked, heartbeat(error));
 }
 
 #[test]
@@ -215,11 +215,11 @@ fn member_rejoins_with_its_assigned_id_and_acts_as_leader() {
         panic!("{:?}", script.unanswered)
     };
     assert_eq!(&*request.member, "m1");
-    let told = leads(&mut script, "range");
+    let notice = leads(&mut script, "range");
     let assigned = |member: &str, partition| {
         (Arc::from(member), embedded::encode_assignment(&orders(&[partition])))
     };
-    assert_eq!(told, [assigned("m1", 0), assigned("m2", 1)]);
+    assert_eq!(notice, [assigned("m1", 0), assigned("m2", 1)]);
 }
 
 /// Makes the member the leader of `m1` and `m2`, and returns the assignments that it sends.
@@ -240,9 +240,9 @@ fn leads(script: &mut Script<Consumer>, protocol: &str) -> Vec<(Arc<str>, Bytes)
     script.answer(&asked, Response::JoinGroup(answer));
     let asked = asked_of(script, is_sync);
     let Request::SyncGroup(request) = &*asked.request else { panic!("wrong API") };
-    let told = request.assignments.clone();
+    let notice = request.assignments.clone();
     script.answer(&asked, synced(ErrorCode::None, &[]));
-    told
+    notice
 }
 
 /// Assigns all partitions to the member whose id sorts last.
@@ -257,9 +257,9 @@ fn to_the_last(members: &[assignor::Member], counts: &assignor::Counts) -> assig
 fn leader_uses_the_custom_assignor() {
     let group = GroupSetup { id: "g".into(), instance: None, assignor: Some(to_the_last) };
     let mut script = member_of(group, settings(), Defects::NONE);
-    let told = leads(&mut script, "custom");
-    assert_eq!(told, [("m2".into(), embedded::encode_assignment(&orders(&[0, 1])))]);
-    assert_eq!(self::told(&mut script), Some(Rebalance::Assigned(vec![], as_member(1))));
+    let notice = leads(&mut script, "custom");
+    assert_eq!(notice, [("m2".into(), embedded::encode_assignment(&orders(&[0, 1])))]);
+    assert_eq!(self::notice(&mut script), Some(Rebalance::Assigned(vec![], as_member(1))));
     beat(&mut script, ErrorCode::RebalanceInProgress);
     assert_eq!(subscription(&asked_of(&mut script, is_join)).owned, []);
 }
@@ -294,8 +294,8 @@ fn eager_member_revokes_all_and_commits_before_it_rejoins() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0, 1]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
     assert!(!is_asked(&script, is_join), "the revocation is pending");
-    assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[0, 1]))));
-    assert_eq!(told(&mut script), None);
+    assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[0, 1]))));
+    assert_eq!(notice(&mut script), None);
     assert!(!is_asked(&script, is_join), "the commit is pending");
     let asked = asked_of(&mut script, is_commit);
     script.answer(&asked, committed(ErrorCode::None, &[0, 1]));
@@ -314,10 +314,10 @@ fn a_cooperative_member_keeps_what_does_not_move() {
     script.answer(&asked, joined(ErrorCode::None, 2, name));
     let asked = asked_of(&mut script, is_sync);
     script.answer(&asked, synced(ErrorCode::None, &[0]));
-    assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[1]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[1]))));
     let asked = asked_of(&mut script, is_commit);
     script.answer(&asked, committed(ErrorCode::None, &[0, 1]));
-    assert_eq!(told(&mut script), Some(Rebalance::Assigned(vec![], as_member(2))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Assigned(vec![], as_member(2))));
     let claim = subscription(&asked_of(&mut script, is_join));
     assert_eq!((claim.owned, claim.generation), (orders(&[0]), 2), "the round that moves 1");
 }
@@ -343,12 +343,12 @@ fn static_member_that_missed_a_generation_loses_its_partitions() {
     round(&mut script, 1, name, &[0]);
     let asked = asked_of(&mut script, is_offset_fetch);
     script.answer(&asked, stored(ErrorCode::None, &[(0, 5)]));
-    told(&mut script);
+    notice(&mut script);
     beat(&mut script, ErrorCode::RebalanceInProgress);
     let asked = asked_of(&mut script, is_join);
     script.answer(&asked, joined(ErrorCode::None, 3, name));
     assert!(!is_asked(&script, is_sync), "the partition may have moved in generation 2");
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     assert!(subscription(&asked_of(&mut script, is_join)).owned.is_empty());
 }
 
@@ -358,7 +358,7 @@ fn unknown_member_loses_its_partitions_before_it_rejoins() {
         holding(member(AssignmentStrategy::CooperativeSticky), "cooperative-sticky", &[0]);
     beat(&mut script, ErrorCode::UnknownMemberId);
     assert!(!is_asked(&script, is_join), "the loss has not been reported yet");
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     let asked = asked_of(&mut script, is_join);
     let Request::JoinGroup(request) = &*asked.request else { panic!("wrong API") };
     assert!(request.member.is_empty() && subscription(&asked).owned.is_empty());
@@ -368,7 +368,7 @@ fn unknown_member_loses_its_partitions_before_it_rejoins() {
 fn unknown_member_rejoins_only_after_the_next_poll() {
     let mut script = holding(member(AssignmentStrategy::Range), "range", &[0]);
     beat(&mut script, ErrorCode::RebalanceInProgress);
-    assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
     beat(&mut script, ErrorCode::UnknownMemberId);
     assert!(!is_asked(&script, is_join), "the application is still processing");
     let position = Position {
@@ -380,7 +380,7 @@ fn unknown_member_rejoins_only_after_the_next_poll() {
     };
     script.call(5, Op::Commit(Some(vec![position])));
     assert_eq!(script.take_returned(), [(5, Outcome::Failed(ErrorCode::RebalanceInProgress))]);
-    assert_eq!(told(&mut script), None);
+    assert_eq!(notice(&mut script), None);
     asked_of(&mut script, is_join);
 }
 
@@ -389,7 +389,7 @@ fn fenced_static_member_fails_and_does_not_rejoin() {
     let script = member_with(settings(), Some("s"), Defects::NONE);
     let mut script = script;
     round(&mut script, 1, "range", &[]);
-    told(&mut script);
+    notice(&mut script);
     beat(&mut script, ErrorCode::FencedInstanceId);
     poll(5, &mut script, 9);
     assert_eq!(script.take_returned(), [(5, Outcome::Failed(ErrorCode::FencedInstanceId))]);
@@ -407,7 +407,7 @@ fn commit_fails_on_illegal_generation_and_retries_on_not_coordinator() {
     assert_eq!((&*by.member, by.generation, request.partitions[0].offset), ("m1", 1, Offset(5)));
     script.answer(&asked, committed(ErrorCode::IllegalGeneration, &[0]));
     assert_eq!(script.take_returned(), [(5, Outcome::Failed(ErrorCode::IllegalGeneration))]);
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     moved.call(5, Op::Commit(None));
     let asked = asked_of(&mut moved, is_commit);
     moved.answer(&asked, committed(ErrorCode::NotCoordinator, &[0]));
@@ -573,7 +573,7 @@ fn new_coordinator_confirms_the_generation_before_offset_fetch() {
     assert!(!is_asked(&script, is_offset_fetch), "{:?}", script.unanswered);
     let asked = asked_of(&mut script, is_beat);
     assert_eq!(asked.node, 2);
-    script.answer(&asked, beaten(ErrorCode::None));
+    script.answer(&asked, heartbeat(ErrorCode::None));
     assert_eq!(asked_of(&mut script, is_offset_fetch).node, 2);
 }
 
@@ -583,7 +583,7 @@ fn no_extra_heartbeats_are_sent_during_a_rebalance() {
     coordinator_moves(&mut script);
     script.call(6, Op::Committed(orders(&[0])));
     let asked = asked_of(&mut script, is_beat);
-    script.answer(&asked, beaten(ErrorCode::RebalanceInProgress));
+    script.answer(&asked, heartbeat(ErrorCode::RebalanceInProgress));
     assert!(!is_asked(&script, is_beat), "{:?}", script.unanswered);
     assert!(!is_asked(&script, is_offset_fetch), "{:?}", script.unanswered);
 }
@@ -594,7 +594,7 @@ fn new_coordinator_gets_a_full_heartbeat_before_offset_fetch() {
     let mut script = member_with(config, None, Defects::NONE);
     for assignment in [Some(&[0][..]), None] {
         let asked = asked_of(&mut script, is_beat);
-        script.answer(&asked, led(1, assignment));
+        script.answer(&asked, kip848(1, assignment));
     }
     let asked = asked_of(&mut script, is_offset_fetch);
     script.answer(&asked, stored(ErrorCode::None, &[(0, 5)]));
@@ -604,7 +604,7 @@ fn new_coordinator_gets_a_full_heartbeat_before_offset_fetch() {
     let asked = asked_of(&mut script, is_beat);
     let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("wrong API") };
     assert!(asked.node == 2 && request.owned.is_some(), "{request:?}");
-    script.answer(&asked, led(1, Some(&[0])));
+    script.answer(&asked, kip848(1, Some(&[0])));
     assert_eq!(asked_of(&mut script, is_offset_fetch).node, 2);
 }
 
@@ -639,7 +639,7 @@ fn auto_committed(defects: Defects) -> (Option<i64>, Option<i64>) {
     assert_eq!(polled(&mut script), is(&[(5, "a"), (6, "b")]));
     let delivering = offset(&mut script);
     script.pass(ms(1_500));
-    told(&mut script);
+    notice(&mut script);
     (offset(&mut script), delivering)
 }
 
@@ -684,7 +684,7 @@ fn a_member_whose_application_does_not_poll_leaves_until_it_does() {
     script.pass(secs(1));
     asked_of(&mut script, is_leave);
     assert!(!is_asked(&script, is_join));
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     asked_of(&mut script, is_join);
 }
 
@@ -702,7 +702,7 @@ fn response_for_an_earlier_membership_is_ignored() {
     assert!(is_asked(&script, is_sync));
 }
 
-pub(super) fn led(epoch: i32, assignment: Option<&[i32]>) -> Response {
+pub(super) fn kip848(epoch: i32, assignment: Option<&[i32]>) -> Response {
     let topic = |partitions: &[i32]| -> TopicPartitions {
         vec![(crate::client::testing::topic_id(), partitions.to_vec())]
     };
@@ -733,19 +733,19 @@ fn kip848_member_reports_its_partitions_after_a_revocation() {
     };
     let asked = asked_of(&mut script, is_beat);
     assert_eq!(owned(&asked), (0, Some(vec![])));
-    script.answer(&asked, led(1, Some(&[0, 1])));
+    script.answer(&asked, kip848(1, Some(&[0, 1])));
     let asked = asked_of(&mut script, is_beat);
     assert_eq!(owned(&asked), (1, Some(vec![0, 1])));
-    let Some(Rebalance::Assigned(given, _)) = told(&mut script) else { panic!("assigned") };
+    let Some(Rebalance::Assigned(given, _)) = notice(&mut script) else { panic!("assigned") };
     assert_eq!(given, orders(&[0, 1]));
-    script.answer(&asked, led(1, Some(&[0])));
+    script.answer(&asked, kip848(1, Some(&[0])));
     assert!(!is_asked(&script, is_beat), "the revocation is pending");
-    assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[1]))));
-    told(&mut script);
+    assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[1]))));
+    notice(&mut script);
     let asked = asked_of(&mut script, is_beat);
     assert_eq!(owned(&asked), (1, Some(vec![0])));
-    script.answer(&asked, led(2, None));
-    let Some(Rebalance::Assigned(given, metadata)) = told(&mut script) else { panic!("renewed") };
+    script.answer(&asked, kip848(2, None));
+    let Some(Rebalance::Assigned(given, metadata)) = notice(&mut script) else { panic!("renewed") };
     assert_eq!((given, metadata.generation), (vec![], 2));
 }
 
@@ -754,7 +754,7 @@ fn kip848_member_reports_pending_partitions_as_owned() {
     let config = ConsumerConfig { group_protocol: GroupProtocol::Consumer, ..settings() };
     let mut script = member_with(config, None, Defects::NONE);
     let asked = asked_of(&mut script, is_beat);
-    let Response::ConsumerGroupHeartbeat(mut answer) = led(1, None) else { panic!("wrong API") };
+    let Response::ConsumerGroupHeartbeat(mut answer) = kip848(1, None) else { panic!("wrong API") };
     let of_unknown_topic = Some(vec![(crate::ids::Uuid([9; 4]), vec![0, 1])]);
     answer.assignment.clone_from(&of_unknown_topic);
     script.answer(&asked, Response::ConsumerGroupHeartbeat(answer));
@@ -773,14 +773,14 @@ fn fenced_kip848_member_rejoins_with_its_id_and_no_partitions() {
     };
     let asked = asked_of(&mut script, is_beat);
     let own = name(&asked);
-    script.answer(&asked, led(1, Some(&[0])));
-    told(&mut script);
+    script.answer(&asked, kip848(1, Some(&[0])));
+    notice(&mut script);
     let asked = asked_of(&mut script, is_beat);
-    let Response::ConsumerGroupHeartbeat(mut fenced) = led(0, None) else { panic!("wrong API") };
+    let Response::ConsumerGroupHeartbeat(mut fenced) = kip848(0, None) else { panic!("wrong API") };
     fenced.error = ErrorCode::FencedMemberEpoch;
     script.answer(&asked, Response::ConsumerGroupHeartbeat(fenced));
     assert!(!is_asked(&script, is_beat));
-    assert_eq!(told(&mut script), Some(Rebalance::Lost(orders(&[0]))));
+    assert_eq!(notice(&mut script), Some(Rebalance::Lost(orders(&[0]))));
     let asked = asked_of(&mut script, is_beat);
     let Request::ConsumerGroupHeartbeat(request) = &*asked.request else { panic!("wrong API") };
     assert_eq!((request.member_epoch, &request.owned), (0, &Some(vec![])));

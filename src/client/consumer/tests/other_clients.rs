@@ -55,9 +55,9 @@ fn commit_before_rejoin_can_be_disabled() {
         let mut script = at_work(config);
         script.pass(secs(3));
         let asked = asked_of(&mut script, is_beat);
-        script.answer(&asked, beaten(ErrorCode::RebalanceInProgress));
-        assert_eq!(told(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
-        told(&mut script);
+        script.answer(&asked, heartbeat(ErrorCode::RebalanceInProgress));
+        assert_eq!(notice(&mut script), Some(Rebalance::Revoked(orders(&[0]))));
+        notice(&mut script);
         assert_eq!(commits(&script), commit, "{commit_before_rejoin}");
         let joins = script.unanswered.iter().any(|asked| is_join(&asked.request));
         assert_eq!(joins, !commit_before_rejoin, "the join waits for the commit");
@@ -96,11 +96,11 @@ fn poll_driven_member_heartbeats_on_a_poll_of_buffered_records() {
 
 #[test]
 fn join_group_carries_the_configured_rebalance_timeout() {
-    for (rebalance_timeout, told) in [(Duration::ZERO, secs(300)), (secs(60), secs(60))] {
+    for (rebalance_timeout, notice) in [(Duration::ZERO, secs(300)), (secs(60), secs(60))] {
         let config = ConsumerConfig { rebalance_timeout, ..settings() };
         let mut script = member_with(config, None, Defects::NONE);
         let asked = asked_of(&mut script, is_join);
         let Request::JoinGroup(request) = &*asked.request else { panic!("just found") };
-        assert_eq!(request.rebalance_timeout, told);
+        assert_eq!(request.rebalance_timeout, notice);
     }
 }

@@ -6,8 +6,8 @@ use std::format;
 use std::string::String;
 
 use super::group::{
-    asked_of, beaten, is_beat, is_join, is_sync, joined, led, member_with, round, settings, synced,
-    told,
+    asked_of, heartbeat, is_beat, is_join, is_sync, joined, kip848, member_with, notice, round,
+    settings, synced,
 };
 use super::*;
 use crate::config::{AssignmentStrategy, GroupProtocol};
@@ -30,7 +30,7 @@ fn answer(script: &mut Script<Consumer>, is_it: fn(&Request) -> bool, response: 
 }
 
 fn beat(script: &mut Script<Consumer>, error: ErrorCode) -> bool {
-    answer(script, is_beat, beaten(error))
+    answer(script, is_beat, heartbeat(error))
 }
 
 fn join(script: &mut Script<Consumer>, error: ErrorCode) -> bool {
@@ -58,7 +58,7 @@ const TRIGGERS: &[Trigger] = &[
     ("Heartbeat: FencedInstanceId", |s| beat(s, ErrorCode::FencedInstanceId)),
     ("connection lost", hang_up),
     ("a poll", |_| true),
-    ("no poll for long", |s| {
+    ("max.poll.interval.ms expires", |s| {
         s.pass(secs(301));
         true
     }),
@@ -75,7 +75,7 @@ fn starts() -> Vec<(&'static str, Script<Consumer>)> {
     let joining = member_with(config, None, Defects::NONE);
     let mut stable = joining.clone();
     round(&mut stable, 1, NAME, &[0, 1]);
-    told(&mut stable);
+    notice(&mut stable);
     stable.pass(secs(3));
     let mut rejoining = stable.clone();
     beat(&mut rejoining, ErrorCode::RebalanceInProgress);
@@ -91,7 +91,7 @@ fn starts() -> Vec<(&'static str, Script<Consumer>)> {
         ("Stable with 0 and 1, heartbeat in flight", stable),
         ("Joining again, with 0 and 1", rejoining),
         ("Syncing, with 0 and 1, heartbeat in flight", syncing),
-        ("Has to give up 1, heartbeat in flight", giving_up),
+        ("Revoking 1, heartbeat in flight", giving_up),
     ]
 }
 
@@ -103,15 +103,15 @@ fn shown(script: &mut Script<Consumer>) -> String {
         let holds = script.machine.group.as_ref().map(|group| group.holding.owned().len());
         let standing = match script.machine.standing(script.now.mono) {
             Ok(Some(membership)) => format!("generation {}", membership.generation),
-            Ok(None) => "nobody".into(),
+            Ok(None) => "not subscribed".into(),
             Err(error) => format!("{error:?}"),
         };
         write!(line, "{standing}, holds {}", holds.unwrap_or_default())
             .expect("writing to a String");
         for asked in &script.unanswered {
-            let anew = |request: &JoinGroupRequest| request.member.is_empty();
-            if matches!(&*asked.request, Request::JoinGroup(request) if anew(request)) {
-                line.push_str(" +join anew");
+            let is_new = |request: &JoinGroupRequest| request.member.is_empty();
+            if matches!(&*asked.request, Request::JoinGroup(request) if is_new(request)) {
+                line.push_str(" +join without id");
                 continue;
             }
             let names = [
@@ -138,13 +138,14 @@ fn shown(script: &mut Script<Consumer>) -> String {
             script.returned.clear();
             script.call(call, Op::Poll { max_records: 9, timeout: Duration::ZERO });
             let outcome = script.returned.pop().map(|(_, outcome)| outcome);
-            let told = match outcome {
+            let notice = match outcome {
                 Some(Outcome::Rebalanced(change)) => format!("{change:?}"),
                 Some(Outcome::Failed(error)) => format!("{error:?}"),
                 _nothing => "nothing".into(),
             };
-            let told = told.split(", GroupMetadata").next().unwrap_or_default().replace('"', "");
-            write!(line, "; told {told}; then ").expect("writing to a String");
+            let notice =
+                notice.split(", GroupMetadata").next().unwrap_or_default().replace('"', "");
+            write!(line, "; poll returns {notice}; then ").expect("writing to a String");
         }
     }
     line
@@ -158,11 +159,13 @@ fn hang_up(script: &mut Script<Consumer>) -> bool {
 }
 
 fn lead(script: &mut Script<Consumer>, epoch: i32, assignment: Option<&[i32]>) -> bool {
-    answer(script, is_beat, led(epoch, assignment))
+    answer(script, is_beat, kip848(epoch, assignment))
 }
 
 fn refuse(script: &mut Script<Consumer>, error: ErrorCode) -> bool {
-    let Response::ConsumerGroupHeartbeat(mut refused) = led(0, None) else { panic!("wrong API") };
+    let Response::ConsumerGroupHeartbeat(mut refused) = kip848(0, None) else {
+        panic!("wrong API")
+    };
     refused.error = error;
     answer(script, is_beat, Response::ConsumerGroupHeartbeat(refused))
 }
@@ -182,7 +185,7 @@ const KIP848_TRIGGERS: &[Trigger] = &[
     ("GroupMaxSizeReached", |s| refuse(s, ErrorCode::GroupMaxSizeReached)),
     ("connection lost", hang_up),
     ("a poll", |_| true),
-    ("no poll for long", |s| {
+    ("max.poll.interval.ms expires", |s| {
         s.pass(secs(301));
         true
     }),
@@ -198,7 +201,7 @@ fn kip848_starts() -> Vec<(&'static str, Script<Consumer>)> {
     let joining = member_with(config, None, Defects::NONE);
     let mut member = joining.clone();
     lead(&mut member, 1, Some(&[0, 1]));
-    told(&mut member);
+    notice(&mut member);
     lead(&mut member, 1, None);
     member.pass(secs(6));
     let mut giving_up = member.clone();
@@ -206,21 +209,22 @@ fn kip848_starts() -> Vec<(&'static str, Script<Consumer>)> {
     giving_up.pass(secs(6));
     let mut given_up = giving_up.clone();
     lead(&mut given_up, 1, None);
-    told(&mut given_up);
-    told(&mut given_up);
-    let mut put_out = member.clone();
-    refuse(&mut put_out, ErrorCode::FencedMemberEpoch);
+    notice(&mut given_up);
+    notice(&mut given_up);
+    let mut fenced = member.clone();
+    refuse(&mut fenced, ErrorCode::FencedMemberEpoch);
     vec![
         ("Joining, heartbeat in flight", joining),
         ("Member with 0 and 1, heartbeat in flight", member),
-        ("Has to give up 1, heartbeat in flight", giving_up),
-        ("Has given up 1, and says so", given_up),
-        ("Put out, and has not told so", put_out),
+        ("Revoking 1, heartbeat in flight", giving_up),
+        ("Released 1, heartbeat in flight", given_up),
+        ("Fenced, loss not reported yet", fenced),
     ]
 }
 
 fn table(starts: Vec<(&'static str, Script<Consumer>)>, triggers: &[Trigger]) -> String {
-    let mut table = String::from("what it may commit as, what it holds, +what it asks\n");
+    let mut table =
+        String::from("generation or commit error, owned partitions, +pending requests\n");
     for (name, start) in starts {
         writeln!(table, "{name}").expect("writing to a String");
         for (what, trigger) in triggers {
@@ -241,6 +245,6 @@ fn the_transition_table_is_known() {
 }
 
 #[test]
-fn the_transition_table_of_a_member_that_is_led_is_known() {
+fn the_transition_table_of_a_kip848_member_is_known() {
     insta::assert_snapshot!(table(kip848_starts(), KIP848_TRIGGERS));
 }

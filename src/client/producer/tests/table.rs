@@ -27,7 +27,7 @@ const TRIGGERS: &[Trigger] = &[
     ("MessageTooLarge", |s, a| refuse(ErrorCode::MessageTooLarge)(s, a)),
     ("CorruptMessage", |s, a| refuse(ErrorCode::CorruptMessage)(s, a)),
     ("connection lost", |script, asked| script.hang_up(asked.conn)),
-    ("delivery time-out", |script, _| script.pass(secs(11))),
+    ("delivery timeout", |script, _| script.pass(secs(11))),
 ];
 
 /// Returns the start states, each with its oldest in-flight request.
@@ -61,7 +61,7 @@ fn describe(script: &Script<Producer>) -> String {
     let identity = match &script.machine.identity {
         Identity::NotNeeded => "no session".into(),
         Identity::Wanted { .. } => "session wanted".into(),
-        Identity::Asked { .. } => "session asked".into(),
+        Identity::Asked { .. } => "session requested".into(),
         Identity::Awaited => "session awaited".into(),
         Identity::Held(session) => format!("epoch {}", session.epoch.0),
     };
@@ -86,7 +86,7 @@ fn describe(script: &Script<Producer>) -> String {
 
 #[test]
 fn the_transition_table_is_known() {
-    let mut table = String::from("number of a batch: its first sequence, ?: may be appended\n");
+    let mut table = String::from("number: base sequence of a batch, ?: may have been appended\n");
     for (name, mut start, asked) in starts() {
         start.returned.clear();
         writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String");

@@ -8,8 +8,8 @@
 //! A call returns after at most `max.block.ms`. The operation continues in the background, and the
 //! application can repeat the call to wait for it.
 
-mod answer;
 mod request;
+mod response;
 mod state;
 
 use alloc::sync::Arc;

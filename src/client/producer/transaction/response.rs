@@ -15,7 +15,7 @@ use crate::time::Instant;
 
 /// The action to take after an error from a coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum ErrorAction {
     Again,
     /// Find the coordinator again, then retry.
     Elsewhere,
@@ -25,12 +25,12 @@ enum Verdict {
 
 /// Classifies an error as Kafka's `TransactionManager` does. An error about the producer is fatal.
 /// An error about its records or its group only aborts the transaction.
-const fn verdict(step: Step, error: ErrorCode) -> Verdict {
+const fn verdict(step: Step, error: ErrorCode) -> ErrorAction {
     if is_elsewhere(error) {
-        return Verdict::Elsewhere;
+        return ErrorAction::Elsewhere;
     }
     if is_retriable(error) {
-        return Verdict::Again;
+        return ErrorAction::Again;
     }
     let of_the_producer = matches!(
         error,
@@ -49,9 +49,9 @@ const fn verdict(step: Step, error: ErrorCode) -> Verdict {
         Step::Init | Step::FindCoordinator => false,
     };
     if abortable || matches!(error, ErrorCode::TransactionAbortable) {
-        Verdict::Abort
+        ErrorAction::Abort
     } else {
-        Verdict::Fatal
+        ErrorAction::Fatal
     }
 }
 
@@ -130,26 +130,26 @@ impl Producer {
         };
         match verdict(step, error) {
             // An abort does not need to add a deleted topic.
-            Verdict::Again
+            ErrorAction::Again
                 if error == ErrorCode::UnknownTopicOrPartition
                     && transaction.state == State::Aborting =>
             {
                 transaction.enrolling.clear();
             }
-            Verdict::Again => self.transaction_again(now),
-            Verdict::Elsewhere => {
+            ErrorAction::Again => self.transaction_again(now),
+            ErrorAction::Elsewhere => {
                 transaction.look_elsewhere(step);
                 self.transaction_again(now);
             }
-            Verdict::Abort if transaction.can_abort() => {
+            ErrorAction::Abort if transaction.can_abort() => {
                 transaction.spoilt = true;
                 transaction.abortable(error, out);
             }
             // The transaction is being aborted anyway.
-            Verdict::Abort if !matches!(step, Step::Init | Step::End) => {
+            ErrorAction::Abort if !matches!(step, Step::Init | Step::End) => {
                 transaction.enrolling.clear();
             }
-            Verdict::Abort | Verdict::Fatal => transaction.fatal(error, out),
+            ErrorAction::Abort | ErrorAction::Fatal => transaction.fatal(error, out),
         }
     }
 
@@ -306,19 +306,25 @@ mod tests {
             [Step::Init, Step::AddPartitions, Step::AddOffsets, Step::CommitOffsets, Step::End];
         for step in steps {
             for (error, expected) in [
-                (ErrorCode::ProducerFenced, Verdict::Fatal),
-                (ErrorCode::InvalidProducerIdMapping, Verdict::Fatal),
-                (ErrorCode::InvalidTxnState, Verdict::Fatal),
-                (ErrorCode::TransactionAbortable, Verdict::Abort),
-                (ErrorCode::ConcurrentTransactions, Verdict::Again),
-                (ErrorCode::NotCoordinator, Verdict::Elsewhere),
+                (ErrorCode::ProducerFenced, ErrorAction::Fatal),
+                (ErrorCode::InvalidProducerIdMapping, ErrorAction::Fatal),
+                (ErrorCode::InvalidTxnState, ErrorAction::Fatal),
+                (ErrorCode::TransactionAbortable, ErrorAction::Abort),
+                (ErrorCode::ConcurrentTransactions, ErrorAction::Again),
+                (ErrorCode::NotCoordinator, ErrorAction::Elsewhere),
             ] {
                 assert_eq!(verdict(step, error), expected, "{step:?} {error}");
             }
         }
-        assert_eq!(verdict(Step::CommitOffsets, ErrorCode::IllegalGeneration), Verdict::Abort);
-        assert_eq!(verdict(Step::CommitOffsets, ErrorCode::OffsetMetadataTooLarge), Verdict::Fatal);
-        assert_eq!(verdict(Step::AddPartitions, ErrorCode::InvalidTopicException), Verdict::Abort);
+        assert_eq!(verdict(Step::CommitOffsets, ErrorCode::IllegalGeneration), ErrorAction::Abort);
+        assert_eq!(
+            verdict(Step::CommitOffsets, ErrorCode::OffsetMetadataTooLarge),
+            ErrorAction::Fatal
+        );
+        assert_eq!(
+            verdict(Step::AddPartitions, ErrorCode::InvalidTopicException),
+            ErrorAction::Abort
+        );
     }
 
     #[test]

@@ -29,7 +29,7 @@ const TRIGGERS: &[Trigger] = &[
     ("send offsets", |script| script.call(900, offsets())),
     ("commit", |script| script.call(900, Op::CommitTransaction)),
     ("abort", |script| script.call(900, Op::AbortTransaction)),
-    ("answered", |script| refuse(script, ErrorCode::None)),
+    ("success", |script| refuse(script, ErrorCode::None)),
     ("ConcurrentTransactions", |script| refuse(script, ErrorCode::ConcurrentTransactions)),
     ("NotCoordinator", |script| refuse(script, ErrorCode::NotCoordinator)),
     ("TransactionAbortable", |script| refuse(script, ErrorCode::TransactionAbortable)),
@@ -42,7 +42,7 @@ const TRIGGERS: &[Trigger] = &[
         let Some(asked) = script.unanswered.front().cloned() else { return };
         script.hang_up(asked.conn);
     }),
-    ("max.block.ms over", |script| script.pass(secs(3))),
+    ("max.block.ms expires", |script| script.pass(secs(3))),
 ];
 
 fn starts(version: TransactionVersion) -> Vec<(&'static str, Script<Producer>)> {
@@ -81,7 +81,7 @@ fn describe(script: &Script<Producer>) -> String {
     let epoch = transaction.session.map_or(-1, |session| session.epoch.0);
     let mut line = format!("{:?}, epoch {epoch}", transaction.state);
     if transaction.spoilt {
-        line.push_str(", spoilt");
+        line.push_str(", needs new epoch");
     }
     for (call, outcome) in &script.returned {
         write!(line, "; call {call} {outcome:?}").expect("writing to a String");
