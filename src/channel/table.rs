@@ -40,10 +40,10 @@ fn expires(pool: &mut Pool, seconds: u64, out: &mut Effects) {
 }
 
 const TRIGGERS: &[Trigger] = &[
-    ("wants to send", |pool, out| {
+    ("ready()", |pool, out| {
         pool.ready(NOW, &PEER, &endpoint(), out);
     }),
-    ("wants to send, a minute on", |pool, out| {
+    ("ready(), a minute later", |pool, out| {
         pool.ready(NOW + Duration::from_secs(60), &PEER, &endpoint(), out);
     }),
     ("opened", |pool, _| {
@@ -53,20 +53,20 @@ const TRIGGERS: &[Trigger] = &[
         pool.opened(ConnId::outbound(1, 99));
     }),
     ("sends", sends),
-    ("answered", |pool, _| {
+    ("response", |pool, _| {
         let last = pool.next_correlation.wrapping_sub(1);
         pool.answered(own(pool), CorrelationId(last));
     }),
-    ("answered, unknown request", |pool, _| {
+    ("response, unknown request", |pool, _| {
         pool.answered(own(pool), CorrelationId(99));
     }),
     ("closed by the peer", |pool, _| drop(pool.closed(NOW, own(pool), &mut rng()))),
     ("closed, another connection", |pool, _| {
         pool.closed(NOW, ConnId::outbound(1, 99), &mut rng());
     }),
-    ("request time-out", |pool, out| expires(pool, 1, out)),
-    ("dial time-out", |pool, out| expires(pool, 10, out)),
-    ("hangs up", |pool, out| drop(pool.close(&PEER, out))),
+    ("request timeout", |pool, out| expires(pool, 1, out)),
+    ("connection timeout", |pool, out| expires(pool, 10, out)),
+    ("close()", |pool, out| drop(pool.close(&PEER, out))),
 ];
 
 fn starts() -> [(&'static str, Pool); 6] {

@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::controller::access::{alter_credentials, create_acls, delete_acls};
-use crate::controller::answer::{Answer, refuse};
 use crate::controller::configs::{alter_configs, without_effect};
 use crate::controller::heartbeat::{fence, heartbeat};
 use crate::controller::isr::alter_partitions;
@@ -17,6 +16,7 @@ use crate::controller::producer_ids::allocate;
 use crate::controller::quotas::alter_quotas;
 use crate::controller::reassignment::{alter_reassignments, even_out, list_reassignments};
 use crate::controller::registration::{register, unregister};
+use crate::controller::response::{PendingResponse, refuse};
 use crate::controller::rules::{Draft, Rules};
 use crate::controller::session::Sessions;
 use crate::controller::topics::{create_partitions, create_topics, delete_topics};
@@ -81,18 +81,18 @@ impl Controller {
         if let Request::ListPartitionReassignments(list) = &*request {
             let response = list_reassignments(self.timeline.committed(), list);
             let response = Response::ListPartitionReassignments(response);
-            let answer = Answer { to: from, correlation, request, response };
+            let answer = PendingResponse { to: from, correlation, request, response };
             return self.respond(self.timeline.applied(), answer, out);
         }
         if matches!(*request, Request::DescribeQuorum(_)) {
             let response = Response::DescribeQuorum(self.raft.describe(now));
-            let answer = Answer { to: from, correlation, request, response };
+            let answer = PendingResponse { to: from, correlation, request, response };
             return self.respond(self.timeline.applied(), answer, out);
         }
         let decide = |ctx: Context<'_>, draft: &mut Draft<'_>| ctx.serve(draft, now.mono, &request);
         match self.decide(now, out, decide) {
             Ok(Some(response)) => {
-                self.answer(Answer { to: from, correlation, request, response }, out);
+                self.answer(PendingResponse { to: from, correlation, request, response }, out);
             }
             Ok(None) | Err(Deposed) => refuse(from, correlation, &request, out),
         }

@@ -11,7 +11,7 @@ use crate::coordinator::{Requester, respond};
 use crate::error::ErrorCode;
 use crate::ids::ConnId;
 use crate::machine::{Effect, Effects, Input};
-use crate::message::refusal;
+use crate::message::error_response;
 use crate::metadata::Image;
 
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ impl Guard {
             && !authorizer.allows_on_cluster(&image.acls, who, Operation::ClusterAction)
         {
             let client: Requester = (*from, *correlation);
-            match refusal::controlled(request, ErrorCode::ClusterAuthorizationFailed) {
+            match error_response::controlled(request, ErrorCode::ClusterAuthorizationFailed) {
                 Some(refusal) => respond(client, refusal, out),
                 None => {
                     out.push(Effect::Close { conn: *from });

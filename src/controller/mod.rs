@@ -20,7 +20,6 @@
 
 mod access;
 mod active;
-mod answer;
 mod balance;
 mod configs;
 mod election;
@@ -36,6 +35,7 @@ mod producer_ids;
 mod quotas;
 mod reassignment;
 mod registration;
+mod response;
 mod rules;
 mod session;
 #[cfg(test)]
@@ -46,8 +46,8 @@ use alloc::sync::Arc;
 
 use crate::channel::Turns;
 use crate::config::{ControllerConfig, ServerConfig};
-use crate::controller::answer::Answer;
 use crate::controller::guard::Guard;
+use crate::controller::response::PendingResponse;
 use crate::controller::rules::Rules;
 use crate::controller::session::Sessions;
 use crate::event::Event;
@@ -90,7 +90,7 @@ pub struct Controller {
     setup: Arc<ControllerSetup>,
     turns: Turns,
     raft: Raft,
-    timeline: Timeline<Image, Answer>,
+    timeline: Timeline<Image, PendingResponse>,
     /// A hash of the committed image.
     digest: u64,
     sessions: Sessions,

@@ -9,11 +9,11 @@ use crate::error::ErrorCode;
 use crate::event::Event;
 use crate::ids::{ConnId, CorrelationId, Offset};
 use crate::machine::{Effect, Effects};
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 
 /// A response that is waiting for a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct PendingResponse {
     pub to: ConnId,
     pub correlation: CorrelationId,
     pub request: Arc<Request>,
@@ -22,7 +22,7 @@ pub(super) struct Answer {
 
 impl Controller {
     /// Sends the response once all decisions so far are committed.
-    pub(super) fn answer(&mut self, answer: Answer, out: &mut Effects) {
+    pub(super) fn answer(&mut self, answer: PendingResponse, out: &mut Effects) {
         // KIP-631: an uncommitted decision may still be lost.
         if self.setup.server.defects.has(Defect::ControllerReplyBeforeCommit) {
             let end = self.timeline.end();
@@ -41,7 +41,7 @@ impl Controller {
     }
 
     /// Sends a response that depends on the log up to `end`.
-    pub(super) fn respond(&self, end: Offset, answer: Answer, out: &mut Effects) {
+    pub(super) fn respond(&self, end: Offset, answer: PendingResponse, out: &mut Effects) {
         let committed = self.raft.high_watermark();
         out.note(Event::ControllerReplied { offset: end, committed });
         if let Some(mark) = marks::of_response(&answer.response) {
@@ -55,7 +55,7 @@ impl Controller {
 /// Rejects a request with NOT_CONTROLLER. If controllers do not serve the request at all, closes
 /// the connection.
 pub(super) fn refuse(to: ConnId, correlation: CorrelationId, request: &Request, out: &mut Effects) {
-    match refusal::controlled(request, ErrorCode::NotController) {
+    match error_response::controlled(request, ErrorCode::NotController) {
         Some(response) => {
             out.push(Effect::Respond { to, correlation, response: Arc::new(response) });
         }

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod commit;
 pub mod consumer_group;
 pub mod coordinator;
+pub mod error_response;
 pub mod fetch;
 pub mod group;
 pub mod metadata;
@@ -18,9 +19,12 @@ pub mod partition;
 pub mod produce;
 pub mod quota;
 pub mod raft;
-pub mod refusal;
 pub mod store;
 pub mod transaction;
+
+/// Former name of [`error_response`].
+#[doc(hidden)]
+pub use error_response as refusal;
 
 use alloc::vec::Vec;
 

@@ -156,13 +156,13 @@ impl Image {
                 let topic = self.topics.get(id);
                 let there = usize::try_from(*count).ok().zip(topic);
                 let there = there.is_some_and(|(count, topic)| count <= topic.partitions.len());
-                rule(there && *count > 0, "keys belong to partitions that there are")
+                rule(there && *count > 0, "keys belong to existing partitions")
             }
             MetadataRecord::PartitionChange { id, .. } => {
                 rule(self.partition(*id).is_some(), "only a known partition changes")
             }
             MetadataRecord::RemoveAccessControlEntry { acl } => {
-                rule(self.acls.contains(acl), "only a known rule is removed")
+                rule(self.acls.contains(acl), "only a known ACL is removed")
             }
             MetadataRecord::AccessControlEntry { .. }
             | MetadataRecord::Config { .. }

@@ -56,8 +56,9 @@ pub(super) fn up_to_date(theirs: LogPoint, ours: LogPoint, defects: Defects) -> 
     (theirs.epoch, theirs.offset) >= (ours.epoch, ours.offset)
 }
 
+/// The status of one voter's vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum VoteStatus {
+enum Slip {
     Unasked,
     Asked,
     Granted,
@@ -66,17 +67,17 @@ enum VoteStatus {
 
 /// The state of each voter's vote, by voter index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Tally(Vec<VoteStatus>);
+pub(super) struct Tally(Vec<Slip>);
 
 impl Tally {
     /// Creates a tally that contains the candidate's own vote.
     pub(super) fn new(voters: usize, me: usize) -> Self {
-        let mut slips = alloc::vec![VoteStatus::Unasked; voters];
-        slips[me] = VoteStatus::Granted;
+        let mut slips = alloc::vec![Slip::Unasked; voters];
+        slips[me] = Slip::Granted;
         Tally(slips)
     }
 
-    fn count(&self, slip: VoteStatus) -> usize {
+    fn count(&self, slip: Slip) -> usize {
         self.0.iter().filter(|counted| **counted == slip).count()
     }
 
@@ -85,19 +86,15 @@ impl Tally {
     }
 
     pub(super) fn won(&self) -> bool {
-        self.count(VoteStatus::Granted) >= self.majority()
+        self.count(Slip::Granted) >= self.majority()
     }
 
     pub(super) fn lost(&self) -> bool {
-        self.0.len() - self.count(VoteStatus::Rejected) < self.majority()
+        self.0.len() - self.count(Slip::Rejected) < self.majority()
     }
 
     pub(super) fn granting(&self) -> impl Iterator<Item = usize> {
-        self.0
-            .iter()
-            .enumerate()
-            .filter(|(_, slip)| **slip == VoteStatus::Granted)
-            .map(|(at, _)| at)
+        self.0.iter().enumerate().filter(|(_, slip)| **slip == Slip::Granted).map(|(at, _)| at)
     }
 }
 
@@ -178,7 +175,7 @@ impl Raft {
         }
         let (epoch, candidate, last) = (self.epoch(), self.key, self.log.last());
         for at in 0..self.server.voters.len() {
-            if self.tally().is_none_or(|tally| tally.0[at] != VoteStatus::Unasked) {
+            if self.tally().is_none_or(|tally| tally.0[at] != Slip::Unasked) {
                 continue;
             }
             let voter = self.server.voters[at].key;
@@ -186,7 +183,7 @@ impl Raft {
             let request = || Request::Vote(VoteRequest { epoch, candidate, voter, last, pre_vote });
             if self.send(now, at, sent, request, out) {
                 let tally = self.tally().expect("the role has a tally");
-                tally.0[at] = VoteStatus::Asked;
+                tally.0[at] = Slip::Asked;
             }
         }
     }
@@ -209,16 +206,16 @@ impl Raft {
         };
         let Some(tally) = self.tally().filter(|_| asking) else { return };
         let granted = response.granted && response.error.is_ok();
-        tally.0[at] = if granted { VoteStatus::Granted } else { VoteStatus::Rejected };
+        tally.0[at] = if granted { Slip::Granted } else { Slip::Rejected };
         self.count_votes(now, out);
     }
 
     /// Marks a lost Vote request for retry.
     pub(super) fn vote_lost(&mut self, at: usize) {
         if let Some(tally) = self.tally()
-            && tally.0[at] == VoteStatus::Asked
+            && tally.0[at] == Slip::Asked
         {
-            tally.0[at] = VoteStatus::Unasked;
+            tally.0[at] = Slip::Unasked;
         }
     }
 

@@ -75,20 +75,20 @@ const TRIGGERS: &[Trigger] = &[
         }
     }),
     ("no majority fetches", |raft, out| raft.resign(now(), out)),
-    ("pre-vote asked", |raft, out| requests_vote(raft, 0, true, out)),
-    ("pre-vote asked, newer epoch", |raft, out| requests_vote(raft, 1, true, out)),
-    ("vote asked", |raft, out| requests_vote(raft, 0, false, out)),
-    ("vote asked, newer epoch", |raft, out| requests_vote(raft, 1, false, out)),
+    ("pre-vote request", |raft, out| requests_vote(raft, 0, true, out)),
+    ("pre-vote, newer epoch", |raft, out| requests_vote(raft, 1, true, out)),
+    ("vote request", |raft, out| requests_vote(raft, 0, false, out)),
+    ("vote request, newer epoch", |raft, out| requests_vote(raft, 1, false, out)),
     ("votes granted", |raft, _| voted(raft, raft.epoch(), None, true)),
     ("votes rejected", |raft, _| voted(raft, raft.epoch(), None, false)),
-    ("vote answer names a leader", |raft, _| voted(raft, raft.epoch(), Some(NodeId(2)), false)),
-    ("vote answer, newer epoch", |raft, _| voted(raft, raft.epoch().next(), None, false)),
+    ("vote response with a leader", |raft, _| voted(raft, raft.epoch(), Some(NodeId(2)), false)),
+    ("vote response, newer epoch", |raft, _| voted(raft, raft.epoch().next(), None, false)),
     ("begin epoch", |raft, out| begins(raft, 0, out)),
     ("begin epoch, newer epoch", |raft, out| begins(raft, 1, out)),
     ("end epoch", |raft, out| ends(raft, 0, out)),
     ("end epoch, newer epoch", |raft, out| ends(raft, 1, out)),
-    ("fetch answer, newer leader", |raft, out| fetch_response(raft, 1, Some(NodeId(1)), out)),
-    ("fetch answer, newer epoch", |raft, out| fetch_response(raft, 1, None, out)),
+    ("fetch response, newer leader", |raft, out| fetch_response(raft, 1, Some(NodeId(1)), out)),
+    ("fetch response, newer epoch", |raft, out| fetch_response(raft, 1, None, out)),
 ];
 
 fn starts() -> [(&'static str, Raft); 8] {

@@ -39,15 +39,15 @@ const TRIGGERS: &[Trigger] = &[
     ("broker 3 caught up", joins),
     ("broker 2 fell behind", leaves),
     ("time to send", |isr| drop(isr.take_ready(NOW, TIMEOUT))),
-    ("time to send, after a rest", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF, TIMEOUT))),
+    ("time to send, after backoff", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF, TIMEOUT))),
     ("time to send, much later", |isr| drop(isr.take_ready(NOW + TIMEOUT * 2, TIMEOUT))),
-    ("answer: ISR 1 2 3", |isr| isr.settle([1, 2, 3].map(NodeId).into())),
-    ("answer: refused", |isr| {
+    ("response: ISR 1 2 3", |isr| isr.settle([1, 2, 3].map(NodeId).into())),
+    ("response: rejected", |isr| {
         isr.roll_back();
     }),
-    ("answer: something newer", Isr::await_metadata),
-    ("answer: again", |isr| isr.retry(NOW)),
-    ("no answer", |isr| isr.went_unanswered(NOW)),
+    ("response: stale proposal", Isr::await_metadata),
+    ("response: retriable error", |isr| isr.retry(NOW)),
+    ("no response", |isr| isr.went_unanswered(NOW)),
     ("metadata: only broker 1", |isr| isr.settle([NodeId(1)].into())),
 ];
 
@@ -63,8 +63,8 @@ fn starts() -> [(&'static str, Isr); 7] {
         ("Settled", made(&[])),
         ("Join to be sent", made(&[joins])),
         ("Join sent", made(&[joins, sent])),
-        ("Join resting", made(&[joins, sent, |isr| isr.retry(NOW)])),
-        ("Join without an answer", made(&[joins, sent, |isr| isr.went_unanswered(NOW)])),
+        ("Join in backoff", made(&[joins, sent, |isr| isr.retry(NOW)])),
+        ("Join without a response", made(&[joins, sent, |isr| isr.went_unanswered(NOW)])),
         ("Join awaits metadata", made(&[joins, sent, Isr::await_metadata])),
         ("Leave sent", made(&[leaves, sent])),
     ]
@@ -79,11 +79,15 @@ fn describe(isr: &Isr) -> String {
     if let Some(pending) = isr.pending() {
         line.push_str(match pending.stage {
             Stage::Ready => ", to be sent",
-            Stage::RestsUntil(_) => ", rests",
+            Stage::RestsUntil(_) => ", in backoff",
             Stage::InFlight => ", sent",
             Stage::AwaitsMetadata => ", awaits metadata",
         });
-        line.push_str(if pending.unanswered.is_some() { ", a copy may be alive" } else { "" });
+        line.push_str(if pending.unanswered.is_some() {
+            ", an earlier request may arrive"
+        } else {
+            ""
+        });
     }
     line
 }

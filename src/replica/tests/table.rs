@@ -31,7 +31,7 @@ const TRIGGERS: &[Trigger] = &[
     ("new epoch: 1 leads", |world, host| host.apply(world, &partition(1, 3, &[1, 2, 3]))),
     ("new epoch: 2 leads", |world, host| host.apply(world, &partition(2, 3, &[1, 2, 3]))),
     ("new epoch: 3 leads", |world, host| host.apply(world, &partition(3, 3, &[1, 2, 3]))),
-    ("new epoch: nobody leads", |world, host| host.apply(world, &partition(-1, 3, &[1, 2, 3]))),
+    ("new epoch: no leader", |world, host| host.apply(world, &partition(-1, 3, &[1, 2, 3]))),
     ("new epoch: moved away", |world, host| host.apply(world, &moved_away())),
     ("an incarnation too old: 2 leads", |world, host| {
         host.epoch = BrokerEpoch(9);
@@ -62,9 +62,9 @@ fn starts(world: &World) -> [(&'static str, Host); 5] {
     [
         ("New", world.host(1)),
         ("Leader", leader),
-        ("Leader, a join under way", waits),
+        ("Leader, a join pending", waits),
         ("Follower of 2", made(&partition(2, 2, &[1, 2, 3]))),
-        ("Nobody leads", made(&partition(-1, 2, &[1, 2, 3]))),
+        ("No leader", made(&partition(-1, 2, &[1, 2, 3]))),
     ]
 }
 
