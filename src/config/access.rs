@@ -22,7 +22,7 @@ impl Setting for AuthorizerClass {
         match text.trim() {
             "" => Ok(AuthorizerClass::None),
             STANDARD => Ok(AuthorizerClass::Standard),
-            _ => Err("org.apache.kafka.metadata.authorizer.StandardAuthorizer, or nothing"),
+            _ => Err("org.apache.kafka.metadata.authorizer.StandardAuthorizer or an empty value"),
         }
     }
 
@@ -47,7 +47,7 @@ impl Setting for SuperUsers {
             (!name.is_empty()).then(|| Principal::user(name))
         });
         let users: Option<Vec<Principal>> = users.collect();
-        users.map(|users| SuperUsers(users.into())).ok_or("users as in User:ann;User:bob")
+        users.map(|users| SuperUsers(users.into())).ok_or("a list such as User:ann;User:bob")
     }
 
     fn print(&self) -> String {

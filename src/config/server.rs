@@ -134,7 +134,7 @@ impl BrokerConfig {
         ];
         match limits.iter().find(|(_, value, limit)| value > limit) {
             Some((name, value, limit)) => {
-                Err(format!("{name} = {value}: there are {limit} replicas at most"))
+                Err(format!("{name} = {value}: at most {limit} replicas are available"))
             }
             None => Ok(()),
         }

@@ -126,7 +126,7 @@ pub(super) fn pair(
     let (name, value) = (name.trim(), value.trim());
     set(name, value).map_err(|what| match (broker_settings(name), names.contains(&name)) {
         (_, true) => what,
-        ([(own, _), ..], false) => format!("topics have that one, brokers have {own:?}"),
+        ([(own, _), ..], false) => format!("this is a topic setting; for brokers, use {own:?}"),
         ([], false) => format!("unknown setting; {}", suggestion(name, names)),
     })?;
     Ok((name.to_string(), value.to_string()))
@@ -265,9 +265,9 @@ pub fn suggestion(unknown: &str, known: &[&str]) -> String {
         alike.sort_unstable();
     }
     match alike.len() {
-        0 => "take it out".into(),
+        0 => "remove it".into(),
         1..=MAX_SUGGESTIONS => format!("one of: {}", alike.join(", ")),
-        many => format!("none of the {many} that there are is like it"),
+        many => format!("none of the {many} known names is similar"),
     }
 }
 

@@ -37,7 +37,8 @@ fn more_replicas_than_brokers_are_rejected() {
         config.set(name, value).expect("a valid value");
         config.check_replicas(brokers)
     };
-    let most = |what: &str, most: u16| Err(format!("{what}: there are {most} replicas at most"));
+    let most =
+        |what: &str, most: u16| Err(format!("{what}: at most {most} replicas are available"));
     assert_eq!(checked("default.replication.factor", "3", 3), Ok(()));
     let table = [
         ("default.replication.factor", "9", 3),
@@ -62,7 +63,10 @@ fn an_invalid_pair_suggests_a_fix() {
     assert_eq!(wrong("num.partitions=0"), "num.partitions = \"0\": expected at least 1");
     assert_eq!(wrong("num.partition=3"), "unknown setting; did you mean \"num.partitions\"?");
     // A topic setting has a different name as a broker-wide default.
-    assert_eq!(wrong("retention.ms=2"), "topics have that one, brokers have \"log.retention.ms\"");
+    assert_eq!(
+        wrong("retention.ms=2"),
+        "this is a topic setting; for brokers, use \"log.retention.ms\""
+    );
     assert_eq!(pair("log.retention.ms=2"), Ok("log.retention.ms".into()));
 }
 
