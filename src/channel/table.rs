@@ -1,4 +1,4 @@
-//! The transition table of a connection, as the code has it.
+//! A snapshot test of a connection's state transitions.
 
 use std::fmt::Write as _;
 use std::format;
@@ -21,7 +21,7 @@ fn endpoint() -> Endpoint {
     Endpoint { host: "b1".into(), port: 9092 }
 }
 
-/// The newest connection that the pool has dialled.
+/// Returns the pool's most recent connection.
 fn own(pool: &Pool) -> ConnId {
     ConnId::outbound(1, pool.next_conn.saturating_sub(1))
 }
@@ -40,10 +40,10 @@ fn expires(pool: &mut Pool, seconds: u64, out: &mut Effects) {
 }
 
 const TRIGGERS: &[Trigger] = &[
-    ("wants to send", |pool, out| {
+    ("ready()", |pool, out| {
         pool.ready(NOW, &PEER, &endpoint(), out);
     }),
-    ("wants to send, a minute on", |pool, out| {
+    ("ready(), a minute later", |pool, out| {
         pool.ready(NOW + Duration::from_secs(60), &PEER, &endpoint(), out);
     }),
     ("opened", |pool, _| {
@@ -53,20 +53,20 @@ const TRIGGERS: &[Trigger] = &[
         pool.opened(ConnId::outbound(1, 99));
     }),
     ("sends", sends),
-    ("answered", |pool, _| {
+    ("response", |pool, _| {
         let last = pool.next_correlation.wrapping_sub(1);
         pool.answered(own(pool), CorrelationId(last));
     }),
-    ("answered, unknown request", |pool, _| {
+    ("response, unknown request", |pool, _| {
         pool.answered(own(pool), CorrelationId(99));
     }),
     ("closed by the peer", |pool, _| drop(pool.closed(NOW, own(pool), &mut rng()))),
     ("closed, another connection", |pool, _| {
         pool.closed(NOW, ConnId::outbound(1, 99), &mut rng());
     }),
-    ("request time-out", |pool, out| expires(pool, 1, out)),
-    ("dial time-out", |pool, out| expires(pool, 10, out)),
-    ("hangs up", |pool, out| drop(pool.close(&PEER, out))),
+    ("request timeout", |pool, out| expires(pool, 1, out)),
+    ("connection timeout", |pool, out| expires(pool, 10, out)),
+    ("close()", |pool, out| drop(pool.close(&PEER, out))),
 ];
 
 fn starts() -> [(&'static str, Pool); 6] {
@@ -92,7 +92,7 @@ fn starts() -> [(&'static str, Pool); 6] {
     ]
 }
 
-fn told(pool: &Pool) -> String {
+fn describe(pool: &Pool) -> String {
     let Some(channel) = pool.get(&PEER) else { return "Unknown".into() };
     let state = match channel.state {
         State::Down { until } if until > NOW => "Down, backs off",
@@ -107,11 +107,11 @@ fn told(pool: &Pool) -> String {
 fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, start) in starts() {
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String cannot fail");
         for (what, trigger) in TRIGGERS {
             let (mut pool, mut out) = (start.clone(), Effects::new());
             trigger(&mut pool, &mut out);
-            let mut line = told(&pool);
+            let mut line = describe(&pool);
             for effect in out.as_slice() {
                 if let Effect::Connect { .. } = effect {
                     line.push_str(", connects");
@@ -119,8 +119,8 @@ fn the_transition_table_is_known() {
                     line.push_str(", closes");
                 }
             }
-            if line != told(&start) {
-                writeln!(table, "  {what:<28} -> {line}").expect("text grows");
+            if line != describe(&start) {
+                writeln!(table, "  {what:<28} -> {line}").expect("writing to a String cannot fail");
             }
         }
     }

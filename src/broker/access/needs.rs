@@ -1,4 +1,4 @@
-//! What each request needs, after Kafka's `KafkaApis` and `ControllerApis`.
+//! The permissions that each request requires, following Kafka's `KafkaApis` and `ControllerApis`.
 
 use crate::access::acl::CLUSTER_NAME;
 use crate::access::acl::Operation::{
@@ -8,52 +8,57 @@ use crate::access::acl::Operation::{
 use crate::access::acl::ResourceType::{self, Cluster, Group, Topic, TransactionalId};
 use crate::message::{Request, coordinated, quorum};
 
-/// To do something with one type of resource.
-pub(super) type Right = (ResourceType, Operation);
+/// Permission to perform an operation on one type of resource.
+pub(super) type RequiredPermission = (ResourceType, Operation);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Needs<'a> {
-    /// Whoever may do this with the cluster needs nothing else.
+pub(super) struct Requirements<'a> {
+    /// A cluster operation that is sufficient on its own, instead of the other permissions.
     pub instead: Option<Operation>,
-    /// Needed for what the whole request is about. Without them it is refused.
-    pub whole: [Option<(Right, &'a str)>; 2],
-    /// Needed for each thing of that type that the request names: the others are answered. What it
-    /// does not name, because it asks for all, is left out of the answer without them.
-    pub each: &'static [Right],
+    /// Permissions required for the request as a whole. If one is missing, the request is rejected.
+    pub whole: [Option<(RequiredPermission, &'a str)>; 2],
+    /// Permissions required for each named resource of that type. Denied resources get an error,
+    /// and the rest are served. If the request is for all resources, denied ones are omitted from
+    /// the response.
+    pub each: &'static [RequiredPermission],
 }
 
-fn on_cluster(operation: Operation) -> Needs<'static> {
-    Needs { instead: None, whole: [Some(((Cluster, operation), CLUSTER_NAME)), None], each: &[] }
+fn on_cluster(operation: Operation) -> Requirements<'static> {
+    Requirements {
+        instead: None,
+        whole: [Some(((Cluster, operation), CLUSTER_NAME)), None],
+        each: &[],
+    }
 }
 
-fn on_group(operation: Operation, group: &str) -> Needs<'_> {
-    Needs { instead: None, whole: [Some(((Group, operation), group)), None], each: &[] }
+fn on_group(operation: Operation, group: &str) -> Requirements<'_> {
+    Requirements { instead: None, whole: [Some(((Group, operation), group)), None], each: &[] }
 }
 
-fn on_transaction(id: &str) -> Needs<'_> {
-    Needs { instead: None, whole: [Some(((TransactionalId, Write), id)), None], each: &[] }
+fn on_transaction(id: &str) -> Requirements<'_> {
+    Requirements { instead: None, whole: [Some(((TransactionalId, Write), id)), None], each: &[] }
 }
 
-fn each(each: &'static [Right]) -> Needs<'static> {
-    Needs { instead: None, whole: [None, None], each }
+fn each(each: &'static [RequiredPermission]) -> Requirements<'static> {
+    Requirements { instead: None, whole: [None, None], each }
 }
 
-impl<'a> Needs<'a> {
+impl<'a> Requirements<'a> {
     fn or(self, instead: Operation) -> Self {
-        Needs { instead: Some(instead), ..self }
+        Requirements { instead: Some(instead), ..self }
     }
 
-    fn and(self, other: Needs<'a>) -> Self {
-        Needs { whole: [self.whole[0], other.whole[0]], ..self }
+    fn and(self, other: Requirements<'a>) -> Self {
+        Requirements { whole: [self.whole[0], other.whole[0]], ..self }
     }
 
-    fn and_each(self, each: &'static [Right]) -> Self {
-        Needs { each, ..self }
+    fn and_each(self, each: &'static [RequiredPermission]) -> Self {
+        Requirements { each, ..self }
     }
 }
 
-/// The table. What only the nodes of a cluster ask each other needs [`ClusterAction`].
-pub(super) fn needs(request: &Request) -> Needs<'_> {
+/// Returns the permissions that a request requires. Inter-node requests require [`ClusterAction`].
+pub(super) fn needs(request: &Request) -> Requirements<'_> {
     match request {
         Request::Fetch(ask) if ask.replica.is_some() => on_cluster(ClusterAction),
         Request::Fetch(_) | Request::DescribeProducers(_) => each(&[(Topic, Read)]),
@@ -69,14 +74,14 @@ pub(super) fn needs(request: &Request) -> Needs<'_> {
         Request::CreateTopics(_) => each(&[(Topic, Create)]).or(Create),
         Request::DeleteTopics(_) => each(&[(Topic, Delete)]).or(Delete),
         Request::CreatePartitions(_) => each(&[(Topic, Alter)]),
-        // Brokers, their loggers and metrics belong to the cluster.
+        // Broker, logger and client metrics settings are authorized on the cluster resource.
         Request::DescribeConfigs(_) => {
             each(&[(Topic, DescribeConfigs), (Group, DescribeConfigs), (Cluster, DescribeConfigs)])
         }
         Request::IncrementalAlterConfigs(_) => {
             each(&[(Topic, AlterConfigs), (Group, AlterConfigs), (Cluster, AlterConfigs)])
         }
-        // Whoever is connected may know the brokers.
+        // Any connected client may list the brokers.
         Request::DescribeCluster(_) => each(&[]),
         Request::DescribeClientQuotas(_) | Request::ListConfigResources(_) => {
             on_cluster(DescribeConfigs)
@@ -104,9 +109,9 @@ pub(super) fn needs(request: &Request) -> Needs<'_> {
     }
 }
 
-/// Its part about groups and transactions.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the table above has all the others")]
-fn of_coordinators(request: &Request) -> Needs<'_> {
+/// Returns the permissions that a group or transaction request requires.
+#[expect(clippy::wildcard_enum_match_arm, reason = "`needs` handles all other requests")]
+fn of_coordinators(request: &Request) -> Requirements<'_> {
     match request {
         Request::FindCoordinator(_) => each(&[(Group, Describe), (TransactionalId, Describe)]),
         Request::JoinGroup(ask) => on_group(Read, &ask.group),

@@ -1,9 +1,9 @@
-//! Restores a partition's state from its changelog. Before the partition's records are processed,
-//! the whole changelog is read, up to where it ended when this process got the partition.
+//! Restores a partition's state from its changelog. Before any record of the partition is
+//! processed, the changelog is read up to the end offset that it had at assignment.
 //!
-//! Only the changelog's leader knows where that is, and a leader that was replaced may still
-//! answer. So each committed position carries a leader epoch of the changelog that has all that was
-//! written (`written`), and the next owner ignores leaders of older epochs.
+//! Only the changelog's leader has that end offset, and a former leader may still respond. Each
+//! committed offset therefore carries a changelog leader epoch whose log contains all committed
+//! writes (see `changelog_writes`). The next owner ignores leaders with an older epoch.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
+use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
 use crate::client::app::processor::{Processor, digest};
-use crate::client::metadata::Heard;
+use crate::client::metadata::ObservedEpoch;
 use crate::event::{ApplicationNote, RestoredNote};
 use crate::ids::{LeaderEpoch, Offset, TopicId, TopicName, TopicRef};
 use crate::message::fetch::Isolation;
@@ -30,9 +30,9 @@ const POLL_RECORDS: usize = 500;
 pub(super) struct Restore {
     stage: Stage,
     targets: Vec<Target>,
-    /// Whether a poll is open: there is one at a time, whichever partitions it was for.
+    /// Whether a poll is pending. Only one is pending at a time, even if the partitions change.
     polling: bool,
-    /// No poll before this time, after one has failed.
+    /// The end of the backoff after a failed poll.
     poll_not_before: Instant,
 }
 
@@ -40,9 +40,9 @@ pub(super) struct Restore {
 struct Target {
     lane: Partition,
     ownership: u64,
-    /// Where its changelog ends.
+    /// The end offset of the changelog partition.
     end: Offset,
-    /// How far the changelog is read.
+    /// The restore position in the changelog partition.
     reached: Option<Offset>,
 }
 
@@ -66,21 +66,23 @@ impl Default for Restore {
     }
 }
 
-/// A position's metadata begins with this. Then come the changelog's topic id and leader epoch.
-const NOTE: &str = "changelog=";
+/// The prefix of the committed offset's metadata. The changelog's topic id and leader epoch follow
+/// it.
+const METADATA_PREFIX: &str = "changelog=";
 
-pub(super) fn note(heard: Heard) -> Option<Arc<str>> {
-    let Heard { topic, epoch } = heard;
-    (epoch != LeaderEpoch::NONE).then(|| format!("{NOTE}{topic}/{}", epoch.0).into())
+pub(super) fn note(heard: ObservedEpoch) -> Option<Arc<str>> {
+    let ObservedEpoch { topic, epoch } = heard;
+    (epoch != LeaderEpoch::NONE).then(|| format!("{METADATA_PREFIX}{topic}/{}", epoch.0).into())
 }
 
-fn noted(position: &Position) -> Option<Heard> {
-    let (topic, epoch) = position.metadata.as_deref()?.strip_prefix(NOTE)?.split_once('/')?;
-    Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
+fn noted(position: &Position) -> Option<ObservedEpoch> {
+    let (topic, epoch) =
+        position.metadata.as_deref()?.strip_prefix(METADATA_PREFIX)?.split_once('/')?;
+    Some(ObservedEpoch { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
-/// Asks where partitions of the changelog end, including open transactions: these must be decided
-/// before the state is complete.
+/// Builds a request for the end offsets of changelog partitions. The offsets include open
+/// transactions, which must commit or abort before the state is complete.
 pub(super) fn ask_for_ends(changelog: &TopicName, partitions: impl Iterator<Item = i32>) -> Op {
     let asked = |partition| ListOffsetsPartition {
         topic: TopicRef::Name(changelog.clone()),
@@ -92,7 +94,7 @@ pub(super) fn ask_for_ends(changelog: &TopicName, partitions: impl Iterator<Item
     Op::Admin(Request::ListOffsets(ListOffsetsRequest { isolation, partitions }))
 }
 
-/// The ends that leaders have told.
+/// Returns the end offsets that were listed without an error.
 pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> {
     let answers = if let Outcome::Answered(response) = outcome
         && let Response::ListOffsets(answer) = &**response
@@ -105,15 +107,15 @@ pub(super) fn ends_in(outcome: &Outcome) -> impl Iterator<Item = &ListedOffset> 
 }
 
 impl<P: Processor> Engine<P> {
-    /// Takes the next step for partitions whose state is not restored.
-    pub(super) fn restore_lanes(&mut self, now: Instant, todo: &mut Todo) {
+    /// Advances the restore of partitions whose state is not restored yet.
+    pub(super) fn restore_lanes(&mut self, now: Instant, todo: &mut TurnOutput) {
         if self.setup.changelog.is_none() {
             return;
         }
         match self.restore.stage {
             Stage::Idle { not_before } => {
                 let due = self.lanes.values().any(|lane| !lane.restored);
-                // The changelog is complete only once the last transaction is decided.
+                // The changelog is complete only once the outcome of the last transaction is known.
                 if !due || !self.transaction.is_known() {
                     return;
                 }
@@ -133,15 +135,15 @@ impl<P: Processor> Engine<P> {
                 if !self.restore.polling {
                     self.restore.polling = true;
                     let poll = Op::Poll { max_records: POLL_RECORDS, timeout: POLL_TIMEOUT };
-                    todo.asks.push(Ask::Restorer(Purpose::RestorePoll, poll));
+                    todo.asks.push(Command::Restorer(Purpose::RestorePoll, poll));
                 }
             }
             Stage::AskingEpochs | Stage::AskingEnds | Stage::Seeking { .. } => {}
         }
     }
 
-    /// Asks for the committed positions, which carry the changelog's leader epochs.
-    fn ask_epochs(&mut self, todo: &mut Todo) {
+    /// Fetches the committed offsets, which carry the changelog's leader epochs.
+    fn ask_epochs(&mut self, todo: &mut TurnOutput) {
         let mut targets = Vec::new();
         for (partition, lane) in self.lanes.iter_mut().filter(|(_, lane)| !lane.restored) {
             lane.state.clear();
@@ -151,10 +153,15 @@ impl<P: Processor> Engine<P> {
         let partitions = targets.iter().map(|target| target.lane.clone()).collect();
         self.restore.stage = Stage::AskingEpochs;
         self.restore.targets = targets;
-        todo.asks.push(Ask::Consumer(Purpose::Epochs, Op::Committed(partitions)));
+        todo.asks.push(Command::Consumer(Purpose::Epochs, Op::Committed(partitions)));
     }
 
-    pub(super) fn epochs_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn epochs_received(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         let Some(changelog) = self.setup.changelog.clone() else { return };
         let Outcome::Committed(positions) = outcome else {
             let not_before = now + self.setup.config.retry_backoff;
@@ -163,22 +170,22 @@ impl<P: Processor> Engine<P> {
         };
         for position in positions.iter() {
             if let Some(heard) = noted(position) {
-                todo.asks.push(Ask::NoteEpoch(changelog.clone(), position.partition, heard));
+                todo.asks.push(Command::NoteEpoch(changelog.clone(), position.partition, heard));
             }
         }
         self.restore.stage = Stage::AskingEnds;
         let partitions = self.restore.targets.iter().map(|target| target.lane.1);
-        todo.asks.push(Ask::Admin(Purpose::Ends, ask_for_ends(&changelog, partitions)));
+        todo.asks.push(Command::Admin(Purpose::Ends, ask_for_ends(&changelog, partitions)));
     }
 
-    pub(super) fn ends_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn ends_received(&mut self, now: Instant, outcome: &Outcome, todo: &mut TurnOutput) {
         let Some(changelog) = self.setup.changelog.clone() else { return };
         for found in ends_in(outcome) {
             let targets = &mut self.restore.targets;
             if let Some(target) = targets.iter_mut().find(|of| of.lane.1 == found.partition) {
                 target.end = found.offset;
                 let heard = found.leader_epoch.into();
-                todo.asks.push(Ask::NoteEpoch(changelog.clone(), found.partition, heard));
+                todo.asks.push(Command::NoteEpoch(changelog.clone(), found.partition, heard));
             }
         }
         if self.restore.targets.iter().any(|target| target.end == Offset::MAX) {
@@ -188,11 +195,11 @@ impl<P: Processor> Engine<P> {
         }
         let list: Vec<Partition> =
             self.restore.targets.iter().map(|target| (changelog.clone(), target.lane.1)).collect();
-        todo.asks.push(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(list.clone())));
+        todo.asks.push(Command::Restorer(Purpose::RestoreAssign, Op::Assign(list.clone())));
         self.restore.stage = Stage::Seeking { unanswered: list.len() };
         for (topic, partition) in list {
             let seek = Op::Seek { topic, partition, to: SeekTo::Earliest };
-            todo.asks.push(Ask::Restorer(Purpose::RestoreSeek, seek));
+            todo.asks.push(Command::Restorer(Purpose::RestoreSeek, seek));
         }
     }
 
@@ -205,11 +212,16 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    pub(super) fn restore_polled(&mut self, now: Instant, outcome: &Outcome, todo: &mut Todo) {
+    pub(super) fn restore_polled(
+        &mut self,
+        now: Instant,
+        outcome: &Outcome,
+        todo: &mut TurnOutput,
+    ) {
         self.restore.polling = false;
         let Outcome::Polled(records) = outcome else {
             self.restore.poll_not_before = now + self.setup.config.retry_backoff;
-            todo.asks.push(Ask::ReadAgain);
+            todo.asks.push(Command::ReadAgain);
             return;
         };
         for record in records.iter() {
@@ -229,7 +241,7 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Takes note of how far each partition of the changelog was read.
+    /// Records the restore position of each changelog partition.
     pub(super) fn restored_to(&mut self, positions: &[(i32, Offset)]) {
         if self.restore.stage != Stage::Reading {
             return;
@@ -240,8 +252,8 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    fn restored(&mut self, now: Instant, todo: &mut Todo) {
-        let changelog = self.setup.changelog.as_ref().expect("it was read");
+    fn restored(&mut self, now: Instant, todo: &mut TurnOutput) {
+        let changelog = self.setup.changelog.as_ref().expect("a restore requires a changelog");
         for target in core::mem::take(&mut self.restore.targets) {
             if let Some(lane) = self.lanes.get_mut(&target.lane)
                 && lane.ownership == target.ownership
@@ -260,7 +272,7 @@ impl<P: Processor> Engine<P> {
         self.wake_at(now);
     }
 
-    /// The records for the changelog: the last value of each changed key.
+    /// Returns the changelog records to write: the latest value of each changed key.
     pub(super) fn changelog(
         &self,
         partition: &Partition,

@@ -1,4 +1,4 @@
-//! Processes single records, and handles the answers to their sends and store requests.
+//! Processes individual records and handles the outcomes of their sends and store requests.
 
 use alloc::format;
 use alloc::sync::Arc;
@@ -8,9 +8,9 @@ use core::mem::take;
 use bytes::Bytes;
 
 use crate::client::app::claim::{fence, store_response};
-use crate::client::app::engine::{Ask, Engine, Partition, Purpose, Todo};
-use crate::client::app::lane::{Lane, Order, Work};
-use crate::client::app::processor::{Context, Processor, Wishes};
+use crate::client::app::engine::{Command, Engine, Partition, Purpose, TurnOutput};
+use crate::client::app::partition_state::{Order, PartitionState, Work};
+use crate::client::app::processor::{Actions, Context, Processor};
 use crate::config::Delivery;
 use crate::defect::Defect;
 use crate::event::{ApplicationNote, UnsentNote};
@@ -19,7 +19,7 @@ use crate::message::store::{Apply, StoreRequest, StoreResponse};
 use crate::op::{Op, Outcome, SendRecord};
 use crate::time::{Instant, Now};
 
-/// A record that is being worked on.
+/// Identifies a record that is being processed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TaskRef {
     pub partition: Partition,
@@ -27,19 +27,19 @@ pub struct TaskRef {
     pub offset: Offset,
 }
 
-/// A failed send or store request, to be tried again.
+/// A failed send or store request that is waiting for a retry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Resend {
     pub at: Instant,
     pub task: TaskRef,
-    pub what: Ask,
+    pub what: Command,
 }
 
 impl<P: Processor> Engine<P> {
-    /// Begins to process as many records as there are free workers.
-    pub(super) fn start_tasks(&mut self, now: Now, todo: &mut Todo) {
-        // Most steps come with answers only.
-        if !self.lanes.values().any(Lane::has_waiting) {
+    /// Starts processing one record per free worker.
+    pub(super) fn start_tasks(&mut self, now: Now, todo: &mut TurnOutput) {
+        // Fast path: most steps only deliver responses.
+        if !self.lanes.values().any(PartitionState::has_waiting) {
             return;
         }
         let order = self.order();
@@ -47,11 +47,12 @@ impl<P: Processor> Engine<P> {
         let mut busy = self.busy();
         let partitions: Vec<Partition> = self.lanes.keys().cloned().collect();
         for partition in partitions {
-            let lane = self.lanes.get(&partition).expect("a partition of the table");
+            let lane =
+                self.lanes.get(&partition).expect("the partition was just read from the map");
             if !lane.has_waiting() {
                 continue;
             }
-            // A transaction has a limit of its own for its records.
+            // A transaction has its own record limit.
             let room = match order {
                 Order::Transaction => self.room_in_transaction(),
                 Order::Key | Order::Free => self.setup.config.workers.saturating_sub(busy),
@@ -78,35 +79,36 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// How many records are being processed, in all partitions.
+    /// Returns the number of records in progress across all partitions.
     fn busy(&self) -> usize {
-        self.lanes.values().map(Lane::busy).sum()
+        self.lanes.values().map(PartitionState::busy).sum()
     }
 
-    /// The offset below which records of the partition may be started.
+    /// Returns the offset below which records of the partition may be started.
     fn startable_below(&self, partition: &Partition) -> Offset {
         let lane = &self.lanes[partition];
         if self.commits_first() {
             return lane.committed.unwrap_or(Offset::ZERO);
         }
-        // In a revoked partition no new records are started. If an earlier one has to be retried,
-        // its position could not move past it, and the next owner would process the later ones
-        // again.
+        // In a partition that is being given up, start no records beyond those already started. If
+        // an earlier record needed a retry, the committed offset could not pass it, and the next
+        // owner would reprocess the later ones.
         if self.leaves(partition) { lane.begun().unwrap_or(Offset::ZERO) } else { Offset::MAX }
     }
 
-    /// Processes one record, or goes on with it after the store's answer; false if the record is
-    /// not done.
+    /// Runs the processor on a record, or resumes it with the store's response. Returns `false` if
+    /// the processor postponed the record or called the store.
     fn run(
         &mut self,
         now: Now,
         task: &TaskRef,
         answer: Option<(&StoreRequest, &StoreResponse)>,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) -> bool {
-        let lane = self.lanes.get_mut(&task.partition).expect("only what is held is run");
+        let lane =
+            self.lanes.get_mut(&task.partition).expect("only buffered records are processed");
         let index = lane.entries.binary_search_by_key(&task.offset, |entry| entry.record.offset);
-        let entry = &mut lane.entries[index.expect("only what is held is run")];
+        let entry = &mut lane.entries[index.expect("only buffered records are processed")];
         let fence = fence(&self.setup, &task.partition, lane.right);
         let mut context = Context {
             now,
@@ -116,7 +118,7 @@ impl<P: Processor> Engine<P> {
             client: &self.setup.client_id,
             group: &self.setup.group,
             fence,
-            wishes: Wishes::default(),
+            wishes: Actions::default(),
         };
         match answer {
             None => {
@@ -131,47 +133,53 @@ impl<P: Processor> Engine<P> {
         self.carry_out(now.mono, task, wishes, todo)
     }
 
-    /// Takes the store's answer. Without one, repeats the request.
+    /// Handles the outcome of a store request. Schedules a retry if the request failed.
     pub(super) fn store_answered(
         &mut self,
         now: Now,
         task: TaskRef,
         request: StoreRequest,
         outcome: &Outcome,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) {
         if self.entry(&task).is_none_or(|entry| entry.work != Work::Calling) {
             return;
         }
         match store_response(outcome) {
-            // The store has done nothing: the processor starts over with the record.
+            // The request had no effect, so the record is processed again from the start.
             Some(StoreResponse::Fenced) => return self.fenced(&task, &request),
-            // There is no answer, or an error: the request is repeated below.
+            // No response or an error: retry below.
             Some(StoreResponse::Failed(_)) | None => {}
             Some(response) => {
                 self.run(now, &task, Some((&request, response)), todo);
                 return;
             }
         }
-        // The store may or may not have applied the request, so it is repeated with the same id
-        // (Jepsen: indeterminate).
+        // The store may or may not have applied the request ("indeterminate" in Jepsen's terms), so
+        // the retry must use the same id.
         let request = if self.setup.defects.has(Defect::RetryFreshId) {
             with_fresh_id(request, self.rng.next_u64())
         } else {
             request
         };
         let at = now.mono + self.setup.config.retry_backoff;
-        let what = Ask::Store(Purpose::Store(task.clone(), request.clone()), request);
+        let what = Command::Store(Purpose::Store(task.clone(), request.clone()), request);
         self.resend.push(Resend { at, task, what });
     }
 
-    fn carry_out(&mut self, now: Instant, task: &TaskRef, wishes: Wishes, todo: &mut Todo) -> bool {
+    fn carry_out(
+        &mut self,
+        now: Instant,
+        task: &TaskRef,
+        wishes: Actions,
+        todo: &mut TurnOutput,
+    ) -> bool {
         wishes.notes.iter().for_each(|note| self.count(note));
         todo.notes.extend(wishes.notes);
         if let Some(request) = wishes.call {
             self.entry(task).expect("the record was just processed").work = Work::Calling;
             let purpose = Purpose::Store(task.clone(), request.clone());
-            todo.asks.push(Ask::Store(purpose, request));
+            todo.asks.push(Command::Store(purpose, request));
             return false;
         }
         let mut emitted = wishes.emitted;
@@ -191,24 +199,26 @@ impl<P: Processor> Engine<P> {
         }
         for record in emitted {
             let purpose = Purpose::Send(task.clone(), record.clone());
-            todo.asks.push(Ask::Producer(purpose, Op::Send(record)));
+            todo.asks.push(Command::Producer(purpose, Op::Send(record)));
         }
         self.finish(task, todo);
         is_done
     }
 
-    /// Remembers the changes of a state without a changelog, to undo them if the transaction is
-    /// aborted.
+    /// Records the changes to a state that has no changelog, so that an abort can undo them.
     fn remember(&mut self, task: &TaskRef, changed: Vec<(Bytes, Option<Bytes>)>) {
         if !self.is_transactional() || self.has_changelog() {
             return;
         }
-        let lane = self.lanes.get_mut(&task.partition).expect("its record was just processed");
+        let lane = self
+            .lanes
+            .get_mut(&task.partition)
+            .expect("the partition holds the record that was just processed");
         let undo = changed.into_iter().map(|(key, before)| (task.offset, key, before));
         lane.undo.extend(undo);
     }
 
-    pub(super) fn entry(&mut self, task: &TaskRef) -> Option<&mut super::lane::Entry> {
+    pub(super) fn entry(&mut self, task: &TaskRef) -> Option<&mut super::partition_state::Entry> {
         let lane = self.lanes.get_mut(&task.partition)?;
         if lane.ownership != task.ownership {
             return None;
@@ -216,19 +226,22 @@ impl<P: Processor> Engine<P> {
         lane.find(task.offset)
     }
 
-    /// Marks a record as done, if all its sends are acknowledged.
-    fn finish(&mut self, task: &TaskRef, todo: &mut Todo) {
+    /// Marks a record as done if all of its sends are acknowledged.
+    fn finish(&mut self, task: &TaskRef, todo: &mut TurnOutput) {
         let Some(entry) = self.entry(task) else { return };
         if entry.work != (Work::Sending { unanswered: 0 }) {
             return;
         }
         entry.work = Work::Done;
-        // With exactly-once the notes come when the transaction is committed.
+        // With exactly-once delivery, the notes are emitted when the transaction commits.
         if !self.is_transactional() {
             self.counters.processed += 1;
             todo.notes.push(self.processed(&task.partition, task.offset));
         }
-        let lane = self.lanes.get_mut(&task.partition).expect("its entry was just found");
+        let lane = self
+            .lanes
+            .get_mut(&task.partition)
+            .expect("the partition holds the entry that was just found");
         if !matches!(self.setup.config.delivery, Delivery::ExactlyOnce) {
             lane.settle();
         }
@@ -243,14 +256,14 @@ impl<P: Processor> Engine<P> {
         }
     }
 
-    /// Takes the outcome of a send.
+    /// Handles the outcome of a send.
     pub(super) fn sent(
         &mut self,
         now: Instant,
         task: TaskRef,
         record: SendRecord,
         outcome: &Outcome,
-        todo: &mut Todo,
+        todo: &mut TurnOutput,
     ) {
         let accepted = matches!(outcome, Outcome::Sent { .. });
         if accepted {
@@ -265,25 +278,27 @@ impl<P: Processor> Engine<P> {
         match self.setup.config.delivery {
             Delivery::AtLeastOnce if !accepted => {
                 let at = now + self.setup.config.retry_backoff;
-                let what =
-                    Ask::Producer(Purpose::Send(task.clone(), record.clone()), Op::Send(record));
+                let what = Command::Producer(
+                    Purpose::Send(task.clone(), record.clone()),
+                    Op::Send(record),
+                );
                 return self.resend.push(Resend { at, task, what });
             }
             Delivery::ExactlyOnce if !accepted => {
                 return self.transaction_broke(now, outcome, todo);
             }
-            // With at most once a failed send is not repeated.
+            // With at-most-once delivery, a failed send is not retried.
             Delivery::AtMostOnce | Delivery::AtLeastOnce | Delivery::ExactlyOnce => {}
         }
-        let entry = self.entry(&task).expect("it was there a moment ago");
+        let entry = self.entry(&task).expect("the entry was checked above");
         if let Work::Sending { unanswered } = &mut entry.work {
             *unanswered -= 1;
         }
         self.finish(&task, todo);
     }
 
-    /// Repeats failed sends and store requests, unless the partition is gone.
-    pub(super) fn send_again(&mut self, now: Instant, todo: &mut Todo) {
+    /// Retries failed sends and store requests, unless their record is no longer buffered.
+    pub(super) fn send_again(&mut self, now: Instant, todo: &mut TurnOutput) {
         for resend in take(&mut self.resend) {
             if self.entry(&resend.task).is_none() {
                 continue;
@@ -331,7 +346,7 @@ fn unsent(task: &TaskRef, record: &SendRecord, outcome: &Outcome) -> Application
     })
 }
 
-/// The same request under a new id, so that the store cannot recognise the repetition.
+/// Returns the request with a new id, so that the store cannot detect the duplicate.
 fn with_fresh_id(request: StoreRequest, fresh: u64) -> StoreRequest {
     match request {
         StoreRequest::Apply(apply) => {

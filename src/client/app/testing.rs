@@ -1,4 +1,4 @@
-//! What the tests of applications share.
+//! Shared helpers for application tests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::client::app::AppSetup;
 use crate::client::app::copy::Copy;
-use crate::client::app::engine::{Ask, Engine, Purpose, Todo};
+use crate::client::app::engine::{Command, Engine, Purpose, TurnOutput};
 use crate::client::app::processor::Processor;
 use crate::client::testing::endpoint;
 use crate::config::{AppConfig, ConsumerConfig, Delivery, ProducerConfig};
@@ -36,14 +36,14 @@ pub fn setup(delivery: Delivery) -> AppSetup {
     }
 }
 
-/// An engine whose clients are the test.
+/// An engine for which the test plays the role of the embedded clients.
 #[derive(Clone)]
 pub struct Rig<P> {
     pub engine: Engine<P>,
     pub now: Now,
-    /// What it asked for and has no answer yet, oldest first.
-    pub asks: Vec<Ask>,
-    /// What it noted of its work.
+    /// The engine's pending commands, oldest first.
+    pub asks: Vec<Command>,
+    /// The notes that the engine emitted.
     pub notes: Vec<ApplicationNote>,
 }
 
@@ -67,27 +67,27 @@ pub fn record(partition: i32, offset: i64, key: &str, value: &str) -> ConsumedRe
     }
 }
 
-impl Ask {
-    /// What an answer to it is about; a new producer is no question.
+impl Command {
+    /// Returns the purpose of a call, or `None` for a command that has no outcome.
     pub fn purpose(&self) -> Option<&Purpose> {
         match self {
-            Ask::Consumer(purpose, _)
-            | Ask::Producer(purpose, _)
-            | Ask::Restorer(purpose, _)
-            | Ask::Admin(purpose, _)
-            | Ask::Store(purpose, _) => Some(purpose),
-            Ask::RenewProducer | Ask::ReadAgain | Ask::NoteEpoch(..) => None,
+            Command::Consumer(purpose, _)
+            | Command::Producer(purpose, _)
+            | Command::Restorer(purpose, _)
+            | Command::Admin(purpose, _)
+            | Command::Store(purpose, _) => Some(purpose),
+            Command::RenewProducer | Command::ReadAgain | Command::NoteEpoch(..) => None,
         }
     }
 }
 
-/// What the store says.
+/// Wraps a store response in an outcome.
 pub fn answered(response: StoreResponse) -> Outcome {
     Outcome::Answered(Arc::new(Response::Store(response)))
 }
 
 impl<P: Processor> Rig<P> {
-    /// Subscribed, and polling.
+    /// Creates an engine that is subscribed and polling.
     pub fn new(setup: AppSetup, processor: P) -> Self {
         let engine = Engine::new(&Arc::new(setup), processor, Rng::from_number(1));
         let now = Now { mono: Instant::ZERO + Duration::from_secs(1), wall: Timestamp(1_000) };
@@ -97,8 +97,8 @@ impl<P: Processor> Rig<P> {
         rig
     }
 
-    fn turn(&mut self, before: impl FnOnce(&mut Engine<P>, Now, &mut Todo)) {
-        let mut todo = Todo::default();
+    fn turn(&mut self, before: impl FnOnce(&mut Engine<P>, Now, &mut TurnOutput)) {
+        let mut todo = TurnOutput::default();
         before(&mut self.engine, self.now, &mut todo);
         self.engine.work(self.now, &mut todo);
         self.engine.check();
@@ -106,12 +106,12 @@ impl<P: Processor> Rig<P> {
         self.notes.extend(todo.notes.into_iter().filter(|note| !note.is_aside()));
     }
 
-    /// Answers the oldest question of that kind.
+    /// Completes the oldest pending call that matches `which`.
     pub fn answer(&mut self, which: impl Fn(&Purpose) -> bool, outcome: Outcome) {
         let index = self.asks.iter().position(|ask| ask.purpose().is_some_and(&which));
-        let index = index.unwrap_or_else(|| panic!("not asked: {:?}", self.asks));
+        let index = index.unwrap_or_else(|| panic!("no matching call is pending: {:?}", self.asks));
         let asked = self.asks.remove(index);
-        let purpose = asked.purpose().expect("a question was looked for").clone();
+        let purpose = asked.purpose().expect("the matched call has a purpose").clone();
         self.turn(|engine, now, todo| engine.returned(now, purpose, &outcome, todo));
     }
 
@@ -135,10 +135,10 @@ impl<P: Processor> Rig<P> {
         self.answer(|purpose| matches!(purpose, Purpose::Send(..)), outcome);
     }
 
-    /// Gets the token after that one for what it claims.
+    /// Completes a claim, granting the token that follows `newest`.
     pub fn claims(&mut self, newest: i64) {
-        let told = answered(StoreResponse::Tokens([newest].into()));
-        self.answer(|asked| *asked == Purpose::Tokens, told);
+        let response = answered(StoreResponse::Tokens([newest].into()));
+        self.answer(|asked| *asked == Purpose::Tokens, response);
         self.done(&Purpose::CommitClaimed);
         let given = answered(StoreResponse::Claimed([true].into()));
         self.answer(|asked| *asked == Purpose::Claim, given);
@@ -157,17 +157,17 @@ impl<P: Processor> Rig<P> {
         self.turn(|engine, _, _| engine.close());
     }
 
-    /// The calls that wait for an answer, but for polls, by name and what matters of them.
+    /// Describes the pending calls, except polls.
     pub fn calls(&self) -> Vec<alloc::string::String> {
         let mut calls = Vec::new();
         for ask in &self.asks {
             calls.push(match ask {
-                Ask::Consumer(_, op) | Ask::Producer(_, op) => describe(op),
-                Ask::Restorer(_, op) => alloc::format!("restorer: {}", describe(op)),
-                Ask::Admin(..) => "ends?".into(),
-                Ask::Store(_, request) => alloc::format!("{request:?}"),
-                Ask::RenewProducer => "new producer".into(),
-                Ask::NoteEpoch(..) | Ask::ReadAgain => "note epoch".into(),
+                Command::Consumer(_, op) | Command::Producer(_, op) => describe(op),
+                Command::Restorer(_, op) => alloc::format!("restorer: {}", describe(op)),
+                Command::Admin(..) => "ends?".into(),
+                Command::Store(_, request) => alloc::format!("{request:?}"),
+                Command::RenewProducer => "new producer".into(),
+                Command::NoteEpoch(..) | Command::ReadAgain => "note epoch".into(),
             });
         }
         calls.retain(|call| call != "poll" && call != "note epoch");
@@ -210,6 +210,6 @@ fn describe(op: &Op) -> alloc::string::String {
         | Op::Pause { .. }
         | Op::Resume { .. }
         | Op::Unsubscribe
-        | Op::Admin(_) => panic!("no application asks for this: {op:?}"),
+        | Op::Admin(_) => panic!("an application never makes this call: {op:?}"),
     }
 }

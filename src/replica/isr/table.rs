@@ -1,5 +1,4 @@
-//! The transition table of an ISR with a change under way, and what the controller's errors mean to
-//! it, as the code has them.
+//! A snapshot test of the state transitions of a pending ISR change.
 
 use std::fmt::Write as _;
 use std::format;
@@ -40,19 +39,19 @@ const TRIGGERS: &[Trigger] = &[
     ("broker 3 caught up", joins),
     ("broker 2 fell behind", leaves),
     ("time to send", |isr| drop(isr.take_ready(NOW, TIMEOUT))),
-    ("time to send, after a rest", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF, TIMEOUT))),
+    ("time to send, after backoff", |isr| drop(isr.take_ready(NOW + RETRY_BACKOFF, TIMEOUT))),
     ("time to send, much later", |isr| drop(isr.take_ready(NOW + TIMEOUT * 2, TIMEOUT))),
-    ("answer: ISR 1 2 3", |isr| isr.settle([1, 2, 3].map(NodeId).into())),
-    ("answer: refused", |isr| {
+    ("response: ISR 1 2 3", |isr| isr.settle([1, 2, 3].map(NodeId).into())),
+    ("response: rejected", |isr| {
         isr.roll_back();
     }),
-    ("answer: something newer", Isr::await_metadata),
-    ("answer: again", |isr| isr.retry(NOW)),
-    ("no answer", |isr| isr.went_unanswered(NOW)),
+    ("response: stale proposal", Isr::await_metadata),
+    ("response: retriable error", |isr| isr.retry(NOW)),
+    ("no response", |isr| isr.went_unanswered(NOW)),
     ("metadata: only broker 1", |isr| isr.settle([NodeId(1)].into())),
 ];
 
-/// Each by the real machine, from a settled ISR of brokers 1 and 2.
+/// Returns the start states, each reached through real transitions from an ISR of brokers 1 and 2.
 fn starts() -> [(&'static str, Isr); 7] {
     let made = |steps: &[fn(&mut Isr)]| {
         let mut isr = Isr::new([1, 2].map(NodeId).into());
@@ -64,14 +63,14 @@ fn starts() -> [(&'static str, Isr); 7] {
         ("Settled", made(&[])),
         ("Join to be sent", made(&[joins])),
         ("Join sent", made(&[joins, sent])),
-        ("Join resting", made(&[joins, sent, |isr| isr.retry(NOW)])),
-        ("Join without an answer", made(&[joins, sent, |isr| isr.went_unanswered(NOW)])),
+        ("Join in backoff", made(&[joins, sent, |isr| isr.retry(NOW)])),
+        ("Join without a response", made(&[joins, sent, |isr| isr.went_unanswered(NOW)])),
         ("Join awaits metadata", made(&[joins, sent, Isr::await_metadata])),
         ("Leave sent", made(&[leaves, sent])),
     ]
 }
 
-fn told(isr: &Isr) -> String {
+fn describe(isr: &Isr) -> String {
     let list = |nodes: &[NodeId]| {
         let nodes: alloc::vec::Vec<String> = nodes.iter().map(|node| format!("{node}")).collect();
         nodes.join(" ")
@@ -80,11 +79,15 @@ fn told(isr: &Isr) -> String {
     if let Some(pending) = isr.pending() {
         line.push_str(match pending.stage {
             Stage::Ready => ", to be sent",
-            Stage::RestsUntil(_) => ", rests",
+            Stage::RestsUntil(_) => ", in backoff",
             Stage::InFlight => ", sent",
             Stage::AwaitsMetadata => ", awaits metadata",
         });
-        line.push_str(if pending.unanswered.is_some() { ", a copy may be alive" } else { "" });
+        line.push_str(if pending.unanswered.is_some() {
+            ", an earlier request may arrive"
+        } else {
+            ""
+        });
     }
     line
 }
@@ -93,12 +96,13 @@ fn told(isr: &Isr) -> String {
 fn the_transition_table_is_known() {
     let mut table = String::new();
     for (name, start) in starts() {
-        writeln!(table, "{name}: {}", told(&start)).expect("text grows");
+        writeln!(table, "{name}: {}", describe(&start)).expect("writing to a String cannot fail");
         for (what, trigger) in TRIGGERS {
             let mut isr = start.clone();
             trigger(&mut isr);
-            if told(&isr) != told(&start) {
-                writeln!(table, "  {what:<28} -> {}", told(&isr)).expect("text grows");
+            if describe(&isr) != describe(&start) {
+                writeln!(table, "  {what:<28} -> {}", describe(&isr))
+                    .expect("writing to a String cannot fail");
             }
         }
     }

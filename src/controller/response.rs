@@ -1,5 +1,5 @@
-//! Answers wait until the decisions that they rest on are committed. If the controller loses its
-//! leadership first, the requests are refused.
+//! Holds responses until the decisions that they depend on are committed. If the controller loses
+//! leadership first, the requests fail with NOT_CONTROLLER.
 
 use alloc::sync::Arc;
 
@@ -9,11 +9,11 @@ use crate::error::ErrorCode;
 use crate::event::Event;
 use crate::ids::{ConnId, CorrelationId, Offset};
 use crate::machine::{Effect, Effects};
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 
-/// The answer to a request, while it waits for the log.
+/// A response that is waiting for a commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct PendingResponse {
     pub to: ConnId,
     pub correlation: CorrelationId,
     pub request: Arc<Request>,
@@ -21,9 +21,9 @@ pub(super) struct Answer {
 }
 
 impl Controller {
-    /// Answers as soon as everything decided so far is committed.
-    pub(super) fn answer(&mut self, answer: Answer, out: &mut Effects) {
-        // KIP-631: a decision that is not committed may still be lost.
+    /// Sends the response once all decisions so far are committed.
+    pub(super) fn answer(&mut self, answer: PendingResponse, out: &mut Effects) {
+        // KIP-631: an uncommitted decision may still be lost.
         if self.setup.server.defects.has(Defect::ControllerReplyBeforeCommit) {
             let end = self.timeline.end();
             self.respond(end, answer, out);
@@ -33,15 +33,15 @@ impl Controller {
         }
     }
 
-    /// Sends the answers whose decisions are committed.
+    /// Sends the responses whose decisions are committed.
     pub(super) fn answer_committed(&mut self, out: &mut Effects) {
         while let Some((end, answer)) = self.timeline.ready() {
             self.respond(end, answer, out);
         }
     }
 
-    /// Sends an answer that rests on the log up to `end`.
-    pub(super) fn respond(&self, end: Offset, answer: Answer, out: &mut Effects) {
+    /// Sends a response that depends on the log up to `end`.
+    pub(super) fn respond(&self, end: Offset, answer: PendingResponse, out: &mut Effects) {
         let committed = self.raft.high_watermark();
         out.note(Event::ControllerReplied { offset: end, committed });
         if let Some(mark) = marks::of_response(&answer.response) {
@@ -52,10 +52,10 @@ impl Controller {
     }
 }
 
-/// Refuses a request, because this is not the active controller. A request that no controller
-/// serves closes its connection.
+/// Rejects a request with NOT_CONTROLLER. If controllers do not serve the request at all, closes
+/// the connection.
 pub(super) fn refuse(to: ConnId, correlation: CorrelationId, request: &Request, out: &mut Effects) {
-    match refusal::controlled(request, ErrorCode::NotController) {
+    match error_response::controlled(request, ErrorCode::NotController) {
         Some(response) => {
             out.push(Effect::Respond { to, correlation, response: Arc::new(response) });
         }

@@ -1,4 +1,4 @@
-//! Runs a processor without a cluster, for its unit tests.
+//! Runs a processor without a cluster, for unit tests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -6,7 +6,7 @@ use core::mem::take;
 
 use bytes::Bytes;
 
-use crate::client::app::processor::{Context, Processor, State, Wishes};
+use crate::client::app::processor::{Actions, Context, Processor, State};
 use crate::event::ApplicationNote;
 use crate::ids::{Offset, TopicName};
 use crate::message::store::{Fence, StoreRequest, StoreResponse};
@@ -14,56 +14,64 @@ use crate::op::{ConsumedRecord, SendRecord};
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, Timestamp};
 
-/// A processor with one partition.
+/// Runs a processor on a single in-memory partition.
 ///
 /// ```
 /// # use seedlog::client::app::copy::Copy;
-/// # use seedlog::client::app::trial::Trial;
-/// let mut trial = Trial::new(Copy { output: "out".into() });
-/// let done = trial.process("in", "key", "value");
-/// assert_eq!(done.emitted[0].value.as_deref(), Some(&b"value"[..]));
-/// assert!(done.is_acked());
+/// # use seedlog::client::app::test_driver::TestDriver;
+/// let mut driver = TestDriver::new(Copy { output: "out".into() });
+/// let result = driver.process("in", "key", "value");
+/// assert_eq!(result.emitted[0].value.as_deref(), Some(&b"value"[..]));
+/// assert!(result.is_acked());
 /// ```
 #[derive(Clone, Debug)]
-pub struct Trial<P> {
+pub struct TestDriver<P> {
     pub processor: P,
     /// The partition's state.
     pub state: State,
     pub now: Now,
-    /// The token that the processor gets for the external store.
+    /// The fencing token that [`Context::fence`] returns.
     pub fence: Option<Fence>,
     rng: Rng,
     next: Offset,
-    /// The record that is not done yet, and how often it came.
+    /// The unfinished record and the number of times it was delivered.
     open: Option<(ConsumedRecord, u32)>,
-    /// The request to the external store that waits for an answer.
+    /// The pending request to the external store.
     asked: Option<StoreRequest>,
 }
 
-/// What a processor has asked for.
+/// Former name of [`TestDriver`].
+#[doc(hidden)]
+pub use TestDriver as Trial;
+
+/// The actions that a processor requested for one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct ProcessResult {
     pub emitted: Vec<SendRecord>,
-    /// The record comes again after that delay.
+    /// The redelivery delay, if the processor called [`Context::nack`].
     pub again_after: Option<Duration>,
     /// The request to the external store.
     pub call: Option<StoreRequest>,
     pub notes: Vec<ApplicationNote>,
 }
 
-impl Done {
-    /// Whether the record is done.
+/// Former name of [`ProcessResult`].
+#[doc(hidden)]
+pub use ProcessResult as Done;
+
+impl ProcessResult {
+    /// Returns whether the record is done.
     #[must_use]
     pub fn is_acked(&self) -> bool {
         self.again_after.is_none() && self.call.is_none()
     }
 }
 
-impl<P: Processor> Trial<P> {
-    /// An empty partition, with clocks at zero and the same random numbers each time.
+impl<P: Processor> TestDriver<P> {
+    /// Creates a driver with an empty state, clocks at zero and a fixed random seed.
     #[must_use]
     pub fn new(processor: P) -> Self {
-        Trial {
+        TestDriver {
             processor,
             state: State::new(),
             now: Now { mono: Instant::ZERO, wall: Timestamp(0) },
@@ -75,8 +83,13 @@ impl<P: Processor> Trial<P> {
         }
     }
 
-    /// Processes the next record, with that key and value.
-    pub fn process(&mut self, topic: &str, key: impl Into<Bytes>, value: impl Into<Bytes>) -> Done {
+    /// Processes a record with this key and value at the next offset.
+    pub fn process(
+        &mut self,
+        topic: &str,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> ProcessResult {
         self.take(ConsumedRecord {
             topic: TopicName::from(topic),
             partition: 0,
@@ -89,40 +102,40 @@ impl<P: Processor> Trial<P> {
     }
 
     /// Processes this record.
-    pub fn take(&mut self, record: ConsumedRecord) -> Done {
+    pub fn take(&mut self, record: ConsumedRecord) -> ProcessResult {
         self.next = record.offset.next();
         self.open = Some((record, 0));
         self.once(None)
     }
 
-    /// Processes the last record again, so much later.
+    /// Advances the monotonic clock by `after` and redelivers the last record.
     ///
     /// # Panics
-    /// If the record is done.
-    pub fn again(&mut self, after: Duration) -> Done {
+    /// Panics if the last record is already done.
+    pub fn again(&mut self, after: Duration) -> ProcessResult {
         self.now.mono += after;
         self.once(None)
     }
 
-    /// Gives the processor the store's answer for the last record.
+    /// Delivers the store's response for the last record.
     ///
     /// # Panics
-    /// If the processor has not asked the store.
-    pub fn answer(&mut self, response: &StoreResponse) -> Done {
-        let request = self.asked.take().expect("the processor has asked the store");
+    /// Panics if the processor has no pending store request.
+    pub fn answer(&mut self, response: &StoreResponse) -> ProcessResult {
+        let request = self.asked.take().expect("the processor has no pending store request");
         self.once(Some((&request, response)))
     }
 
-    /// Another process takes the partition over. The old processor's fields are lost; the state
-    /// stays, as if restored from a changelog.
+    /// Simulates another process taking over the partition. The old processor's fields are lost.
+    /// The state is kept, as if restored from a changelog.
     pub fn taken_over_by(&mut self, processor: P) {
         self.processor = processor;
         self.open = None;
         self.asked = None;
     }
 
-    fn once(&mut self, answer: Option<(&StoreRequest, &StoreResponse)>) -> Done {
-        let (record, attempts) = self.open.take().expect("a record is open");
+    fn once(&mut self, answer: Option<(&StoreRequest, &StoreResponse)>) -> ProcessResult {
+        let (record, attempts) = self.open.take().expect("there is no unfinished record");
         let (client, group): (Arc<str>, Arc<str>) = ("x1".into(), "group".into());
         let mut context = Context {
             now: self.now,
@@ -132,7 +145,7 @@ impl<P: Processor> Trial<P> {
             client: &client,
             group: &group,
             fence: self.fence.clone(),
-            wishes: Wishes::default(),
+            wishes: Actions::default(),
         };
         let attempts = match answer {
             None => {
@@ -147,7 +160,7 @@ impl<P: Processor> Trial<P> {
         let mut wishes = context.conclude();
         self.processor.check();
         self.asked.clone_from(&wishes.call);
-        let done = Done {
+        let done = ProcessResult {
             emitted: take(&mut wishes.emitted),
             again_after: wishes.again_after,
             call: wishes.call,
@@ -165,13 +178,13 @@ mod tests {
     use super::*;
     use crate::client::app::processor::LEAST_DELAY;
 
-    /// Counts the records of a key: the first attempt fails, and a key `ask` asks the store.
+    /// Counts records per key. The first attempt fails, and the key `ask` calls the store.
     #[derive(Clone)]
     struct Counting;
 
     impl Processor for Counting {
         fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
-            let key = record.key.clone().expect("it has a key");
+            let key = record.key.clone().expect("the record has a key");
             let count = context.get(&key).map_or(0, |value| value.len());
             context.set(key.clone(), Some(alloc::vec![b'+'; count + 1].into()));
             context.emit(SendRecord {
@@ -190,51 +203,54 @@ mod tests {
         }
     }
 
-    fn value(done: &Done) -> Option<&[u8]> {
+    fn value(done: &ProcessResult) -> Option<&[u8]> {
         done.emitted.first().and_then(|record| record.value.as_deref())
     }
 
     #[test]
-    fn what_a_processor_asks_for_is_seen_without_a_cluster() {
-        let mut trial = Trial::new(Counting);
-        let first = trial.process("in", "a", "x");
+    fn driver_returns_the_actions_of_the_processor() {
+        let mut driver = TestDriver::new(Counting);
+        let first = driver.process("in", "a", "x");
         assert_eq!(first.again_after, Some(Duration::from_millis(5)));
-        assert!(!first.is_acked() && trial.state.is_empty(), "it is taken back: {first:?}");
-        let second = trial.again(Duration::from_millis(5));
+        assert!(
+            !first.is_acked() && driver.state.is_empty(),
+            "the state change is undone: {first:?}"
+        );
+        let second = driver.again(Duration::from_millis(5));
         assert!(second.is_acked());
         assert_eq!(value(&second), Some(&b"+"[..]));
-        trial.taken_over_by(Counting);
-        let _ = trial.process("in", "a", "x");
-        assert_eq!(value(&trial.again(Duration::ZERO)), Some(&b"++"[..]), "state is taken over");
+        driver.taken_over_by(Counting);
+        let _ = driver.process("in", "a", "x");
+        assert_eq!(value(&driver.again(Duration::ZERO)), Some(&b"++"[..]), "the state is kept");
     }
 
-    /// Wants each record again, at once.
+    /// Requests immediate redelivery of every record.
     #[derive(Clone)]
-    struct Hasty;
+    struct AlwaysNack;
 
-    impl Processor for Hasty {
+    impl Processor for AlwaysNack {
         fn process(&mut self, _: &ConsumedRecord, context: &mut Context<'_>) {
             context.nack(Duration::ZERO);
         }
     }
 
     #[test]
-    fn what_comes_again_at_once_comes_a_little_later() {
-        let done = Trial::new(Hasty).process("in", "k", "v");
+    fn zero_delay_is_raised_to_the_minimum() {
+        let done = TestDriver::new(AlwaysNack).process("in", "k", "v");
         assert_eq!(done.again_after, Some(LEAST_DELAY));
     }
 
     #[test]
-    fn a_question_to_the_store_waits_for_its_answer() {
-        let mut trial = Trial::new(Counting);
-        let asked = trial.process("in", "ask", "x");
+    fn store_request_waits_for_its_response() {
+        let mut driver = TestDriver::new(Counting);
+        let asked = driver.process("in", "ask", "x");
         assert_eq!(asked.call, Some(StoreRequest::Get { key: "k".into() }));
         assert!(!asked.is_acked() && asked.emitted.is_empty());
-        let answered = trial.answer(&StoreResponse::Value(None));
+        let answered = driver.answer(&StoreResponse::Value(None));
         assert!(answered.is_acked());
     }
 
-    /// Says which keys it finds.
+    /// Asserts how many state entries it finds.
     #[derive(Clone)]
     struct Listing;
 
@@ -246,11 +262,11 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_gone_through_in_order() {
-        let mut trial = Trial::new(Listing);
+    fn state_can_be_iterated_in_full_and_by_prefix() {
+        let mut driver = TestDriver::new(Listing);
         for key in ["a", "b", "ba", "c"] {
-            trial.state.insert(key.into(), Bytes::new());
+            driver.state.insert(key.into(), Bytes::new());
         }
-        assert!(trial.process("in", "k", "v").is_acked());
+        assert!(driver.process("in", "k", "v").is_acked());
     }
 }
