@@ -1,57 +1,42 @@
-//! A deterministic simulator that runs the seedlog core under seeded faults and checks its
-//! promises.
+//! A deterministic simulator that runs a Kafka-compatible cluster under seeded faults and checks
+//! its invariants. The same scenario and seed always give the same run.
 //!
-//! A scenario (the language is told in [`scenario`]) becomes a world of processes, links, disks and
-//! clocks. A run leads that world from event to event: clients work, fault sources decide on
-//! actions, and whatever is decided is carried out in one place, so that it can be recorded and
-//! replayed. Checkers look at every event, and the account says what became of people's records.
-//! Same seed, same run.
+//! Use this crate to test your own processor. [`check`](fn@check) runs a scenario over a range of
+//! seeds in a `#[test]`. [`Simulation`] adds your own processors, feeds and invariants. [`replay`]
+//! runs the recorded inputs of a real node again, which turns an incident into a regression test.
 //!
-//! In a test, [`check`](fn@check) runs a scenario, and [`Simulation`] one with processors, feeds
-//! and invariants of your own. [`replay`] gives a node what a real one was given, so that an
-//! incident stays a test.
+//! # Modules
 //!
-//! # The layers, from the ground up
+//! - [`scenario`]: the scenario language; [`value`]: values that are drawn from the seed.
+//! - [`world`]: the event queue, and the simulated network, disks and clocks.
+//! - [`mod@check`]: the invariant checkers.
+//! - [`app`]: applications and their input.
+//! - [`cluster`]: the brokers, controllers and clients of a scenario.
+//! - [`fault`] and [`workload`]: generators of faults and client operations.
+//! - [`delivery`]: which records were lost, duplicated or delayed.
+//! - [`run`]: one run and its report.
 //!
-//! - `panics`: whose code panicked; [`value`]: durations, numbers and probabilities that a seed
-//!   draws;
-//! - [`world`]: processes, links, disks and clocks under one event queue, and the faults that can
-//!   happen to them; it knows of no broker;
-//! - `codecs`: compression;
-//! - [`mod@check`]: the promises, each with what breaks it;
-//! - [`app`]: applications and what feeds them, those that come with seedlog and a user's;
-//! - [`scenario`]: the language of scenarios and scripts;
-//! - [`cluster`]: the core's machines in a world, who is who, and the state that somebody outside
-//!   sees;
-//! - `conduct`: the rules of the protocol that each process keeps to, step by step;
-//! - [`fault`]: sources of faults, and what a cluster survives;
-//! - [`workload`]: what clients do;
-//! - [`account`]: what became of everybody's records, in the words of Kafka's users;
-//! - [`run`]: one run, from its first event to its report;
-//! - [`mod@bench`], [`command`] and `simulation`: benchmarks, the command `sim`, [`Simulation`].
+//! # Features
 //!
-//! Each uses those above it in this list and none below; `tests/tidy.rs` holds them to it.
+//! `cli` (on by default) adds the `sim` command and the modules `command` and `bench`. Set
+//! `default-features = false` to leave out the dependencies of the command line.
 
-pub mod account;
-pub mod app;
+#[cfg(feature = "cli")]
 pub mod bench;
-pub mod check;
-pub mod cluster;
-mod codecs;
+#[cfg(feature = "cli")]
 pub mod command;
-mod conduct;
-pub mod fault;
-mod panics;
-pub mod run;
-pub mod scenario;
 mod simulation;
-pub mod value;
-pub mod workload;
-pub mod world;
 
 use std::ops::Range;
 
 pub use seedlog_recording::replay;
+pub use seedlog_sim_check as check;
+pub use seedlog_sim_cluster::{app, cluster, scenario};
+/// Former name of [`delivery`].
+#[doc(hidden)]
+pub use seedlog_sim_run::delivery as account;
+pub use seedlog_sim_run::{delivery, execute, fault, run, workload};
+pub use seedlog_sim_world::{self as world, value};
 pub use simulation::Simulation;
 
 /// Runs a scenario file over a range of seeds, for use in a `#[test]`; or a [`Simulation`], with

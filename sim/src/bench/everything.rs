@@ -9,7 +9,7 @@ use crate::run::Run;
 use crate::scenario::Scenario;
 
 /// The scenario as it was when this program was built.
-const SCENARIO: &str = include_str!("../../../scenarios/everything.toml");
+const SCENARIO: &str = include_str!("everything.toml");
 const SEED: u64 = 1;
 
 pub(super) const NAME: &str = "everything/all-checkers";

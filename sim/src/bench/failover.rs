@@ -10,7 +10,7 @@ use crate::run::Run;
 use crate::scenario::Scenario;
 
 /// The scenario as it was when this program was built.
-const SCENARIO: &str = include_str!("../../../scenarios/broker_failover.toml");
+const SCENARIO: &str = include_str!("broker_failover.toml");
 const SEED: u64 = 42;
 
 /// Where the world is forked: in the middle of its safety phase.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::cli::DiffArgs;
+use super::execute::first_difference;
 use super::{execute, print};
 use crate::run::{Format, Run, Trace};
 use crate::scenario::Scenario;
@@ -68,23 +69,6 @@ fn first_that_reads_differently(
         }
         if recent.len() > usize::try_from(BEFORE).expect("it is small") {
             recent.pop_front();
-        }
-    }
-}
-
-/// The number of events after which the digests of two runs differ; none if they never do.
-#[must_use]
-pub fn first_difference(mut one: Run, mut other: Run) -> Option<u64> {
-    loop {
-        let more = (one.step(), other.step());
-        let same = one.world.digest() == other.world.digest()
-            && one.world.events() == other.world.events()
-            && more.0 == more.1;
-        if !same {
-            return Some(one.world.events().min(other.world.events()));
-        }
-        if !more.0 {
-            return None;
         }
     }
 }

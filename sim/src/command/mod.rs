@@ -11,7 +11,6 @@ mod fork;
 mod new;
 mod node;
 mod parallel;
-mod print;
 mod progress;
 mod replay;
 mod report;
@@ -24,20 +23,18 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use clap::error::ErrorKind;
+use seedlog_sim_run::print;
 
-pub use diff::first_difference;
-pub use execute::{advance, around, caught, execute, finish, load, record};
-pub use print::{out as print_out, report as print_report};
+pub use execute::{
+    advance, around, caught, execute, finish, first_difference, load, record, trace,
+};
+pub use print::{USAGE, out as print_out, report as print_report};
 pub use replay::{Replayed, replay};
 pub use sweep::cores;
-pub use trace::trace;
 
 use cli::{Cli, Command};
 
 use crate::check::Check;
-
-/// Exit code of a wrong command line or a bad scenario.
-pub const USAGE: u8 = 2;
 
 /// Runs the command line; gives the process's exit code.
 #[must_use]
@@ -83,7 +80,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         Command::Bench(args) => bench::command(&args),
         Command::Report(args) => report::command(&args),
         Command::Script => {
-            print::out(SCRIPT_HELP);
+            print::out(crate::scenario::REFERENCE);
             print::out(&promises());
             Ok(0)
         }
@@ -107,9 +104,6 @@ fn one_line(text: &str) -> String {
     let said = said.split("\n\nFor more information").next().unwrap_or(said);
     said.split_whitespace().collect::<Vec<_>>().join(" ")
 }
-
-/// The language of scenarios and scripts, as the documentation of [`crate::scenario`] tells it.
-const SCRIPT_HELP: &str = include_str!("../scenario/language.md");
 
 #[cfg(test)]
 mod tests {

@@ -1,19 +1,11 @@
 //! `sim replay`: carries out a recorded run.
 
 use seedlog_recording::is_recording;
+pub use seedlog_sim_run::replay::{Replayed, replay};
 
 use super::cli::ReplayArgs;
 use super::{execute, node, print};
-use crate::run::{Recording, Report, Run, Verdict};
-
-/// What came of a replay.
-pub struct Replayed {
-    pub report: Report,
-    /// If it differs from the recording: the events between which it began to.
-    pub parted: Option<(u64, u64)>,
-    /// How many of the recorded decisions it carried out.
-    pub carried_out: u64,
-}
+use crate::run::{Recording, Run};
 
 /// Replays a run, and says from where on it differs from the recording.
 ///
@@ -53,18 +45,6 @@ pub fn command(args: &ReplayArgs) -> Result<u8, String> {
     Ok(replayed.exit_code())
 }
 
-impl Replayed {
-    /// The exit code of the verdict. A run that holds but differs from the recording proves
-    /// nothing, and counts as undecided.
-    #[must_use]
-    pub fn exit_code(&self) -> u8 {
-        match (self.report.verdict, self.parted) {
-            (Verdict::Held, Some(_)) => Verdict::Undecided.exit_code(),
-            (verdict, _) => verdict.exit_code(),
-        }
-    }
-}
-
 /// The last line: whether it went as recorded.
 fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> String {
     let outcome = |verdict: &str, broken: &[String]| match broken {
@@ -88,36 +68,4 @@ fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> Strin
         replayed.carried_out,
         recording.len(),
     )
-}
-
-/// Runs to the end, and compares with what was recorded on the way.
-#[must_use]
-pub fn replay(mut run: Run, recording: &Recording) -> Replayed {
-    let mut parted = None;
-    let mut last = 0;
-    let mut checkpoints = recording.checkpoints.iter();
-    let mut next = checkpoints.next();
-    let result = execute::caught(|| {
-        while run.step() {
-            let Some((events, digest)) = next else { continue };
-            if run.world.events() < *events {
-                continue;
-            }
-            let same = run.world.events() == *events && run.world.digest().to_string() == *digest;
-            if !same && parted.is_none() {
-                parted = Some((last, *events));
-            }
-            last = *events;
-            next = checkpoints.next();
-        }
-    });
-    let report = match result {
-        Ok(()) => run.report(),
-        Err(payload) => execute::panicked(&run, &*payload),
-    };
-    let same = report.digest == recording.digest && report.verdict.name() == recording.verdict;
-    if parted.is_none() && !same {
-        parted = Some((last, recording.events.max(report.events)));
-    }
-    Replayed { report, parted, carried_out: run.replayed() }
 }

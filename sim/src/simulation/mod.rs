@@ -17,9 +17,10 @@ use seedlog::op::{ConsumedRecord, SendRecord};
 
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
 use crate::check::{Invariant, Makes};
-use crate::command::{around, finish, print_out, print_report, trace};
 use crate::run::{Format, Report, Run, Trace, Verdict};
 use crate::scenario::Scenario;
+use seedlog_sim_run::execute::{around, finish, trace};
+use seedlog_sim_run::print::{out as print_out, report as print_report};
 
 use again::{again, word};
 

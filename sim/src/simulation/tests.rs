@@ -79,7 +79,7 @@ fn a_run_is_made_again_by_the_one_test_that_made_it() {
 /// What a test gets to read that fails so.
 fn why(work: impl FnOnce()) -> String {
     let work = std::panic::AssertUnwindSafe(work);
-    let payload = crate::command::caught(move || (work.0)()).expect_err("it panics");
+    let payload = seedlog_sim_run::execute::caught(move || (work.0)()).expect_err("it panics");
     let text = payload.downcast_ref::<&str>().map(ToString::to_string);
     text.unwrap_or_else(|| payload.downcast::<String>().map_or(String::new(), |text| *text))
 }

@@ -4,7 +4,7 @@ mod perfetto;
 
 use super::cli::{TraceArgs, TraceFormat};
 use super::{execute, print};
-use crate::run::{Format, Report, Run, Trace};
+use crate::run::{Format, Run, Trace};
 
 /// Prints lines as the run makes them.
 ///
@@ -27,35 +27,6 @@ pub fn command(args: &TraceArgs) -> Result<u8, String> {
         TraceFormat::Perfetto => return Ok(perfetto::command(run, args)),
     };
     run.watch.trace = Some(Trace::new(args.from, args.to, format, args.only.clone()));
-    let report = trace(run, args.to, print::out);
+    let report = execute::trace(run, args.to, print::out);
     Ok(report.verdict.exit_code())
-}
-
-/// Runs on to event `to`, or to the end. Writes the trace as it goes, then the findings.
-pub fn trace(mut run: Run, to: u64, mut write: impl FnMut(&str)) -> Report {
-    let result = execute::caught(|| {
-        while run.world.events() <= to && run.step() {
-            drain(&mut run, &mut write);
-        }
-    });
-    drain(&mut run, &mut write);
-    let report = match result {
-        Ok(()) => run.report(),
-        Err(payload) => execute::panicked(&run, &*payload),
-    };
-    for finding in &report.findings {
-        write(&format!("{} {}: {}\n", finding.code, finding.name, finding.detail));
-    }
-    report
-}
-
-fn drain(run: &mut Run, write: &mut impl FnMut(&str)) {
-    if let Some(trace) = &mut run.watch.trace
-        && !trace.lines.is_empty()
-    {
-        let mut text = trace.lines.join("\n");
-        text.push('\n');
-        trace.lines.clear();
-        write(&text);
-    }
 }

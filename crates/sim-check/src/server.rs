@@ -1,0 +1,324 @@
+//! What servers do: their starts and ends, their disks, their responses, and what they note.
+
+use std::collections::BTreeMap;
+
+use seedlog::event::Event;
+use seedlog::ids::{
+    BrokerEpoch, ConnId, CorrelationId, LogId, NodeId, Offset, PartitionId, TopicId,
+};
+use seedlog::log::decode_offset;
+use seedlog::machine::{Effect, FileKey, LogName, Survived};
+use seedlog::message::Response;
+use seedlog::raft::snapshot_point;
+use seedlog::time::Timestamp;
+
+use super::Checkers;
+use super::hole::Hole;
+use super::partition::Partition;
+use super::shadow::{ShadowBatch, Survivor};
+
+/// What the oracle knows of one server.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Server {
+    pub(super) running: bool,
+    /// The epoch that the running incarnation got.
+    pub(super) registered: Option<BrokerEpoch>,
+    pub(super) logs: BTreeMap<LogId, ShadowName>,
+    /// How much of the metadata log it has applied.
+    pub(super) applied: Offset,
+    /// The latest time that its wall clock has shown.
+    pub(super) latest_time: Option<Timestamp>,
+}
+
+/// Which log a handle names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ShadowName {
+    Metadata,
+    Partition(PartitionId),
+}
+
+impl From<&LogName> for ShadowName {
+    fn from(name: &LogName) -> Self {
+        match name {
+            LogName::Metadata => ShadowName::Metadata,
+            LogName::Partition { id, .. } => ShadowName::Partition(*id),
+        }
+    }
+}
+
+impl Checkers {
+    /// A server process starts with what its disk kept.
+    pub fn started(&mut self, node: NodeId, survived: &Survived) {
+        let state = self.nodes.entry(node).or_default();
+        state.running = true;
+        state.registered = None;
+        state.applied = Offset::NONE;
+        state.logs =
+            survived.logs.iter().map(|log| (log.log, ShadowName::from(&*log.name))).collect();
+        let snapshot = survived.file(FileKey::Snapshot).cloned().and_then(snapshot_point);
+        let clean = survived.file(FileKey::CleanShutdown).is_some();
+        for log in &survived.logs {
+            match ShadowName::from(&*log.name) {
+                ShadowName::Metadata => {
+                    let kept = Survivor::read(&log.chunks).log;
+                    self.quorum.survived(node, kept, snapshot.map(|point| point.offset));
+                    let mut last = log.chunks.last().into_iter().flat_map(seedlog::record::batches);
+                    if last.any(|batch| batch.is_err()) {
+                        self.quorum.found_torn(node);
+                    }
+                }
+                ShadowName::Partition(id) => self.with_partition(id, |partition, around, tally| {
+                    let mut survivor = Survivor::read(&log.chunks);
+                    if clean && let Some(old) = partition.held(node) {
+                        survivor.keep_uncut(old, &log.chunks);
+                    }
+                    let begins = survived.file(FileKey::LogStart(log.log));
+                    let begins = begins.and_then(|file| decode_offset(file));
+                    let kept = (survivor, begins.unwrap_or_default());
+                    partition.survived(node, kept, around, tally);
+                }),
+            }
+        }
+    }
+
+    /// A server process is gone: crashed, shut down, or without power.
+    pub fn stopped(&mut self, node: NodeId) {
+        let state = self.nodes.entry(node).or_default();
+        state.running = false;
+        state.registered = None;
+    }
+
+    /// A server's disk was wiped.
+    pub fn wiped(&mut self, node: NodeId) {
+        let logs = std::mem::take(&mut self.nodes.entry(node).or_default().logs);
+        for name in logs.into_values() {
+            match name {
+                ShadowName::Metadata => self.quorum.wiped(node),
+                ShadowName::Partition(id) => {
+                    self.with_partition(id, |partition, around, tally| {
+                        partition.removed(node, true, around, tally);
+                    });
+                    self.forget_if_gone(id);
+                }
+            }
+        }
+    }
+
+    /// A server was told that its log is on disk up to an offset.
+    pub fn flushed(&mut self, node: NodeId, log: LogId, upto: Offset) {
+        if self.name(node, log) == Some(ShadowName::Metadata) {
+            self.quorum.flushed(node, upto);
+        }
+    }
+
+    pub(super) fn name(&self, node: NodeId, log: LogId) -> Option<ShadowName> {
+        self.nodes.get(&node)?.logs.get(&log).copied()
+    }
+
+    /// A server makes a step while its wall clock shows that time.
+    pub fn clock_read(&mut self, node: NodeId, time: Timestamp) {
+        if let Some(state) = self.nodes.get_mut(&node) {
+            state.latest_time = state.latest_time.max(Some(time));
+        }
+    }
+
+    /// A server's step had these effects; they are not carried out yet.
+    pub fn effects(&mut self, node: NodeId, effects: &[Effect]) {
+        for effect in effects {
+            self.effect(node, effect);
+        }
+    }
+
+    fn effect(&mut self, node: NodeId, effect: &Effect) {
+        match effect {
+            Effect::Create { log, name } => {
+                let name = ShadowName::from(&**name);
+                self.nodes.entry(node).or_default().logs.insert(*log, name);
+            }
+            Effect::Append { log, batch, .. } => self.appended(node, *log, batch),
+            Effect::Truncate { log, to } => match self.name(node, *log) {
+                Some(ShadowName::Metadata) => self.quorum.truncated(node, *to),
+                Some(ShadowName::Partition(id)) => {
+                    self.with_partition(id, |partition, around, tally| {
+                        partition.truncated(node, *to, around, tally);
+                        partition.check_candidates(around, tally);
+                    })
+                }
+                None => {}
+            },
+            Effect::Trim { log, to } => match self.name(node, *log) {
+                Some(ShadowName::Metadata) => self.quorum.trimmed(node, *to),
+                Some(ShadowName::Partition(id)) => {
+                    self.shortened(id, |partition| partition.trimmed(node, *to));
+                }
+                None => {}
+            },
+            // `Trim` tells only of whole batches: a log may begin within a batch that stays on
+            // disk.
+            Effect::Save { file: FileKey::LogStart(log), value } => {
+                if let (Some(ShadowName::Partition(id)), Some(start)) =
+                    (self.name(node, *log), decode_offset(value))
+                {
+                    self.shortened(id, |partition| partition.begins(node, start));
+                }
+            }
+            Effect::Rewrite { log, from, to, batches } => {
+                self.compacted(node, *log, (*from, *to), batches);
+            }
+            Effect::Flush { log, upto } if self.name(node, *log) == Some(ShadowName::Metadata) => {
+                self.quorum.flush_asked(node, upto.offset);
+            }
+            Effect::Remove { log } => self.removed(node, *log),
+            Effect::Send { request, .. } => self.transactions.markers.sent(request),
+            Effect::Note(event) => self.noted(node, event),
+            Effect::Respond { to, correlation, response } => {
+                self.answered(node, (*to, *correlation), response);
+            }
+            Effect::Connect { .. }
+            | Effect::Close { .. }
+            | Effect::Roll { .. }
+            | Effect::Served { .. }
+            | Effect::Flush { .. }
+            | Effect::Save { .. }
+            | Effect::Delete { .. }
+            | Effect::Load { .. }
+            | Effect::Return { .. }
+            | Effect::Halt => {}
+        }
+    }
+
+    /// A replica has deleted the beginning of its log.
+    fn shortened(&mut self, id: PartitionId, by: impl FnOnce(&mut Partition)) {
+        let topic = self.image.topics.get(&id.topic);
+        let is_watched = topic.is_some_and(|topic| self.applications.watches(&topic.name));
+        let seen = if is_watched { self.transactions.shown(id) } else { Offset(i64::MAX) };
+        let start = self.with_partition(id, |partition, _around, _tally| {
+            by(partition);
+            partition.forget(seen);
+            partition.committed.start()
+        });
+        self.history.trimmed(id, start);
+        self.transactions.trimmed(id, start);
+    }
+
+    fn answered(&mut self, node: NodeId, to: (ConnId, CorrelationId), response: &Response) {
+        if let Response::Fetch(response) = response {
+            self.fetch_answered(node, response);
+        } else if let Response::Produce(response) = response {
+            self.produce_answered(node, to.0, to.1, response);
+        } else if let Response::InitProducerId(answer) = response
+            && answer.error.is_ok()
+        {
+            self.producer_answered(answer.producer_id, answer.producer_epoch);
+        } else if let Response::AddPartitionsToTxn(_)
+        | Response::AddOffsetsToTxn(_)
+        | Response::EndTxn(_) = response
+        {
+            self.coordinator_answered((node, to.0, to.1), response);
+        } else if let Response::OffsetFetch(_)
+        | Response::OffsetCommit(_)
+        | Response::TxnOffsetCommit(_)
+        | Response::ConsumerGroupHeartbeat(_)
+        | Response::JoinGroup(_)
+        | Response::SyncGroup(_) = response
+        {
+            self.group_answered(node, to, response);
+        }
+    }
+
+    fn appended(&mut self, node: NodeId, log: LogId, batch: &bytes::Bytes) {
+        let Some(name) = self.name(node, log) else { return };
+        let Some(batch) = ShadowBatch::read(batch) else { return };
+        match name {
+            ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.tally),
+            ShadowName::Partition(id) => {
+                let held = || self.partitions.get(&id)?.held(node);
+                let is_late =
+                    self.transactions.markers.ends_the_next(self.tally.event(), &batch, held);
+                if is_late && self.tally.holes.excuse(Hole::LateMarker) {
+                    self.partitions.values_mut().for_each(|partition| partition.excused = true);
+                }
+                let partition = self.partitions.entry(id).or_insert_with(|| Partition::new(id));
+                partition.appended(node, batch, &mut self.tally);
+            }
+        }
+    }
+
+    fn removed(&mut self, node: NodeId, log: LogId) {
+        let name = self.nodes.get_mut(&node).and_then(|state| state.logs.remove(&log));
+        if let Some(ShadowName::Partition(id)) = name {
+            self.with_partition(id, |partition, around, tally| {
+                partition.removed(node, false, around, tally);
+            });
+            self.forget_if_gone(id);
+        }
+    }
+
+    /// Forgets a partition of a deleted topic once no broker has it on its disk.
+    pub(super) fn forget_if_gone(&mut self, id: PartitionId) {
+        let stored = self.partitions.get(&id).is_some_and(|shadow| !shadow.replicas.is_empty());
+        if !stored && !self.image.topics.contains_key(&id.topic) {
+            self.partitions.swap_remove(&id);
+            self.topic_gone(id.topic);
+        }
+    }
+
+    pub(super) fn topic_gone(&mut self, topic: TopicId) {
+        self.history.removed(topic);
+        self.transactions.removed(topic);
+    }
+
+    pub(super) fn noted(&mut self, node: NodeId, event: &Event) {
+        let Checkers { quorum, tally, .. } = self;
+        match event {
+            Event::LeaderStarted { partition, leader_epoch, .. } => {
+                self.with_partition(*partition, |shadow, around, tally| {
+                    shadow.leader_started(node, *leader_epoch, around, tally);
+                });
+            }
+            // Its replicas go on until they hear of it, but their logs were forgotten.
+            Event::HighWatermark { partition, .. } if self.removed.contains(&partition.topic) => {}
+            Event::HighWatermark { partition, leader_epoch, offset, leads } => {
+                let fresh = self.with_partition(*partition, |shadow, around, tally| {
+                    shadow.high_watermark(node, *leader_epoch, *offset, *leads, around, tally)
+                });
+                self.log_committed(*partition, &fresh);
+            }
+            Event::Isr { partition, view } => {
+                self.with_partition(*partition, |shadow, around, tally| {
+                    shadow.isr_view(node, view.clone(), around, tally);
+                });
+            }
+            Event::Registered { epoch } => {
+                self.nodes.entry(node).or_default().registered = Some(*epoch);
+                self.check_broker(node);
+            }
+            Event::Voted { epoch, for_node } => quorum.voted(node, *epoch, *for_node, tally),
+            Event::RoleChanged { epoch, role, .. } => quorum.role(node, *epoch, *role, tally),
+            Event::QuorumHighWatermark { epoch, offset, leads } => {
+                let fresh = quorum.high_watermark(node, *epoch, *offset, *leads, tally);
+                self.metadata_committed(&fresh);
+            }
+            Event::Snapshot { point, loaded } => quorum.snapshot(node, *point, *loaded, tally),
+            Event::MetadataApplied { offset, state } | Event::StateApplied { offset, state } => {
+                quorum.applied(node, *offset, *state, tally);
+                if let Event::MetadataApplied { .. } = event {
+                    self.nodes.entry(node).or_default().applied = *offset;
+                }
+            }
+            Event::ControllerReplied { offset, .. } => quorum.replied(node, *offset, tally),
+            Event::Damaged { what } => super::quorum::Quorum::damaged(node, what, tally),
+            Event::Transaction(note) => self.transaction_noted(note),
+            Event::Group(note) => self.group_noted(note),
+            Event::OffsetCommitted(note) => self.offset_noted(note),
+            Event::FollowerStarted { .. }
+            | Event::ReplicaStopped { .. }
+            | Event::Fenced { .. }
+            | Event::Application(_)
+            | Event::Reset(_)
+            | Event::Sometimes(_)
+            | Event::SettingWithoutEffect { .. } => {}
+        }
+        self.applications.invariants.noted(event, &mut self.tally);
+    }
+}

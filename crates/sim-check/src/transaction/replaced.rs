@@ -1,0 +1,82 @@
+//! Coordinators that were replaced, have not heard of it, and agree to a request from memory.
+//!
+//! A coordinator writes nothing for a request that changes nothing, so it does not find out that it
+//! no longer leads. Before KIP-890 all transactions of a producer had the same epoch, so it takes a
+//! request of a later one for a repetition.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use seedlog::coordinator::shard_of;
+use seedlog::ids::{ConnId, CorrelationId, NodeId};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::transaction::TransactionVersion;
+use seedlog::message::{Request, Response};
+
+use crate::{Checkers, Hole, is_stray};
+
+/// How many requests are remembered until they are answered.
+const REMEMBERED: usize = 64;
+
+/// Who is asked, and how the answer is addressed.
+type Address = (NodeId, ConnId, CorrelationId);
+
+/// Requests to coordinators that only the first version has, or that name it.
+#[derive(Clone, Debug, Default)]
+pub struct OldRequests(VecDeque<(Address, Arc<Request>)>);
+
+impl OldRequests {
+    pub fn arrived(&mut self, address: Address, request: &Arc<Request>) {
+        let is_old = if let Request::AddPartitionsToTxn(add) = &**request {
+            add.transactions.iter().all(|one| one.by_client || one.verify_only)
+        } else if let Request::EndTxn(end) = &**request {
+            end.version == TransactionVersion::V1
+        } else {
+            matches!(**request, Request::AddOffsetsToTxn(_))
+        };
+        if is_old {
+            self.0.push_back((address, Arc::clone(request)));
+            self.0.drain(..self.0.len().saturating_sub(REMEMBERED));
+        }
+    }
+
+    fn take(&mut self, address: Address) -> Option<Arc<Request>> {
+        let place = self.0.iter().rposition(|(known, _)| *known == address)?;
+        self.0.remove(place).map(|(_, request)| request)
+    }
+}
+
+impl Checkers {
+    /// [`Hole::ReplacedCoordinator`]: it adds partitions to a transaction that its successor has
+    /// decided, or reports an end although its successor has gone on with that producer.
+    pub(crate) fn coordinator_answered(&mut self, address: Address, response: &Response) {
+        let Some(request) = self.transactions.old_requests.take(address) else { return };
+        let log = &self.transactions.coordinators;
+        let decided_in = |producer, epoch| log.decision(producer, epoch).map(|it| it.written_in);
+        let (id, overtaken_in) = match (&*request, response) {
+            (Request::AddPartitionsToTxn(add), Response::AddPartitionsToTxn(told))
+                if let [add] = &add.transactions[..]
+                    && told.transactions.iter().flat_map(|it| &it.1).any(|it| it.2.is_ok()) =>
+            {
+                (&add.transactional_id, decided_in(add.producer_id, add.producer_epoch))
+            }
+            (Request::AddOffsetsToTxn(add), Response::AddOffsetsToTxn(told))
+                if told.error.is_ok() =>
+            {
+                (&add.transactional_id, decided_in(add.producer_id, add.producer_epoch))
+            }
+            (Request::EndTxn(end), Response::EndTxn(told)) if told.error.is_ok() => {
+                (&end.transactional_id, log.written_in(&end.transactional_id))
+            }
+            (_, _) => return,
+        };
+        let shard = shard_of(&self.image, CoordinatorKind::Transaction, id);
+        let Some(shard) = shard.and_then(|shard| self.partitions.get(&shard)) else { return };
+        let (node, ..) = address;
+        // Strays have no records that it could harm.
+        let is_harmful = overtaken_in > shard.last_led_by(node) && !is_stray(id);
+        if is_harmful && self.tally.holes.excuse(Hole::ReplacedCoordinator) {
+            self.partitions.values_mut().for_each(|partition| partition.excused = true);
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The counters of an application agree with its notes, and no process has too many records in
+//! work.
+
+use std::sync::Arc;
+
+use seedlog::config::Delivery;
+use seedlog::event::{ApplicationNote, Counters, Event};
+use seedlog::time::Instant;
+use seedlog_sim_check::{Invariant, Visible};
+
+use super::AppTable;
+
+/// Each counter that has notes equals their number, no more records were processed than received,
+/// and no process had more records in work than it has workers.
+#[derive(Clone)]
+pub struct Counted {
+    group: Arc<str>,
+    /// Records in work at once, at most.
+    workers: u64,
+    noted: Counters,
+    counted: Counters,
+    judged: u64,
+}
+
+impl Counted {
+    #[must_use]
+    pub fn new(table: &AppTable) -> Self {
+        let config = &table.config;
+        // A transaction may take all records that there is room for.
+        let workers = match config.delivery {
+            Delivery::AtMostOnce | Delivery::AtLeastOnce => config.workers,
+            Delivery::ExactlyOnce => config.buffered_records,
+        };
+        let workers = u64::try_from(workers).expect("a usize fits u64");
+        let (noted, counted) = (Counters::default(), Counters::default());
+        Counted { group: Arc::clone(&table.group), workers, noted, counted, judged: 0 }
+    }
+
+    /// The counters that have notes: what was counted, and how many notes there were.
+    fn compared(&self) -> [(&'static str, u64, u64); 5] {
+        let Counted { noted, counted, .. } = self;
+        [
+            ("processed", counted.processed, noted.processed),
+            ("failed", counted.failed, noted.failed),
+            ("retried", counted.retried, noted.retried),
+            ("dead-lettered", counted.dead_lettered, noted.dead_lettered),
+            ("duplicates", counted.duplicates, noted.duplicates),
+        ]
+    }
+
+    fn judge(&mut self, more: &Counters) -> Result<(), String> {
+        self.judged += 1;
+        self.counted.add(more);
+        let Counted { group, workers, .. } = &*self;
+        if let Some((name, counted, noted)) =
+            self.compared().into_iter().find(|(_, counted, noted)| counted != noted)
+        {
+            return Err(format!("group {group} has counted {counted} {name}, and noted {noted}"));
+        }
+        let Counters { received, processed, .. } = self.counted;
+        if processed > received {
+            return Err(format!("group {group} has processed {processed} and received {received}"));
+        }
+        if more.busiest > *workers {
+            let busiest = more.busiest;
+            return Err(format!("a process of group {group} has {busiest} in work, of {workers}"));
+        }
+        Ok(())
+    }
+}
+
+impl Invariant for Counted {
+    fn name(&self) -> &str {
+        "Counted"
+    }
+
+    fn judged(&self) -> Option<u64> {
+        Some(self.judged)
+    }
+
+    fn visible(&mut self, _: &Visible<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn noted(&mut self, event: &Event, _: Instant) -> Result<(), String> {
+        let Event::Application(note) = event else { return Ok(()) };
+        let mine = |group: &Arc<str>| u64::from(*group == self.group);
+        match &**note {
+            ApplicationNote::Processed { group, .. } => self.noted.processed += mine(group),
+            ApplicationNote::Retried { group, .. } => {
+                let mine = mine(group);
+                self.noted.failed += mine;
+                self.noted.retried += mine;
+            }
+            ApplicationNote::DeadLettered { group, .. } => {
+                let mine = mine(group);
+                self.noted.failed += mine;
+                self.noted.dead_lettered += mine;
+            }
+            ApplicationNote::Duplicate { group, .. } => self.noted.duplicates += mine(group),
+            // A process writes this note last in each step, after all that it counts.
+            ApplicationNote::Counters { group, counters } if *group == self.group => {
+                return self.judge(counters);
+            }
+            ApplicationNote::Counters { .. }
+            | ApplicationNote::Applied(_)
+            | ApplicationNote::Malformed(_)
+            | ApplicationNote::Astray(_)
+            | ApplicationNote::Restored(_)
+            | ApplicationNote::Rebalanced { .. }
+            | ApplicationNote::Unsent(_)
+            | ApplicationNote::Worked(_) => {}
+        }
+        Ok(())
+    }
+
+    fn follows_replication(&self) -> bool {
+        false
+    }
+
+    fn clone_box(&self) -> Box<dyn Invariant> {
+        Box::new(self.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn judged_by(counters: Counters) -> Result<(), String> {
+        let (noted, counted) = (Counters::default(), Counters::default());
+        let mut claim = Counted { group: "g".into(), workers: 2, noted, counted, judged: 0 };
+        let mut notes = Vec::new();
+        for group in ["g", "another"] {
+            let (group, id) = (Arc::<str>::from(group), Arc::<str>::from("m"));
+            let (topic, partition, offset) = ("t".into(), 0, seedlog::ids::Offset(0));
+            notes.extend([
+                ApplicationNote::Retried { group: group.clone(), id: id.clone(), attempt: 1 },
+                ApplicationNote::DeadLettered { group: group.clone(), id: id.clone() },
+                ApplicationNote::Duplicate { group: group.clone(), id },
+                ApplicationNote::Processed { group, topic, partition, offset },
+            ]);
+        }
+        notes.push(ApplicationNote::Counters { group: "another".into(), counters: WRONG });
+        notes.push(ApplicationNote::Counters { group: "g".into(), counters });
+        let mut told = Ok(());
+        for note in notes {
+            told = claim.noted(&Event::Application(Arc::new(note)), Instant::ZERO);
+        }
+        assert_eq!(claim.judged, 1);
+        told
+    }
+
+    const RIGHT: Counters = Counters {
+        published: 9,
+        received: 1,
+        processed: 1,
+        failed: 2,
+        retried: 1,
+        dead_lettered: 1,
+        duplicates: 1,
+        paused: 0,
+        busiest: 2,
+    };
+    const WRONG: Counters = Counters { failed: 9, ..RIGHT };
+
+    #[test]
+    fn counters_that_agree_with_what_was_noted_are_right_and_no_others() {
+        assert_eq!(judged_by(RIGHT), Ok(()));
+        let table = [
+            (WRONG, "group g has counted 9 failed, and noted 2"),
+            (Counters { processed: 2, ..RIGHT }, "group g has counted 2 processed, and noted 1"),
+            (Counters { retried: 0, ..RIGHT }, "group g has counted 0 retried, and noted 1"),
+            (
+                Counters { dead_lettered: 0, ..RIGHT },
+                "group g has counted 0 dead-lettered, and noted 1",
+            ),
+            (Counters { duplicates: 2, ..RIGHT }, "group g has counted 2 duplicates, and noted 1"),
+            (Counters { received: 0, ..RIGHT }, "group g has processed 1 and received 0"),
+            (Counters { busiest: 3, ..RIGHT }, "a process of group g has 3 in work, of 2"),
+        ];
+        for (counters, expected) in table {
+            assert_eq!(judged_by(counters), Err(expected.into()));
+        }
+    }
+}

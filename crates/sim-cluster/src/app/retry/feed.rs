@@ -1,0 +1,69 @@
+//! `kind = "messages"`: messages for a retry pipeline.
+
+use seedlog::client::app::format::Format;
+use seedlog::client::app::retry::Message;
+use seedlog::op::SendRecord;
+use seedlog_sim_world::value::{Draw, Ratio};
+
+use crate::app::{Described, Feed, ValueFormat, keyed, number, probability};
+
+impl Described for Message {
+    const SCHEMA: &'static str = r#"{"type": "record", "name": "Message", "fields": [
+        {"name": "id", "type": "string"},
+        {"name": "body", "type": "string"},
+        {"name": "fails", "type": "long", "default": 0}]}"#;
+}
+
+/// Messages, some of which fail once, twice or for ever.
+#[derive(Clone)]
+pub struct MessagesFeed {
+    fails: Ratio,
+    keys: u64,
+    format: Format<Message>,
+    made: u64,
+}
+
+impl Default for MessagesFeed {
+    fn default() -> Self {
+        MessagesFeed { fails: Ratio::new(1, 4), keys: 50, format: Format::json(), made: 0 }
+    }
+}
+
+/// The most attempts at a message that fail: one more than a pipeline makes by default.
+const MOST_FAILS: u64 = 5;
+
+impl Feed for MessagesFeed {
+    fn keys(&self) -> &'static [&'static str] {
+        &["fails", "keys"]
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        if key == "keys" {
+            self.keys = number(value)?;
+            return if self.keys > 0 { Ok(()) } else { Err("no keys".into()) };
+        }
+        self.fails = probability(value)?;
+        Ok(())
+    }
+
+    fn formats(&self) -> &'static [ValueFormat] {
+        ValueFormat::TYPED
+    }
+
+    fn write_in(&mut self, format: ValueFormat) {
+        self.format = format.of();
+    }
+
+    fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
+        self.made += 1;
+        let key = dice.under(self.keys);
+        let fails = dice.chance(self.fails.numerator.into(), self.fails.denominator.into());
+        let fails = if fails { 1 + dice.under(MOST_FAILS) } else { 0 };
+        let message = Message {
+            id: format!("m{}", self.made),
+            body: "hello".into(),
+            fails: u32::try_from(fails).expect("a few"),
+        };
+        Some(keyed(format!("key-{key}"), self.format.encode(&message)))
+    }
+}

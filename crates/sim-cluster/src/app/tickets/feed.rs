@@ -1,0 +1,80 @@
+//! `kind = "tickets"`: tickets of some customers, each customer's in order.
+
+use std::collections::BTreeMap;
+
+use seedlog::client::app::format::Format;
+use seedlog::client::app::tickets::Ticket;
+use seedlog::op::SendRecord;
+use seedlog_sim_world::value::{Draw, Ratio};
+
+use crate::app::{Described, Feed, ValueFormat, keyed, number, probability};
+
+impl Described for Ticket {
+    const SCHEMA: &'static str = r#"{"type": "record", "name": "Ticket", "fields": [
+        {"name": "id", "type": "string"},
+        {"name": "order_id", "type": "long"},
+        {"name": "data", "type": "string"},
+        {"name": "fails", "type": "long", "default": 0},
+        {"name": "handled", "type": "boolean", "default": false}]}"#;
+}
+
+/// Tickets of some customers, some of which cannot be handled at first.
+#[derive(Clone)]
+pub struct TicketsFeed {
+    customers: u64,
+    fails: Ratio,
+    format: Format<Ticket>,
+    made: u64,
+    orders: BTreeMap<u64, i64>,
+}
+
+impl Default for TicketsFeed {
+    fn default() -> Self {
+        TicketsFeed {
+            customers: 50,
+            fails: Ratio::NEVER,
+            format: Format::json(),
+            made: 0,
+            orders: BTreeMap::new(),
+        }
+    }
+}
+
+impl Feed for TicketsFeed {
+    fn keys(&self) -> &'static [&'static str] {
+        &["customers", "fails"]
+    }
+
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
+        if key == "customers" {
+            self.customers = number(value)?;
+            return if self.customers > 0 { Ok(()) } else { Err("no customers".into()) };
+        }
+        self.fails = probability(value)?;
+        Ok(())
+    }
+
+    fn formats(&self) -> &'static [ValueFormat] {
+        ValueFormat::TYPED
+    }
+
+    fn write_in(&mut self, format: ValueFormat) {
+        self.format = format.of();
+    }
+
+    fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
+        self.made += 1;
+        let customer = dice.under(self.customers);
+        let order = self.orders.entry(customer).or_insert(0);
+        *order += 1;
+        let fails = dice.chance(self.fails.numerator.into(), self.fails.denominator.into());
+        let ticket = Ticket {
+            id: format!("t{}", self.made),
+            order_id: *order,
+            data: "one seat".into(),
+            fails: u32::from(fails),
+            handled: false,
+        };
+        Some(keyed(format!("customer-{customer}"), self.format.encode(&ticket)))
+    }
+}

@@ -1,0 +1,184 @@
+//! The state of a cluster as seen from outside: for scripts, for faults that aim at it, and to
+//! judge progress. No process sees it.
+
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::shard_of;
+use seedlog::ids::{NodeId, Offset, PartitionId, TopicName};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::metadata::{Image, PartitionImage};
+use seedlog_sim_world::{ProcessId, World};
+
+use super::state::{self, QuorumState, ReplicaState};
+use super::{Cluster, Coordinators, Process};
+use crate::scenario::Scenario;
+use crate::scenario::script::{Part, Role};
+
+/// All that can be looked up about a cluster. `image` is the newest metadata that a running
+/// controller has applied.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    pub scenario: &'a Scenario,
+    pub world: &'a World<Process>,
+    pub cluster: &'a Cluster,
+    pub image: &'a Image,
+    pub coordinators: &'a Coordinators,
+}
+
+/// The image of the most advanced controller that is up, and how far that has applied the log.
+#[must_use]
+pub fn newest_image(world: &World<Process>, cluster: &Cluster) -> Option<(Offset, Arc<Image>)> {
+    let controllers = cluster.all(Role::Controller);
+    let images = controllers.filter_map(|process| {
+        let controller = world.node(process)?.controller()?;
+        let (applied, image) = state::applied(controller);
+        Some((applied, image))
+    });
+    let newest = images.max_by_key(|(applied, _)| *applied);
+    newest.map(|(applied, image)| (applied, Arc::clone(image)))
+}
+
+impl<'a> View<'a> {
+    /// A text for people, with the names of topics for their ids.
+    #[must_use]
+    pub fn name_topics(&self, mut text: String) -> String {
+        for (name, id) in &self.image.names {
+            let id = id.to_string();
+            if text.contains(&id) {
+                text = text.replace(&id, name);
+            }
+        }
+        text
+    }
+
+    /// The active controller. If two take themselves for it, the one with the later epoch.
+    #[must_use]
+    pub fn controller(&self) -> Option<ProcessId> {
+        let controllers = self.cluster.all(Role::Controller);
+        let active = controllers.filter_map(|process| {
+            let controller = self.world.node(process)?.controller()?;
+            state::is_active(controller).then(|| (state::controller_quorum(controller), process))
+        });
+        active.max_by_key(|(quorum, _)| quorum.epoch).map(|(_, process)| process)
+    }
+
+    /// Metadata as a server has applied it.
+    #[must_use]
+    pub fn image_of(&self, process: ProcessId) -> Option<&'a Image> {
+        let node = self.world.node(process)?;
+        if let Some(broker) = node.broker() {
+            return Some(broker.image());
+        }
+        node.controller().map(|controller| &**state::applied(controller).1)
+    }
+
+    #[must_use]
+    pub fn id(&self, part: &Part) -> Option<PartitionId> {
+        let topic = *self.image.names.get(&part.topic)?;
+        Some(PartitionId { topic, partition: part.partition })
+    }
+
+    #[must_use]
+    pub fn partition(&self, part: &Part) -> Option<&'a PartitionImage> {
+        self.image.partition(self.id(part)?).map(|partition| &**partition)
+    }
+
+    /// A partition in a server's own image.
+    #[must_use]
+    pub fn partition_of(&self, process: ProcessId, part: &Part) -> Option<&'a PartitionImage> {
+        let image = self.image_of(process)?;
+        let topic = *image.names.get(&part.topic)?;
+        let id = PartitionId { topic, partition: part.partition };
+        image.partition(id).map(|partition| &**partition)
+    }
+
+    /// The process of a node that is not [`NodeId::NONE`].
+    #[must_use]
+    pub fn process(&self, node: NodeId) -> Option<ProcessId> {
+        self.cluster.of_node(node)
+    }
+
+    /// The leaders of the partitions of an internal topic. A broker that leads several is in the
+    /// list as often.
+    #[must_use]
+    pub fn hosts(&self, kind: CoordinatorKind) -> Vec<ProcessId> {
+        let topic = self.image.names.get(kind.topic());
+        let topic = topic.and_then(|id| self.image.topics.get(id));
+        let partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
+        partitions.filter_map(|partition| self.process(partition.leader)).collect()
+    }
+
+    /// The broker that coordinates a group or a transactional id.
+    #[must_use]
+    pub fn coordinator(&self, kind: CoordinatorKind, key: &str) -> Option<ProcessId> {
+        let shard = shard_of(self.image, kind, key)?;
+        self.process(self.image.partition(shard)?.leader)
+    }
+
+    /// The state of a replica on its broker.
+    #[must_use]
+    pub fn replica(&self, process: ProcessId, id: PartitionId) -> Option<ReplicaState> {
+        state::replica(self.world.node(process)?.broker()?, id)
+    }
+
+    /// A server's part in the metadata quorum.
+    #[must_use]
+    pub fn quorum(&self, process: ProcessId) -> Option<QuorumState> {
+        let node = self.world.node(process)?;
+        match (node.broker(), node.controller()) {
+            (Some(broker), _) => Some(state::broker_quorum(broker)),
+            (None, Some(controller)) => Some(state::controller_quorum(controller)),
+            (None, None) => None,
+        }
+    }
+
+    /// All partitions of the scenario's topics.
+    #[must_use]
+    pub fn partitions(&self) -> Vec<Part> {
+        let topics = self.scenario.topics.iter();
+        let parts = topics.flat_map(|topic| {
+            let count = i32::try_from(topic.partitions).expect("the range was checked");
+            (0..count).map(|partition| Part { topic: topic.name.clone(), partition })
+        });
+        parts.collect()
+    }
+
+    /// The same, and then those that these topics have got since.
+    pub fn partitions_with_grown(&self) -> Vec<Part> {
+        let grown = self.scenario.topics.iter().flat_map(|topic| {
+            let declared = usize::try_from(topic.partitions).expect("the range was checked");
+            self.partitions_of(&topic.name).into_iter().skip(declared)
+        });
+        self.partitions().into_iter().chain(grown).collect()
+    }
+
+    /// The partitions that a topic has now.
+    #[must_use]
+    pub fn partitions_of(&self, topic: &TopicName) -> Vec<Part> {
+        let known = self.image.names.get(topic).and_then(|id| self.image.topics.get(id));
+        let count = known.map_or(0, |known| known.partitions.len());
+        (0..).take(count).map(|partition| Part { topic: topic.clone(), partition }).collect()
+    }
+
+    /// Whether a broker runs in the incarnation that the controller has registered.
+    #[must_use]
+    pub fn is_registered(&self, node: NodeId) -> bool {
+        let running = self.cluster.of_node(node).and_then(|process| self.world.node(process));
+        let epoch = running.and_then(Process::broker).map(Broker::epoch);
+        let registered = self.image.brokers.get(&node).map(|broker| broker.epoch);
+        registered.is_some() && epoch == registered
+    }
+
+    /// Whether a broker is registered in its running incarnation and may lead.
+    #[must_use]
+    pub fn serves(&self, process: ProcessId) -> bool {
+        let Some(node) = self.cluster.node(process) else { return false };
+        let running = self.world.node(process).and_then(Process::broker);
+        let registered = self.image.brokers.get(&node);
+        match (running, registered) {
+            (Some(broker), Some(image)) => broker.epoch() == image.epoch && image.is_active(),
+            (Some(_) | None, _) => false,
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The faults that a scenario asks for. A run in which one never happens says nothing about it.
+
+use seedlog::time::Duration;
+use seedlog_sim_world::Fault;
+use seedlog_sim_world::value::Ratio;
+
+use super::model::Scenario;
+use super::surroundings::RatioRange;
+
+impl Scenario {
+    /// The faults that each run has to meet, each named once. A swarm asks for none, as it draws
+    /// its faults. `ghost` does not count either: it needs another fault to close a connection, and
+    /// says what becomes of messages that are under way on it.
+    #[must_use]
+    pub fn asks_for(&self) -> Vec<Fault> {
+        if self.swarm {
+            return Vec::new();
+        }
+        let sure = |ratio: Ratio| ratio.numerator == ratio.denominator;
+        let sources = self.faults.iter().filter(|fault| sure(fault.exists));
+        let mut asked: Vec<Fault> = sources.map(|fault| fault.kind.counted_as()).collect();
+        let network = &self.network;
+        let ratios = [
+            (network.loss, Fault::Loss),
+            (network.duplicate, Fault::Duplicate),
+            (network.reorder, Fault::Reorder),
+            (network.corrupt, Fault::Corrupt),
+            (network.reset, Fault::Reset),
+            (network.resend, Fault::Delay),
+        ];
+        let some = |ratio: RatioRange| ratio.low.numerator > 0;
+        asked.extend(ratios.iter().filter(|(ratio, _)| some(*ratio)).map(|(_, fault)| *fault));
+        if self.clock.skew.low() > Duration::ZERO {
+            asked.push(Fault::ClockSkew);
+        }
+        if self.clock.drift_ppm.low > 0 {
+            asked.push(Fault::ClockDrift);
+        }
+        asked.sort_unstable();
+        asked.dedup();
+        asked
+    }
+}

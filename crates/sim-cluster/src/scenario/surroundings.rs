@@ -1,0 +1,136 @@
+//! Reads what surrounds processes: networks, disks, clocks.
+
+use seedlog::time::Duration;
+use seedlog_sim_world::value::{Range, Ratio, Span};
+
+use super::read::{Table, ms};
+use super::text::Error;
+
+/// What the network does on every link, besides the faults of sources.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    pub delay: Span,
+    pub loss: RatioRange,
+    pub duplicate: RatioRange,
+    pub reorder: RatioRange,
+    pub corrupt: RatioRange,
+    pub reset: RatioRange,
+    /// A message that is lost once and sent again, as TCP does: it is late, and so is what follows.
+    pub resend: RatioRange,
+    /// A message that is lost with all that follow on its connection, until that is given up.
+    pub breaks: RatioRange,
+    /// A message that arrives once more from an old connection.
+    pub ghost: RatioRange,
+}
+
+/// A probability between two bounds: a seed draws which, so that runs differ in kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RatioRange {
+    pub low: Ratio,
+    pub high: Ratio,
+}
+
+impl RatioRange {
+    pub const NEVER: RatioRange = RatioRange { low: Ratio::NEVER, high: Ratio::NEVER };
+}
+
+/// How long disks take.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DiskTimes {
+    pub append: Span,
+    pub flush: Span,
+    pub save: Span,
+    pub load: Span,
+}
+
+/// How wrong clocks are, drawn per server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClockErrors {
+    /// Ahead or behind by up to so much.
+    pub skew: Span,
+    /// Faster or slower by up to so many parts per million.
+    pub drift_ppm: Range,
+}
+
+/// A probability, or two that a seed draws between: `"0/1000..5/1000"`.
+fn ratio_range(table: &mut Table<'_>, key: &'static str) -> Result<RatioRange, Error> {
+    let place = table.place_of(key);
+    let Some(text) = table.string(key)? else { return Ok(RatioRange::NEVER) };
+    let parsed = match text.split_once("..") {
+        Some((low, high)) => Ratio::parse(low).zip(Ratio::parse(high)),
+        None => Ratio::parse(&text).map(|ratio| (ratio, ratio)),
+    };
+    let rises = |low: Ratio, high: Ratio| {
+        u128::from(low.numerator) * u128::from(high.denominator)
+            <= u128::from(high.numerator) * u128::from(low.denominator)
+    };
+    match parsed {
+        Some((low, high)) if rises(low, high) => Ok(RatioRange { low, high }),
+        Some(_) | None => {
+            let what = format!("expected a probability such as \"2/1000\", found {text:?}");
+            Err(table.error(key, place, what, "or a range of two: \"0/1000..5/1000\""))
+        }
+    }
+}
+
+pub(super) fn network(root: &mut Table<'_>) -> Result<Network, Error> {
+    let never = RatioRange::NEVER;
+    let delay = Span::new(Duration::from_micros(200), ms(2));
+    let Some(mut table) = root.table("network")? else {
+        return Ok(Network {
+            delay,
+            loss: never,
+            duplicate: never,
+            reorder: never,
+            corrupt: never,
+            reset: never,
+            resend: never,
+            breaks: never,
+            ghost: never,
+        });
+    };
+    let network = Network {
+        delay: table.span("delay")?.unwrap_or(delay),
+        loss: ratio_range(&mut table, "loss")?,
+        duplicate: ratio_range(&mut table, "duplicate")?,
+        reorder: ratio_range(&mut table, "reorder")?,
+        corrupt: ratio_range(&mut table, "corrupt")?,
+        reset: ratio_range(&mut table, "reset")?,
+        resend: ratio_range(&mut table, "resend")?,
+        breaks: ratio_range(&mut table, "break")?,
+        ghost: ratio_range(&mut table, "ghost")?,
+    };
+    table.end()?;
+    Ok(network)
+}
+
+pub(super) fn disk(root: &mut Table<'_>) -> Result<DiskTimes, Error> {
+    let micros = |low, high| Span::new(Duration::from_micros(low), Duration::from_micros(high));
+    let mut disk = DiskTimes {
+        append: micros(0, 0),
+        flush: micros(500, 4_000),
+        save: micros(500, 4_000),
+        load: micros(50, 500),
+    };
+    let Some(mut table) = root.table("disk")? else { return Ok(disk) };
+    disk.append = table.span("append")?.unwrap_or(disk.append);
+    disk.flush = table.span("flush")?.unwrap_or(disk.flush);
+    disk.save = table.span("save")?.unwrap_or(disk.save);
+    disk.load = table.span("load")?.unwrap_or(disk.load);
+    table.end()?;
+    Ok(disk)
+}
+
+pub(super) fn clock(root: &mut Table<'_>) -> Result<ClockErrors, Error> {
+    let none = Span::new(Duration::ZERO, Duration::ZERO);
+    let mut clock = ClockErrors { skew: none, drift_ppm: Range::new(0, 0) };
+    let Some(mut table) = root.table("clock")? else { return Ok(clock) };
+    let drifts = table.place_of("drift-ppm");
+    clock.skew = table.span("skew")?.unwrap_or(clock.skew);
+    clock.drift_ppm = table.range("drift-ppm")?.unwrap_or(clock.drift_ppm);
+    if clock.drift_ppm.high > 500_000 {
+        return Err(table.error("drift-ppm", drifts, "more than half", "at most 500000"));
+    }
+    table.end()?;
+    Ok(clock)
+}

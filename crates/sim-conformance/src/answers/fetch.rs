@@ -1,0 +1,149 @@
+//! D1, D3: the answer to a fetch.
+
+use seedlog::broker::Broker;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, NodeId, Offset};
+use seedlog::message::Records;
+use seedlog::message::fetch::{
+    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
+};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+
+use super::offsets::end_of_epoch;
+use super::{fence, readable_end, replica};
+use crate::court::Court;
+
+pub fn fetchable_end(replica: &Replica, fetch: &FetchRequest) -> Offset {
+    fetch
+        .replica
+        .map_or_else(|| readable_end(replica, fetch.isolation), |_| replica.log().end_offset())
+}
+
+pub fn has_records(replica: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
+    let (log, end) = (replica.log(), fetchable_end(replica, fetch));
+    ask.fetch_offset >= log.start_offset()
+        && log.read(ask.fetch_offset, end, u32::MAX, true).is_some()
+}
+
+/// What a reader of committed data has to skip of the records in a range.
+pub fn aborted(
+    replica: &Replica,
+    fetch: &FetchRequest,
+    from: Offset,
+    to: Offset,
+) -> Vec<AbortedTransaction> {
+    if fetch.replica.is_some() || fetch.isolation == Isolation::ReadUncommitted {
+        return Vec::new();
+    }
+    let later = replica.log().aborted(from + -1, Offset::MAX);
+    let within = later.filter(|it| it.last >= from && it.first < to);
+    within
+        .map(|it| AbortedTransaction { producer_id: it.producer_id, first_offset: it.first })
+        .collect()
+}
+
+pub fn judge(
+    asked: &FetchRequest,
+    told: &FetchResponse,
+    waited: Option<Duration>,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    let (mut bytes, mut has_news) = (0, told.partitions.is_empty());
+    for (ask, told) in asked.partitions.iter().zip(&told.partitions) {
+        has_news |= !told.error.is_ok() || told.diverging.is_some();
+        let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
+        let (id, from) = (own.id(), ask.fetch_offset);
+        let is_true = is_position_judged(own, asked, ask, told);
+        rule!(
+            court,
+            TrueAnswer,
+            is_true,
+            "answers a fetch of {id} from offset {from} wrongly: {:?}, diverging at {:?}",
+            told.error,
+            told.diverging
+        );
+        if let Records::Stored(range) = told.records {
+            let room = ask.max_bytes.min(asked.max_bytes.saturating_sub(bytes));
+            // KIP-74: only the first batch of an answer may be larger.
+            let is_first = || bytes == 0 && own.log().read(from, range.to, 0, true) == Some(range);
+            let may = range.to <= fetchable_end(own, asked) && (range.bytes <= room || is_first());
+            rule!(
+                court,
+                TrueAnswer,
+                may,
+                "gives more of {id} than it may: {} bytes up to offset {}",
+                range.bytes,
+                range.to
+            );
+            bytes += range.bytes;
+            let is_whole = told.aborted == aborted(own, asked, from, range.to);
+            rule!(court, TrueAnswer, is_whole, "names the wrong aborted transactions of {id}");
+        } else if let [producers] = told.records.chunks() {
+            // They come with OFFSET_OUT_OF_RANGE, and take room, too.
+            bytes += u32::try_from(producers.len()).expect("a file is small");
+        } else if bytes == 0 && told.error.is_ok() && told.diverging.is_none() {
+            rule!(
+                court,
+                TrueAnswer,
+                !has_records(own, asked, ask),
+                "keeps {id} offset {from} from a fetch"
+            );
+        }
+    }
+    // Several partitions may have enough together, and more than the answer has room for.
+    let is_sure = waited.is_none() || asked.partitions.len() == 1;
+    let least = if is_sure { asked.min_bytes } else { asked.min_bytes.min(1) };
+    let is_due = has_news || bytes >= least || waited.unwrap_or_default() >= asked.max_wait;
+    rule!(court, AnsweredInTime, is_due, "answers a fetch before its time, with too little");
+}
+
+/// Whether the leader has deleted the fetcher's next record. Or, for a follower outside the ISR,
+/// its last one with that whole epoch, so that nothing shows whether their logs diverge.
+pub fn is_left_behind(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
+    let (start, last) = (own.log().start_offset(), ask.last_fetched_epoch);
+    let is_outside = |(node, _)| own.isr_view().is_some_and(|isr| !isr.committed.contains(&node));
+    let is_in_doubt = || {
+        ask.log_start_offset < start
+            && last != LeaderEpoch::NONE
+            && own.log().epochs().entries().iter().all(|known| known.epoch > last)
+            && fetch.replica.is_some_and(is_outside)
+    };
+    ask.fetch_offset < start || (ask.fetch_offset == start && is_in_doubt())
+}
+
+/// Whether a fetch is refused, or told that its log diverges (KIP-595), exactly if it has to be.
+fn is_position_judged(
+    own: &Replica,
+    fetch: &FetchRequest,
+    ask: &FetchPartition,
+    told: &FetchedPartition,
+) -> bool {
+    if let Some(error) = fence(own, ask.current_leader_epoch) {
+        // KIP-951.
+        let knows = error != ErrorCode::UnknownLeaderEpoch && own.leader() != NodeId::NONE;
+        return told.error == error
+            && told.current_leader == knows.then(|| (own.leader(), own.leader_epoch()));
+    }
+    match fetch.replica {
+        Some((node, _)) if !own.replicas().contains(&node) => {
+            return told.error == ErrorCode::UnknownLeaderEpoch;
+        }
+        // D4 knows the follower's incarnations.
+        Some(_) if told.error == ErrorCode::NotLeaderOrFollower => return true,
+        Some(_) | None => {}
+    }
+    let (from, last) = (ask.fetch_offset, ask.last_fetched_epoch);
+    let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(own, last));
+    let parts = end.filter(|end| end.epoch < last || end.offset < from);
+    let is_beyond = last > own.leader_epoch() || (parts.is_none() && from > own.log().end_offset());
+    match is_beyond || is_left_behind(own, fetch, ask) {
+        true => told.error == ErrorCode::OffsetOutOfRange,
+        false => {
+            told.error.is_ok()
+                && told.diverging == parts
+                && told.high_watermark <= own.high_watermark()
+        }
+    }
+}

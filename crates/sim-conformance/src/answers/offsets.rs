@@ -1,0 +1,122 @@
+//! D3: the answers about offsets: by time, by leader epoch, and after a deletion.
+
+use seedlog::broker::Broker;
+use seedlog::config::CleanupPolicy;
+use seedlog::coordinator::kind_of;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
+use seedlog::message::fetch::Isolation;
+use seedlog::message::offsets::{
+    DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsPartition, ListOffsetsRequest,
+    ListOffsetsResponse, ListedOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    OffsetSpec,
+};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+
+use super::{absence, fence, readable_end, replica};
+use crate::court::Court;
+
+/// KIP-101, KIP-279: the largest epoch of a log up to the one asked for, and where it ends.
+pub fn end_of_epoch(replica: &Replica, asked: LeaderEpoch) -> LogPoint {
+    let entries = replica.log().epochs().entries();
+    let (before, after) = entries.split_at(entries.partition_point(|entry| entry.epoch <= asked));
+    let offset = after.first().map_or(replica.log().end_offset(), |next| next.offset);
+    LogPoint { epoch: before.last().map_or(asked, |entry| entry.epoch), offset }
+}
+
+pub fn epoch_ends(
+    asked: &OffsetForLeaderEpochRequest,
+    told: &OffsetForLeaderEpochResponse,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    for (ask, told) in asked.partitions.iter().zip(&told.partitions) {
+        let own = replica(broker, &ask.topic, ask.partition);
+        let error = match own {
+            Some(own) => fence(own, ask.current_leader_epoch),
+            None => Some(absence(broker, &ask.topic, ask.partition)),
+        };
+        let knows =
+            |own: &&Replica| (LeaderEpoch(0)..=own.leader_epoch()).contains(&ask.leader_epoch);
+        let end = match own.filter(knows).filter(|_| error.is_none()) {
+            Some(own) => end_of_epoch(own, ask.leader_epoch),
+            None => LogPoint { epoch: LeaderEpoch::NONE, offset: Offset::NONE },
+        };
+        let is_true = (told.error, told.leader_epoch, told.end_offset)
+            == (error.unwrap_or_default(), end.epoch, end.offset);
+        rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other error has a cause")]
+pub fn deletion(
+    asked: &DeleteRecordsRequest,
+    told: &DeleteRecordsResponse,
+    waited: Option<Duration>,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    let ([ask], [told]) = (&asked.partitions[..], &told.partitions[..]) else { return };
+    let Some(own) = replica(broker, &ask.topic, ask.partition) else { return };
+    let is_true = match told.error {
+        ErrorCode::None => {
+            own.leads() && (ask.before..=own.log().start_offset()).contains(&told.low_watermark)
+        }
+        ErrorCode::NotLeaderOrFollower => !own.leads(),
+        ErrorCode::PolicyViolation => {
+            own.log().config().topic.cleanup_policy == CleanupPolicy::Compact
+        }
+        ErrorCode::OffsetOutOfRange => {
+            own.leads() && !(Offset::NONE..=own.high_watermark()).contains(&ask.before)
+        }
+        ErrorCode::RequestTimedOut => waited >= Some(asked.timeout),
+        ErrorCode::InvalidTopicException => kind_of(broker.image(), own.id()).is_some(),
+        _ => false,
+    };
+    rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+}
+
+pub fn listed(
+    asked: &ListOffsetsRequest,
+    told: &ListOffsetsResponse,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    for (ask, told) in asked.partitions.iter().zip(&told.partitions) {
+        let own = replica(broker, &ask.topic, ask.partition);
+        let is_true =
+            own.map_or(!told.error.is_ok(), |it| is_listed(it, ask, asked.isolation, told));
+        rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+    }
+}
+
+fn is_listed(
+    own: &Replica,
+    ask: &ListOffsetsPartition,
+    isolation: Isolation,
+    told: &ListedOffset,
+) -> bool {
+    if let Some(error) = fence(own, ask.current_leader_epoch) {
+        return told.error == error;
+    }
+    let (log, end) = (own.log(), readable_end(own, isolation));
+    // KIP-207: a new leader may not know yet what clients have seen.
+    let lags = own.epoch_start() > Some(own.high_watermark());
+    let mut batches = log.batches().filter(|batch| batch.last >= log.start_offset());
+    match ask.spec {
+        OffsetSpec::Earliest => told.offset == log.start_offset(),
+        _ if told.error == ErrorCode::OffsetNotAvailable => lags,
+        OffsetSpec::Latest => !lags && told.offset == end,
+        OffsetSpec::At(time) => match batches.find(|batch| batch.max_timestamp >= time) {
+            Some(batch) if batch.base.max(log.start_offset()) < end => {
+                (batch.base..=batch.last).contains(&told.offset)
+            }
+            Some(_) | None => told.offset == Offset::NONE,
+        },
+        OffsetSpec::MaxTimestamp => {
+            told.offset == Offset::NONE || batches.all(|it| it.max_timestamp <= told.timestamp)
+        }
+        OffsetSpec::Tiered | OffsetSpec::Unknown => told.offset == Offset::NONE,
+    }
+}

@@ -1,0 +1,93 @@
+//! D3: the answer to a producer.
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::config::CleanupPolicy;
+use seedlog::error::ErrorCode;
+use seedlog::ids::Offset;
+use seedlog::message::Response;
+use seedlog::message::produce::{Acks, ProduceRequest, ProduceResponse};
+use seedlog::record::{self, BatchHeader};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+use seedlog_sim_check::codecs::CODECS;
+
+use super::{min_isr, replica};
+use crate::court::Court;
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "P1 to P6 are about the others")]
+pub fn judge(
+    asked: &ProduceRequest,
+    told: &ProduceResponse,
+    waited: Option<Duration>,
+    broker: &Broker,
+    court: &mut Court<'_>,
+) {
+    // The answer for one partition may have been settled long before that for the last.
+    let is_fresh = waited.is_none() || asked.partitions.len() == 1;
+    let is_plain = asked.transactional_id.is_none();
+    for (ask, told) in asked.partitions.iter().zip(&told.partitions).filter(|_| is_fresh) {
+        let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
+        let isr = || own.isr_view().map_or((0, 0), |isr| (isr.committed.len(), isr.maximal.len()));
+        let is_valid = || is_valid(ask.records.chunks(), own);
+        let is_true = match told.error {
+            ErrorCode::InvalidRecord | ErrorCode::CorruptMessage => !is_valid(),
+            ErrorCode::None if asked.acks == Acks::All => {
+                let header =
+                    ask.records.chunks().first().and_then(|it| BatchHeader::parse(it).ok());
+                let last = told.base_offset + header.map_or(0, |it| it.last_offset_delta.into());
+                own.leads() && last < own.high_watermark() && isr().1 >= min_isr(own)
+            }
+            ErrorCode::None => own.leads(),
+            ErrorCode::NotLeaderOrFollower => !own.leads(),
+            ErrorCode::NotEnoughReplicas if is_plain => {
+                asked.acks == Acks::All && isr().0 < min_isr(own)
+            }
+            ErrorCode::NotEnoughReplicasAfterAppend => isr().0 < min_isr(own),
+            ErrorCode::RequestTimedOut if is_plain => waited >= Some(asked.timeout),
+            _ => true,
+        };
+        rule!(
+            court,
+            TrueAnswer,
+            is_true,
+            "has no cause to answer a batch for {} with error {:?}",
+            own.id(),
+            told.error
+        );
+    }
+}
+
+/// A broker that has stopped leading cannot tell where a batch is, if anywhere.
+pub fn names_no_offset(response: &Response, court: &mut Court<'_>) {
+    let Response::Produce(told) = response else { return };
+    for told in told.partitions.iter().filter(|it| it.error == ErrorCode::NotLeaderOrFollower) {
+        let offset = told.base_offset;
+        rule!(
+            court,
+            TrueAnswer,
+            offset == Offset::NONE,
+            "does not lead, and names offset {offset}"
+        );
+    }
+}
+
+pub fn needs_keys(own: &Replica) -> bool {
+    let policy = own.log().config().topic.cleanup_policy;
+    matches!(policy, CleanupPolicy::Compact | CleanupPolicy::CompactDelete)
+}
+
+/// Whether a client may send that to a partition.
+pub fn is_valid(chunks: &[Bytes], own: &Replica) -> bool {
+    let [batch] = chunks else { return false };
+    let (Ok(header), Ok(plain)) = (record::verify(batch), record::open_batch(batch, Some(CODECS)))
+    else {
+        return false;
+    };
+    let records = record::records(&plain).unwrap_or_default();
+    header.base_offset == Offset::ZERO
+        && !header.is_control()
+        && (header.producer_id.0 < 0 || header.base_sequence >= 0)
+        && usize::try_from(header.last_offset_delta + 1) == Ok(records.len())
+        && records.iter().all(|record| record.key.is_some() || !needs_keys(own))
+}

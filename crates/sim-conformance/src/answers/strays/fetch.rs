@@ -1,0 +1,281 @@
+//! Fetches from any offset and epoch, with limits right at the sizes of batches.
+
+use seedlog::broker::Broker;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, LeaderEpoch, LogPoint, NodeId, Offset, TopicRef};
+use seedlog::machine::Input;
+use seedlog::message::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
+};
+use seedlog::message::{LogRange, Records, Request, Response};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+
+use super::{PATIENCE, Stray, Verdict};
+use crate::answers::fetch::{aborted, fetchable_end, is_left_behind};
+use crate::answers::offsets::end_of_epoch;
+use crate::answers::{absence, fence, leader_of, replica};
+
+/// With these errors a fetch waits for its other partitions.
+const QUIET: [ErrorCode; 3] =
+    [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
+
+impl Stray {
+    pub(super) fn fetch(&mut self) -> Verdict {
+        let mut fetch = self.draw_fetch();
+        let mut due = answers(&fetch, &self.broker);
+        let bytes: u32 = due.iter().map(size).sum();
+        fetch.min_bytes = self.rng.pick(&[0, 1, bytes, bytes + 1]);
+        let waits = bytes < fetch.min_bytes
+            && !fetch.max_wait.is_zero()
+            && due.iter().all(|it| QUIET.contains(&it.error) && it.diverging.is_none());
+        let before = self.own().clone();
+        let asked = self.ask(Request::Fetch(fetch.clone()));
+        if let Some((node, incarnation)) = fetch.replica {
+            let counts = due[0].error.is_ok() && due[0].diverging.is_none();
+            let end = if counts { fetch.partitions[0].fetch_offset } else { Offset::NONE };
+            let holds = self.has_counted(&before, (node, incarnation), end);
+            self.expect(&asked, holds, "the high watermark and the ISR that it had")?;
+            // It is of no use to a follower, and may be of before the fetch or of after it.
+            if due[0].last_stable_offset != Offset::NONE
+                && let Some(Response::Fetch(told)) = self.answer(&asked)
+                && let Some(told) = told.partitions.first()
+            {
+                due[0].last_stable_offset = told.last_stable_offset;
+            }
+        }
+        if waits && bytes == 0 {
+            return self.times_out(&asked, PATIENCE, is_empty);
+        } else if waits {
+            self.expect(&asked, self.answer(&asked).is_none(), "a wait for more")?;
+            self.pass(PATIENCE);
+            return self.expect(&asked, self.answer(&asked).is_some(), "what there is");
+        }
+        let due = Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: due });
+        self.expect(&asked, self.answer(&asked) == Some(&due), &due)
+    }
+
+    /// A consumer waits for as many bytes as a batch then brings, or for one more.
+    pub(super) fn long_poll(&mut self) -> Verdict {
+        let (own, other) = (self.named(self.id), self.elsewhere());
+        let is_other = replica(&self.broker, &other.0, other.1).is_none_or(|it| it.id() != self.id);
+        let named = [own].into_iter().chain(is_other.then_some(other));
+        let partitions = named.map(|(topic, partition)| {
+            let own = replica(&self.broker, &topic, partition);
+            let (end, first) = own.map_or((Offset::ZERO, Offset::ZERO), |own| {
+                (own.high_watermark(), own.log().start_offset())
+            });
+            FetchPartition {
+                topic,
+                partition,
+                current_leader_epoch: LeaderEpoch::NONE,
+                fetch_offset: (end + -i64::from(self.rng.chance(1, 2))).max(first),
+                last_fetched_epoch: LeaderEpoch::NONE,
+                log_start_offset: Offset::ZERO,
+                max_bytes: 1 << 20,
+            }
+        });
+        let mut fetch = FetchRequest {
+            partitions: partitions.collect(),
+            replica: None,
+            max_wait: Duration::from_secs(1),
+            min_bytes: 0,
+            max_bytes: 1 << 24,
+            isolation: Isolation::ReadUncommitted,
+        };
+        let (is_enough, before) = (self.rng.chance(1, 2), answers(&fetch, &self.broker));
+        if !before.iter().all(|it| QUIET.contains(&it.error)) {
+            return Ok(());
+        }
+        let mut ahead = self.clone();
+        ahead.produce()?;
+        let after = answers(&fetch, &ahead.broker);
+        if size(&after[0]) <= size(&before[0]) || after.get(1) != before.get(1) {
+            return Ok(());
+        }
+        fetch.min_bytes = after.iter().map(size).sum::<u32>() + u32::from(!is_enough);
+        let asked = self.ask(Request::Fetch(fetch));
+        self.produce()?;
+        let holds = self.answer(&asked).is_some() == is_enough;
+        self.give(Input::Closed { conn: asked.conn });
+        self.expect(&asked, holds, "an answer just when there are enough bytes")
+    }
+
+    fn draw_fetch(&mut self) -> FetchRequest {
+        let own = self.named(self.id);
+        let mut partitions = vec![self.draw_partition(own)];
+        let mut replica = None;
+        if !self.is_internal() && self.rng.chance(1, 2) {
+            let nodes: Vec<NodeId> = self.broker.image().brokers.keys().copied().collect();
+            let node = self.rng.pick(&nodes);
+            let earlier = BrokerEpoch(self.broker.image().brokers[&node].epoch.0 - 1);
+            let later = BrokerEpoch(i64::MAX);
+            replica = Some((
+                node,
+                self.rng.pick(&[BrokerEpoch::NONE, BrokerEpoch::NONE, earlier, later]),
+            ));
+        } else if self.rng.chance(1, 2) {
+            let other = self.elsewhere();
+            let other = self.draw_partition(other);
+            partitions.insert(self.rng.index(2), other);
+        }
+        let max_bytes = self.limit(partitions[0].fetch_offset);
+        FetchRequest {
+            replica,
+            max_wait: self.rng.pick(&[Duration::ZERO, PATIENCE]),
+            min_bytes: 0,
+            max_bytes,
+            isolation: self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]),
+            partitions,
+        }
+    }
+
+    fn draw_partition(&mut self, (topic, partition): (TopicRef, i32)) -> FetchPartition {
+        let fetch_offset = self.offset();
+        let last = self.own().log().epoch_at(fetch_offset + -1).map_or(0, |epoch| epoch.0);
+        let last = self.rng.pick(&[-1, -1, last, last, last - 1, last + 1]);
+        FetchPartition {
+            topic,
+            partition,
+            current_leader_epoch: self.leader_epoch(),
+            fetch_offset,
+            last_fetched_epoch: LeaderEpoch(last),
+            log_start_offset: Offset::ZERO,
+            max_bytes: self.limit(fetch_offset),
+        }
+    }
+
+    /// The size of the next few batches, a byte less, or no limit.
+    fn limit(&mut self, from: Offset) -> u32 {
+        let count = self.rng.index(4);
+        let batches = self.own().log().batches().filter(|batch| batch.last >= from);
+        let size: u32 = batches.take(count).map(|batch| batch.size).sum();
+        self.rng.pick(&[size, size.saturating_sub(1), 1 << 20])
+    }
+
+    /// Whether a fetch has counted for no more than `end`, which is none if it must not count.
+    fn has_counted(
+        &self,
+        before: &Replica,
+        (node, incarnation): (NodeId, BrokerEpoch),
+        end: Offset,
+    ) -> bool {
+        let is_in = |own: &Replica| own.isr_view().is_some_and(|isr| isr.maximal.contains(&node));
+        let may_join = Some(end) >= before.epoch_start().max(Some(before.high_watermark()))
+            && self.broker.image().is_active(node)
+            && incarnation == BrokerEpoch::NONE;
+        let is_bound = end == Offset::NONE || is_in(self.own());
+        (is_in(self.own()) == is_in(before) || may_join)
+            && (!is_bound || self.own().high_watermark() <= before.high_watermark().max(end))
+    }
+}
+
+fn size(told: &FetchedPartition) -> u32 {
+    if let Records::Stored(range) = told.records { range.bytes } else { 0 }
+}
+
+fn is_empty(response: &Response) -> bool {
+    let is_quiet = |it: &FetchedPartition| {
+        size(it) == 0 && QUIET.contains(&it.error) && it.diverging.is_none()
+    };
+    matches!(response, Response::Fetch(told) if told.partitions.iter().all(is_quiet))
+}
+
+fn answers(fetch: &FetchRequest, broker: &Broker) -> Vec<FetchedPartition> {
+    let mut bytes = 0;
+    let answer = |ask: &FetchPartition| {
+        let own = replica(broker, &ask.topic, ask.partition);
+        let Some(own) = own else {
+            return refusal(ask, absence(broker, &ask.topic, ask.partition), broker);
+        };
+        let mut told = FetchedPartition {
+            high_watermark: own.high_watermark(),
+            last_stable_offset: own.last_stable_offset(),
+            log_start_offset: own.log().start_offset(),
+            ..FetchedPartition::refused(ask, ErrorCode::None)
+        };
+        match position(fetch, ask, own, broker) {
+            Ok(None) => read(fetch, ask, own, bytes, &mut told),
+            Ok(diverging) => told.diverging = diverging,
+            Err(error @ ErrorCode::OffsetOutOfRange) => {
+                told.error = error;
+                told.diverging = fetch.replica.map(|_| own.log().end_point());
+                if fetch.replica.is_some() && broker.setup().broker.replica_fetch_producer_state {
+                    told.records = Records::Inline(vec![own.log().producers_at_start()]);
+                }
+            }
+            Err(error) => return refusal(ask, error, broker),
+        }
+        bytes += size(&told);
+        told
+    };
+    fetch.partitions.iter().map(answer).collect()
+}
+
+fn refusal(ask: &FetchPartition, error: ErrorCode, broker: &Broker) -> FetchedPartition {
+    let is_elsewhere =
+        matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
+    let current_leader = leader_of(broker, &ask.topic, ask.partition).filter(|_| is_elsewhere);
+    FetchedPartition { current_leader, ..FetchedPartition::refused(ask, error) }
+}
+
+/// Where the fetcher's log diverges (KIP-595), or why it is refused.
+fn position(
+    fetch: &FetchRequest,
+    ask: &FetchPartition,
+    own: &Replica,
+    broker: &Broker,
+) -> Result<Option<LogPoint>, ErrorCode> {
+    fence(own, ask.current_leader_epoch).map_or(Ok(()), Err)?;
+    let (from, last) = (ask.fetch_offset, ask.last_fetched_epoch);
+    if last > own.leader_epoch() {
+        return Err(ErrorCode::OffsetOutOfRange);
+    }
+    if fetch
+        .replica
+        .is_some_and(|(node, _)| node == own.leader() || !own.replicas().contains(&node))
+    {
+        return Err(match ask.current_leader_epoch {
+            LeaderEpoch::NONE => ErrorCode::NotLeaderOrFollower,
+            _ => ErrorCode::UnknownLeaderEpoch,
+        });
+    }
+    let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(own, last));
+    let diverging = end.filter(|end| end.epoch < last || end.offset < from);
+    if is_left_behind(own, fetch, ask) || (diverging.is_none() && from > own.log().end_offset()) {
+        return Err(ErrorCode::OffsetOutOfRange);
+    }
+    // KIP-903.
+    let is_of_earlier_life = fetch.replica.is_some_and(|(node, epoch)| {
+        epoch != BrokerEpoch::NONE && epoch < broker.image().brokers[&node].epoch
+    });
+    if is_of_earlier_life && diverging.is_none() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
+    Ok(diverging)
+}
+
+/// All the batches that fit. KIP-74: the first one of an answer always does.
+fn read(
+    fetch: &FetchRequest,
+    ask: &FetchPartition,
+    own: &Replica,
+    before: u32,
+    told: &mut FetchedPartition,
+) {
+    let (from, end) = (ask.fetch_offset, fetchable_end(own, fetch));
+    let room = ask.max_bytes.min(fetch.max_bytes.saturating_sub(before));
+    let mut taken: Option<LogRange> = None;
+    for batch in own.log().batches().filter(|batch| (from..end).contains(&batch.last)) {
+        let (from, bytes) = taken.map_or((batch.base, 0), |it| (it.from, it.bytes));
+        if bytes + batch.size > room && before + bytes > 0 {
+            break;
+        }
+        let (to, bytes) = (batch.last.next(), bytes + batch.size);
+        taken = Some(LogRange { log: own.log().id(), from, to, bytes });
+    }
+    if let Some(range) = taken {
+        (told.aborted, told.records) =
+            (aborted(own, fetch, from, range.to), Records::Stored(range));
+    }
+}

@@ -1,0 +1,263 @@
+//! D1, D3: a stray client asks a copy of a broker what no client of a run would. Each answer has
+//! to be the one that the protocol gives. What it writes and deletes is lost with the copy.
+
+mod batch;
+mod deletion;
+mod fetch;
+mod marker;
+mod offsets;
+mod overview;
+mod produce;
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::kind_of;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{
+    BrokerEpoch, ConnId, CorrelationId, LeaderEpoch, NodeId, Offset, PartitionId, TopicId, TopicRef,
+};
+use seedlog::machine::{Effect, Effects, Input, Machine as _};
+use seedlog::message::fetch::{FetchPartition, FetchRequest, Isolation};
+use seedlog::message::{Request, Response};
+use seedlog::replica::Replica;
+use seedlog::rng::Rng;
+use seedlog::time::{Duration, Now};
+
+use super::min_isr;
+use crate::court::Court;
+use crate::logs::Stored;
+
+/// How long its requests may wait.
+const PATIENCE: Duration = Duration::from_millis(1);
+
+/// The error says what the broker has done wrong.
+type Verdict = Result<(), String>;
+
+#[derive(Clone)]
+struct Stray {
+    broker: Broker,
+    now: Now,
+    rng: Rng,
+    /// The partition that it is after. The broker has a replica of it.
+    id: PartitionId,
+    /// Each request has a connection of its own. They count down, and those of the run count up.
+    conn: u64,
+    /// All that the copy has done.
+    out: Effects,
+}
+
+/// A request that was made.
+#[derive(Clone)]
+struct Asked {
+    conn: ConnId,
+    request: Arc<Request>,
+    /// How many effects came before it.
+    since: usize,
+}
+
+/// `waiting`: the connections of other clients, who hang up first.
+pub fn visit(
+    broker: &Broker,
+    waiting: impl Iterator<Item = ConnId>,
+    (id, stored): (PartitionId, &[Stored]),
+    now: Now,
+    court: &mut Court<'_>,
+) {
+    let (broker, rng) = (broker.clone(), Rng::from_number(!now.mono.as_nanos()));
+    let mut stray = Stray { broker, now, rng, id, conn: u64::MAX, out: Effects::new() };
+    waiting.for_each(|conn| stray.give(Input::Closed { conn }));
+    let wrong = stray.try_all(stored, court).err();
+    let is_right = wrong.is_none();
+    rule!(court, TrueAnswer, is_right, "has a copy that {}", wrong.unwrap_or_default());
+}
+
+impl Stray {
+    fn try_all(&mut self, stored: &[Stored], court: &mut Court<'_>) -> Verdict {
+        // First, as the disk has none of what the copy writes.
+        self.list_offset(stored)?;
+        for _ in 0..6 {
+            match self.rng.below(16) {
+                0..=3 => self.fetch()?,
+                4 => self.long_poll()?,
+                5..=10 => self.produce()?,
+                11 | 12 => self.write_marker()?,
+                13 => self.delete_records()?,
+                _ => self.look_around(court)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn own(&self) -> &Replica {
+        self.broker.replica(self.id).expect("a copy hears of no new metadata")
+    }
+
+    /// Whether coordinators keep their state in the partition.
+    fn is_internal(&self) -> bool {
+        kind_of(self.broker.image(), self.id).is_some()
+    }
+
+    /// A partition by its topic's name or id.
+    fn named(&mut self, id: PartitionId) -> (TopicRef, i32) {
+        let name = self.broker.image().topics[&id.topic].name.clone();
+        (self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id.topic)]), id.partition)
+    }
+
+    /// Any partition, which need not be here, or exist at all.
+    fn elsewhere(&mut self) -> (TopicRef, i32) {
+        let all: Vec<PartitionId> = self.broker.image().partitions().map(|(id, _)| id).collect();
+        let id = self.rng.pick(&all);
+        let (topic, partition) = self.named(id);
+        let unknown = self.rng.pick(&[TopicRef::Name("stray".into()), TopicRef::Id(TopicId::ZERO)]);
+        match self.rng.below(4) {
+            0 => (unknown, 0),
+            1 => (topic, self.rng.pick(&[-1, i32::MAX])),
+            _ => (topic, partition),
+        }
+    }
+
+    /// The leader epoch that it believes in: mostly the right one, or none.
+    fn leader_epoch(&mut self) -> LeaderEpoch {
+        let right = self.own().leader_epoch().0;
+        LeaderEpoch(self.rng.pick(&[right, right, right, right, -1, -1, right - 1, right + 1]))
+    }
+
+    /// An offset of the log, or one next to where something begins or ends.
+    fn offset(&mut self) -> Offset {
+        let (own, log) = (self.own(), self.own().log());
+        let (start, end) = (log.start_offset(), log.end_offset());
+        let began = own.epoch_start().unwrap_or(end);
+        let marks = [start, own.last_stable_offset(), own.high_watermark(), began, end];
+        let within = self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
+        match self.rng.chance(1, 2) {
+            true => start + within,
+            false => self.rng.pick(&marks) + self.rng.pick(&[-1, 0, 0, 1]),
+        }
+    }
+
+    fn give(&mut self, input: Input) {
+        self.broker.step(self.now, input, &mut self.out);
+        self.broker.check();
+    }
+
+    fn ask(&mut self, request: Request) -> Asked {
+        self.conn -= 1;
+        let (conn, request) = (ConnId::inbound(self.conn), Arc::new(request));
+        let asked = Asked { conn, request: Arc::clone(&request), since: self.out.len() };
+        self.give(Input::Request { from: conn, correlation: CorrelationId(0), request });
+        asked
+    }
+
+    fn effects(&self, asked: &Asked) -> &[Effect] {
+        &self.out.as_slice()[asked.since..]
+    }
+
+    fn answer(&self, asked: &Asked) -> Option<&Response> {
+        self.effects(asked).iter().find_map(|effect| {
+            let Effect::Respond { to, response, .. } = effect else { return None };
+            (*to == asked.conn).then_some(&**response)
+        })
+    }
+
+    fn expect(&self, asked: &Asked, holds: bool, due: impl Debug) -> Verdict {
+        if holds {
+            return Ok(());
+        }
+        let (request, told) = (&asked.request, self.answer(asked));
+        Err(format!("answers {request:?} with {told:?}, where this is due: {due:?}"))
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.now.mono += time;
+        self.give(Input::Wake);
+    }
+
+    /// A request that waits in vain is answered when its time is up, unless its client has hung up.
+    /// The copy's own timers may bring what it waits for.
+    fn times_out(
+        &mut self,
+        asked: &Asked,
+        time: Duration,
+        is_vain: fn(&Response) -> bool,
+    ) -> Verdict {
+        let is_timed = self.broker.deadline().is_some_and(|at| at <= self.now.mono + time);
+        self.expect(asked, self.answer(asked).is_none() && is_timed, "a wait")?;
+        if self.rng.chance(1, 4) {
+            self.give(Input::Closed { conn: asked.conn });
+            self.pass(time);
+            return self.expect(asked, self.answer(asked).is_none(), "none, as it has hung up");
+        }
+        let moment = Duration::from_nanos(1);
+        self.pass(time - moment);
+        if let Some(early) = self.answer(asked) {
+            return self.expect(asked, !is_vain(early), "a wait until its time is up");
+        }
+        self.pass(moment);
+        // A fetch gets what there is by then.
+        let is_fetch = matches!(*asked.request, Request::Fetch(_));
+        self.expect(
+            asked,
+            self.answer(asked).is_some_and(|it| is_fetch || is_vain(it)),
+            "a timeout",
+        )
+    }
+
+    fn followers(&self) -> Vec<NodeId> {
+        let own = self.own();
+        own.replicas().iter().copied().filter(|node| *node != own.leader()).collect()
+    }
+
+    /// Fetches in a follower's name.
+    fn follow(&mut self, node: NodeId, log_start_offset: Offset, fetch_offset: Offset) {
+        self.ask(Request::Fetch(FetchRequest {
+            replica: Some((node, BrokerEpoch::NONE)),
+            max_wait: Duration::ZERO,
+            min_bytes: 1,
+            max_bytes: 0,
+            isolation: Isolation::ReadUncommitted,
+            partitions: vec![FetchPartition {
+                topic: TopicRef::Id(self.id.topic),
+                partition: self.id.partition,
+                current_leader_epoch: self.own().leader_epoch(),
+                fetch_offset,
+                last_fetched_epoch: LeaderEpoch::NONE,
+                log_start_offset,
+                max_bytes: 0,
+            }],
+        }));
+    }
+
+    /// Why the replica takes no write that waits for its followers.
+    fn unfit(&self) -> Option<ErrorCode> {
+        match self.own().isr_view() {
+            Some(isr) => {
+                (isr.committed.len() < min_isr(self.own())).then_some(ErrorCode::NotEnoughReplicas)
+            }
+            None => Some(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+
+    /// A write is answered when the high watermark has reached `required`. Follower after follower
+    /// fetches, and the high watermark gets there with them.
+    fn replicate(&mut self, asked: &Asked, required: Offset) -> Verdict {
+        let (mut followers, end) = (self.followers(), self.own().log().end_offset());
+        let is_new = self.effects(asked).iter().any(|it| matches!(it, Effect::Append { .. }));
+        let first = self.rng.index(followers.len().max(1));
+        followers.rotate_left(first);
+        loop {
+            let is_committed = self.own().high_watermark() >= required;
+            let holds = self.answer(asked).is_some() == is_committed;
+            self.expect(asked, holds, "an answer just when it is committed")?;
+            let isr = self.own().isr_view().map(|isr| isr.maximal).unwrap_or_default();
+            let lacks = is_new && followers.iter().any(|node| isr.contains(node));
+            self.expect(asked, !(is_committed && lacks), "a wait for the whole ISR")?;
+            let Some(node) = followers.pop() else {
+                let may_wait = self.broker.setup().broker.replica_commit_awaits_metadata;
+                return self.expect(asked, is_committed || may_wait, "an answer, as all have it");
+            };
+            self.follow(node, Offset::ZERO, end);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! D11: the leader of an internal partition has a coordinator that serves as soon as it has read
+//! the log and all of that is committed, and no sooner. Nobody else has one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::event::Event;
+use seedlog::ids::{LeaderEpoch, LogId, Offset, PartitionId};
+use seedlog::machine::{Effect, Effects, Input, Machine as _};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::record;
+use seedlog::rng::Rng;
+use seedlog_sim_world::Disk;
+
+use super::Moment;
+use crate::court::Court;
+
+/// The last byte of a batch's leader epoch, which no checksum covers.
+const LEADER_EPOCH_END: usize = 15;
+
+#[derive(Clone, Default)]
+pub struct Shards {
+    /// The partitions of the internal topics that it leads.
+    led: Vec<Shard>,
+    /// Those whose coordinators have begun to serve in this step.
+    pub begun: Vec<PartitionId>,
+    /// Reads that are under way.
+    loads: Vec<LogId>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Shard {
+    id: PartitionId,
+    epoch: LeaderEpoch,
+    log: LogId,
+    is_serving: bool,
+}
+
+/// What a read of a log may give instead of its batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Misread {
+    Nothing,
+    Damaged,
+    /// The answers to earlier reads.
+    OtherOffset,
+    OtherEpoch,
+}
+
+fn serves(broker: &Broker, id: PartitionId) -> bool {
+    broker.group_coordinator(id).is_some() || broker.transaction_coordinator(id).is_some()
+}
+
+impl Shards {
+    pub fn step(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+        self.begun.clear();
+        if at.step.applies_metadata() {
+            self.follow(at, court);
+        }
+        if let Input::Loaded { log, .. } = at.step.input
+            && let Some(place) = self.loads.iter().position(|it| it == log)
+        {
+            self.loads.remove(place);
+        }
+        let loads = at.step.effects.iter();
+        self.loads.extend(
+            loads.filter_map(
+                |it| {
+                    if let Effect::Load { log, .. } = it { Some(*log) } else { None }
+                },
+            ),
+        );
+        for shard in self.led.iter_mut().filter(|shard| !shard.is_serving) {
+            let (id, log) = (shard.id, shard.log);
+            let Some(own) = at.broker.replica(id) else { continue };
+            let is_committed = own.epoch_start() <= Some(own.high_watermark());
+            shard.is_serving = serves(at.broker, id);
+            if shard.is_serving {
+                self.begun.push(id);
+                rule!(court, JustCoordinator, is_committed, "serves before {id} is committed");
+                continue;
+            }
+            let waits = !is_committed || self.loads.contains(&log);
+            rule!(court, JustCoordinator, waits, "neither reads {id} nor serves its keys");
+            // The coordinator would never hear of it.
+            let is_own = |it: &Effect| matches!(it, Effect::Append { log: to, .. } if *to == log);
+            let appends = at.step.effects.iter().any(is_own) && is_of_groups(id, at);
+            rule!(
+                court,
+                JustCoordinator,
+                !appends,
+                "appends to {id} before its coordinator serves"
+            );
+        }
+    }
+
+    fn follow(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+        let (image, before) = (at.broker.image(), std::mem::take(&mut self.led));
+        for (id, _) in image.partitions() {
+            if !CoordinatorKind::owns(&image.topics[&id.topic].name) {
+                continue;
+            }
+            let Some(own) = at.broker.replica(id).filter(|own| own.leads()) else {
+                let may = !serves(at.broker, id);
+                rule!(court, JustCoordinator, may, "has a coordinator for {id}, and does not lead");
+                continue;
+            };
+            let (epoch, log) = (own.leader_epoch(), own.log().id());
+            let serving = Shard { id, epoch, log, is_serving: true };
+            let is_serving = before.contains(&serving);
+            let may = !is_serving || serves(at.broker, id);
+            rule!(court, JustCoordinator, may, "drops the coordinator of {id} within its epoch");
+            self.led.push(Shard { is_serving, ..serving });
+        }
+    }
+
+    /// A coordinator that has begun to read its log stops the broker if the bytes are damaged, and
+    /// takes nothing of other reads. A copy is given those.
+    pub fn try_loads(&self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
+        if self.loads.is_empty() || !at.step.begun.is_empty() {
+            return;
+        }
+        for shard in self.led.iter().filter(|shard| begins_to_lead(shard.id, at)) {
+            let Some((from, batch)) = first_read(shard.log, at, disk) else { continue };
+            let all =
+                [Misread::Nothing, Misread::Damaged, Misread::OtherOffset, Misread::OtherEpoch];
+            let misread = all[Rng::from_number(at.now().as_nanos()).index(all.len())];
+            let (mut copy, out) = (at.broker.clone(), &mut Effects::new());
+            copy.step(at.step.now, misread.input(shard.log, from, batch), out);
+            let is_read = |it: &Effect| matches!(it, Effect::Load { .. });
+            let goes_on = serves(&copy, shard.id) || out.as_slice().iter().any(is_read);
+            let has_to_halt = matches!(misread, Misread::Nothing | Misread::Damaged);
+            let is_right = !goes_on && out.as_slice().contains(&Effect::Halt) == has_to_halt;
+            let id = shard.id;
+            rule!(
+                court,
+                JustCoordinator,
+                is_right,
+                "would take this read of {id} wrongly: {misread:?}"
+            );
+        }
+    }
+}
+
+impl Misread {
+    fn input(self, log: LogId, from: Offset, batch: &Bytes) -> Input {
+        let flipped = |place: usize| {
+            let mut bytes = batch.to_vec();
+            bytes[place] ^= 1;
+            Arc::from([Bytes::from(bytes)])
+        };
+        let (from, batches): (Offset, Arc<[Bytes]>) = match self {
+            Misread::Nothing => (from, Arc::from([])),
+            Misread::Damaged => (from, flipped(batch.len() - 1)),
+            Misread::OtherOffset => (Offset::NONE, Arc::from([batch.clone()])),
+            Misread::OtherEpoch => (from, flipped(LEADER_EPOCH_END)),
+        };
+        Input::Loaded { log, from, batches }
+    }
+}
+
+fn is_of_groups(id: PartitionId, at: Moment<'_>) -> bool {
+    at.broker.image().names.get(CoordinatorKind::Group.topic()) == Some(&id.topic)
+}
+
+/// Unless a compaction reads the log, too.
+fn begins_to_lead(id: PartitionId, at: Moment<'_>) -> bool {
+    let mut notes = at.step.notes();
+    notes.any(|note| matches!(note, Event::LeaderStarted { partition, .. } if *partition == id))
+        && at.broker.replica(id).is_some_and(|own| !own.log().is_compacting())
+}
+
+/// The first batch of a log that the step asks for.
+fn first_read<'a>(own: LogId, at: Moment<'_>, disk: &'a Disk) -> Option<(Offset, &'a Bytes)> {
+    let from = at.step.effects.iter().find_map(|effect| {
+        let Effect::Load { log, from, .. } = effect else { return None };
+        (*log == own).then_some(*from)
+    })?;
+    disk.batches(own).find(|(base, batch)| *base == from && record::verify(batch).is_ok())
+}

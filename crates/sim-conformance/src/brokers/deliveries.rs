@@ -1,0 +1,185 @@
+//! D11: a broker takes the markers of its coordinators' decisions to the leaders of their
+//! partitions, until each is written or fenced, or its partition is gone (KIP-98).
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::event::{Event, TransactionNote, TransactionState};
+use seedlog::ids::{
+    Endpoint, LeaderEpoch, PartitionId, ProducerEpoch, ProducerId, TopicName, TopicRef,
+};
+use seedlog::machine::Effect;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::transaction::TxnMarker;
+use seedlog::message::{Request, Response};
+use seedlog::metadata::PartitionImage;
+
+use super::Moment;
+use super::coordinators::Shards;
+use super::links::{Links, Purpose};
+use super::peers::Attempt;
+use crate::court::Court;
+
+/// After these no other attempt is needed.
+const FINAL: [ErrorCode; 3] =
+    [ErrorCode::None, ErrorCode::InvalidProducerEpoch, ErrorCode::TransactionCoordinatorFenced];
+
+#[derive(Clone, Default)]
+pub struct Deliveries(Vec<Delivery>);
+
+#[derive(Clone)]
+struct Delivery {
+    decision: Decision,
+    topic: TopicName,
+    partition: i32,
+    attempt: Attempt,
+    /// Among the markers of the request in flight.
+    place: usize,
+}
+
+#[derive(Clone)]
+struct Decision {
+    id: Arc<str>,
+    session: (ProducerId, ProducerEpoch),
+    commit: bool,
+    shard: PartitionId,
+    coordinator_epoch: LeaderEpoch,
+}
+
+impl Delivery {
+    fn state<'a>(&self, at: Moment<'a>) -> Option<&'a Arc<PartitionImage>> {
+        let image = at.broker.image();
+        let id = PartitionId { topic: *image.names.get(&self.topic)?, partition: self.partition };
+        image.partition(id)
+    }
+
+    fn leader<'a>(&self, at: Moment<'a>) -> Option<&'a Endpoint> {
+        Some(&at.broker.image().brokers.get(&self.state(at)?.leader)?.endpoint)
+    }
+
+    fn is_carried_by(&self, marker: &TxnMarker) -> bool {
+        let Decision { session, commit, coordinator_epoch, .. } = self.decision;
+        (marker.producer_id, marker.producer_epoch) == session
+            && (marker.commit, marker.coordinator_epoch) == (commit, coordinator_epoch.0)
+            && marker.partitions == [(TopicRef::Name(self.topic.clone()), self.partition)]
+    }
+
+    /// Whether the step's input is the leader's last word on it.
+    fn hears(&mut self, at: Moment<'_>, links: &Links) -> bool {
+        self.attempt.hurry(at);
+        let is_answered = self.attempt.is_answered(links);
+        if is_answered || self.attempt.is_lost(links) {
+            self.attempt = Attempt::again(at);
+        }
+        let Some((Request::WriteTxnMarkers(asked), Response::WriteTxnMarkers(told))) =
+            at.step.heard()
+        else {
+            return false;
+        };
+        is_answered
+            && asked.markers.len() == told.markers.len()
+            && told.markers[self.place].partitions.first().is_some_and(|it| FINAL.contains(&it.2))
+    }
+}
+
+impl Deliveries {
+    pub fn step(
+        &mut self,
+        at: Moment<'_>,
+        shards: &Shards,
+        links: &mut Links,
+        court: &mut Court<'_>,
+    ) {
+        self.0.retain_mut(|delivery| !delivery.hears(at, links));
+        shards.begun.iter().for_each(|shard| self.inherits(*shard, at));
+        transitions(at).for_each(|note| self.decides(note, at, shards));
+        self.0.retain(|Delivery { decision, .. }| {
+            let own = at.broker.replica(decision.shard);
+            own.is_some_and(|own| own.leader_epoch() == decision.coordinator_epoch && own.leads())
+        });
+        at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, court));
+        self.0.retain(|it| !it.attempt.is_due(at) || it.state(at).is_some());
+        for delivery in &mut self.0 {
+            let (is_due, leader) = (delivery.attempt.is_due(at), delivery.leader(at));
+            let may = match leader.filter(|_| is_due) {
+                Some(to) => delivery.attempt.put_off((to, Purpose::Markers), at, links),
+                None if is_due => {
+                    delivery.attempt = Attempt::again(at);
+                    true
+                }
+                None => true,
+            };
+            let (may, id) = (may && delivery.attempt.is_timed(at), &delivery.decision.id);
+            rule!(court, JustCoordinator, may, "does not send a marker of {id} when it is due");
+        }
+        let completed = [TransactionState::CompleteCommit, TransactionState::CompleteAbort];
+        for note in transitions(at).filter(|it| !it.committed && completed.contains(&it.to)) {
+            let id = &note.transactional_id;
+            // A request of this step may have decided the next transaction.
+            let may = !at.step.begun.is_empty() || self.0.iter().all(|it| it.decision.id != *id);
+            rule!(court, JustCoordinator, may, "completes {id} before all markers are written");
+        }
+    }
+
+    /// A new coordinator cannot know which markers its predecessor has sent.
+    fn inherits(&mut self, shard: PartitionId, at: Moment<'_>) {
+        let coordinator = at.broker.transaction_coordinator(shard);
+        let Some((coordinator, own)) = coordinator.zip(at.broker.replica(shard)) else { return };
+        for (id, entry) in coordinator.entries() {
+            let Some(commit) = entry.state.decision() else { continue };
+            let (id, session) = (id.clone(), (entry.producer_id, entry.producer_epoch));
+            let coordinator_epoch = own.leader_epoch();
+            let decision = Decision { id, session, commit, shard, coordinator_epoch };
+            self.add(&decision, entry.partitions.iter(), at);
+        }
+    }
+
+    fn decides(&mut self, note: &TransactionNote, at: Moment<'_>, shards: &Shards) {
+        let topic = at.broker.image().names.get(CoordinatorKind::Transaction.topic());
+        let Some((topic, commit)) = topic.zip(note.to.decision()) else { return };
+        let shard = PartitionId { topic: *topic, partition: note.shard };
+        if note.committed && !shards.begun.contains(&shard) {
+            let id = note.transactional_id.clone();
+            let (session, coordinator_epoch) =
+                ((note.producer_id, note.producer_epoch), note.coordinator_epoch);
+            let decision = Decision { id, session, commit, shard, coordinator_epoch };
+            self.add(&decision, note.partitions.iter(), at);
+        }
+    }
+
+    fn add<'a>(
+        &mut self,
+        decision: &Decision,
+        partitions: impl Iterator<Item = &'a (TopicName, i32)>,
+        at: Moment<'_>,
+    ) {
+        self.0.extend(partitions.map(|(topic, partition)| Delivery {
+            decision: decision.clone(),
+            topic: topic.clone(),
+            partition: *partition,
+            attempt: Attempt::Due(at.now()),
+            place: 0,
+        }));
+    }
+
+    fn sends(&mut self, effect: &Effect, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+        let Effect::Send { conn, correlation, request } = effect else { return };
+        let Request::WriteTxnMarkers(request) = &**request else { return };
+        for (place, marker) in request.markers.iter().enumerate() {
+            let delivery = self.0.iter_mut().find(|it| {
+                it.attempt.is_due(at)
+                    && it.is_carried_by(marker)
+                    && it.leader(at) == links.peer(*conn)
+            });
+            rule!(court, JustCoordinator, delivery.is_some(), "may not send {marker:?} there now");
+            if let Some(delivery) = delivery {
+                (delivery.attempt, delivery.place) = (Attempt::Sent((*conn, *correlation)), place);
+            }
+        }
+    }
+}
+
+fn transitions(at: Moment<'_>) -> impl Iterator<Item = &TransactionNote> {
+    let notes = at.step.notes();
+    notes.filter_map(|note| if let Event::Transaction(note) = note { Some(&**note) } else { None })
+}

@@ -1,0 +1,172 @@
+//! What a request has to be cleared for by its transaction's coordinator, and what its client is
+//! told of the outcome.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::shard_of;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{PartitionId, ProducerEpoch, ProducerId};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::produce::ProducePartition;
+use seedlog::message::transaction::{AddedTransaction, TransactionVersion};
+use seedlog::message::{Request, Response};
+use seedlog::record::BatchHeader;
+use seedlog_sim_cluster::cluster::stray::errors;
+
+use crate::answers::replica;
+
+pub type Session = (ProducerId, ProducerEpoch);
+
+/// No log refuses a transaction's batch with one of these.
+const OF_COORDINATORS: [ErrorCode; 4] = [
+    ErrorCode::InvalidTxnState,
+    ErrorCode::ConcurrentTransactions,
+    ErrorCode::InvalidProducerIdMapping,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+#[derive(Clone)]
+pub struct Claim {
+    pub id: Arc<str>,
+    pub session: Session,
+    pub version: TransactionVersion,
+    pub parts: Vec<Part>,
+}
+
+/// A partition in which the transaction has nothing yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Part {
+    pub id: PartitionId,
+    /// In a produce request.
+    pub place: usize,
+    /// Whether a marker has ended the transaction there meanwhile; none if one was asked for, and
+    /// may have been there already.
+    pub is_ended: Option<bool>,
+    /// Whether the broker has begun to lead it meanwhile, and so may have missed a marker.
+    pub is_newly_led: bool,
+    /// None until there is one, and if nobody can tell.
+    pub verdict: Option<ErrorCode>,
+}
+
+fn session_of(ask: &ProducePartition) -> Option<Session> {
+    let [batch] = ask.records.chunks() else { return None };
+    let header = BatchHeader::parse(batch).ok().filter(BatchHeader::is_transactional)?;
+    Some((header.producer_id, header.producer_epoch))
+}
+
+/// The producers whose transactions a request continues or ends in a partition.
+pub fn producers(request: &Request) -> Vec<ProducerId> {
+    if let Request::Produce(produce) = request
+        && produce.transactional_id.is_some()
+    {
+        produce.partitions.iter().filter_map(session_of).map(|session| session.0).collect()
+    } else if let Request::TxnOffsetCommit(commit) = request {
+        vec![commit.producer_id]
+    } else if let Request::WriteTxnMarkers(write) = request {
+        write.markers.iter().map(|marker| marker.producer_id).collect()
+    } else {
+        Vec::new()
+    }
+}
+
+/// Whether it has batches of several transactions.
+pub fn is_mixed(request: &Request) -> bool {
+    let Request::Produce(produce) = request else { return false };
+    let sessions: BTreeSet<Session> = produce.partitions.iter().filter_map(session_of).collect();
+    produce.transactional_id.is_some() && sessions.len() > 1
+}
+
+fn is_open(broker: &Broker, id: PartitionId, (producer, epoch): Session) -> bool {
+    let known = broker.replica(id).and_then(|own| own.log().producers().get(producer));
+    known.is_some_and(|it| it.epoch == epoch && it.transaction_start.is_some())
+}
+
+impl Claim {
+    pub fn of(request: &Request, broker: &Broker) -> Option<Self> {
+        let (id, version, mut writes) = if let Request::Produce(produce) = request {
+            let id = produce.transactional_id.as_ref()?;
+            let writes = produce.partitions.iter().enumerate().filter_map(|(place, ask)| {
+                Some((place, replica(broker, &ask.topic, ask.partition)?.id(), session_of(ask)?))
+            });
+            (id, produce.version, writes.collect())
+        } else if let Request::TxnOffsetCommit(commit) = request {
+            let group = Some(&commit.committer.group).filter(|group| !group.is_empty())?;
+            let shard = shard_of(broker.image(), CoordinatorKind::Group, group)?;
+            let session = (commit.producer_id, commit.producer_epoch);
+            (&commit.transactional_id, commit.version, vec![(0, shard, session)])
+        } else {
+            return None;
+        };
+        writes.retain(|(_, id, session)| !is_open(broker, *id, *session));
+        let (.., session) = *writes.first()?;
+        let part = |(place, id, _)| Part {
+            id,
+            place,
+            is_ended: Some(false),
+            is_newly_led: false,
+            verdict: None,
+        };
+        Some(Claim {
+            id: id.clone(),
+            session,
+            version,
+            parts: writes.into_iter().map(part).collect(),
+        })
+    }
+
+    /// Clients of version 1 add partitions themselves.
+    pub fn question(&self, broker: &Broker) -> AddedTransaction {
+        let mut ids: Vec<PartitionId> = self.parts.iter().map(|part| part.id).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        let topics = &broker.image().topics;
+        let named = |id: PartitionId| Some((topics.get(&id.topic)?.name.clone(), id.partition));
+        AddedTransaction {
+            transactional_id: self.id.clone(),
+            producer_id: self.session.0,
+            producer_epoch: self.session.1,
+            verify_only: self.version == TransactionVersion::V1,
+            by_client: false,
+            partitions: ids.into_iter().filter_map(named).collect(),
+        }
+    }
+
+    /// KAFKA-18575: with version 2, a marker of the same epoch has ended the transaction before.
+    pub fn is_ended_by(&self, (producer, epoch): Session) -> bool {
+        let is_v1 = self.version == TransactionVersion::V1;
+        producer == self.session.0 && (epoch > self.session.1 || (is_v1 && epoch == self.session.1))
+    }
+
+    /// What a producer understands of a coordinator's error.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are passed on")]
+    pub fn translated(&self, error: ErrorCode) -> ErrorCode {
+        let is_v1 = self.version == TransactionVersion::V1;
+        match error {
+            ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,
+            ErrorCode::TransactionAbortable if is_v1 => ErrorCode::InvalidTxnState,
+            ErrorCode::ConcurrentTransactions if is_v1 => ErrorCode::NotEnoughReplicas,
+            ErrorCode::NotCoordinator
+            | ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::CoordinatorLoadInProgress => ErrorCode::NotEnoughReplicas,
+            other => other,
+        }
+    }
+}
+
+impl Part {
+    pub fn is_told(&self, response: &Response) -> bool {
+        let Some(verdict) = self.verdict else { return true };
+        let Response::Produce(told) = response else {
+            let is_away = verdict == ErrorCode::NotEnoughReplicas;
+            let due = if is_away { ErrorCode::CoordinatorNotAvailable } else { verdict };
+            return verdict.is_ok() || errors(response).iter().all(|error| *error == due);
+        };
+        let causes = [verdict, ErrorCode::InvalidRequiredAcks, ErrorCode::InvalidTopicException];
+        told.partitions.get(self.place).is_some_and(|told| match verdict.is_ok() {
+            true => !OF_COORDINATORS.contains(&told.error),
+            false => causes.contains(&told.error),
+        })
+    }
+}

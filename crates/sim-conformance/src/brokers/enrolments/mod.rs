@@ -1,0 +1,234 @@
+//! D11: a transaction's first write to a partition waits until its coordinator knows of the
+//! partition. It is refused if the coordinator refuses or cannot be reached, or if a marker has
+//! come meanwhile, or may have come to another leader (KIP-890).
+
+mod claim;
+
+use std::sync::Arc;
+
+use seedlog::coordinator::shard_of;
+use seedlog::error::ErrorCode;
+use seedlog::event::Event;
+use seedlog::ids::Endpoint;
+use seedlog::machine::Effect;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::transaction::{AddPartitionsToTxnResponse, TransactionVersion, TxnMarker};
+use seedlog::message::{Request, Response};
+use seedlog::record::BatchHeader;
+use seedlog::time::{Duration, Instant};
+
+use self::claim::{Claim, is_mixed, producers};
+use super::Moment;
+use super::links::{Links, Purpose};
+use super::peers::Attempt;
+use crate::answers::replica;
+use crate::court::Court;
+use crate::requests::Turn;
+
+/// How long a request waits for the coordinator.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// `add.partitions.to.txn.retry.backoff.max.ms`.
+const PERSISTENCE: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Default)]
+pub struct Enrolments {
+    waiting: Vec<Enrolment>,
+    /// One step has served several requests about a producer, and what the log knew between them
+    /// cannot be seen. That lasts until no request about a transaction waits.
+    is_blind: bool,
+}
+
+#[derive(Clone)]
+struct Enrolment {
+    turn: Turn,
+    request: Arc<Request>,
+    claim: Claim,
+    attempt: Attempt,
+    since: Instant,
+    /// When it is given up; none once it has an outcome.
+    until: Option<Instant>,
+}
+
+impl Enrolment {
+    fn coordinator<'a>(&self, at: Moment<'a>) -> Option<&'a Endpoint> {
+        let image = at.broker.image();
+        let shard = shard_of(image, CoordinatorKind::Transaction, &self.claim.id)?;
+        let leader = image.brokers.get(&image.partition(shard)?.leader)?;
+        (!leader.fenced).then_some(&leader.endpoint)
+    }
+
+    fn takes(&mut self, at: Moment<'_>, links: &Links) {
+        self.attempt.hurry(at);
+        let told = at.step.heard().filter(|_| self.attempt.is_answered(links));
+        if let Some((_, Response::AddPartitionsToTxn(told))) = told
+            && told.error.is_ok()
+        {
+            self.hears(told, at);
+        } else if told.is_some() || self.attempt.is_lost(links) {
+            (self.attempt, self.until) = (Attempt::Over, Some(at.now()));
+        }
+        if at.is_woken() && self.until.is_some_and(|until| until <= at.now()) {
+            let verdict = Some(ErrorCode::NotEnoughReplicas);
+            self.claim.parts.iter_mut().for_each(|part| part.verdict = verdict);
+            self.concludes(at);
+        }
+        for note in at.step.notes() {
+            let Event::LeaderStarted { partition, .. } = note else { continue };
+            self.claim.parts.iter_mut().for_each(|part| part.is_newly_led |= part.id == *partition);
+        }
+    }
+
+    fn hears(&mut self, told: &AddPartitionsToTxnResponse, at: Moment<'_>) {
+        let outcomes = || told.transactions.iter().flat_map(|(_, outcomes)| outcomes);
+        let persists = matches!(*self.request, Request::Produce(_))
+            && self.claim.version == TransactionVersion::V2
+            && at.now().since(self.since) < PERSISTENCE;
+        if persists && outcomes().any(|it| it.2 == ErrorCode::ConcurrentTransactions) {
+            self.attempt = Attempt::again(at);
+            return;
+        }
+        let mut parts = std::mem::take(&mut self.claim.parts);
+        for part in &mut parts {
+            let name = at.broker.image().topics.get(&part.id.topic).map(|topic| &topic.name);
+            let own = outcomes().find(|it| (Some(&it.0), it.1) == (name, part.id.partition));
+            let error = own.map_or(ErrorCode::UnknownTopicOrPartition, |it| it.2);
+            part.verdict = part.is_ended.map(|is_ended| match is_ended {
+                true => ErrorCode::InvalidTxnState,
+                false if error.is_ok() && part.is_newly_led => ErrorCode::NotEnoughReplicas,
+                false => self.claim.translated(error),
+            });
+        }
+        self.claim.parts = parts;
+        self.concludes(at);
+    }
+
+    fn concludes(&mut self, at: Moment<'_>) {
+        (self.attempt, self.until) = (Attempt::Over, None);
+        let Request::Produce(produce) = &*self.request else { return };
+        // Others have left this broker meanwhile.
+        self.claim.parts.retain(|part| {
+            let ask = &produce.partitions[part.place];
+            replica(at.broker, &ask.topic, ask.partition).is_some_and(|own| own.id() == part.id)
+        });
+    }
+
+    fn meets(&mut self, marker: &TxnMarker, at: Moment<'_>) {
+        let session = (marker.producer_id, marker.producer_epoch);
+        if self.until.is_none() || !self.claim.is_ended_by(session) {
+            return;
+        }
+        let named = marker.partitions.iter().filter_map(|it| replica(at.broker, &it.0, it.1));
+        for own in named {
+            let is_written = at.step.effects.iter().any(|effect| {
+                let Effect::Append { log, batch, .. } = effect else { return false };
+                let header = BatchHeader::parse(batch).ok().filter(BatchHeader::is_control);
+                *log == own.log().id()
+                    && header.is_some_and(|it| (it.producer_id, it.producer_epoch) == session)
+            });
+            for part in self.claim.parts.iter_mut().filter(|part| part.id == own.id()) {
+                part.is_ended = (is_written || part.is_ended == Some(true)).then_some(true);
+            }
+        }
+    }
+
+    /// Whether it has done what is due, and will be woken for the rest.
+    fn keeps_up(&mut self, at: Moment<'_>, links: &mut Links) -> bool {
+        let mut may = true;
+        if self.attempt.is_due(at) {
+            match self.coordinator(at) {
+                Some(to) => may = self.attempt.put_off((to, Purpose::Enrolments), at, links),
+                None => (self.attempt, self.until) = (Attempt::again(at), Some(at.now())),
+            }
+        }
+        may && self.attempt.is_timed(at) && self.until.is_none_or(|until| at.wakes_by(until))
+    }
+
+    /// Whether its client could have an answer: all partitions are refused.
+    fn is_refused(&self) -> bool {
+        let count = if let Request::Produce(it) = &*self.request { it.partitions.len() } else { 1 };
+        let parts = self.claim.parts.iter();
+        parts.filter(|part| part.verdict.is_some_and(|error| !error.is_ok())).count() == count
+    }
+}
+
+impl Enrolments {
+    pub fn is_blind(&self) -> bool {
+        self.is_blind
+    }
+
+    pub fn step(&mut self, at: Moment<'_>, links: &mut Links, court: &mut Court<'_>) {
+        if self.is_blind || is_ambiguous(at) {
+            self.waiting.clear();
+            self.is_blind = at.requests.waiting().any(|(_, it)| {
+                !matches!(**it, Request::WriteTxnMarkers(_)) && !producers(it).is_empty()
+            });
+            return;
+        }
+        self.waiting.iter_mut().for_each(|enrolment| enrolment.takes(at, links));
+        for (turn, request) in at.requests.begun(at.step) {
+            if is_mixed(request) {
+                refuses_mixed(turn, at, court);
+            } else {
+                self.begins(turn, request, at);
+            }
+        }
+        for (turn, answer) in at.requests.answers(at.step) {
+            let Some(own) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
+            let (told, parts) = (answer.response, &own.claim.parts);
+            let is_true = own.until.is_none() && parts.iter().all(|part| part.is_told(told));
+            rule!(court, JustCoordinator, is_true, "answers {told:?}, with the outcome {parts:?}");
+        }
+        self.waiting.retain(|enrolment| at.requests.is_waiting(enrolment.turn));
+        at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, court));
+        for enrolment in &mut self.waiting {
+            let may = enrolment.keeps_up(at, links) && !enrolment.is_refused();
+            let id = &enrolment.claim.id;
+            rule!(court, JustCoordinator, may, "neither answers {id} nor asks its coordinator");
+        }
+    }
+
+    fn begins(&mut self, turn: Turn, request: &Arc<Request>, at: Moment<'_>) {
+        if let Request::WriteTxnMarkers(write) = &**request {
+            for marker in &write.markers {
+                self.waiting.iter_mut().for_each(|enrolment| enrolment.meets(marker, at));
+            }
+        } else if let Some(claim) = Claim::of(request, at.broker) {
+            let (request, since) = (Arc::clone(request), at.now());
+            let (attempt, until) = (Attempt::Due(since), Some(since + PATIENCE));
+            self.waiting.push(Enrolment { turn, request, claim, attempt, since, until });
+        }
+    }
+
+    fn sends(&mut self, effect: &Effect, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+        let Effect::Send { conn, correlation, request } = effect else { return };
+        let Request::AddPartitionsToTxn(request) = &**request else { return };
+        let own = self.waiting.iter_mut().find(|it| {
+            it.attempt.is_due(at)
+                && request.transactions == [it.claim.question(at.broker)]
+                && it.coordinator(at) == links.peer(*conn)
+        });
+        rule!(court, JustCoordinator, own.is_some(), "may not send {request:?} there now");
+        if let Some(own) = own {
+            own.attempt = Attempt::Sent((*conn, *correlation));
+        }
+    }
+}
+
+fn refuses_mixed(turn: Turn, at: Moment<'_>, court: &mut Court<'_>) {
+    let refuses = at.requests.answers(at.step).any(|(its, answer)| {
+        let Response::Produce(told) = answer.response else { return false };
+        its == turn
+            && told.partitions.iter().all(|it| it.error == ErrorCode::InvalidProducerIdMapping)
+    });
+    rule!(court, JustCoordinator, refuses, "takes a request with batches of several transactions");
+}
+
+fn is_ambiguous(at: Moment<'_>) -> bool {
+    if at.step.begun.len() < 2 {
+        return false;
+    }
+    let all: Vec<_> = at.step.begun.iter().map(|request| producers(request)).collect();
+    all.iter()
+        .enumerate()
+        .any(|(place, own)| all[..place].iter().flatten().any(|producer| own.contains(producer)))
+}

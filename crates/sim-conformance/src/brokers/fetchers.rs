@@ -1,0 +1,115 @@
+//! D4: a broker always has one fetch under way to each leader that it follows, for all replicas
+//! that do not pause. They pause after a fetch that has failed.
+
+use std::collections::BTreeMap;
+
+use seedlog::ids::{Endpoint, LogPoint, NodeId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::fetch::FetchRequest;
+use seedlog::message::{Request, Response};
+use seedlog::replica::Replica;
+use seedlog::time::{Duration, Instant};
+
+use super::Moment;
+use super::links::{Asked, LEADERS, Links};
+use crate::answers::replica;
+use crate::court::Court;
+use crate::quorum::backoff;
+
+/// The first and the longest pause after a connection has failed.
+const RECONNECT: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// The leaders whose connections have failed since their last answer.
+#[derive(Clone, Default)]
+pub struct Fetchers(BTreeMap<Endpoint, Failures>);
+
+#[derive(Clone, Copy, Default)]
+struct Failures {
+    count: u32,
+    /// When the pause is over at the latest.
+    until: Instant,
+}
+
+impl Fetchers {
+    pub fn step(&mut self, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+        let applies_metadata = at.step.applies_metadata();
+        for link in links.ended.iter().filter(|link| link.conn.space() == LEADERS) {
+            let failures = self.0.entry(link.to.clone()).or_default();
+            let (_, longest) = backoff(RECONNECT.0, RECONNECT.1, failures.count);
+            *failures = Failures { count: failures.count + 1, until: at.now() + longest };
+            link.asked.iter().filter(|_| !applies_metadata).for_each(|it| pauses(it, at, court));
+        }
+        if let Some(asked) = &links.answered
+            && let Some((Request::Fetch(fetch), Response::Fetch(told))) = at.step.heard()
+        {
+            if let Some(leader) = links.peer(asked.id.0) {
+                self.0.remove(leader);
+            }
+            if !told.error.is_ok() || told.partitions.len() != fetch.partitions.len() {
+                pauses(asked, at, court);
+            }
+        }
+        let is_news =
+            matches!(at.step.input, Input::Wake | Input::Opened { .. } | Input::Closed { .. });
+        if is_news || applies_metadata || at.step.is_audit {
+            self.audit(at, links, court);
+        }
+    }
+
+    fn audit(&self, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+        for (node, leader) in &at.broker.image().brokers {
+            let link =
+                links.all.iter().find(|it| it.conn.space() == LEADERS && it.to == leader.endpoint);
+            if followers(*node, at).next().is_none() {
+                rule!(court, JustReplica, link.is_none(), "stays connected to b{node} for nothing");
+            } else if followers(*node, at).any(|own| own.deadline().is_none()) {
+                let pause = self.0.get(&leader.endpoint).map(|failures| failures.until);
+                let rests = |until| at.wakes_by(until) && (!at.is_woken() || at.now() < until);
+                let is_busy = match link {
+                    Some(link) => !link.is_open || !link.asked.is_empty(),
+                    None => pause.is_some_and(rests),
+                };
+                rule!(court, JustReplica, is_busy, "does not fetch from b{node}, though it could");
+            }
+            for effect in at.step.effects {
+                if let Effect::Send { conn, request, .. } = effect
+                    && link.is_some_and(|link| link.conn == *conn)
+                    && let Request::Fetch(fetch) = &**request
+                {
+                    let is_whole = is_whole(fetch, *node, at);
+                    rule!(
+                        court,
+                        JustReplica,
+                        is_whole,
+                        "asks b{node} for other partitions than it has to"
+                    );
+                }
+            }
+        }
+    }
+}
+
+fn followers(leader: NodeId, at: Moment<'_>) -> impl Iterator<Item = &Replica> {
+    at.broker.replicas().map(|(_, own)| own).filter(move |own| own.follows() == Some(leader))
+}
+
+fn is_whole(fetch: &FetchRequest, leader: NodeId, at: Moment<'_>) -> bool {
+    let ready = followers(leader, at).filter(|own| own.deadline().is_none_or(|it| it <= at.now()));
+    let asked = fetch.partitions.iter().map(|ask| replica(at.broker, &ask.topic, ask.partition));
+    !fetch.partitions.is_empty()
+        && asked.map(|own| own.map(Replica::id)).eq(ready.map(|own| Some(own.id())))
+}
+
+fn pauses(failed: &Asked, at: Moment<'_>, court: &mut Court<'_>) {
+    let Request::Fetch(fetch) = &*failed.request else { return };
+    for ask in &fetch.partitions {
+        let Some(own) = replica(at.broker, &ask.topic, ask.partition) else { continue };
+        let end = LogPoint { epoch: ask.last_fetched_epoch, offset: ask.fetch_offset };
+        let would_ask_again = own.follows().is_some()
+            && own.leader_epoch() == ask.current_leader_epoch
+            && own.log().end_point() == end;
+        let until = at.now() + at.config().replica_fetch_backoff;
+        let may = !would_ask_again || own.deadline() == Some(until);
+        rule!(court, NoFlood, may, "does not pause after a failed fetch of {}", own.id());
+    }
+}

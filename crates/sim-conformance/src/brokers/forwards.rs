@@ -1,0 +1,180 @@
+//! D1: a broker takes to the controller what its clients need from there, until that answers or
+//! their time is up (KIP-590, KIP-730).
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{ConnId, CorrelationId, ProducerId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::refusal::error_of;
+use seedlog::message::{Request, Response};
+use seedlog::time::{Duration, Instant};
+
+use crate::court::{Answer, Court, Step};
+use crate::quorum::closed;
+use crate::requests::{Requests, Turn};
+
+/// Between two attempts.
+const REST: Duration = Duration::from_millis(50);
+/// How long a producer waits for an id at most.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Default)]
+pub struct Forwards {
+    waiting: Vec<Waiting>,
+    /// That of the last attempt, while it is open.
+    conn: Option<ConnId>,
+    /// The attempts to get a block of producer ids.
+    block: Attempts,
+    /// What is left of the last block: the next id, and the end.
+    ids: (ProducerId, ProducerId),
+}
+
+#[derive(Clone)]
+struct Waiting {
+    turn: Turn,
+    request: Arc<Request>,
+    until: Instant,
+    attempts: Attempts,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Attempts {
+    in_flight: Option<(ConnId, CorrelationId)>,
+    due: Instant,
+}
+
+impl Attempts {
+    fn is_due(&self, now: Instant) -> bool {
+        self.in_flight.is_none() && now >= self.due
+    }
+
+    /// Ends the one in flight, if it is meant.
+    fn ends(&mut self, is_meant: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
+        let ends = self.in_flight.take_if(|id| is_meant(*id)).is_some();
+        if ends {
+            self.due = now + REST;
+        }
+        ends
+    }
+}
+
+/// How long a request waits for the controller; none if it does not.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no process of a run forwards the others")]
+fn patience(request: &Request, step: &Step<'_>) -> Option<Duration> {
+    let own = match request {
+        Request::InitProducerId(it) if it.transactional_id.is_none() => return Some(PATIENCE),
+        Request::CreateTopics(it) => it.timeout,
+        Request::DeleteTopics(it) => it.timeout,
+        Request::CreatePartitions(it) => it.timeout,
+        Request::AlterPartitionReassignments(it) => it.timeout,
+        Request::ElectLeaders(it) => it.timeout,
+        Request::IncrementalAlterConfigs(_)
+        | Request::ListPartitionReassignments(_)
+        | Request::DescribeQuorum(_) => Duration::ZERO,
+        _ => return None,
+    };
+    let longest = step.scenario.broker.request_timeout;
+    Some(if own.is_zero() { longest } else { own.min(longest) })
+}
+
+impl Forwards {
+    pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
+        let now = step.now.mono;
+        let (old_ids, wanted) = (self.ids, self.wanted_ids());
+        let decided = self.hears(step);
+        let new_ids = (self.ids != old_ids).then(|| self.ids.1.0 - self.ids.0.0);
+        for conn in closed(step) {
+            self.conn.take_if(|own| *own == conn);
+            let all = self.waiting.iter_mut().map(|it| &mut it.attempts);
+            for attempts in all.chain([&mut self.block]) {
+                attempts.ends(|(on, _)| on == conn, now);
+            }
+        }
+        for (turn, request) in requests.begun(step) {
+            let Some(until) = patience(request, step).map(|patience| now + patience) else {
+                continue;
+            };
+            let (request, attempts) = (Arc::clone(request), Attempts::default());
+            self.waiting.push(Waiting { turn, request, until, attempts });
+        }
+        for (turn, answer) in requests.answers(step) {
+            let Some(waiting) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
+            let is_late = now >= waiting.until && !error_of(answer.response).is_ok();
+            let is_decided = decided.is_some_and(|it| it == (turn, answer.response));
+            let may = is_late || is_decided || self.gives_id(answer);
+            rule!(court, AnsweredInTime, may, "has no cause to answer {:?}", answer.response);
+        }
+        self.waiting.retain(|it| requests.is_waiting(it.turn));
+        if let Some(count) = new_ids.filter(|_| step.begun.is_empty()) {
+            self.uses_block(wanted.saturating_sub(count.try_into().unwrap_or(0)), step, court);
+        }
+        step.effects.iter().for_each(|effect| self.sends(effect, now, court));
+        for Waiting { turn, request, until, attempts } in &self.waiting {
+            let wants_id = matches!(**request, Request::InitProducerId(_));
+            let attempts = if wants_id { &self.block } else { attempts };
+            let is_idle = self.conn.is_some() && attempts.is_due(now);
+            let is_late = *step.input == Input::Wake && now >= *until;
+            let may = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *turn);
+            rule!(
+                court,
+                AnsweredInTime,
+                may,
+                "neither answers {request:?} nor asks the controller"
+            );
+        }
+    }
+
+    /// How many producers wait for an id.
+    fn wanted_ids(&self) -> usize {
+        self.waiting.iter().filter(|it| matches!(*it.request, Request::InitProducerId(_))).count()
+    }
+
+    /// A new block goes to those who wait, and another one is asked for only for those `left`.
+    fn uses_block(&self, left: usize, step: &Step<'_>, court: &mut Court<'_>) {
+        let asks = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
+        let may = self.wanted_ids() == left && (left > 0 || !asks);
+        rule!(court, AnsweredInTime, may, "does not use its new block of producer ids");
+    }
+
+    /// Gives the controller's last word on a request.
+    fn hears<'a>(&mut self, step: &Step<'a>) -> Option<(Turn, &'a Response)> {
+        let Input::Response { conn, correlation, response } = step.input else { return None };
+        let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);
+        if self.block.ends(is_meant, now)
+            && let Response::AllocateProducerIds(told) = &**response
+            && told.error.is_ok()
+            && told.first.0 >= 0
+            && told.count > 0
+        {
+            self.ids = (told.first, ProducerId(told.first.0 + i64::from(told.count)));
+            self.block.due = now;
+        }
+        let mut all = self.waiting.iter_mut();
+        let turn = all.find_map(|it| it.attempts.ends(is_meant, now).then_some(it.turn))?;
+        (error_of(response) != ErrorCode::NotController).then_some((turn, &**response))
+    }
+
+    /// Whether an answer has a new id of its block. Coordinators take some, too.
+    fn gives_id(&mut self, answer: &Answer<'_>) -> bool {
+        let Response::InitProducerId(told) = answer.response else { return false };
+        let is_new = (self.ids.0..self.ids.1).contains(&told.producer_id);
+        self.ids.0 = self.ids.0.max(ProducerId(told.producer_id.0 + 1));
+        is_new && told.producer_epoch.0 == 0
+    }
+
+    fn sends(&mut self, effect: &Effect, now: Instant, court: &mut Court<'_>) {
+        let Effect::Send { conn, correlation, request } = effect else { return };
+        let attempts = if matches!(**request, Request::AllocateProducerIds(_)) {
+            Some(&mut self.block)
+        } else {
+            // A client's request may have come on two connections.
+            let same = self.waiting.iter_mut().filter(|it| Arc::ptr_eq(&it.request, request));
+            same.map(|it| &mut it.attempts).min_by_key(|attempts| !attempts.is_due(now))
+        };
+        let Some(attempts) = attempts else { return };
+        let what = request.api().name();
+        rule!(court, NoFlood, attempts.is_due(now), "sends {what} again without a pause");
+        (attempts.in_flight, self.conn) = (Some((*conn, *correlation)), Some(*conn));
+    }
+}

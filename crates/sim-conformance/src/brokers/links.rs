@@ -1,0 +1,239 @@
+//! D1, D2: a broker keeps a connection to another server for as long as it needs it, and gives it
+//! up when an answer is overdue.
+
+use std::sync::Arc;
+
+use seedlog::event::Event;
+use seedlog::ids::{ConnId, CorrelationId, Endpoint, NodeId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::Request;
+use seedlog::time::{Duration, Instant};
+
+use super::Moment;
+use crate::court::Court;
+use crate::quorum::controller_at;
+
+/// The spaces of its connections: to the leaders that it follows, to the active controller, and to
+/// other brokers about transactions.
+pub const LEADERS: u8 = 2;
+pub const CONTROLLER: u8 = 3;
+pub const PEERS: u8 = 4;
+
+/// `socket.connection.setup.timeout.ms`.
+const SETUP: Duration = Duration::from_secs(10);
+
+pub type RequestId = (ConnId, CorrelationId);
+
+/// Each has its own connection to a server, so that none waits behind another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    Fetches,
+    Reports,
+    IsrChanges,
+    Work,
+    Markers,
+    Enrolments,
+}
+
+#[derive(Clone, Default)]
+pub struct Links {
+    pub all: Vec<Link>,
+    /// Those that have ended in this step.
+    pub ended: Vec<Link>,
+    /// The request that this step's input answers.
+    pub answered: Option<Asked>,
+    /// For what the broker has lacked a connection in this step.
+    pub wanted: Vec<(Endpoint, Purpose)>,
+}
+
+#[derive(Clone)]
+pub struct Link {
+    pub conn: ConnId,
+    pub to: Endpoint,
+    pub is_open: bool,
+    pub asked: Vec<Asked>,
+    dialled: Instant,
+    /// None until that shows.
+    purpose: Option<Purpose>,
+}
+
+#[derive(Clone)]
+pub struct Asked {
+    pub id: RequestId,
+    pub request: Arc<Request>,
+    /// None if the patience of a client decides.
+    until: Option<Instant>,
+}
+
+impl Purpose {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are forwarded")]
+    pub fn of(request: &Request) -> Self {
+        match request {
+            Request::Fetch(_) => Purpose::Fetches,
+            Request::BrokerRegistration(_) | Request::BrokerHeartbeat(_) => Purpose::Reports,
+            Request::AlterPartition(_) => Purpose::IsrChanges,
+            Request::WriteTxnMarkers(_) => Purpose::Markers,
+            Request::AddPartitionsToTxn(_) => Purpose::Enrolments,
+            _ => Purpose::Work,
+        }
+    }
+
+    fn patience(self, at: Moment<'_>) -> Option<Duration> {
+        match self {
+            Purpose::Reports => Some(2 * at.config().broker_heartbeat_interval),
+            Purpose::Fetches | Purpose::IsrChanges | Purpose::Markers => {
+                Some(at.config().request_timeout)
+            }
+            Purpose::Work | Purpose::Enrolments => None,
+        }
+    }
+}
+
+impl Link {
+    fn is_overdue(&self, now: Instant) -> bool {
+        match self.is_open {
+            true => self.asked.iter().any(|it| it.until.is_some_and(|until| until <= now)),
+            false => self.dialled + SETUP <= now,
+        }
+    }
+
+    /// Whether the broker has a reason to close it in this step.
+    fn may_end(&self, at: Moment<'_>, controller: Option<NodeId>, has_left: bool) -> bool {
+        let may_be_late =
+            self.is_overdue(at.now()) || self.asked.iter().any(|it| it.until.is_none());
+        let is_needless = match self.conn.space() {
+            LEADERS => has_left || at.step.notes().any(is_new_role),
+            CONTROLLER => controller_at(&self.to) != controller,
+            _ => false,
+        };
+        is_needless || (at.is_woken() && may_be_late)
+    }
+}
+
+fn is_new_role(note: &Event) -> bool {
+    matches!(
+        note,
+        Event::LeaderStarted { .. } | Event::FollowerStarted { .. } | Event::ReplicaStopped { .. }
+    )
+}
+
+impl Links {
+    pub fn step(
+        &mut self,
+        at: Moment<'_>,
+        controller: Option<NodeId>,
+        has_left: bool,
+        court: &mut Court<'_>,
+    ) {
+        self.ended.clear();
+        self.wanted.clear();
+        self.takes(at.step.input);
+        for effect in at.step.effects {
+            if let Effect::Send { conn, correlation, request } = effect {
+                self.sends((*conn, *correlation), request, at, court);
+            } else if let Effect::Connect { conn, to } = effect
+                && (LEADERS..=PEERS).contains(&conn.space())
+            {
+                let (conn, to, asked, dialled) = (*conn, to.clone(), Vec::new(), at.now());
+                self.all.push(Link { conn, to, is_open: false, asked, dialled, purpose: None });
+            } else if let Effect::Close { conn } = effect
+                && let Some(link) = self.end(*conn)
+            {
+                let (may, to) = (link.may_end(at, controller, has_left), &link.to.host);
+                rule!(court, NoFlood, may, "has no cause to close a connection to {to}");
+            }
+        }
+        for link in self.all.iter().filter(|_| at.is_woken() || at.step.is_audit) {
+            let is_stale = match link.conn.space() {
+                LEADERS => has_left,
+                CONTROLLER => controller_at(&link.to) != controller,
+                _ => false,
+            };
+            let may = !(is_stale || (at.is_woken() && link.is_overdue(at.now())));
+            rule!(
+                court,
+                AnsweredInTime,
+                may,
+                "keeps a connection to {} for too long",
+                link.to.host
+            );
+        }
+    }
+
+    fn takes(&mut self, input: &Input) {
+        self.answered = None;
+        if let Input::Response { conn, correlation, .. } = input
+            && let Some(link) = self.of(*conn)
+        {
+            let place = link.asked.iter().position(|it| it.id.1 == *correlation);
+            self.answered = place.map(|place| link.asked.remove(place));
+        } else if let Input::Opened { conn } = input
+            && let Some(link) = self.of(*conn)
+        {
+            link.is_open = true;
+        } else if let Input::Closed { conn } = input {
+            self.end(*conn);
+        }
+    }
+
+    fn sends(
+        &mut self,
+        id: RequestId,
+        request: &Arc<Request>,
+        at: Moment<'_>,
+        court: &mut Court<'_>,
+    ) {
+        let Some(link) = self.of(id.0) else { return };
+        let purpose = Purpose::of(request);
+        let is_own = link.purpose.replace(purpose).is_none_or(|known| known == purpose);
+        let is_alone = link.asked.is_empty()
+            || matches!(purpose, Purpose::Work | Purpose::Markers | Purpose::Enrolments);
+        let what = request.api().name();
+        rule!(court, NoFlood, is_own && is_alone, "sends {what} behind other requests");
+        let until = purpose.patience(at).map(|patience| at.now() + patience);
+        link.asked.push(Asked { id, request: Arc::clone(request), until });
+    }
+
+    fn of(&mut self, conn: ConnId) -> Option<&mut Link> {
+        self.all.iter_mut().find(|link| link.conn == conn)
+    }
+
+    fn end(&mut self, conn: ConnId) -> Option<&Link> {
+        let place = self.all.iter().position(|link| link.conn == conn)?;
+        self.ended.push(self.all.remove(place));
+        self.ended.last()
+    }
+
+    pub fn peer(&self, conn: ConnId) -> Option<&Endpoint> {
+        self.all.iter().find(|link| link.conn == conn).map(|link| &link.to)
+    }
+
+    /// The open ones that are known to have that purpose.
+    pub fn ready(&self, purpose: Purpose) -> impl Iterator<Item = &Link> {
+        self.all.iter().filter(move |link| link.is_open && link.purpose == Some(purpose))
+    }
+
+    /// Whether a request has ended with its connection in this step.
+    pub fn is_lost(&self, id: RequestId) -> bool {
+        self.ended.iter().any(|link| link.conn == id.0)
+    }
+
+    pub fn is_answered(&self, id: RequestId) -> bool {
+        self.answered.as_ref().is_some_and(|asked| asked.id == id)
+    }
+
+    /// A new connection to another broker is for what has lacked one, if that is one thing.
+    pub fn attribute(&mut self, at: Moment<'_>) {
+        if self.wanted.is_empty() {
+            return;
+        }
+        for effect in at.step.effects {
+            let Effect::Connect { conn, to } = effect else { continue };
+            let mut wanted = self.wanted.iter().filter(|it| it.0 == *to).map(|it| it.1);
+            let only = wanted.next().filter(|first| wanted.all(|other| other == *first));
+            if let Some(link) = self.of(*conn).filter(|_| conn.space() == PEERS) {
+                link.purpose = only;
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! D6, D8: a shutdown waits for the controller, but not for ever. Then the broker flushes its logs
+//! and leaves them alone, marks them as clean if they are, and ends (KIP-631, KIP-966).
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, CallId, LogId, LogPoint};
+use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::message::Response;
+use seedlog::op::{Op, Outcome};
+use seedlog::time::Instant;
+
+use super::life::Life;
+use super::links::LEADERS;
+use super::{METADATA_LOG, Moment};
+use crate::court::Court;
+
+#[derive(Clone, Default)]
+pub struct Shutdown {
+    stage: Stage,
+    /// The call that has begun it.
+    call: Option<CallId>,
+    /// It has stopped serving in this step.
+    pub leaves_now: bool,
+    /// Those of partitions that are under way.
+    pub flushes: Vec<(LogId, LogPoint)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Serving,
+    /// For the controller's consent.
+    Waiting {
+        until: Instant,
+    },
+    Flushing,
+    Marking,
+}
+
+impl Shutdown {
+    pub fn has_left(&self) -> bool {
+        matches!(self.stage, Stage::Flushing | Stage::Marking)
+    }
+
+    pub fn is_marking(&self) -> bool {
+        self.stage == Stage::Marking
+    }
+
+    pub fn step(&mut self, at: Moment<'_>, life: &Life, court: &mut Court<'_>) {
+        let had_left = self.has_left();
+        self.takes(at, court);
+        self.leaves_now = self.has_left() && !had_left;
+        self.flushes.extend(at.step.effects.iter().filter_map(|effect| {
+            let Effect::Flush { log, upto } = effect else { return None };
+            (*log != METADATA_LOG).then_some((*log, *upto))
+        }));
+        let Some(call) = self.call else { return };
+        if let Stage::Waiting { until } = self.stage {
+            rule!(
+                court,
+                JustController,
+                at.wakes_by(until),
+                "would wait for the controller for ever"
+            );
+        } else if self.leaves_now {
+            saves_logs(at, court);
+        } else if let Some(effect) = at.step.effects.iter().find(|it| stirs(it, at.step.input)) {
+            rule!(court, LogKeeping, false, "does this after its last flush: {effect:?}");
+        }
+        self.ends(call, at, life, court);
+    }
+
+    fn takes(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+        if let Input::Call { call, op } = at.step.input {
+            self.called(*call, op, at, court);
+        } else if let Input::Flushed { log, upto } = at.step.input
+            && let Some(place) = self.flushes.iter().position(|it| *it == (*log, *upto))
+        {
+            self.flushes.remove(place);
+        } else if let Stage::Waiting { until } = self.stage {
+            let is_let_go = matches!(at.step.heard(), Some((_, Response::BrokerHeartbeat(told)))
+                if told.error.is_ok() && told.should_shutdown);
+            if is_let_go || (at.is_woken() && at.now() >= until) {
+                self.stage = Stage::Flushing;
+            }
+        }
+    }
+
+    fn called(&mut self, call: CallId, op: &Op, at: Moment<'_>, court: &mut Court<'_>) {
+        if *op == Op::Close && self.call.is_none() {
+            let asks = at.config().controlled_shutdown && at.broker.epoch() != BrokerEpoch::NONE;
+            let until = at.now() + at.config().request_timeout;
+            self.stage = if asks { Stage::Waiting { until } } else { Stage::Flushing };
+            self.call = Some(call);
+            return;
+        }
+        let refusal = Outcome::Failed(ErrorCode::InvalidRequest);
+        let outcome = if *op == Op::Close { Outcome::Done } else { refusal };
+        let returns = at.step.effects.contains(&Effect::Return { call, outcome });
+        rule!(court, AnsweredInTime, returns, "does not answer the call {op:?} at once");
+    }
+
+    fn ends(&mut self, call: CallId, at: Moment<'_>, life: &Life, court: &mut Court<'_>) {
+        let effects = at.step.effects;
+        let is_flushing = self.stage == Stage::Flushing;
+        let mut from_mark =
+            effects.iter().skip_while(|it| saved(it) != Some(FileKey::CleanShutdown));
+        if let Some(Effect::Save { value, .. }) = from_mark.next() {
+            let may = is_flushing
+                && life.is_recovered()
+                && *value == at.broker.epoch().to_string()
+                && from_mark.all(|it| saved(it).is_none_or(|file| !is_of_logs(file)));
+            rule!(court, LogKeeping, may, "may not mark its shutdown as clean now, with {value:?}");
+            self.stage = Stage::Marking;
+        } else if is_flushing && life.is_recovered() && !effects.contains(&Effect::Halt) {
+            let waits = !self.flushes.is_empty();
+            rule!(court, LogKeeping, waits, "neither flushes nor marks its shutdown as clean");
+        }
+        let is_over = (is_flushing && !life.is_recovered())
+            || *at.step.input == Input::Saved { file: FileKey::CleanShutdown };
+        let done = Effect::Return { call, outcome: Outcome::Done };
+        let mut from_return = effects.iter().skip_while(|it| **it != done);
+        let is_right = match from_return.next() {
+            Some(_) => is_over && from_return.any(|it| *it == Effect::Halt),
+            None => !is_over,
+        };
+        rule!(court, JustController, is_right, "does not end just when its shutdown is done");
+    }
+}
+
+fn saved(effect: &Effect) -> Option<FileKey> {
+    if let Effect::Save { file, .. } = effect { Some(*file) } else { None }
+}
+
+fn is_of_logs(file: FileKey) -> bool {
+    !matches!(file, FileKey::QuorumState | FileKey::Snapshot)
+}
+
+fn saves_logs(at: Moment<'_>, court: &mut Court<'_>) {
+    for (id, own) in at.broker.replicas() {
+        let log = own.log().id();
+        let files = [FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)];
+        let is_saved = |file: &FileKey| at.step.effects.iter().any(|it| saved(it) == Some(*file));
+        let saves = files.iter().all(is_saved);
+        rule!(court, LogKeeping, saves, "stops serving without the checkpoints of {id}");
+    }
+}
+
+/// Whether an effect changes a partition, or may lead to that.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others leave the partitions alone")]
+fn stirs(effect: &Effect, input: &Input) -> bool {
+    match effect {
+        Effect::Append { log, .. }
+        | Effect::Truncate { log, .. }
+        | Effect::Create { log, .. }
+        | Effect::Remove { log } => *log != METADATA_LOG,
+        // A compaction that is under way may go on.
+        Effect::Trim { log, .. } | Effect::Load { log, .. } => {
+            *log != METADATA_LOG && !matches!(input, Input::Loaded { .. })
+        }
+        Effect::Connect { conn, .. } | Effect::Send { conn, .. } => conn.space() == LEADERS,
+        _ => false,
+    }
+}

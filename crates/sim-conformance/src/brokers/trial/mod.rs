@@ -1,0 +1,175 @@
+//! A copy of a broker meets what seldom happens: stray requests, odd answers, broken connections,
+//! pauses, and a shutdown at any moment. The models judge its steps like any others, and the run
+//! goes on as it would without.
+
+mod answers;
+mod requests;
+
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::event::Event;
+use seedlog::ids::{CallId, ConnId, CorrelationId};
+use seedlog::machine::{Effect, Effects, FileKey, Input, Machine as _};
+use seedlog::message::Request;
+use seedlog::op::Op;
+use seedlog::rng::Rng;
+use seedlog::time::{Duration, Instant, Now};
+
+use super::links::{CONTROLLER, LEADERS, PEERS};
+use super::{Moment, Server};
+use crate::court::{Court, Debts, Step};
+use crate::requests::Requests;
+
+/// Between two trials at least, unless a step is a rare one.
+const STEPS: u32 = 192;
+const TIME: Duration = Duration::from_millis(500);
+
+/// The inputs of one trial.
+const MOVES: u64 = 12;
+/// Longer than most timeouts of a broker.
+const PAUSE: Duration = Duration::from_secs(6);
+
+#[derive(Clone, Default)]
+pub struct Trials {
+    /// None before the first.
+    last: Option<Instant>,
+    steps: u32,
+}
+
+impl Trials {
+    pub fn is_due(&mut self, at: Moment<'_>) -> bool {
+        self.steps += 1;
+        let is_time = |last| self.steps >= STEPS && at.now().since(last) >= TIME;
+        let is_due = self.last.is_none_or(is_time)
+            || (at.step.effects.iter().any(is_rare) && at.now().as_nanos().is_multiple_of(5));
+        if is_due {
+            *self = Trials { last: Some(at.now()), steps: 0 };
+        }
+        is_due
+    }
+}
+
+fn is_rare(effect: &Effect) -> bool {
+    let Effect::Send { request, .. } = effect else {
+        return matches!(effect, Effect::Note(Event::LeaderStarted { .. }));
+    };
+    matches!(**request, Request::BrokerRegistration(_) | Request::AllocateProducerIds(_))
+}
+
+/// What a trial is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Theme {
+    Transactions,
+    Errands,
+    Fetches,
+    Shutdown,
+}
+
+struct Trial {
+    broker: Broker,
+    server: Server,
+    requests: Requests,
+    theme: Theme,
+    now: Now,
+    rng: Rng,
+}
+
+pub fn try_on_copy(server: &Server, at: Moment<'_>, court: &mut Court<'_>) {
+    let mut rng = Rng::from_number(at.now().as_nanos());
+    let themes = [Theme::Errands, Theme::Shutdown, Theme::Fetches, Theme::Transactions];
+    let has_transactions = requests::has_transactions(at.broker);
+    let theme = themes[rng.index(if has_transactions { 7 } else { 4 }).min(3)];
+    let (broker, server, requests) = (at.broker.clone(), server.clone(), at.requests.clone());
+    let mut trial = Trial { broker, server, requests, theme, now: at.step.now, rng };
+    let name = format!("a copy of {}, given stray inputs,", court.name);
+    let court = &mut Court { name: &name, checkers: court.checkers, debts: &mut Debts::default() };
+    for number in 0..MOVES {
+        let (input, out) = (trial.draw(number), &mut Effects::new());
+        trial.broker.step(trial.now, input.clone(), out);
+        trial.broker.check();
+        let mut step = Step::new(at.step.scenario, trial.now, &input, out.as_slice(), false);
+        trial.requests.step(&mut step, court);
+        let at = Moment { step: &step, broker: &trial.broker, requests: &trial.requests };
+        if step.effects.contains(&Effect::Halt) {
+            return trial.server.halts(at, court);
+        }
+        trial.server.judge(at, court);
+    }
+}
+
+impl Trial {
+    fn any<T: Clone>(&mut self, of: &[T]) -> Option<T> {
+        (!of.is_empty()).then(|| self.rng.pick(of))
+    }
+
+    /// Numbers of connections and calls count down, and those of the run count up.
+    fn draw(&mut self, number: u64) -> Input {
+        let number = u64::MAX - number;
+        let is_leaving = self.theme == Theme::Shutdown;
+        let input = match self.rng.below(16) {
+            0..=2 if is_leaving => {
+                let op = Arc::new(self.rng.pick(&[Op::Close, Op::Close, Op::Close, Op::Flush]));
+                Some(Input::Call { call: CallId(number), op })
+            }
+            3..=5 if is_leaving => self.disk(),
+            0..=6 => self.request().map(|request| Input::Request {
+                from: ConnId::inbound(number),
+                correlation: CorrelationId(0),
+                request: Arc::new(request),
+            }),
+            7..=11 => self.peer(),
+            12 => {
+                let own = self.server.links.all.iter().map(|link| link.conn);
+                let all: Vec<_> = own.chain(self.requests.waiting().map(|it| it.0)).collect();
+                self.any(&all).map(|conn| Input::Closed { conn })
+            }
+            13 => {
+                let time = self.rng.pick(&[PAUSE, PAUSE / 100, PAUSE / 100]);
+                self.pass(time);
+                Some(Input::Wake)
+            }
+            _ => None,
+        };
+        input.unwrap_or_else(|| {
+            let due = self.broker.deadline().unwrap_or_default();
+            self.pass(due.since(self.now.mono));
+            Input::Wake
+        })
+    }
+
+    fn pass(&mut self, time: Duration) {
+        self.now = Now { mono: self.now.mono + time, wall: self.now.wall.saturating_add(time) };
+    }
+
+    fn disk(&mut self) -> Option<Input> {
+        let shutdown = &self.server.shutdown;
+        if self.rng.chance(1, 16) {
+            let log = self.broker.replicas().next().map(|(_, own)| own.log().id());
+            let file = FileKey::HighWatermarks;
+            return self
+                .rng
+                .pick(&[log.map(|log| Input::Lost { log }), Some(Input::LostFile { file })]);
+        } else if shutdown.is_marking() {
+            let file = self.rng.pick(&[FileKey::CleanShutdown, FileKey::HighWatermarks]);
+            return Some(Input::Saved { file });
+        }
+        shutdown.flushes.first().map(|(log, upto)| Input::Flushed { log: *log, upto: *upto })
+    }
+
+    /// A connection opens, or its oldest request is answered.
+    fn peer(&mut self) -> Option<Input> {
+        let space = match self.theme {
+            Theme::Transactions => PEERS,
+            Theme::Fetches => LEADERS,
+            Theme::Errands | Theme::Shutdown => CONTROLLER,
+        };
+        let links = self.server.links.all.iter().filter(|link| link.conn.space() == space);
+        let busy = links.filter(|link| !link.is_open || !link.asked.is_empty());
+        let busy: Vec<_> = busy.map(|link| (link.conn, link.asked.first().cloned())).collect();
+        let (conn, asked) = self.any(&busy)?;
+        let Some(asked) = asked else { return Some(Input::Opened { conn }) };
+        let response = Arc::new(self.answer(&asked.request)?);
+        Some(Input::Response { conn, correlation: asked.id.1, response })
+    }
+}

@@ -1,0 +1,99 @@
+//! D9: a client answers each call of its application once and in time, and keeps to its settings.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::ids::CallId;
+use seedlog::machine::{Effect, Input};
+use seedlog::message::Request;
+use seedlog::op::{Op, Outcome};
+use seedlog::record::BatchHeader;
+use seedlog::time::{Duration, Instant};
+use seedlog_sim_cluster::cluster::Process;
+
+use super::court::{Court, Step};
+
+/// The calls that a process has not answered yet.
+#[derive(Clone, Default)]
+pub struct Calls(BTreeMap<CallId, Call>);
+
+#[derive(Clone)]
+pub struct Call {
+    pub id: CallId,
+    pub op: Arc<Op>,
+    pub since: Instant,
+}
+
+impl Calls {
+    /// Takes the step's input, if that is a call.
+    pub fn take(&mut self, step: &Step<'_>) {
+        if let Input::Call { call, op } = step.input {
+            self.0.insert(*call, Call { id: *call, op: Arc::clone(op), since: step.now.mono });
+        }
+    }
+
+    pub fn get(&self, id: CallId) -> Option<&Call> {
+        self.0.get(&id)
+    }
+
+    pub fn step(&mut self, step: &mut Step<'_>, machine: &Process, court: &mut Court<'_>) {
+        for effect in step.effects {
+            let Effect::Return { call, outcome } = effect else { continue };
+            let known = self.0.remove(call);
+            rule!(court, JustClient, known.is_some(), "answers a call twice");
+            let Some(Call { op, since, .. }) = known else { continue };
+            if !matches!((&*op, outcome), (Op::Poll { .. }, Outcome::Polled(_))) {
+                step.longest_call = step.longest_call.max(step.now.mono.since(since));
+            }
+        }
+        if let Process::Producer(_) = machine {
+            step.sent().for_each(|request| batches(request, step, court));
+        }
+        // The oldest ones are enough.
+        for (call, Call { op, .. }) in self.0.iter().take(if step.is_audit { 4 } else { 0 }) {
+            let Some((what, limit)) = limit(op, step) else { continue };
+            rule!(
+                court,
+                JustClient,
+                court.may_owe(call, limit),
+                "has not answered {what} within {limit:?}"
+            );
+        }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no single setting limits the others")]
+fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
+    let (producer, consumer, admin) =
+        (&step.scenario.producer, &step.scenario.consumer, &step.scenario.admin);
+    let send = producer.max_block + producer.delivery_timeout;
+    Some(match op {
+        Op::Poll { timeout, .. } => ("a poll", *timeout),
+        Op::Send(_) => ("a send", send),
+        Op::Flush => ("a flush", send),
+        Op::InitTransactions | Op::CommitTransaction | Op::AbortTransaction => {
+            ("a call about a transaction", send)
+        }
+        Op::Commit(_) => ("a commit", consumer.api_timeout + consumer.request_timeout),
+        Op::Admin(_) => ("an operator", admin.api_timeout + admin.request_timeout),
+        _ => return None,
+    })
+}
+
+fn batches(request: &Request, step: &Step<'_>, court: &mut Court<'_>) {
+    let Request::Produce(request) = request else { return };
+    let limit = usize::try_from(step.scenario.producer.batch_size).unwrap_or(usize::MAX);
+    for batch in request.partitions.iter().flat_map(|it| it.records.chunks()) {
+        let is_exempt = |it: BatchHeader| {
+            it.record_count == 1 || it.compression() != seedlog::record::Compression::None
+        };
+        let may = batch.len() <= limit || BatchHeader::parse(batch).is_ok_and(is_exempt);
+        rule!(
+            court,
+            JustClient,
+            may,
+            "sends a batch of {} bytes, with batch.size={limit}",
+            batch.len()
+        );
+    }
+}

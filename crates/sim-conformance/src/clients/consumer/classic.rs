@@ -1,0 +1,242 @@
+//! A member of the classic protocol joins when it has reason to, syncs, and sends its heartbeats in
+//! time, each with the id and the generation that it was given.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use seedlog::config::AssignmentStrategy;
+use seedlog::error::ErrorCode;
+use seedlog::ids::TopicName;
+use seedlog::message::group::{JoinGroupResponse, SyncGroupResponse};
+use seedlog::message::{Request, Response};
+use seedlog::time::Instant;
+
+use super::Reply;
+use super::assignments::{self, Counts};
+use super::embedded::{Assignment, Subscription};
+use super::holding::Partitions;
+use super::member::{Member, Stage};
+use super::view::View;
+use crate::clients::links::Flight;
+use crate::clients::turn::{Bound, Retry, Turn, is_passing};
+
+/// What only a member of the classic protocol keeps.
+#[derive(Clone, Default)]
+pub struct Round {
+    /// Of JoinGroup and SyncGroup.
+    retry: Retry,
+    pub must_rejoin: bool,
+    /// The generation that has assigned what it holds.
+    holds_since: Option<i32>,
+    /// The last one in which it has claimed that, as far as its coordinator is sure to know.
+    claimed_until: Option<i32>,
+    /// Its last assignment, with the generation.
+    memory: Option<(Partitions, i32)>,
+    /// If it leads: the topics of all members, and their partitions when it assigned them.
+    pub wanted: BTreeSet<TopicName>,
+    counts: Option<Counts>,
+}
+
+fn is_put_out(error: ErrorCode) -> bool {
+    use ErrorCode::{GroupIdNotFound, IllegalGeneration, UnknownMemberId};
+    matches!(error, UnknownMemberId | IllegalGeneration | GroupIdNotFound)
+}
+
+impl Member {
+    /// None if the application has an assignor of its own.
+    fn strategy(&self) -> Option<AssignmentStrategy> {
+        let is_known = self.group.as_ref().is_some_and(|it| it.assignor.is_none());
+        is_known.then_some(self.config.partition_assignment_strategy)
+    }
+
+    pub fn assignor(&self) -> &'static str {
+        self.strategy().map_or("custom", assignments::name)
+    }
+
+    fn counts(&self, view: &View) -> Counts {
+        let count = |it: &TopicName| Some((it.clone(), view.topic(it)?.leaders.len()));
+        self.round.wanted.iter().filter_map(count).collect()
+    }
+
+    pub(super) fn goes_round(&mut self, view: &View) {
+        if let (Stage::Reconciling(target), true) = (&self.stage, self.holding.is_settled()) {
+            self.round.memory = Some((target.clone(), self.generation));
+            self.round.holds_since = Some(self.generation);
+            self.takes(target.clone());
+            self.stage = Stage::Stable;
+        }
+        if self.stage == Stage::Stable {
+            let has_changed = |counts: &Counts| {
+                let differs = |it| view.topic(it).map(|topic| topic.leaders.len());
+                let mut wanted = self.round.wanted.iter();
+                wanted.any(|it| differs(it).is_some_and(|now| counts.get(it) != Some(&now)))
+            };
+            self.round.must_rejoin |= self.round.counts.as_ref().is_some_and(has_changed);
+            if self.round.must_rejoin && self.holding.is_settled() {
+                // KIP-429: only with a cooperative assignor does it keep partitions while it joins.
+                if self.strategy() != Some(AssignmentStrategy::CooperativeSticky) {
+                    self.holding.keeps(&Partitions::new());
+                }
+                self.stage = if self.holding.is_settled() { Stage::Out } else { Stage::Stable };
+            }
+        }
+        if let (Stage::Assigning(members), false) = (&self.stage, view.is_behind) {
+            let counts = self.counts(view);
+            let assigned = self.strategy().map(|it| assignments::assign(it, members, &counts));
+            (self.stage, self.round.counts) = (Stage::Joined(assigned), Some(counts));
+        }
+    }
+
+    fn is_in_generation(&self) -> bool {
+        !matches!(self.stage, Stage::Out | Stage::Joining(_) | Stage::Away | Stage::Failed(_))
+    }
+
+    pub(super) fn round_due(&self, bound: Bound) -> Option<Instant> {
+        let joins = self.stage == Stage::Out && self.holding.is_settled();
+        let step = joins || matches!(self.stage, Stage::Joined(_));
+        let beat = self.is_in_generation() && self.beating.is_none();
+        let due = [step.then(|| bound.of(self.round.retry)), beat.then(|| bound.of(self.beats))];
+        due.into_iter().flatten().min()
+    }
+
+    /// Whether the request is the one that is due.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are of the other protocol")]
+    pub(super) fn asks_in_round(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) -> bool {
+        let own = self.named();
+        let (names, generation) = ((&own.group, &own.member, &own.instance), own.generation);
+        match &*flight.request {
+            Request::JoinGroup(it) => {
+                self.round.retry.tries("JoinGroup", turn);
+                let is_due = self.stage == Stage::Out && self.holding.is_settled();
+                (self.stage, self.beating) = (Stage::Joining(flight.correlation), None);
+                self.round.must_rejoin = false;
+                let protocols = [(self.assignor().into(), self.subscription().write(3))];
+                is_due
+                    && (&it.group, &it.member, &it.instance) == names
+                    && it.protocols == protocols
+            }
+            Request::SyncGroup(it) => {
+                let stage = std::mem::replace(&mut self.stage, Stage::Syncing(flight.correlation));
+                let Stage::Joined(assigned) = stage else { return false };
+                ((&it.group, &it.member, &it.instance), it.generation) == (names, generation)
+                    && assigned.is_none_or(|assigned| assigned == it.assignments)
+            }
+            Request::Heartbeat(it) => {
+                self.beats.tries("a heartbeat", turn);
+                let due = turn.now + turn.settings.consumer.heartbeat_interval;
+                self.beats = Retry { failures: self.beats.failures, ..Retry::at(due) };
+                self.beating.replace(flight.correlation).is_none()
+                    && self.is_in_generation()
+                    && ((&it.group, &it.member, &it.instance), it.generation) == (names, generation)
+            }
+            _ => false,
+        }
+    }
+
+    fn subscription(&self) -> Subscription {
+        let remembers = self.strategy() == Some(AssignmentStrategy::Sticky);
+        Subscription {
+            topics: self.topics.clone(),
+            memory: self.round.memory.clone().filter(|_| remembers),
+            owned: self.holding.owned.clone(),
+            generation: self.round.holds_since.unwrap_or(-1),
+        }
+    }
+
+    /// A request is answered, or will not be. True if that confirms the member's partitions.
+    pub(super) fn has_heard(&mut self, reply: Reply<'_>, view: &View, turn: &Turn<'_, '_>) -> bool {
+        let Reply { of, response, error } = reply;
+        if self.beating.take_if(|beating| *beating == of).is_some() {
+            if error.is_ok() || error == ErrorCode::RebalanceInProgress {
+                self.beats.failures = 0;
+                self.round.must_rejoin |= !error.is_ok() && self.has_place();
+            } else if is_passing(error) {
+                self.beats.failed(turn);
+            } else {
+                self.is_put_out(error);
+            }
+            return error.is_ok() && self.has_place();
+        }
+        if self.stage != Stage::Joining(of) && self.stage != Stage::Syncing(of) {
+            return false;
+        }
+        match (response, error) {
+            (Some(Response::JoinGroup(it)), ErrorCode::MemberIdRequired) => {
+                (self.stage, self.id) = (Stage::Out, Arc::clone(&it.member));
+            }
+            (Some(Response::JoinGroup(it)), ErrorCode::None) => self.has_joined(it, view, turn),
+            (Some(Response::SyncGroup(it)), ErrorCode::None) => {
+                self.has_synced(it);
+                return true;
+            }
+            (_refused, _) => {
+                (self.stage, self.beating) = (Stage::Out, None);
+                self.round.retry.failed(turn);
+                if is_passing(error) {
+                    self.round.claimed_until = self.round.holds_since;
+                } else if error != ErrorCode::RebalanceInProgress {
+                    self.is_put_out(error);
+                }
+            }
+        }
+        false
+    }
+
+    fn has_joined(&mut self, answer: &JoinGroupResponse, view: &View, turn: &Turn<'_, '_>) {
+        if answer.protocol.as_deref() != Some(self.assignor()) {
+            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+        }
+        self.id = Arc::clone(&answer.member);
+        // KIP-345: a leader may have given its partitions away in a round without it.
+        let has_leapt =
+            answer.generation > self.round.claimed_until.unwrap_or(-1).saturating_add(1);
+        let claims = self.named().instance.is_some() && !self.holding.owned.is_empty();
+        if has_leapt && claims && !answer.leader.is_empty() {
+            return self.is_put_out(ErrorCode::IllegalGeneration);
+        }
+        (self.generation, self.round.claimed_until) = (answer.generation, Some(answer.generation));
+        self.beats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
+        self.round.retry = Retry::at(turn.now);
+        let leads = answer.leader == answer.member;
+        let members = answer.members.iter().filter(|_| leads);
+        let subscriptions = members.filter_map(|it| Subscription::read(&it.subscription));
+        self.round.wanted = subscriptions.flat_map(|it| it.topics).collect();
+        // KIP-814: the last assignment of a static leader may stand.
+        self.round.counts = (leads && answer.skip_assignment).then(|| self.counts(view));
+        self.stage = match leads && !answer.skip_assignment {
+            true => Stage::Assigning(answer.members.clone()),
+            false => Stage::Joined(Some(Vec::new())),
+        };
+    }
+
+    fn has_synced(&mut self, answer: &SyncGroupResponse) {
+        let Some(Assignment { partitions, is_interim }) = Assignment::read(&answer.assignment)
+        else {
+            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+        };
+        let wanted = partitions.iter().filter(|(topic, _)| self.topics.contains(topic));
+        let target: Partitions = wanted.cloned().collect();
+        // KIP-429: what it gives up, or does not want, goes to another member in the next round.
+        let leaves_some = !self.holding.owned.is_subset(&target) || target != partitions;
+        self.round.must_rejoin |= leaves_some || is_interim;
+        self.holding.keeps(&target);
+        self.stage = Stage::Reconciling(target);
+    }
+
+    /// A commit in the name of its present generation is refused.
+    pub(super) fn commit_refused(&mut self, error: ErrorCode) {
+        self.round.must_rejoin |= error == ErrorCode::RebalanceInProgress;
+        if is_put_out(error) || error == ErrorCode::FencedInstanceId {
+            self.is_put_out(error);
+        }
+    }
+
+    fn is_put_out(&mut self, error: ErrorCode) {
+        self.holding.loses();
+        self.stage = if is_put_out(error) { Stage::Out } else { Stage::Failed(error) };
+        (self.generation, self.round.holds_since, self.beating) = (-1, None, None);
+        if error != ErrorCode::IllegalGeneration {
+            self.id = Arc::default();
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! A member of KIP-848 sends its heartbeats in time, with its epoch, and with just what its
+//! coordinator may not know. It gives partitions up before it takes new ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{TopicId, TopicName};
+use seedlog::message::consumer_group::TopicPartitions;
+use seedlog::message::{Request, Response};
+use seedlog::time::{Duration, Instant};
+
+use super::Reply;
+use super::holding::Partitions;
+use super::member::{Member, Stage};
+use super::view::View;
+use crate::clients::links::Flight;
+use crate::clients::turn::{Bound, Retry, Turn, is_passing};
+
+/// Then it asks for its whole assignment: a change may have been told to a late heartbeat.
+const BRIEF_IN_A_ROW: u32 = 9;
+
+/// What only a member of KIP-848 keeps.
+#[derive(Clone, Default)]
+pub struct Reports {
+    /// Its assignment, until it has all of it.
+    target: Option<TopicPartitions>,
+    /// Of the topics that it holds.
+    ids: BTreeMap<TopicName, TopicId>,
+    sent: Option<Report>,
+    acknowledged: Option<Report>,
+    /// Heartbeats since the last one with all fields.
+    brief: u32,
+    /// What it has named in the heartbeat under way, if that checks its assignment.
+    checked: Option<TopicPartitions>,
+    /// It has found another coordinator since, and so may have forgotten that.
+    pub has_strayed: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+struct Report {
+    epoch: i32,
+    topics: BTreeSet<TopicName>,
+    owned: Partitions,
+    /// Assigned, and not held yet. It names these too, or its coordinator would give them away.
+    untaken: Vec<(TopicId, i32)>,
+}
+
+impl Member {
+    fn held_name(&self, id: TopicId) -> Option<&TopicName> {
+        self.reports.ids.iter().find(|(_, held)| **held == id).map(|(name, _)| name)
+    }
+
+    fn name(&self, id: TopicId, view: &View) -> Option<&TopicName> {
+        let has_id = |name: &&TopicName| view.topic(name).is_some_and(|it| it.id == id);
+        self.held_name(id).or_else(|| self.topics.iter().find(has_id))
+    }
+
+    /// Whether it misses a topic of its subscription or of its assignment in the metadata.
+    pub fn lacks_topic(&self, view: &View) -> bool {
+        self.topics.iter().any(|topic| view.topic(topic).is_none())
+            || self.reports.target.iter().flatten().any(|(id, _)| self.name(*id, view).is_none())
+    }
+
+    pub(super) fn reconciles(&mut self, view: &View) {
+        let target = self.reports.target.as_ref().filter(|_| self.holding.is_settled());
+        let Some(target) = target else { return };
+        let (mut named, mut ids) = (Partitions::new(), BTreeMap::new());
+        for (id, partitions) in target {
+            let Some(name) = self.name(*id, view) else { continue };
+            named.extend(partitions.iter().map(|at| (name.clone(), *at)));
+            ids.insert(name.clone(), *id);
+        }
+        let is_whole = ids.len() == target.len();
+        self.holding.keeps(&named);
+        if self.holding.is_settled() && (is_whole || named != self.holding.owned) {
+            self.reports.target.take_if(|_| is_whole);
+            self.reports.ids = ids;
+            self.takes(named);
+        }
+    }
+
+    fn untaken(&self) -> Vec<(TopicId, i32)> {
+        let is_held = |(id, at): &(TopicId, i32)| {
+            self.held_name(*id).is_some_and(|it| self.holding.owned.contains(&(it.clone(), *at)))
+        };
+        let target = self.reports.target.iter().flatten();
+        let all = target.flat_map(|(id, partitions)| partitions.iter().map(|at| (*id, *at)));
+        all.filter(|it| !is_held(it)).collect()
+    }
+
+    /// A change goes out at once, unless the last heartbeat has failed.
+    pub(super) fn report_due(&self, bound: Bound) -> Option<Instant> {
+        let joins = self.stage == Stage::Out && self.holding.is_settled();
+        let is_known = bound == Bound::Earliest || !self.reports.has_strayed;
+        let has_news = self.reports.acknowledged.as_ref().is_some_and(|it| {
+            it.owned != self.holding.owned
+                || it.topics != self.topics
+                || it.untaken != self.untaken()
+        });
+        let due = if has_news && is_known { Instant::ZERO } else { bound.of(self.beats) };
+        ((joins || self.stage == Stage::Stable) && self.beating.is_none()).then_some(due)
+    }
+
+    /// Whether the heartbeat says what it has to.
+    pub(super) fn asks_by_report(&mut self, flight: &Flight, is_confirmed: bool) -> bool {
+        let Request::ConsumerGroupHeartbeat(beat) = &*flight.request else { return false };
+        let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
+        let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
+        let has_all = beat.rebalance_timeout.is_some();
+        let checks = self.reports.brief >= BRIEF_IN_A_ROW && self.reports.target.is_none();
+        let remembers = is_confirmed && !checks && !(self.reports.has_strayed && has_all);
+        let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
+        // A late heartbeat with an earlier subscription may be why its epoch has moved.
+        let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
+        let topics = known.is_none_or(|it| it.topics != report.topics || may_be_undone(it));
+        let owned = known.is_none_or(|it| it.owned != report.owned || it.untaken != report.untaken);
+        let is_right = has_all == known.is_none()
+            && beat.assignor.is_some() == has_all
+            && beat.subscribed_topics == topics.then(|| self.topics.iter().cloned().collect())
+            && beat.owned == owned.then(|| self.by_id(&report))
+            && beat.member_epoch == self.generation
+            && (self.id.is_empty() || beat.member == self.id);
+        (self.id, self.beating) = (Arc::clone(&beat.member), Some(flight.correlation));
+        self.reports.brief = if has_all { 0 } else { self.reports.brief + 1 };
+        self.reports.checked = checks.then(|| self.by_id(&report));
+        self.reports.sent = Some(report);
+        is_right
+    }
+
+    fn by_id(&self, report: &Report) -> TopicPartitions {
+        let ids = &self.reports.ids;
+        let owned = report.owned.iter().filter_map(|(name, at)| Some((*ids.get(name)?, *at)));
+        let mut topics: BTreeMap<TopicId, BTreeSet<i32>> = BTreeMap::new();
+        for (id, at) in owned.chain(report.untaken.iter().copied()) {
+            topics.entry(id).or_default().insert(at);
+        }
+        topics.into_iter().map(|(id, all)| (id, all.into_iter().collect())).collect()
+    }
+
+    /// A heartbeat is answered, or will not be. True if that confirms the member's partitions.
+    pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) -> bool {
+        let Reply { of, response, error } = reply;
+        if self.beating.take_if(|beating| *beating == of).is_none() {
+            return false;
+        }
+        let sent = self.reports.sent.take().filter(|_| error.is_ok());
+        (self.reports.acknowledged, self.reports.has_strayed) = (sent, false);
+        if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
+            self.stage = Stage::Stable;
+            self.beats = Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));
+            if it.assignment.is_some() && it.assignment != self.reports.checked {
+                self.reports.target.clone_from(&it.assignment);
+            }
+            if std::mem::replace(&mut self.generation, it.member_epoch) != it.member_epoch {
+                self.holding.news = Some(self.named());
+            }
+        } else if is_passing(error) {
+            self.beats.failed(turn);
+        } else {
+            let rejoins =
+                matches!(error, ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch);
+            self.stage = if rejoins { Stage::Out } else { Stage::Failed(error) };
+            (self.generation, self.beats) = (0, Retry::at(turn.now));
+            self.reports = Reports::default();
+            self.holding.loses();
+        }
+        error.is_ok()
+    }
+}

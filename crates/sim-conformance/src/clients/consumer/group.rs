@@ -1,0 +1,278 @@
+//! A consumer asks the coordinator that it has looked up, what is due and when it is due. A member
+//! takes committed offsets only from one that has confirmed its partitions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{CallId, ConnId, NodeId, TopicName};
+use seedlog::message::{Api, Request, Response};
+use seedlog::op::Outcome;
+use seedlog::time::Instant;
+
+use super::member::{Farewell, Stage};
+use super::{Consumer, Reply};
+use crate::clients::links::{Flight, Links};
+use crate::clients::turn::{Bound, Retry, Turn, is_elsewhere, passes};
+
+#[derive(Clone, Default)]
+pub struct Coordinator {
+    found: Option<NodeId>,
+    /// Where the last request went.
+    line: Option<(ConnId, NodeId)>,
+    /// It surely has the one that it has found, and a connection to it.
+    is_reached: bool,
+    /// It may have given one up that was out of reach, which counts as a failed lookup.
+    may_have_failed: bool,
+    is_asked: bool,
+    lookups: Retry,
+    /// The last one that has confirmed the member's partitions.
+    confirmed: Option<NodeId>,
+}
+
+/// A call to unsubscribe or to close.
+#[derive(Clone, Copy)]
+pub struct Leaving {
+    call: CallId,
+    until: Instant,
+    pub closes: bool,
+    /// Its commits are over, and so is its membership.
+    has_left: bool,
+}
+
+impl Coordinator {
+    pub fn is_denied(&mut self, node: NodeId, now: Instant) {
+        if self.found.take_if(|found| *found == node).is_some() {
+            self.lookups = Retry::at(now);
+        }
+    }
+}
+
+impl Consumer {
+    pub(super) fn subscribes(&mut self, to: &[TopicName], now: Instant) -> Result<(), ErrorCode> {
+        let is_first = !self.member.is_subscribed();
+        if to.is_empty() || self.leaving.is_some() || (is_first && !self.readings.is_empty()) {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        if is_first {
+            self.auto_at = now + self.config.auto_commit_interval;
+        }
+        self.member.subscribes(to.iter().cloned().collect(), now);
+        self.watches();
+        Ok(())
+    }
+
+    pub(super) fn leaves(&mut self, call: CallId, closes: bool, now: Instant) {
+        let until = now + self.config.request_timeout;
+        if closes {
+            self.commits_by_itself(until)
+        } else {
+            self.reads(BTreeSet::new())
+        }
+        self.ends_poll(Outcome::Polled(Arc::new([])));
+        self.leaving = Some(Leaving { call, until, closes, has_left: false });
+    }
+
+    pub(super) fn goes_on_in_group(&mut self, now: Instant) {
+        if let Some(leaving) = &mut self.leaving {
+            if !leaving.has_left && (self.commits.is_empty() || leaving.until <= now) {
+                (leaving.has_left, self.farewell) = (true, self.member.unsubscribes());
+                leaving.until = if self.farewell.is_some() { leaving.until } else { now };
+            }
+            if let Some(leaving) = self.leaving.take_if(|it| it.until <= now) {
+                self.farewell = None;
+                if leaving.closes {
+                    self.closes();
+                }
+                self.outcomes.push_back((leaving.call, Outcome::Done));
+            }
+        } else if self.member.is_subscribed() {
+            self.farewell = self.member.goes_on(&self.view, now).or(self.farewell.take());
+            if self.may_release() {
+                self.member.holding.releases();
+                self.member.goes_on(&self.view, now);
+            }
+            if !self.readings.keys().eq(&self.member.holding.owned) {
+                self.reads(self.member.holding.owned.clone());
+            }
+        }
+    }
+
+    /// Revoked partitions are kept until the last commit for them is answered.
+    fn may_release(&self) -> bool {
+        self.member.holding.is_given_up() && self.commits.is_empty() && self.leaving.is_none()
+    }
+
+    fn is_unconfirmed(&self) -> bool {
+        let Coordinator { found, confirmed, .. } = self.coordinator;
+        found.is_some() && found != confirmed && self.leaving.is_none()
+    }
+
+    /// A coordinator that was replaced has old offsets, and cannot confirm what it has missed.
+    fn awaits_confirmation(&self) -> bool {
+        let member = &self.member;
+        let has_generation = member.generation >= 0 && member.stage != Stage::Away;
+        self.is_unconfirmed()
+            && if member.is_classic() { has_generation } else { member.has_place() }
+    }
+
+    pub(super) fn seeks_coordinator(&mut self, links: &Links, now: Instant) {
+        self.view.looks(links, now);
+        self.view.is_fresh &= !self.member.lacks_topic(&self.view);
+        let own = &mut self.coordinator;
+        own.is_reached &= own.line.is_some_and(|(conn, node)| {
+            Some(node) == own.found && links.is_open(conn) && self.view.brokers.contains_key(&node)
+        });
+        own.may_have_failed |= own.found.is_some() && !own.is_reached;
+        let is_reached = own.is_reached;
+        self.view.is_doubted |= !is_reached && is_due(self.next_due(Bound::Earliest), now);
+        self.member.reports.has_strayed |= self.is_unconfirmed();
+        // It asks for the confirmation at once, unless its last heartbeat has failed, or its next
+        // round will bring one.
+        let awaits_round = self.member.is_classic() && self.member.round.must_rejoin;
+        let hurries = self.member.beats.failures == 0 && !awaits_round;
+        if self.is_unconfirmed() && self.member.has_place() && hurries {
+            if is_reached && is_due(self.offsets_due(Bound::Latest), now) {
+                self.member.beats.is_due_by(now);
+            } else if is_due(self.offsets_due(Bound::Earliest), now) {
+                self.member.beats.earliest = self.member.beats.earliest.min(now);
+            }
+        }
+    }
+
+    fn member_due(&self, bound: Bound) -> Option<Instant> {
+        self.member.due(bound).filter(|_| self.leaving.is_none())
+    }
+
+    /// When it next has something for its coordinator.
+    fn next_due(&self, bound: Bound) -> Option<Instant> {
+        let farewell = self.farewell.as_ref().map(|_| Instant::ZERO);
+        let all =
+            [self.commit_due(bound), self.offsets_due(bound), self.member_due(bound), farewell];
+        all.into_iter().flatten().min()
+    }
+
+    pub(super) fn asks_coordinator(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        let (request, node, now) = (&*flight.request, flight.node, turn.now);
+        let (name, early) = (request.api().name(), Bound::Earliest);
+        if let Request::FindCoordinator(_) = request {
+            let is_needed = is_due(self.next_due(early), now);
+            let own = &mut self.coordinator;
+            must!(turn, is_needed && !own.is_reached && !own.is_asked, "needs no {name}");
+            own.lookups.tries(name, turn);
+            (own.found, own.is_asked) = (None, true);
+            return;
+        }
+        let own = &mut self.coordinator;
+        must!(turn, own.found == Some(node), "sends {name} to b{node}, not to its coordinator");
+        (own.line, own.is_reached, own.may_have_failed) = (Some((flight.conn, node)), true, false);
+        let is_right = if let Request::OffsetCommit(it) = request {
+            is_due(self.commit_due(early), now) && self.sends_commit(it)
+        } else if let Request::OffsetFetch(it) = request {
+            !self.awaits_confirmation() && self.looks_for(flight, it, now)
+        } else if let Some(farewell) = farewell(request) {
+            self.farewell.take() == Some(farewell)
+        } else if !is_due(self.member_due(early), now) {
+            false
+        } else if self.member.is_classic() {
+            self.member.asks_in_round(flight, turn)
+        } else {
+            self.member.asks_by_report(flight, self.coordinator.confirmed == Some(node))
+        };
+        must!(turn, is_right, "sends what is not due: {request:?}");
+    }
+
+    pub(super) fn coordinator_ended(&mut self, to: &Flight, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+        let (request, node) = (&*to.request, to.node);
+        if let Request::FindCoordinator(_) = request {
+            return self.finds(reply, turn);
+        } else if let Request::OffsetCommit(_) = request {
+            return self.commit_ended(node, reply, turn);
+        } else if is_elsewhere(reply.error) {
+            self.coordinator.is_denied(node, turn.now);
+        }
+        if let Request::OffsetFetch(_) = request {
+            self.offsets_ended(reply, turn);
+        } else if farewell(request).is_some() {
+            self.leaving.iter_mut().filter(|it| it.has_left).for_each(|it| it.until = turn.now);
+        } else {
+            let confirms = match self.member.is_classic() {
+                true => self.member.has_heard(reply, &self.view, turn),
+                false => self.member.report_ended(reply, turn),
+            };
+            self.coordinator.confirmed = confirms.then_some(node).or(self.coordinator.confirmed);
+        }
+    }
+
+    fn finds(&mut self, Reply { response, error, .. }: Reply<'_>, turn: &Turn<'_, '_>) {
+        let own = &mut self.coordinator;
+        own.is_asked = false;
+        if let (Some(Response::FindCoordinator(answer)), true) = (response, error.is_ok())
+            && let Some(it) = answer.coordinators.first().filter(|it| it.node != NodeId::NONE)
+        {
+            (own.found, own.lookups) = (Some(it.node), Retry::default());
+            (own.is_reached, own.may_have_failed) = (true, false);
+            if let Some(endpoint) = &it.endpoint {
+                self.view.brokers.entry(it.node).or_insert_with(|| endpoint.clone());
+            }
+            return;
+        }
+        own.lookups.failed(turn);
+        if !error.is_ok() && !passes(error) {
+            self.fails_lookups(Instant::FAR, error);
+            self.answers_poll(Outcome::Failed(error), turn.now);
+        }
+    }
+
+    pub(super) fn owes_group(&self, turn: &mut Turn<'_, '_>) {
+        let (own, late, now) = (&self.coordinator, Bound::Latest, turn.now);
+        self.owes_commits(turn);
+        self.lookups.iter().for_each(|it| turn.owes(it.until, "give up asking for offsets"));
+        match (self.leaving, self.member.poll_by) {
+            (Some(leaving), _) => turn.owes(leaving.until, "give up leaving its group"),
+            (None, Some(at)) => turn.owes(at, "leave for want of a poll"),
+            (None, None) => {}
+        }
+        if self.may_release() {
+            turn.owes(now, "give revoked partitions up");
+        }
+        if own.is_reached {
+            // A heartbeat that is due with a SyncGroup follows in a later step.
+            let has_synced = turn.step.sent().any(|it| matches!(it, Request::SyncGroup(_)));
+            let may_ask = !self.awaits_confirmation();
+            let all = [
+                self.commit_due(late),
+                self.offsets_due(late).filter(|_| may_ask),
+                self.member_due(late).filter(|_| !has_synced),
+                self.farewell.as_ref().map(|_| now),
+            ];
+            all.into_iter().flatten().for_each(|at| turn.sends_by(at, "ask its coordinator"));
+        } else if let (None, false, Some(_)) = (own.found, own.is_asked, self.view.line)
+            && let Some(due) = self.next_due(late)
+        {
+            let longest = own.lookups.earliest + turn.settings.longest_backoff();
+            let pause = if own.may_have_failed { longest } else { own.lookups.latest };
+            turn.sends_by(due.max(pause), "look its coordinator up");
+        }
+    }
+}
+
+pub fn is_of_membership(request: &Request) -> bool {
+    let all = [Api::JoinGroup, Api::SyncGroup, Api::Heartbeat, Api::ConsumerGroupHeartbeat];
+    all.contains(&request.api()) && farewell(request).is_none()
+}
+
+fn is_due(at: Option<Instant>, now: Instant) -> bool {
+    at.is_some_and(|at| at <= now)
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other request leaves a group")]
+fn farewell(request: &Request) -> Option<Farewell> {
+    match request {
+        Request::LeaveGroup(it) => Some(Farewell::LeaveGroup(it.members.first()?.member.clone())),
+        Request::ConsumerGroupHeartbeat(it) if it.member_epoch < 0 => {
+            Some(Farewell::Heartbeat(it.member_epoch))
+        }
+        _ => None,
+    }
+}

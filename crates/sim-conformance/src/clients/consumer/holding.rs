@@ -1,0 +1,97 @@
+//! What a member holds, and what its application is told of that: one change a poll, losses first.
+
+use std::collections::BTreeSet;
+
+use seedlog::op::{GroupMetadata, Rebalance};
+
+use crate::clients::turn::Partition;
+
+pub type Partitions = BTreeSet<Partition>;
+
+#[derive(Clone, Default)]
+pub struct Holding {
+    pub owned: Partitions,
+    /// What the application takes for its own.
+    known: Partitions,
+    revoked: Option<(Partitions, Revocation)>,
+    /// The application does not know it yet.
+    lost: Partitions,
+    /// It may still work on revoked partitions, which were lost meanwhile.
+    may_work: bool,
+    /// The membership that it has yet to be told of.
+    pub news: Option<GroupMetadata>,
+    /// How often everything was lost.
+    pub losses: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Revocation {
+    Untold,
+    Told,
+    /// The application has polled again.
+    GivenUp,
+}
+
+impl Holding {
+    /// Whether the member waits for no poll.
+    pub fn is_settled(&self) -> bool {
+        self.revoked.is_none() && self.lost.is_empty() && !self.may_work
+    }
+
+    pub fn is_given_up(&self) -> bool {
+        matches!(self.revoked, Some((_, Revocation::GivenUp)))
+    }
+
+    /// The others are revoked; at once, if the application has not heard of them.
+    pub fn keeps(&mut self, kept: &Partitions) {
+        self.owned.retain(|it| kept.contains(it) || self.known.contains(it));
+        let revoked = &self.owned - kept;
+        self.revoked = (!revoked.is_empty()).then_some((revoked, Revocation::Untold));
+    }
+
+    pub fn is_polled(&mut self) {
+        self.may_work = false;
+        if let Some((_, state @ Revocation::Told)) = &mut self.revoked {
+            *state = Revocation::GivenUp;
+        }
+    }
+
+    pub fn releases(&mut self) {
+        if let Some((revoked, _)) = self.revoked.take() {
+            (self.owned, self.known) = (&self.owned - &revoked, &self.known - &revoked);
+        }
+    }
+
+    /// What the application was told to give up is not lost to it.
+    pub fn loses(&mut self) {
+        let (mut lost, mut may_work) = (&self.lost | &self.known, self.may_work);
+        if let Some((revoked, state @ (Revocation::Told | Revocation::GivenUp))) = &self.revoked {
+            lost = &lost - revoked;
+            may_work |= *state == Revocation::Told;
+        }
+        *self = Holding { lost, may_work, losses: self.losses + 1, ..Holding::default() };
+    }
+
+    pub fn is_dropped(&mut self) {
+        *self = Holding { losses: self.losses + 1, ..Holding::default() };
+    }
+
+    pub fn tells(&mut self) -> Option<Rebalance> {
+        if !self.lost.is_empty() {
+            return Some(Rebalance::Lost(std::mem::take(&mut self.lost).into_iter().collect()));
+        }
+        match &mut self.revoked {
+            Some((revoked, state @ Revocation::Untold)) => {
+                *state = Revocation::Told;
+                Some(Rebalance::Revoked(revoked.iter().cloned().collect()))
+            }
+            Some(_) => None,
+            None => {
+                let membership = self.news.take()?;
+                let new = self.owned.difference(&self.known).cloned().collect();
+                self.known.clone_from(&self.owned);
+                Some(Rebalance::Assigned(new, membership))
+            }
+        }
+    }
+}

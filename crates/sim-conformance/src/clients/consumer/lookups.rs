@@ -1,0 +1,146 @@
+//! A consumer asks for committed offsets: of new partitions, all at once, and for its application.
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{CallId, CorrelationId, LeaderEpoch, Offset, TopicRef};
+use seedlog::message::Response;
+use seedlog::message::commit::{FetchedOffset, OffsetFetchGroup, OffsetFetchRequest};
+use seedlog::op::{Outcome, Position};
+use seedlog::time::Instant;
+
+use super::reading::{Asked, Place, Reading};
+use super::{Consumer, Reply};
+use crate::clients::links::Flight;
+use crate::clients::turn::{Bound, Partition, Retry, Turn, passes};
+
+/// A call of the application.
+#[derive(Clone)]
+pub struct Lookup {
+    call: CallId,
+    partitions: Vec<Partition>,
+    pub until: Instant,
+    retry: Retry,
+    asked: Option<CorrelationId>,
+}
+
+type Offsets<'a> = Result<&'a [FetchedOffset], ErrorCode>;
+
+fn waits(reading: &Reading) -> bool {
+    reading.place == Place::Committed && reading.asked.is_none()
+}
+
+fn is_about(offset: &FetchedOffset, (topic, partition): &Partition) -> bool {
+    offset.partition == *partition && matches!(&offset.topic, TopicRef::Name(it) if it == topic)
+}
+
+/// The offset, unless it is missing or refused.
+fn given(offset: Option<&FetchedOffset>) -> Result<&FetchedOffset, ErrorCode> {
+    let offset = offset.ok_or(ErrorCode::NetworkException)?;
+    if offset.error.is_ok() { Ok(offset) } else { Err(offset.error) }
+}
+
+impl Consumer {
+    pub(super) fn looks_up(&mut self, call: CallId, partitions: &[Partition], now: Instant) {
+        let (partitions, until) = (partitions.to_vec(), now + self.config.api_timeout);
+        self.lookups.push(Lookup { call, partitions, until, retry: Retry::default(), asked: None });
+    }
+
+    pub(super) fn fails_lookups(&mut self, due: Instant, error: ErrorCode) {
+        let ended = self.lookups.extract_if(.., |it| it.until <= due);
+        self.outcomes.extend(ended.map(|it| (it.call, Outcome::Failed(error))));
+    }
+
+    fn starts_due(&self, bound: Bound) -> Option<Instant> {
+        self.readings.values().filter(|it| waits(it)).map(|it| bound.of(it.retry)).max()
+    }
+
+    pub(super) fn offsets_due(&self, bound: Bound) -> Option<Instant> {
+        let lookups = self.lookups.iter().filter(|it| it.asked.is_none());
+        lookups.map(|it| bound.of(it.retry)).chain(self.starts_due(bound)).min()
+    }
+
+    /// Whether something waits for just this request.
+    pub(super) fn looks_for(&mut self, by: &Flight, it: &OffsetFetchRequest, now: Instant) -> bool {
+        let (own, correlation) = (self.member.named(), by.correlation);
+        let has_epoch = !self.member.is_classic() && self.member.has_place();
+        let is_for = |all: &[Partition]| {
+            let all = all.iter().map(|(topic, at)| (TopicRef::Name(topic.clone()), *at));
+            let member = has_epoch.then(|| (own.member.clone(), own.generation));
+            let (group, partitions) = (own.group.clone(), Some(all.collect()));
+            // KIP-447: a transaction of the last owner may still commit an offset.
+            it.require_stable && it.groups == [OffsetFetchGroup { group, member, partitions }]
+        };
+        let waiting = self.readings.iter().filter(|(_, it)| waits(it));
+        let waiting: Vec<Partition> = waiting.map(|(partition, _)| partition.clone()).collect();
+        if self.starts_due(Bound::Earliest).is_some_and(|at| at <= now) && is_for(&waiting) {
+            for (index, it) in self.readings.values_mut().filter(|it| waits(it)).enumerate() {
+                it.asked = Some(Asked { correlation, index, epoch: LeaderEpoch::NONE });
+            }
+            return true;
+        }
+        let mut due = self.lookups.iter_mut().filter(|it| it.asked.is_none());
+        let lookup = due.find(|it| it.retry.earliest <= now && is_for(&it.partitions));
+        lookup.map(|it| it.asked = Some(correlation)).is_some()
+    }
+
+    pub(super) fn offsets_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+        let Reply { of, response, error } = reply;
+        let offsets = match (response, error) {
+            (Some(Response::OffsetFetch(answer)), ErrorCode::None) => {
+                Ok(answer.groups.first().map_or(&[][..], |group| &group.partitions))
+            }
+            (_refused, error) => Err(error),
+        };
+        self.starts(of, offsets, turn);
+        let Some(index) = self.lookups.iter().position(|it| it.asked == Some(of)) else { return };
+        let lookup = &mut self.lookups[index];
+        let position = |key: &Partition| {
+            let found = given(offsets?.iter().find(|it| is_about(it, key)))?;
+            let (is_some, (topic, partition)) = (found.offset != Offset::NONE, key.clone());
+            let leader_epoch = if is_some { found.leader_epoch } else { LeaderEpoch::NONE };
+            let metadata = found.metadata.clone().filter(|_| is_some);
+            Ok(Position { topic, partition, offset: found.offset, leader_epoch, metadata })
+        };
+        let outcome = match lookup.partitions.iter().map(position).collect::<Result<Vec<_>, _>>() {
+            Ok(positions) => {
+                for it in &positions {
+                    self.view.hears(&(it.topic.clone(), it.partition), it.leader_epoch);
+                }
+                Outcome::Committed(positions.into())
+            }
+            Err(error) if passes(error) => {
+                lookup.asked = None;
+                return lookup.retry.failed(turn);
+            }
+            Err(error) => Outcome::Failed(error),
+        };
+        self.outcomes.push_back((self.lookups.remove(index).call, outcome));
+    }
+
+    fn starts(&mut self, of: CorrelationId, offsets: Offsets<'_>, turn: &Turn<'_, '_>) {
+        use ErrorCode as E;
+        let is_open =
+            offsets.is_ok_and(|all| all.iter().any(|it| it.error == E::UnstableOffsetCommit));
+        let offsets = if is_open { Err(E::UnstableOffsetCommit) } else { offsets };
+        for (partition, reading) in &mut self.readings {
+            let Some(asked) = reading.asked.take_if(|it| it.correlation == of) else { continue };
+            let own = offsets.map(|all| all.get(asked.index).filter(|it| is_about(it, partition)));
+            match own.and_then(given) {
+                Ok(found) => {
+                    self.view.hears(partition, found.leader_epoch);
+                    reading.moves(match found.offset == Offset::NONE {
+                        true => Place::reset(&self.config),
+                        false => Place::at(found.offset, found.leader_epoch, LeaderEpoch::NONE),
+                    });
+                }
+                // It is up to the next heartbeat whether the member is fenced.
+                Err(
+                    E::StaleMemberEpoch
+                    | E::UnknownMemberId
+                    | E::IllegalGeneration
+                    | E::FencedInstanceId,
+                ) => reading.retry.failed(turn),
+                Err(error) => reading.is_refused(error, &mut self.view, turn),
+            }
+        }
+    }
+}

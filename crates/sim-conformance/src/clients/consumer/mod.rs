@@ -1,0 +1,249 @@
+//! A consumer, as its calls and answers have left it. The model works out the outcome of each call
+//! and the content of each request. Only the times of retries are ranges, for their jitter.
+
+mod assignments;
+mod classic;
+mod commits;
+mod consumer848;
+pub mod embedded;
+mod group;
+mod holding;
+mod lookups;
+mod member;
+mod polls;
+mod positions;
+mod reading;
+pub mod view;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use seedlog::client::consumer::ConsumerSetup;
+use seedlog::config::ConsumerConfig;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{
+    CallId, ConnId, CorrelationId, LeaderEpoch, NodeId, Offset, TopicId, TopicName,
+};
+use seedlog::message::{Api, Request, Response};
+use seedlog::op::{Op, Outcome};
+use seedlog::time::Instant;
+
+use self::commits::Commit;
+use self::group::{Coordinator, Leaving, is_of_membership};
+use self::lookups::Lookup;
+use self::member::{Farewell, Member};
+use self::polls::Poll;
+use self::reading::Reading;
+use self::view::View;
+use super::links::{Flight, Links};
+use super::turn::{Deed, Partition, Turn};
+use crate::calm::error_of;
+
+#[derive(Clone, Default)]
+pub struct Consumer {
+    config: Arc<ConsumerConfig>,
+    pub view: View,
+    readings: BTreeMap<Partition, Reading>,
+    /// Fetches and polls with records so far. With each, another partition comes first.
+    rotation: usize,
+    /// The newest leader epoch and the highest offset of the records that the application has got.
+    handed: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
+    /// The connections on which it has asked leaders.
+    lines: BTreeMap<NodeId, ConnId>,
+    poll: Option<Poll>,
+    coordinator: Coordinator,
+    pub member: Member,
+    commits: VecDeque<Commit>,
+    /// When it may next commit by itself.
+    auto_at: Instant,
+    lookups: Vec<Lookup>,
+    leaving: Option<Leaving>,
+    farewell: Option<Farewell>,
+    /// What it has to tell its application in this step.
+    outcomes: VecDeque<(CallId, Outcome)>,
+    /// It is done with its group for this step.
+    has_turned: bool,
+    pub is_closed: bool,
+}
+
+/// What has come of a request.
+#[derive(Clone, Copy)]
+struct Reply<'a> {
+    of: CorrelationId,
+    /// None if there is no answer, or one to another kind of request.
+    response: Option<&'a Response>,
+    error: ErrorCode,
+}
+
+impl Consumer {
+    pub fn new(setup: &ConsumerSetup) -> Self {
+        let config = Arc::new(setup.config.clone());
+        let member = Member::new(Arc::clone(&config), setup.group.clone());
+        Consumer { config, member, ..Consumer::default() }
+    }
+
+    pub fn take(&mut self, deed: Deed<'_>, links: &Links, turn: &mut Turn<'_, '_>) {
+        match deed {
+            Deed::Called(call, op) => {
+                let outcome = self.called(call, op, turn.now);
+                let outcome = outcome.unwrap_or_else(|error| Some(Outcome::Failed(error)));
+                self.outcomes.extend(outcome.map(|outcome| (call, outcome)));
+            }
+            Deed::Returned(call, outcome) => {
+                let due = self.outcomes.pop_front();
+                let is_due = due.as_ref().is_some_and(|(id, it)| *id == call.id && it == outcome);
+                must!(turn, is_due, "answers {:?} with {outcome:?}, not {due:?}", call.op);
+            }
+            Deed::Sent(flight) => self.sent(flight, turn),
+            _ if self.is_closed => {}
+            Deed::Woken => self.works(links, turn.now),
+            Deed::Answered(flight, response) => self.ended(flight, Some(response), turn),
+            Deed::Unanswered(flight) => self.ended(flight, None, turn),
+            Deed::Disconnected => self.view.is_fresh = false,
+        }
+    }
+
+    /// The outcome, if the call has one at once.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not for a consumer")]
+    fn called(&mut self, id: CallId, op: &Op, now: Instant) -> Result<Option<Outcome>, ErrorCode> {
+        let (has_group, done) = (self.member.group.is_some(), |()| Some(Outcome::Done));
+        if self.is_closed || self.leaving.is_some_and(|it| it.closes) {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        match op {
+            Op::Poll { max_records, timeout } if self.poll.is_none() => {
+                self.polls(
+                    Poll { call: id, max_records: *max_records, until: now + *timeout },
+                    now,
+                );
+                Ok(None)
+            }
+            Op::Commit(_) | Op::Committed(_) | Op::Subscribe(_) if !has_group => {
+                Err(ErrorCode::InvalidGroupId)
+            }
+            Op::Commit(positions) => {
+                let positions = positions.clone().unwrap_or_else(|| self.polled());
+                if positions.is_empty() {
+                    return Ok(Some(Outcome::Done));
+                }
+                self.member.hindrance().map_or(Ok(()), Err)?;
+                self.queues(Some(id), positions, now + self.config.api_timeout);
+                Ok(None)
+            }
+            Op::Committed(partitions) => {
+                self.looks_up(id, partitions, now);
+                Ok(None)
+            }
+            Op::Subscribe(topics) => self.subscribes(topics, now).map(done),
+            Op::Unsubscribe | Op::Close if has_group && self.leaving.is_none() => {
+                self.leaves(id, *op == Op::Close, now);
+                Ok(None)
+            }
+            Op::Close if !has_group => {
+                self.closes();
+                Ok(Some(Outcome::Done))
+            }
+            Op::Assign(partitions) if !self.member.is_subscribed() => {
+                self.auto_at = now + self.config.auto_commit_interval;
+                self.reads(partitions.iter().cloned().collect());
+                Ok(Some(Outcome::Done))
+            }
+            Op::Seek { topic, partition, to } => {
+                self.reading(topic, *partition)?.seeks(*to).map(done)
+            }
+            Op::Pause { topic, partition } | Op::Resume { topic, partition } => {
+                self.reading(topic, *partition)?.is_paused = matches!(op, Op::Pause { .. });
+                Ok(Some(Outcome::Done))
+            }
+            _ => Err(ErrorCode::InvalidRequest),
+        }
+    }
+
+    fn reading(&mut self, topic: &TopicName, at: i32) -> Result<&mut Reading, ErrorCode> {
+        self.readings.get_mut(&(topic.clone(), at)).ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+
+    fn closes(&mut self) {
+        self.ends_poll(Outcome::Polled(Arc::new([])));
+        self.abandons_commits(ErrorCode::NetworkException);
+        self.fails_lookups(Instant::FAR, ErrorCode::NetworkException);
+        self.is_closed = true;
+    }
+
+    /// What follows from the input of a step and from the time, before anything is sent.
+    fn works(&mut self, links: &Links, now: Instant) {
+        self.has_turned = false;
+        self.goes_on_in_group(now);
+        if !self.is_closed {
+            self.delivers(now);
+            self.commits_in_time(true, now);
+            self.gives_commits_up(now);
+            self.fails_lookups(now, ErrorCode::RequestTimedOut);
+            self.seeks_coordinator(links, now);
+        }
+    }
+
+    fn sent(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        if let Request::Metadata(request) = &*flight.request {
+            self.turns_to_leaders(turn);
+            self.view.asks(flight, request, turn);
+        } else if is_for_leader(flight) {
+            self.turns_to_leaders(turn);
+            self.asks_leader(flight, turn);
+        } else {
+            self.asks_coordinator(flight, turn);
+        }
+    }
+
+    /// A request has this answer, or none.
+    fn ended(&mut self, flight: &Flight, answer: Option<&Response>, turn: &Turn<'_, '_>) {
+        let response = answer.filter(|it| it.api() == flight.request.api());
+        let error = response.map_or(Some(ErrorCode::NetworkException), error_of);
+        let reply = Reply { of: flight.correlation, response, error: error.unwrap_or_default() };
+        if let Request::Metadata(_) = *flight.request {
+            self.view.ended(response, turn);
+        } else if is_for_leader(flight) {
+            self.leader_ended(reply, turn);
+        } else {
+            self.coordinator_ended(flight, reply, turn);
+            if answer.is_some() && is_of_membership(&flight.request) && self.member.is_subscribed()
+            {
+                self.watches();
+            }
+        }
+    }
+
+    /// In each step the group comes first.
+    fn turns_to_leaders(&mut self, turn: &mut Turn<'_, '_>) {
+        if !std::mem::replace(&mut self.has_turned, true) {
+            self.owes_group(turn);
+            self.looks_at_leaders();
+        }
+    }
+
+    pub fn settled(&mut self, links: &Links, turn: &mut Turn<'_, '_>) {
+        let untold = self.outcomes.pop_front();
+        must!(turn, untold.is_none(), "does not tell its application {untold:?}");
+        if self.is_closed {
+            return must!(turn, turn.wake == Instant::FAR, "is closed, and wants to be woken");
+        }
+        if let Some(poll) = self.poll {
+            turn.owes(poll.until, "end a poll");
+        }
+        self.turns_to_leaders(turn);
+        self.owes_leaders(links, turn);
+        self.view.settled(turn);
+    }
+
+    pub fn is_polled(&self) -> bool {
+        self.poll.is_some()
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = &Partition> {
+        self.readings.keys()
+    }
+}
+
+fn is_for_leader(flight: &Flight) -> bool {
+    matches!(flight.request.api(), Api::Fetch | Api::ListOffsets | Api::OffsetForLeaderEpoch)
+}

@@ -1,0 +1,256 @@
+//! A consumer fetches from where its last answer, its group, a seek or `auto.offset.reset` has put
+//! it, and checks that position with each new leader (KIP-320).
+
+use std::collections::BTreeSet;
+
+use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, Offset, TopicId, TopicRef};
+use seedlog::message::fetch::{FetchRequest, FetchedPartition, Isolation};
+use seedlog::message::offsets::{EpochEnd, ListedOffset, OffsetSpec};
+use seedlog::message::{Api, Request, Response};
+use seedlog::time::Instant;
+
+use super::reading::{Asked, At, Place, Reading};
+use super::view::View;
+use super::{Consumer, Reply};
+use crate::clients::links::{Flight, Links};
+use crate::clients::turn::{Partition, Retry, Turn};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Question {
+    Offset(OffsetSpec),
+    End(LeaderEpoch),
+    Records(Offset),
+}
+
+/// A part of a request, with the leader epoch that it names.
+type Part = (TopicRef, i32, LeaderEpoch, Question);
+
+impl Question {
+    fn of(reading: &Reading, leader: LeaderEpoch) -> Option<Self> {
+        match reading.place {
+            _ if !reading.is_idle() => None,
+            Place::Reset(spec) => Some(Question::Offset(spec)),
+            Place::At(at) if at.checked < leader => Some(Question::End(at.epoch)),
+            Place::At(at) => Some(Question::Records(at.fork.map_or(at.offset, |it| it.0))),
+            Place::Committed | Place::Failed(_) => None,
+        }
+    }
+
+    fn api(self) -> Api {
+        match self {
+            Question::Offset(_) => Api::ListOffsets,
+            Question::End(_) => Api::OffsetForLeaderEpoch,
+            Question::Records(_) => Api::Fetch,
+        }
+    }
+}
+
+impl Consumer {
+    /// Partitions that stay keep their positions.
+    pub(super) fn reads(&mut self, partitions: BTreeSet<Partition>) {
+        let has_group = self.member.group.is_some();
+        let first = if has_group { Place::Committed } else { Place::reset(&self.config) };
+        self.readings.retain(|partition, _| partitions.contains(partition));
+        for partition in partitions {
+            self.readings.entry(partition).or_insert_with(|| Reading::new(first));
+        }
+        self.watches();
+    }
+
+    pub(super) fn watches(&mut self) {
+        let read = self.readings.keys().map(|(topic, _)| topic);
+        self.view.watches(self.member.needs().chain(read).cloned().collect());
+    }
+
+    pub(super) fn looks_at_leaders(&mut self) {
+        for (partition, reading) in &mut self.readings {
+            let Some(((_, epoch), topic)) = self.view.leader(partition) else {
+                if let Some(error) = self.view.refused.get(&partition.0) {
+                    reading.place = Place::Failed(*error);
+                    reading.fetched.clear();
+                }
+                self.view.is_fresh = false;
+                continue;
+            };
+            if let (true, Place::At(at)) = (reading.is_idle(), &mut reading.place) {
+                // A topic that was made anew has another log.
+                if ![topic, TopicId::ZERO].contains(&std::mem::replace(&mut at.topic, topic)) {
+                    at.checked = LeaderEpoch::NONE;
+                }
+                if at.epoch == LeaderEpoch::NONE {
+                    at.checked = at.checked.max(epoch);
+                }
+            }
+        }
+    }
+
+    /// It asks all at once that it has to ask of that leader.
+    pub(super) fn asks_leader(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        let (api, sent) = (flight.request.api(), parts(&flight.request));
+        let mut due = Vec::new();
+        for (partition, reading) in &mut self.readings {
+            let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
+            let question = Question::of(reading, epoch).filter(|it| it.api() == api);
+            let Some(question) = question.filter(|_| node == flight.node) else { continue };
+            let is_by_id = api == Api::Fetch && id != TopicId::ZERO;
+            let topic =
+                if is_by_id { TopicRef::Id(id) } else { TopicRef::Name(partition.0.clone()) };
+            let part = (topic, partition.1, epoch, question);
+            if let Some(index) = sent.iter().position(|it| *it == part) {
+                reading.retry.tries(api.name(), turn);
+                reading.asked = Some(Asked { correlation: flight.correlation, index, epoch });
+            }
+            if reading.asked.is_some() || reading.retry.latest <= turn.now {
+                due.push(part);
+            }
+        }
+        if let Request::Fetch(fetch) = &*flight.request {
+            let first = self.rotation.checked_rem(due.len()).unwrap_or(0);
+            due.rotate_left(first);
+            self.rotation += 1;
+            must!(turn, keeps_settings(fetch, turn), "fetches against its settings");
+        }
+        let node = flight.node;
+        must!(turn, sent == due && !sent.is_empty(), "asks b{node} for {sent:?}, not for {due:?}");
+        self.lines.insert(node, flight.conn);
+    }
+
+    /// A partition that an answer leaves out has failed, as if there were none.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are no answers of a leader")]
+    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+        let (view, config) = (&mut self.view, &*self.config);
+        for (key, it) in &mut self.readings {
+            let Some(asked) = it.asked.take_if(|it| it.correlation == reply.of) else { continue };
+            let mut hint = None;
+            let error = reply.response.and_then(|response| match response {
+                Response::Fetch(all) if all.error.is_ok() => {
+                    let own = all.partitions.get(asked.index)?;
+                    hint = own.current_leader;
+                    Some(it.is_sent(key, own, config))
+                }
+                Response::ListOffsets(all) => {
+                    Some(it.is_listed(key, all.partitions.get(asked.index)?, view))
+                }
+                Response::OffsetForLeaderEpoch(all) => {
+                    Some(it.is_checked(asked.epoch, all.partitions.get(asked.index)?, config))
+                }
+                _ => None,
+            });
+            if error != Some(ErrorCode::None) {
+                it.is_refused(error.unwrap_or(ErrorCode::NetworkException), view, turn);
+                // KIP-951: a new leader is asked at once.
+                if hint.is_some_and(|hint| view.takes_hint(key, hint)) {
+                    it.retry.is_due_by(turn.now);
+                }
+            }
+        }
+    }
+
+    pub(super) fn owes_leaders(&self, links: &Links, turn: &mut Turn<'_, '_>) {
+        for (partition, reading) in self.readings.iter().filter(|(_, it)| it.is_idle()) {
+            let Some(((node, epoch), _)) = self.view.leader(partition) else { continue };
+            let Some(api) = Question::of(reading, epoch).map(Question::api) else { continue };
+            let fetches = |it: &Flight| it.node == node && it.request.api() == Api::Fetch;
+            if !self.lines.get(&node).is_some_and(|conn| links.is_open(*conn)) {
+                let pause = self.config.reconnect_backoff_max * 6 / 5;
+                let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
+                turn.owes(reading.retry.latest.max(since), "connect to a leader");
+            } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
+                turn.sends_by(reading.retry.latest, "ask a leader");
+            }
+        }
+    }
+}
+
+/// Each takes the partition's part of an answer, and gives the error that is left to deal with.
+impl Reading {
+    fn is_sent(
+        &mut self,
+        key: &Partition,
+        it: &FetchedPartition,
+        by: &ConsumerConfig,
+    ) -> ErrorCode {
+        match self.at().filter(|_| it.partition == key.1) {
+            Some(at) if it.error.is_ok() => {
+                if at.fork.is_some_and(|(offset, _)| offset < it.high_watermark) {
+                    self.takes_fork(by);
+                }
+                if let Some(at) = self.at().filter(|at| at.fork.is_none()) {
+                    self.fills(at.offset, it, by);
+                }
+            }
+            Some(_) if it.error == ErrorCode::OffsetOutOfRange => self.moves(Place::reset(by)),
+            Some(_) => return it.error,
+            None => return ErrorCode::None,
+        }
+        self.retry = Retry::default();
+        ErrorCode::None
+    }
+
+    fn is_listed(&mut self, key: &Partition, it: &ListedOffset, view: &mut View) -> ErrorCode {
+        let (Place::Reset(spec), true) = (self.place, it.error.is_ok()) else { return it.error };
+        self.moves(Place::Reset(OffsetSpec::Latest));
+        if it.offset != Offset::NONE {
+            self.place = Place::at(it.offset, it.leader_epoch, it.leader_epoch);
+            self.since = if let OffsetSpec::At(time) = spec { Some(time) } else { None };
+            view.hears(key, it.leader_epoch);
+        }
+        ErrorCode::None
+    }
+
+    fn is_checked(
+        &mut self,
+        checked: LeaderEpoch,
+        it: &EpochEnd,
+        by: &ConsumerConfig,
+    ) -> ErrorCode {
+        let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
+        let differs = it.end_offset < at.offset || (at.has_read && it.leader_epoch < at.epoch);
+        let fork = differs.then_some((at.offset.min(it.end_offset), it.leader_epoch));
+        self.place = Place::At(At { checked, fork, ..at });
+        self.retry = Retry::default();
+        if it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE {
+            self.moves(Place::reset(by));
+        } else if checked <= at.epoch {
+            self.takes_fork(by);
+        }
+        ErrorCode::None
+    }
+
+    fn takes_fork(&mut self, by: &ConsumerConfig) {
+        let Some(at @ At { fork: Some((offset, epoch)), .. }) = self.at() else { return };
+        self.place = Place::At(At { offset, epoch, fork: None, ..at });
+        if by.auto_offset_reset == OffsetReset::None {
+            self.moves(Place::reset(by));
+        }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no leader")]
+fn parts(request: &Request) -> Vec<Part> {
+    match request {
+        Request::Fetch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            let question = Question::Records(it.fetch_offset);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+        })),
+        Request::ListOffsets(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            (it.topic.clone(), it.partition, it.current_leader_epoch, Question::Offset(it.spec))
+        })),
+        Request::OffsetForLeaderEpoch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
+            let question = Question::End(it.leader_epoch);
+            (it.topic.clone(), it.partition, it.current_leader_epoch, question)
+        })),
+        _ => Vec::new(),
+    }
+}
+
+fn keeps_settings(fetch: &FetchRequest, turn: &Turn<'_, '_>) -> bool {
+    let config = turn.settings.consumer;
+    let is_committed = config.isolation_level == IsolationLevel::ReadCommitted;
+    (fetch.isolation == Isolation::ReadCommitted) == is_committed
+        && (fetch.max_wait, fetch.min_bytes) == (config.fetch_max_wait, config.fetch_min_bytes)
+        && fetch.max_bytes == config.fetch_max_bytes
+        && fetch.partitions.iter().all(|it| it.max_bytes == config.max_partition_fetch_bytes)
+}

@@ -1,0 +1,213 @@
+//! Where a consumer stands in one partition, and what it has fetched there for its application.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use bytes::Bytes;
+use seedlog::config::{ConsumerConfig, IsolationLevel, OffsetReset};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{CorrelationId, LeaderEpoch, Offset, TopicId};
+use seedlog::message::fetch::FetchedPartition;
+use seedlog::message::offsets::OffsetSpec;
+use seedlog::op::SeekTo;
+use seedlog::record::{self, BatchError, BatchHeader, Compression, Control, Record};
+use seedlog::time::Timestamp;
+use seedlog_sim_check::codecs::CODECS;
+
+use super::view::View;
+use crate::clients::turn::{Retry, Turn, is_outdated, is_passing};
+
+#[derive(Clone)]
+pub struct Reading {
+    pub place: Place,
+    pub is_paused: bool,
+    pub asked: Option<Asked>,
+    pub retry: Retry,
+    pub fetched: VecDeque<Piece>,
+    /// After a seek to a time: the first record is the first that is not older.
+    pub since: Option<Timestamp>,
+}
+
+/// The request whose answer counts.
+#[derive(Clone, Copy)]
+pub struct Asked {
+    pub correlation: CorrelationId,
+    /// Of the partition in the request, and so in the answer.
+    pub index: usize,
+    /// The leader epoch that it names.
+    pub epoch: LeaderEpoch,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    /// It has to ask its group.
+    Committed,
+    Reset(OffsetSpec),
+    At(At),
+    /// Only a seek helps.
+    Failed(ErrorCode),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct At {
+    /// After all that the application has got.
+    pub offset: Offset,
+    /// Of the record before.
+    pub epoch: LeaderEpoch,
+    /// It has that epoch from the record, and not by hearsay.
+    pub has_read: bool,
+    /// The leader of this epoch has that record (KIP-320).
+    pub checked: LeaderEpoch,
+    /// Where that leader says that its log goes another way, and its epoch before there. It has not
+    /// yet shown by a commit that it still leads.
+    pub fork: Option<(Offset, LeaderEpoch)>,
+    pub topic: TopicId,
+}
+
+#[derive(Clone)]
+pub enum Piece {
+    /// A record or the end of a batch, with the offset after it and the batch's epoch.
+    Open(Option<Record>, Offset, LeaderEpoch),
+    /// Its records cannot be read, which shows only when a poll comes to them.
+    Sealed(ErrorCode),
+    Damaged(ErrorCode),
+}
+
+impl Place {
+    pub fn at(offset: Offset, epoch: LeaderEpoch, checked: LeaderEpoch) -> Self {
+        Place::At(At { offset, epoch, has_read: false, checked, fork: None, topic: TopicId::ZERO })
+    }
+
+    pub fn reset(config: &ConsumerConfig) -> Self {
+        match config.auto_offset_reset {
+            OffsetReset::Earliest => Place::Reset(OffsetSpec::Earliest),
+            OffsetReset::Latest => Place::Reset(OffsetSpec::Latest),
+            OffsetReset::None => Place::Failed(ErrorCode::OffsetOutOfRange),
+        }
+    }
+}
+
+impl Reading {
+    pub fn new(place: Place) -> Self {
+        let (retry, fetched) = (Retry::default(), VecDeque::new());
+        Reading { place, is_paused: false, asked: None, retry, fetched, since: None }
+    }
+
+    pub fn at(&self) -> Option<At> {
+        if let Place::At(at) = self.place { Some(at) } else { None }
+    }
+
+    /// Whether it may ask its leader.
+    pub fn is_idle(&self) -> bool {
+        self.asked.is_none() && !self.is_paused && self.fetched.is_empty()
+    }
+
+    pub fn moves(&mut self, place: Place) {
+        *self = Reading { is_paused: self.is_paused, ..Reading::new(place) };
+    }
+
+    pub fn seeks(&mut self, to: SeekTo) -> Result<(), ErrorCode> {
+        self.moves(match to {
+            SeekTo::Earliest => Place::Reset(OffsetSpec::Earliest),
+            SeekTo::Latest => Place::Reset(OffsetSpec::Latest),
+            SeekTo::Time(time) => Place::Reset(OffsetSpec::At(time)),
+            SeekTo::Offset(offset) if offset.0 < 0 => return Err(ErrorCode::OffsetOutOfRange),
+            SeekTo::Offset(offset) => Place::at(offset, LeaderEpoch::NONE, LeaderEpoch::NONE),
+        });
+        Ok(())
+    }
+
+    pub fn is_refused(&mut self, error: ErrorCode, view: &mut View, turn: &Turn<'_, '_>) {
+        view.is_fresh &= !is_outdated(error);
+        if is_passing(error) { self.retry.failed(turn) } else { self.place = Place::Failed(error) }
+    }
+
+    /// What every poll is told.
+    pub fn failure(&self) -> Option<ErrorCode> {
+        match (self.place, self.fetched.front()) {
+            (Place::Failed(error), _) => Some(error),
+            (_, Some(Piece::Damaged(error))) if !self.is_paused => Some(*error),
+            (_other, _) => None,
+        }
+    }
+
+    /// Takes the batches from its position on, up to the first damaged one. The last may be cut.
+    pub fn fills(&mut self, mut next: Offset, answer: &FetchedPartition, config: &ConsumerConfig) {
+        let hides_aborted = config.isolation_level == IsolationLevel::ReadCommitted;
+        let mut coming: Vec<_> = answer.aborted.iter().filter(|_| hides_aborted).collect();
+        let (mut aborting, mut has_batches, before) = (BTreeSet::new(), false, self.place);
+        for batch in answer.records.chunks().iter().flat_map(record::batches) {
+            let checked = batch.and_then(|(header, bytes)| {
+                let is_checked = config.check_crcs && header.last_offset() >= next;
+                Ok((if is_checked { record::verify(&bytes)? } else { header }, bytes))
+            });
+            let (header, bytes) = match checked {
+                Ok((header, _)) if header.last_offset() < next => continue,
+                Ok(batch) => batch,
+                Err(BatchError::Truncated) if has_batches => return,
+                Err(error) => return self.fetched.push_back(Piece::Damaged(error.code())),
+            };
+            // KIP-98: an aborted transaction reaches from its first offset to its marker.
+            let begun = coming.extract_if(.., |it| it.first_offset <= header.last_offset());
+            aborting.extend(begun.map(|it| it.producer_id));
+            if let Some(Control::Abort { .. }) = Control::read(&bytes) {
+                aborting.remove(&header.producer_id);
+            }
+            let is_aborted = header.is_transactional() && aborting.contains(&header.producer_id);
+            let (end, epoch) = (header.last_offset().next(), header.leader_epoch);
+            if !header.is_control() && !is_aborted {
+                self.opens(next, &header, &bytes);
+            } else if self.fetched.is_empty() {
+                // It passes over all that is hidden at once, in one leap.
+                self.place = before;
+                self.reaches(end, epoch);
+            } else {
+                self.fetched.push_back(Piece::Open(None, end, epoch));
+            }
+            (next, has_batches) = (end, true);
+        }
+    }
+
+    fn opens(&mut self, next: Offset, header: &BatchHeader, bytes: &Bytes) {
+        let is_packed = header.compression() != Compression::None && record::verify(bytes).is_ok();
+        let unpacked = is_packed.then(|| record::open_batch(bytes, Some(CODECS)).ok()).flatten();
+        let mut records = match record::records(unpacked.as_ref().unwrap_or(bytes)) {
+            Ok(records) => records,
+            Err(error) => return self.fetched.push_back(Piece::Sealed(error.code())),
+        };
+        records.retain(|it| it.offset >= next);
+        let (last, epoch) = (records.pop(), header.leader_epoch);
+        for record in records {
+            let after = record.offset.next();
+            self.fetched.push_back(Piece::Open(Some(record), after, epoch));
+        }
+        // Compaction may have taken the records at the end of the batch.
+        self.fetched.push_back(Piece::Open(last, header.last_offset().next(), epoch));
+    }
+
+    fn reaches(&mut self, offset: Offset, epoch: LeaderEpoch) {
+        if let Place::At(at) = &mut self.place {
+            at.offset = offset;
+            at.has_read |= epoch != LeaderEpoch::NONE;
+            at.epoch = if epoch == LeaderEpoch::NONE { at.epoch } else { epoch };
+        }
+    }
+
+    /// The next record for the application.
+    pub fn hands_over(&mut self) -> Option<Record> {
+        loop {
+            match self.fetched.pop_front()? {
+                Piece::Open(record, after, epoch) => {
+                    self.reaches(after, epoch);
+                    if let Some(record) = record.filter(|it| Some(it.timestamp) >= self.since) {
+                        self.since = None;
+                        return Some(record);
+                    }
+                }
+                Piece::Sealed(error) | Piece::Damaged(error) => {
+                    self.fetched = [Piece::Damaged(error)].into();
+                    return None;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! A producer asks the coordinator that it has looked up, and looks again once that one denies it.
+
+use seedlog::ids::NodeId;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::{Request, Response};
+
+use super::links::Flight;
+use super::turn::{Deed, Retry, Turn, is_elsewhere};
+use crate::calm::error_of;
+
+#[derive(Clone, Default)]
+pub struct Coordinators {
+    group: Coordinator,
+    transaction: Coordinator,
+}
+
+#[derive(Clone, Default)]
+struct Coordinator {
+    found: Option<NodeId>,
+    lookups: Retry,
+}
+
+impl Coordinators {
+    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
+        match deed {
+            Deed::Sent(flight) => self.of(flight).into_iter().for_each(|it| it.sent(flight, turn)),
+            Deed::Answered(flight, response) => {
+                self.of(flight).into_iter().for_each(|it| it.answered(flight, response, turn));
+            }
+            Deed::Unanswered(flight) if matches!(*flight.request, Request::FindCoordinator(_)) => {
+                self.of(flight).into_iter().for_each(|it| it.lookups.failed(turn));
+            }
+            Deed::Called(..)
+            | Deed::Woken
+            | Deed::Disconnected
+            | Deed::Unanswered(_)
+            | Deed::Returned(..) => {}
+        }
+    }
+
+    /// The coordinator that a request goes to, or looks for.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no coordinator")]
+    fn of(&mut self, flight: &Flight) -> Option<&mut Coordinator> {
+        let kind = match &*flight.request {
+            Request::FindCoordinator(find) => find.kind?,
+            Request::InitProducerId(init) if init.transactional_id.is_some() => {
+                CoordinatorKind::Transaction
+            }
+            Request::AddPartitionsToTxn(_) | Request::AddOffsetsToTxn(_) | Request::EndTxn(_) => {
+                CoordinatorKind::Transaction
+            }
+            Request::TxnOffsetCommit(_) => CoordinatorKind::Group,
+            _ => return None,
+        };
+        Some(match kind {
+            CoordinatorKind::Group => &mut self.group,
+            CoordinatorKind::Transaction => &mut self.transaction,
+        })
+    }
+}
+
+impl Coordinator {
+    fn sent(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+        let (name, node) = (flight.request.api().name(), flight.node);
+        if let Request::FindCoordinator(_) = *flight.request {
+            self.found = None;
+            return self.lookups.tries(name, turn);
+        }
+        must!(turn, self.found == Some(node), "sends {name} to b{node}, not to its coordinator");
+    }
+
+    fn answered(&mut self, flight: &Flight, response: &Response, turn: &Turn<'_, '_>) {
+        let error = error_of(response).unwrap_or_default();
+        if let Response::FindCoordinator(answer) = response {
+            self.found = answer.coordinators.first().filter(|_| error.is_ok()).map(|it| it.node);
+            match self.found {
+                Some(_) => self.lookups = Retry::default(),
+                None => self.lookups.failed(turn),
+            }
+        } else {
+            self.found.take_if(|found| *found == flight.node && is_elsewhere(error));
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! It commits what is done, or with at-most-once what it is about to do, one commit at a time.
+//! Once it cannot tell what is committed, it asks, and goes back there.
+
+use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::ids::Offset;
+use seedlog::op::{Op, Outcome, SeekTo};
+use seedlog::time::Instant;
+
+use super::duty::{Duty, position};
+use super::lane::Lane;
+use super::{Engine, Life};
+use crate::clients::turn::Partition;
+
+/// An offset of a partition, in one of its ownerships.
+pub type Reached = (Partition, u64, Offset);
+
+#[derive(Clone, Default)]
+pub struct Commits {
+    pub is_in_flight: bool,
+    not_before: Instant,
+    /// When it has to ask what is committed.
+    rewind: Option<Instant>,
+    is_asking: bool,
+    /// Those without an outcome.
+    seeks: usize,
+}
+
+impl Commits {
+    pub fn is_rewinding(&self) -> bool {
+        self.rewind.is_some() || self.is_asking || self.seeks > 0
+    }
+
+    pub fn must_rewind(&mut self) {
+        (self.rewind, self.seeks) = (Some(Instant::ZERO), 0);
+    }
+
+    pub fn sought(&mut self) {
+        self.seeks = self.seeks.saturating_sub(1);
+    }
+
+    pub fn sends(&mut self, reached: Vec<Reached>, duty: &mut Duty<'_>) {
+        let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
+        (self.is_in_flight, self.not_before) = (true, duty.now + duty.app.config.commit_interval);
+        duty.calls(Ask::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
+    }
+}
+
+impl Engine {
+    pub(super) fn uncommitted(&self, duty: &Duty<'_>) -> Vec<Reached> {
+        let ahead = |(partition, lane): (&Partition, &Lane)| {
+            let polled = lane.held.back().map(|it| it.offset.next()).or(lane.done);
+            let reached = match duty.commits_first() {
+                true => polled.filter(|_| self.life == Life::Working),
+                false => lane.done,
+            };
+            let offset = reached.filter(|_| reached > lane.committed)?;
+            Some((partition.clone(), lane.ownership, offset))
+        };
+        self.lanes.iter().filter_map(ahead).collect()
+    }
+
+    pub(super) fn commits(&mut self, duty: &mut Duty<'_>) {
+        let reached = self.uncommitted(duty);
+        let hurries = duty.commits_first() || self.life == Life::Draining;
+        let own = &mut self.commits;
+        let may = !own.is_in_flight && !own.is_rewinding() && !reached.is_empty();
+        if may && (hurries || duty.has_come(own.not_before)) {
+            own.sends(reached, duty);
+        }
+    }
+
+    pub(super) fn committed(&mut self, reached: &[Reached], is_done: bool, duty: &Duty<'_>) {
+        self.commits.is_in_flight = false;
+        if !is_done && duty.commits_first() {
+            return self.commits.must_rewind();
+        }
+        if !is_done {
+            self.commits.not_before = duty.later();
+        }
+        for (partition, ownership, offset) in reached {
+            let leaves = self.leaves(partition);
+            let lane = self.lanes.get_mut(partition).filter(|it| it.ownership == *ownership);
+            match lane {
+                Some(lane) if is_done => lane.committed = lane.committed.max(Some(*offset)),
+                // The next owner does these records again.
+                Some(lane) if leaves => lane.done = lane.committed,
+                Some(_) | None => {}
+            }
+        }
+    }
+
+    pub(super) fn rewinds(&mut self, duty: &mut Duty<'_>) {
+        let is_decided = !duty.app.is_exactly_once() || self.transaction.has_id;
+        let may = is_decided && !self.commits.is_asking;
+        if self.commits.rewind.take_if(|at| may && duty.has_come(*at)).is_none() {
+            return;
+        }
+        self.forgets(duty);
+        self.commits.is_asking = !self.lanes.is_empty();
+        if self.commits.is_asking {
+            let all = self.lanes.keys().cloned().collect();
+            duty.calls(Ask::Consumer(Purpose::Committed, Op::Committed(all)));
+        }
+    }
+
+    /// It drops the records that it will poll again, and the state that they have made.
+    pub(super) fn forgets(&mut self, duty: &Duty<'_>) {
+        for lane in self.lanes.values_mut() {
+            lane.held.retain(|it| duty.commits_first() && Some(it.offset) < lane.committed);
+            if !duty.commits_first() {
+                self.ownerships += 1;
+                (lane.ownership, lane.is_restored) = (self.ownerships, duty.changelog().is_none());
+            }
+        }
+    }
+
+    pub(super) fn goes_back(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+        self.commits.is_asking = false;
+        let Outcome::Committed(positions) = outcome else {
+            self.commits.rewind = Some(duty.later());
+            return;
+        };
+        // It has had a new reason since it asked, so the answer may be too old.
+        if self.commits.rewind.is_some() {
+            return;
+        }
+        for found in positions.iter() {
+            let (topic, partition) = (found.topic.clone(), found.partition);
+            let Some(lane) = self.lanes.get_mut(&(topic.clone(), partition)) else { continue };
+            // A coordinator that was replaced does not know of the last transaction.
+            let own = lane.committed.filter(|_| duty.app.is_exactly_once());
+            let told = Some(found.offset).filter(|offset| *offset != Offset::NONE);
+            lane.committed = told.and(told.max(own));
+            lane.done =
+                lane.committed.min(lane.held.front().map(|it| it.offset).or(lane.committed));
+            if let Some(to) = lane.committed.or(lane.start).map(SeekTo::Offset) {
+                duty.calls(Ask::Consumer(Purpose::Seek, Op::Seek { topic, partition, to }));
+                self.commits.seeks += 1;
+            }
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The consumer inside an application tells it what the group has committed, or gives that up when
+//! its time is over, no retry can help, or it closes.
+
+use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{Offset, TopicRef};
+use seedlog::machine::Input;
+use seedlog::message::Response;
+use seedlog::op::{Op, Outcome, Position};
+use seedlog::time::Instant;
+
+use crate::clients::turn::{Turn, passes};
+
+/// Those without an outcome, each with its timeout.
+#[derive(Clone, Default)]
+pub struct Lookups(Vec<(Purpose, Instant)>);
+
+impl Lookups {
+    pub fn take(&mut self, entry: &Entry, is_closing: bool, turn: &mut Turn<'_, '_>) {
+        if let Cause::Outcome(purpose, outcome) = &entry.cause
+            && let Some(index) = self.0.iter().position(|(own, _)| own == purpose)
+        {
+            let (_, until) = self.0.remove(index);
+            let is_right = if let Outcome::Committed(positions) = outcome {
+                positions.iter().all(|position| is_answered(position, turn.step.input))
+            } else if *outcome == Outcome::Failed(ErrorCode::RequestTimedOut) {
+                until <= turn.now
+            } else if *outcome == Outcome::Failed(ErrorCode::NetworkException) {
+                is_closing
+            } else {
+                matches!(outcome, Outcome::Failed(error) if !passes(*error))
+            };
+            must!(turn, is_right, "is told {outcome:?} of its offsets, as no coordinator has said");
+        }
+        for ask in &entry.asks {
+            if let Ask::Consumer(purpose, Op::Committed(_)) = ask {
+                self.0.push((purpose.clone(), turn.now + turn.settings.consumer.api_timeout));
+            }
+        }
+    }
+
+    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+        self.0.iter().for_each(|(_, until)| turn.owes(*until, "give up asking for its offsets"));
+    }
+}
+
+fn is_answered(told: &Position, input: &Input) -> bool {
+    let Input::Response { response, .. } = input else { return false };
+    let Response::OffsetFetch(answer) = &**response else { return false };
+    let groups = answer.groups.iter().filter(|group| group.error.is_ok());
+    groups.flat_map(|group| &group.partitions).any(|it| {
+        let is_whole = (it.leader_epoch, &it.metadata) == (told.leader_epoch, &told.metadata);
+        matches!(&it.topic, TopicRef::Name(name) if *name == told.topic)
+            && (it.partition, it.offset, it.error) == (told.partition, told.offset, ErrorCode::None)
+            && (is_whole || it.offset == Offset::NONE)
+    })
+}

@@ -1,0 +1,185 @@
+//! An application calls its clients when their outcomes, its settings and its clock ask for that,
+//! and at no other time.
+//!
+//! The model reads the application's journal. For each entry it works out the calls that are due,
+//! from the outcomes so far and from what the processor has wished.
+
+mod claims;
+mod commits;
+mod duty;
+mod lane;
+mod lookups;
+mod membership;
+mod restore;
+mod tasks;
+mod transaction;
+
+use std::collections::BTreeMap;
+
+use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
+use seedlog::error::ErrorCode;
+use seedlog::event::{ApplicationNote, Counters, Event};
+use seedlog::ids::Offset;
+use seedlog::machine::{Effect, Input};
+use seedlog::op::{Op, Outcome};
+use seedlog_sim_cluster::app::AppTable;
+
+use self::claims::Claims;
+use self::commits::Commits;
+use self::duty::Duty;
+use self::lane::Lane;
+use self::lookups::Lookups;
+use self::membership::Membership;
+use self::restore::Restore;
+use self::tasks::Resend;
+use self::transaction::Transaction;
+use super::turn::{Partition, Turn};
+
+#[derive(Clone, Default)]
+pub struct Engine {
+    lanes: BTreeMap<Partition, Lane>,
+    /// How often a lane was assigned or has dropped its records.
+    ownerships: u64,
+    membership: Membership,
+    commits: Commits,
+    transaction: Transaction,
+    claims: Claims,
+    restore: Restore,
+    resends: Vec<Resend>,
+    lookups: Lookups,
+    life: Life,
+    /// Of this step: those that have no notes of their own.
+    counters: Counters,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Life {
+    #[default]
+    Working,
+    /// It was called to close, and finishes what it has begun.
+    Draining,
+    /// So many of its clients have not closed yet.
+    Closing(usize),
+}
+
+impl Engine {
+    pub fn step(&mut self, app: &AppTable, journal: &[Entry], turn: &mut Turn<'_, '_>) {
+        let was_closed = self.life == Life::Closing(0);
+        if let Input::Call { call, op } = turn.step.input {
+            let closes = **op == Op::Close && self.life == Life::Working;
+            let outcome = Outcome::Failed(ErrorCode::InvalidRequest);
+            let is_refused = turn.step.effects.contains(&Effect::Return { call: *call, outcome });
+            must!(turn, closes != is_refused, "takes a wrong call, or refuses a right one");
+            self.life = if closes { Life::Draining } else { self.life };
+        }
+        must!(turn, !was_closed || journal.is_empty(), "works though it is closed");
+        let mut wake = None;
+        for entry in journal {
+            let mut duty = Duty::new(app, turn.now, entry);
+            match &entry.cause {
+                Cause::Outcome(purpose, outcome) => self.hears(purpose, outcome, &mut duty),
+                Cause::Work { restored, .. } => self.works(restored, &mut duty),
+            }
+            wake = duty.wake;
+            duty.judge(turn);
+            self.lookups.take(entry, matches!(self.life, Life::Closing(_)), turn);
+        }
+        if !matches!(self.life, Life::Closing(_)) {
+            self.lookups.settled(turn);
+        }
+        wake.into_iter().for_each(|at| turn.owes(at, "go on with its work"));
+        let is_done = |it: &Effect| matches!(it, Effect::Return { outcome: Outcome::Done, .. });
+        let closes = !was_closed && self.life == Life::Closing(0);
+        let is_true = closes == turn.step.effects.iter().any(is_done);
+        must!(turn, is_true, "does not end a close just when its clients have");
+        self.counts(turn);
+    }
+
+    fn hears(&mut self, purpose: &Purpose, outcome: &Outcome, duty: &mut Duty<'_>) {
+        let is_done = *outcome == Outcome::Done;
+        match purpose {
+            Purpose::Subscribe => self.membership.subscribed(is_done, duty),
+            Purpose::Poll => self.polled(outcome, duty),
+            Purpose::Commit(positions) => self.committed(positions, is_done, duty),
+            Purpose::Committed => self.goes_back(outcome, duty),
+            Purpose::Seek => self.commits.sought(),
+            Purpose::Send(task, record) => self.sent(task, record, outcome, duty),
+            Purpose::Store(task, request) => self.stored(task, request, outcome, duty),
+            Purpose::Init
+            | Purpose::Begin
+            | Purpose::Offsets
+            | Purpose::EndCommit
+            | Purpose::EndAbort => self.transacted(purpose, outcome, duty),
+            Purpose::Tokens => self.claims.sees(outcome, duty),
+            Purpose::CommitClaimed => self.confirmed(is_done, duty),
+            Purpose::Claim => self.claimed(outcome, duty),
+            Purpose::Epochs => self.restore.learns_epochs(outcome, duty),
+            Purpose::Ends => self.restore.learns_ends(outcome, duty),
+            Purpose::RestoreSeek => self.restore.sought(),
+            Purpose::RestorePoll => self.restore.polled(outcome, duty),
+            Purpose::RestoreAssign | Purpose::Reread => {}
+            Purpose::CloseConsumer | Purpose::CloseProducer => {
+                if let Life::Closing(open) = &mut self.life {
+                    *open -= 1;
+                }
+            }
+        }
+    }
+
+    fn works(&mut self, restored: &[(i32, Offset)], duty: &mut Duty<'_>) {
+        if let Life::Closing(_) = self.life {
+            return;
+        }
+        let is_working = self.life == Life::Working;
+        if is_working {
+            self.membership.subscribes(duty);
+        }
+        self.repeats(duty);
+        self.rewinds(duty);
+        self.claims(duty);
+        if duty.app.is_exactly_once() {
+            self.restores(restored, duty);
+            self.transacts(duty);
+        } else {
+            self.starts(duty);
+            self.commits(duty);
+        }
+        self.gives_up(duty);
+        if is_working {
+            self.polls(duty);
+        } else if self.is_drained(duty) {
+            duty.calls(Ask::Consumer(Purpose::CloseConsumer, Op::Close));
+            duty.calls(Ask::Producer(Purpose::CloseProducer, Op::Close));
+            self.life = Life::Closing(2);
+        }
+    }
+
+    /// Whether all that it has begun is finished and committed.
+    fn is_drained(&self, duty: &Duty<'_>) -> bool {
+        if duty.app.is_exactly_once() {
+            return !self.transaction.is_open();
+        }
+        self.resends.is_empty()
+            && !self.commits.is_in_flight
+            && !self.lanes.values().any(|lane| lane.has_duties(duty))
+            && self.uncommitted(duty).is_empty()
+    }
+
+    /// Whether it is about to give the partition to another member.
+    fn leaves(&self, partition: &Partition) -> bool {
+        self.life == Life::Draining
+            || self.membership.revoked.iter().flatten().any(|it| it == partition)
+    }
+
+    fn counts(&mut self, turn: &mut Turn<'_, '_>) {
+        let noted = turn.step.notes().find_map(|event| {
+            let Event::Application(note) = event else { return None };
+            let ApplicationNote::Counters { counters, .. } = **note else { return None };
+            Some(counters)
+        });
+        let own = |it: Counters| [it.received, it.published, it.paused, it.busiest];
+        let (noted, due) =
+            (own(noted.unwrap_or_default()), own(std::mem::take(&mut self.counters)));
+        must!(turn, noted == due, "counts {noted:?} received, published, paused, busy: {due:?}");
+    }
+}

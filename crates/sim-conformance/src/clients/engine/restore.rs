@@ -1,0 +1,147 @@
+//! Before it works on a partition, it reads the changelog up to its end, which it learns from no
+//! older leader than the last owner has known.
+
+use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::client::metadata::Heard;
+use seedlog::ids::{LeaderEpoch, Offset, TopicId, TopicRef};
+use seedlog::message::fetch::Isolation;
+use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
+use seedlog::message::{Request, Response};
+use seedlog::op::{Op, Outcome, Position, SeekTo};
+use seedlog::time::{Duration, Instant};
+
+use super::Engine;
+use super::duty::{Deed, Duty};
+use crate::clients::turn::Partition;
+
+const POLL: Op = Op::Poll { max_records: 500, timeout: Duration::from_millis(100) };
+
+#[derive(Clone, Default)]
+pub struct Restore {
+    /// Empty unless a restore is under way.
+    targets: Vec<Target>,
+    not_before: Instant,
+    /// Those without an outcome.
+    seeks: usize,
+    is_polling: bool,
+    poll_not_before: Instant,
+}
+
+#[derive(Clone)]
+struct Target {
+    input: Partition,
+    ownership: u64,
+    end: Option<Offset>,
+}
+
+/// What the last owner has committed of the changelog's leader.
+fn noted(position: &Position) -> Option<Heard> {
+    let (topic, epoch) = position.metadata.as_ref()?.strip_prefix("changelog=")?.split_once('/')?;
+    Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
+}
+
+impl Restore {
+    pub fn learns_epochs(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+        let (Outcome::Committed(positions), Some(topic)) = (outcome, duty.changelog()) else {
+            return self.fails(duty);
+        };
+        for (partition, heard) in positions.iter().filter_map(|it| Some((it.partition, noted(it)?)))
+        {
+            duty.calls(Ask::NoteEpoch(topic.clone(), partition, heard));
+        }
+        let asked = |target: &Target| ListOffsetsPartition {
+            topic: TopicRef::Name(topic.clone()),
+            partition: target.input.1,
+            current_leader_epoch: LeaderEpoch::NONE,
+            spec: OffsetSpec::Latest,
+        };
+        let partitions = self.targets.iter().map(asked).collect();
+        // An open transaction has to be decided, too.
+        let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
+        duty.calls(Ask::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
+    }
+
+    pub fn learns_ends(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+        let (Outcome::Answered(response), Some(topic)) = (outcome, duty.changelog()) else {
+            return self.fails(duty);
+        };
+        let Response::ListOffsets(answer) = &**response else { return self.fails(duty) };
+        for it in answer.partitions.iter().filter(|it| it.error.is_ok()) {
+            if let Some(target) = self.targets.iter_mut().find(|own| own.input.1 == it.partition) {
+                target.end = Some(it.offset);
+                duty.calls(Ask::NoteEpoch(topic.clone(), it.partition, it.leader_epoch.into()));
+            }
+        }
+        if !self.knows_ends() {
+            return self.fails(duty);
+        }
+        let all: Vec<_> = self.targets.iter().map(|it| (topic.clone(), it.input.1)).collect();
+        self.seeks = all.len();
+        duty.calls(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(all.clone())));
+        for (topic, partition) in all {
+            let seek = Op::Seek { topic, partition, to: SeekTo::Earliest };
+            duty.calls(Ask::Restorer(Purpose::RestoreSeek, seek));
+        }
+    }
+
+    pub fn sought(&mut self) {
+        self.seeks = self.seeks.saturating_sub(1);
+    }
+
+    pub fn polled(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+        self.is_polling = false;
+        if !matches!(outcome, Outcome::Polled(_)) {
+            self.poll_not_before = duty.later();
+            duty.calls(Ask::ReadAgain);
+        }
+    }
+
+    fn knows_ends(&self) -> bool {
+        self.targets.iter().all(|target| target.end.is_some())
+    }
+
+    fn fails(&mut self, duty: &Duty<'_>) {
+        (self.targets, self.not_before) = (Vec::new(), duty.later());
+    }
+}
+
+impl Engine {
+    pub(super) fn restores(&mut self, read: &[(i32, Offset)], duty: &mut Duty<'_>) {
+        let own = &mut self.restore;
+        if own.targets.is_empty() {
+            return self.begins_to_restore(duty);
+        }
+        if !own.knows_ends() || own.seeks > 0 {
+            return;
+        }
+        let reached = |it: &Target| read.iter().find(|at| at.0 == it.input.1).map(|at| at.1);
+        if own.targets.iter().any(|target| reached(target) < target.end) {
+            if duty.has_come(own.poll_not_before) && !std::mem::replace(&mut own.is_polling, true) {
+                duty.calls(Ask::Restorer(Purpose::RestorePoll, POLL));
+            }
+            return;
+        }
+        for target in std::mem::take(&mut own.targets) {
+            let lane = self.lanes.get_mut(&target.input);
+            let lane = lane.filter(|lane| lane.ownership == target.ownership);
+            if let (Some(lane), Some(offset)) = (lane, reached(&target)) {
+                lane.is_restored = true;
+                duty.does(Deed::Restores(target.input.1, offset));
+            }
+        }
+        duty.wakes(duty.now);
+    }
+
+    fn begins_to_restore(&mut self, duty: &mut Duty<'_>) {
+        let mut targets = Vec::new();
+        for (input, lane) in self.lanes.iter().filter(|(_, lane)| !lane.is_restored) {
+            targets.push(Target { input: input.clone(), ownership: lane.ownership, end: None });
+        }
+        let may = !targets.is_empty() && self.transaction.has_id;
+        if may && duty.has_come(self.restore.not_before) {
+            let all = targets.iter().map(|target| target.input.clone()).collect();
+            duty.calls(Ask::Consumer(Purpose::Epochs, Op::Committed(all)));
+            self.restore.targets = targets;
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! It works on as many records as it may, does what its processor wishes, and takes a record for
+//! done only when all of that has succeeded.
+
+use seedlog::client::app::journal::{Ask, Purpose, TaskRef};
+use seedlog::config::Delivery;
+use seedlog::ids::Offset;
+use seedlog::message::store::{StoreRequest, StoreResponse};
+use seedlog::op::{Op, Outcome, SendRecord};
+use seedlog::time::Instant;
+
+use super::Engine;
+use super::duty::{Deed, Duty, answer_of_store};
+use super::lane::{Held, Lane, Work};
+use crate::clients::store::fence_of;
+
+/// A call that has failed, and has to be made again.
+#[derive(Clone)]
+pub struct Resend {
+    at: Instant,
+    task: TaskRef,
+    ask: Ask,
+}
+
+fn send(task: &TaskRef, record: &SendRecord) -> Ask {
+    Ask::Producer(Purpose::Send(task.clone(), record.clone()), Op::Send(record.clone()))
+}
+
+fn call(task: &TaskRef, request: &StoreRequest) -> Ask {
+    Ask::Store(Purpose::Store(task.clone(), request.clone()), request.clone())
+}
+
+impl Engine {
+    pub(super) fn starts(&mut self, duty: &mut Duty<'_>) {
+        let (config, is_serial) = (&duty.app.config, duty.app.is_exactly_once());
+        let busy = |engine: &Engine| engine.lanes.values().map(Lane::busy).sum::<usize>();
+        let mut has_started = false;
+        for partition in self.lanes.keys().cloned().collect::<Vec<_>>() {
+            let lane = &self.lanes[&partition];
+            let room = match is_serial {
+                true => config.buffered_records.saturating_sub(self.transaction.records),
+                false => config.workers.saturating_sub(busy(self)),
+            };
+            let below = match (duty.commits_first(), self.leaves(&partition)) {
+                (true, _) => lane.committed,
+                (false, true) => lane.begun().map(Offset::next),
+                (false, false) => Some(Offset::MAX),
+            };
+            let ownership = lane.ownership;
+            for offset in lane.startable(below.unwrap_or(Offset::ZERO), room, duty) {
+                has_started = true;
+                let task = TaskRef { partition: partition.clone(), ownership, offset };
+                if !self.runs(&task, duty) && is_serial {
+                    break;
+                }
+            }
+        }
+        if has_started {
+            let busy = u64::try_from(busy(self)).expect("a length fits u64");
+            self.counters.busiest = self.counters.busiest.max(busy);
+        }
+    }
+
+    /// The processor gets a record, or the store's answer for it. True if it is through with it.
+    fn runs(&mut self, task: &TaskRef, duty: &mut Duty<'_>) -> bool {
+        let Some(held) = self.held(task) else { return false };
+        let Some(wishes) = duty.runs(task, held.attempts + 1) else { return false };
+        held.attempts += u32::from(held.waits());
+        if let Some(delay) = wishes.again_after {
+            held.work = Work::Waiting(duty.now + delay);
+            duty.wakes(duty.now + delay);
+            return false;
+        }
+        if let Some(Ask::Store(Purpose::Store(own, _), request)) = duty.next_call()
+            && own == task
+        {
+            held.work = Work::Calling;
+            duty.calls(call(task, request));
+            return false;
+        }
+        let mut sends = wishes.emitted.len();
+        wishes.emitted.iter().for_each(|record| duty.calls(send(task, record)));
+        // Only the processor knows what it has changed in its state.
+        while let Some(Ask::Producer(Purpose::Send(own, record), _)) = duty.next_call()
+            && own == task
+            && duty.changelog() == Some(&record.topic)
+            && record.partition == Some(task.partition.1)
+        {
+            duty.calls(send(task, record));
+            sends += 1;
+        }
+        self.transaction.records += 1;
+        self.waits_for(sends, task, duty);
+        true
+    }
+
+    fn waits_for(&mut self, sends: usize, task: &TaskRef, duty: &mut Duty<'_>) {
+        let Some(held) = self.held(task) else { return };
+        held.work = if sends == 0 { Work::Done } else { Work::Sending(sends) };
+        if sends == 0 && !duty.app.is_exactly_once() {
+            duty.does(Deed::Finishes(task.partition.clone(), task.offset));
+            self.lanes.get_mut(&task.partition).into_iter().for_each(Lane::drops_finished);
+        }
+    }
+
+    fn held(&mut self, task: &TaskRef) -> Option<&mut Held> {
+        let lane = self.lanes.get_mut(&task.partition)?;
+        let index = lane.held.binary_search_by_key(&task.offset, |it| it.offset).ok()?;
+        lane.held.get_mut(index).filter(|_| lane.ownership == task.ownership)
+    }
+
+    pub(super) fn sent(
+        &mut self,
+        task: &TaskRef,
+        record: &SendRecord,
+        outcome: &Outcome,
+        duty: &mut Duty<'_>,
+    ) {
+        let is_accepted = matches!(outcome, Outcome::Sent { .. });
+        self.counters.published += u64::from(is_accepted);
+        let Some(&mut Held { work, .. }) = self.held(task) else { return };
+        if !is_accepted {
+            duty.does(Deed::FailsToSend(task.partition.clone(), task.offset));
+            match duty.app.config.delivery {
+                Delivery::AtMostOnce => {}
+                Delivery::AtLeastOnce => return self.must_repeat(task, send(task, record), duty),
+                Delivery::ExactlyOnce => return self.lacks_record(outcome, duty),
+            }
+        }
+        if let Work::Sending(open) = work {
+            self.waits_for(open - 1, task, duty);
+        }
+    }
+
+    pub(super) fn stored(
+        &mut self,
+        task: &TaskRef,
+        request: &StoreRequest,
+        outcome: &Outcome,
+        duty: &mut Duty<'_>,
+    ) {
+        let Some(held) = self.held(task).filter(|it| it.work == Work::Calling) else { return };
+        match answer_of_store(outcome) {
+            // It may have had its effect, so it goes again under the same id.
+            None | Some(StoreResponse::Failed(_)) => {
+                self.must_repeat(task, call(task, request), duty);
+            }
+            Some(StoreResponse::Fenced) => {
+                held.work = Work::Waiting(Instant::ZERO);
+                let refused = fence_of(request).map(|fence| fence.token);
+                if let Some(lane) = self.lanes.get_mut(&task.partition) {
+                    lane.token = lane.token.filter(|token| Some(*token) != refused);
+                }
+            }
+            Some(_) => {
+                self.runs(task, duty);
+            }
+        }
+    }
+
+    fn must_repeat(&mut self, task: &TaskRef, ask: Ask, duty: &Duty<'_>) {
+        self.resends.push(Resend { at: duty.later(), task: task.clone(), ask });
+    }
+
+    pub(super) fn repeats(&mut self, duty: &mut Duty<'_>) {
+        for resend in std::mem::take(&mut self.resends) {
+            if self.held(&resend.task).is_none() {
+                continue;
+            }
+            match duty.has_come(resend.at) {
+                true => duty.calls(resend.ask),
+                false => self.resends.push(resend),
+            }
+        }
+    }
+}

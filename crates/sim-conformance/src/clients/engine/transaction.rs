@@ -1,0 +1,164 @@
+//! With exactly-once it commits records with their positions, aborts what lacks a part or a
+//! partition, and takes its id anew once it is fenced or in doubt (KIP-98, KIP-447).
+
+use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::error::ErrorCode;
+use seedlog::ids::Offset;
+use seedlog::op::{Op, Outcome};
+use seedlog::time::Instant;
+
+use super::commits::Reached;
+use super::duty::{Deed, Duty, position};
+use super::lane::Lane;
+use super::{Engine, Life};
+use crate::clients::turn::Partition;
+
+#[derive(Clone, Default)]
+pub struct Transaction {
+    /// Its producer has taken the transactional id, so its last transaction is decided.
+    pub has_id: bool,
+    /// When a new producer may take it.
+    not_before: Instant,
+    /// A call about the transaction has no outcome yet.
+    is_calling: bool,
+    /// Until when the open transaction takes records.
+    until: Option<Instant>,
+    /// It has lost a record or a partition since it began.
+    pub is_doomed: bool,
+    pub records: usize,
+    offsets: Vec<Reached>,
+}
+
+impl Transaction {
+    pub fn is_open(&self) -> bool {
+        self.is_calling || self.until.is_some()
+    }
+
+    fn calls(&mut self, purpose: Purpose, op: Op, duty: &mut Duty<'_>) {
+        self.is_calling = true;
+        duty.calls(Ask::Producer(purpose, op));
+    }
+}
+
+fn is_fenced(outcome: &Outcome) -> bool {
+    use ErrorCode::{InvalidProducerEpoch, InvalidProducerIdMapping, ProducerFenced};
+    let (Outcome::Failed(error) | Outcome::Unknown(error)) = outcome else { return false };
+    [ProducerFenced, InvalidProducerEpoch, InvalidProducerIdMapping].contains(error)
+}
+
+impl Engine {
+    pub(super) fn transacts(&mut self, duty: &mut Duty<'_>) {
+        let stops = self.life != Life::Working || self.membership.revoked.is_some();
+        let own = &mut self.transaction;
+        match own.until {
+            _ if own.is_calling => {}
+            None if !own.has_id => {
+                if duty.has_come(own.not_before) && self.life == Life::Working {
+                    own.calls(Purpose::Init, Op::InitTransactions, duty);
+                }
+            }
+            None if stops || self.commits.is_rewinding() => {}
+            None => {
+                let startable = |lane: &Lane| lane.startable(Offset::MAX, 1, duty).len();
+                if self.lanes.values().map(startable).sum::<usize>() > 0 || self.claims.is_due() {
+                    own.calls(Purpose::Begin, Op::BeginTransaction, duty);
+                }
+            }
+            Some(_) if own.is_doomed => own.calls(Purpose::EndAbort, Op::AbortTransaction, duty),
+            Some(until) => {
+                let is_full = own.records >= duty.app.config.buffered_records;
+                if !(stops || is_full || (duty.has_come(until) && own.records > 0)) {
+                    self.starts(duty);
+                } else if self.lanes.values().all(|lane| lane.busy() == 0) {
+                    let reached = |(partition, lane): (&Partition, &Lane)| {
+                        Some((partition.clone(), lane.ownership, lane.finished().last()?.next()))
+                    };
+                    self.ends_with(self.lanes.iter().filter_map(reached).collect(), duty);
+                }
+            }
+        }
+    }
+
+    fn ends_with(&mut self, reached: Vec<Reached>, duty: &mut Duty<'_>) {
+        let Some(group) = self.membership.place.clone().filter(|_| !reached.is_empty()) else {
+            return self.commits_transaction(duty);
+        };
+        let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
+        self.transaction.offsets = reached;
+        self.transaction.calls(Purpose::Offsets, Op::SendOffsets { positions, group }, duty);
+    }
+
+    fn commits_transaction(&mut self, duty: &mut Duty<'_>) {
+        for (partition, lane) in &self.lanes {
+            lane.finished().for_each(|offset| duty.does(Deed::Finishes(partition.clone(), offset)));
+        }
+        self.transaction.calls(Purpose::EndCommit, Op::CommitTransaction, duty);
+    }
+
+    pub(super) fn transacted(&mut self, purpose: &Purpose, outcome: &Outcome, duty: &mut Duty<'_>) {
+        let (own, is_done) = (&mut self.transaction, *outcome == Outcome::Done);
+        own.is_calling = false;
+        let may_abort = !is_fenced(outcome)
+            && (*purpose == Purpose::Offsets
+                || (*purpose == Purpose::EndCommit && matches!(outcome, Outcome::Failed(_))));
+        match (purpose, is_done) {
+            (Purpose::Init, true) => own.has_id = true,
+            (Purpose::Begin, true) => {
+                let until = Some(duty.now + duty.app.config.commit_interval);
+                *own = Transaction { has_id: true, until, ..Transaction::default() };
+                if self.claims.is_due() {
+                    let reached = self.confirms(duty);
+                    self.ends_with(reached, duty);
+                }
+            }
+            (Purpose::Offsets, true) if !own.is_doomed => self.commits_transaction(duty),
+            (Purpose::EndCommit, true) => self.has_committed(duty),
+            (Purpose::EndAbort, true) => self.has_failed(duty),
+            _ if may_abort => own.calls(Purpose::EndAbort, Op::AbortTransaction, duty),
+            _ => self.renews(duty),
+        }
+    }
+
+    pub(super) fn lacks_record(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+        self.transaction.is_doomed = true;
+        if is_fenced(outcome) {
+            self.renews(duty);
+        }
+    }
+
+    fn has_committed(&mut self, duty: &mut Duty<'_>) {
+        self.transaction.until = None;
+        for lane in self.lanes.values_mut() {
+            lane.drops_finished();
+            lane.committed = lane.done;
+        }
+        self.claims.ended(true, duty);
+        // A partition that has gone and come back meanwhile may have begun before the transaction.
+        let mut is_behind = false;
+        for (partition, ownership, offset) in std::mem::take(&mut self.transaction.offsets) {
+            let lane = self.lanes.get_mut(&partition).filter(|it| it.ownership != ownership);
+            if let Some(lane) = lane.filter(|it| it.done < Some(offset)) {
+                (lane.committed, is_behind) = (Some(offset), true);
+            }
+        }
+        if is_behind {
+            self.commits.must_rewind();
+            self.forgets(duty);
+        }
+    }
+
+    fn renews(&mut self, duty: &mut Duty<'_>) {
+        let own = &mut self.transaction;
+        (own.has_id, own.is_calling, own.not_before) = (false, false, duty.later());
+        duty.calls(Ask::RenewProducer);
+        self.has_failed(duty);
+    }
+
+    /// An abort sets no position back: the application has to (KAFKA-17582).
+    fn has_failed(&mut self, duty: &mut Duty<'_>) {
+        self.transaction.until = None;
+        self.claims.ended(false, duty);
+        self.commits.must_rewind();
+        self.forgets(duty);
+    }
+}

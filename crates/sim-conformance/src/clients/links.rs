@@ -1,0 +1,217 @@
+//! A client's connections: it waits for an answer as long as its settings say, and no longer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::config::{AcksSetting, IsolationLevel};
+use seedlog::ids::{ConnId, CorrelationId, Endpoint, NodeId};
+use seedlog::message::fetch::Isolation;
+use seedlog::message::produce::Acks;
+use seedlog::message::{Api, Request};
+use seedlog::op::{Op, Outcome};
+use seedlog::time::{Duration, Instant};
+
+use super::turn::{Deed, Kind, Turn};
+use crate::calm::error_of;
+
+/// `socket.connection.setup.timeout.ms`
+const SETUP: Duration = Duration::from_secs(10);
+/// What a client adds to the rebalance timeout, while it waits for the end of a round.
+const ROUND: Duration = Duration::from_secs(5);
+
+/// A request on its way.
+#[derive(Clone)]
+pub struct Flight {
+    pub conn: ConnId,
+    pub node: NodeId,
+    pub correlation: CorrelationId,
+    pub request: Arc<Request>,
+    /// When the client gives it up.
+    until: Instant,
+}
+
+#[derive(Clone, Default)]
+pub struct Links {
+    links: BTreeMap<ConnId, Link>,
+    flights: Vec<Flight>,
+    /// When something last failed.
+    troubled: Instant,
+    is_closing: bool,
+}
+
+#[derive(Clone)]
+struct Link {
+    node: NodeId,
+    /// When the client gives up to connect; none once it has.
+    until: Option<Instant>,
+}
+
+impl Links {
+    pub fn dials(&mut self, conn: ConnId, to: &Endpoint, now: Instant) {
+        let node = to.host.strip_prefix('b').and_then(|number| number.parse().ok());
+        let node = node.map_or(NodeId::NONE, NodeId);
+        self.links.insert(conn, Link { node, until: Some(now + SETUP) });
+    }
+
+    pub fn opened(&mut self, conn: ConnId) {
+        self.links.entry(conn).and_modify(|link| link.until = None);
+    }
+
+    pub fn sent(
+        &mut self,
+        (conn, correlation): (ConnId, CorrelationId),
+        request: &Arc<Request>,
+        turn: &mut Turn<'_, '_>,
+    ) -> Option<Flight> {
+        let link = self.links.get(&conn).filter(|link| link.until.is_none());
+        must!(turn, link.is_some(), "sends on a connection that is not open");
+        must!(turn, keeps_settings(request, turn), "sends a request against its settings");
+        let until = turn.now + patience(request, turn);
+        let flight =
+            Flight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
+        if let (Kind::Producer, Request::Produce(produce)) = (turn.kind, &**request) {
+            let limit = turn.settings.producer.max_in_flight;
+            let before = self.flights.iter().filter(|other| other.conn == conn).count();
+            let has_room = u32::try_from(before).is_ok_and(|before| before < limit);
+            must!(turn, has_room, "has more than {limit} requests on a connection");
+            if produce.acks == Acks::None {
+                return Some(flight);
+            }
+        }
+        if turn.kind != Kind::Admin && matches!(request.api(), Api::Metadata | Api::Fetch) {
+            let is_twin = |other: &Flight| {
+                other.request.api() == request.api()
+                    && (other.conn == conn || request.api() == Api::Metadata)
+            };
+            let name = request.api().name();
+            must!(turn, !self.flights.iter().any(is_twin), "sends {name} while it waits for one");
+        }
+        self.flights.push(flight.clone());
+        Some(flight)
+    }
+
+    pub fn answered(&mut self, conn: ConnId, correlation: CorrelationId) -> Option<Flight> {
+        let is_it = |it: &Flight| it.conn == conn && it.correlation == correlation;
+        Some(self.flights.remove(self.flights.iter().position(is_it)?))
+    }
+
+    pub fn is_overdue(&self, conn: ConnId, now: Instant) -> bool {
+        let flights = self.flights.iter().filter(|flight| flight.conn == conn);
+        let dial = self.links.get(&conn).and_then(|link| link.until);
+        flights.map(|flight| flight.until).chain(dial).any(|at| at <= now)
+    }
+
+    /// The client closes a connection itself.
+    pub fn hangs_up(&self, conn: ConnId, turn: &mut Turn<'_, '_>) {
+        let is_overdue = self.is_overdue(conn, turn.now);
+        must!(turn, self.is_open(conn), "closes a connection that it does not have");
+        let may = is_overdue || self.is_closing || !turn.shows_calls();
+        must!(turn, may, "gives a connection up on which nothing is overdue");
+    }
+
+    /// The requests that were on it; none if it was not one of these.
+    pub fn closed(&mut self, conn: ConnId) -> Option<Vec<Flight>> {
+        self.links.remove(&conn)?;
+        Some(self.flights.extract_if(.., |flight| flight.conn == conn).collect())
+    }
+
+    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
+        match deed {
+            Deed::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
+            Deed::Answered(_, response) if error_of(response).is_none() => {}
+            Deed::Answered(..)
+            | Deed::Disconnected
+            | Deed::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => self.trouble(turn),
+            Deed::Returned(call, _) if matches!(*call.op, Op::Close) => {
+                must!(turn, self.is_shut(), "is closed, and keeps a connection");
+            }
+            Deed::Woken | Deed::Sent(_) | Deed::Unanswered(_) | Deed::Returned(..) => {}
+        }
+    }
+
+    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+        let dials = self.links.values().filter_map(|link| link.until);
+        if let Some(due) = self.flights.iter().map(|flight| flight.until).chain(dials).min() {
+            turn.owes(due, "give up a request or a connection");
+        }
+    }
+
+    /// Something has happened after which the client may back off.
+    pub fn trouble(&mut self, turn: &Turn<'_, '_>) {
+        self.troubled = turn.now;
+    }
+
+    /// Oldest first.
+    pub fn flights(&self) -> &[Flight] {
+        &self.flights
+    }
+
+    /// The connections that are not open yet.
+    pub fn dialled(&self) -> impl Iterator<Item = ConnId> {
+        self.links.iter().filter(|(_, link)| link.until.is_some()).map(|(conn, _)| *conn)
+    }
+
+    pub fn is_open(&self, conn: ConnId) -> bool {
+        self.links.contains_key(&conn)
+    }
+
+    /// If it has no connection to that broker: when something last failed.
+    pub fn cut_off(&self, node: NodeId) -> Option<Instant> {
+        self.links.values().all(|link| link.node != node).then_some(self.troubled)
+    }
+
+    pub fn is_shut(&self) -> bool {
+        self.links.is_empty()
+    }
+
+    pub fn is_closing(&self) -> bool {
+        self.is_closing
+    }
+
+    /// If the client waits for nobody: when something last failed.
+    pub fn idle(&self) -> Option<Instant> {
+        let is_connected = self.links.values().all(|link| link.until.is_none());
+        (self.flights.is_empty() && is_connected).then_some(self.troubled)
+    }
+}
+
+/// Whether a request tells the broker what the client's settings say.
+fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
+    let (producer, consumer) = (turn.settings.producer, turn.settings.consumer);
+    match (turn.kind, request) {
+        (Kind::Producer, Request::Produce(it)) => {
+            let acks = match producer.acks {
+                AcksSetting::None => Acks::None,
+                AcksSetting::Leader => Acks::Leader,
+                AcksSetting::All => Acks::All,
+            };
+            (it.acks, it.timeout) == (acks, producer.request_timeout)
+        }
+        (Kind::Producer, Request::InitProducerId(it)) if it.transactional_id.is_some() => {
+            it.transaction_timeout == producer.transaction_timeout
+        }
+        (Kind::Consumer, Request::JoinGroup(it)) => {
+            (it.session_timeout, it.rebalance_timeout)
+                == (consumer.session_timeout, consumer.rebalance_timeout())
+        }
+        (Kind::Consumer, Request::ListOffsets(it)) if turn.shows_calls() => {
+            let is_committed = consumer.isolation_level == IsolationLevel::ReadCommitted;
+            (it.isolation == Isolation::ReadCommitted) == is_committed
+        }
+        (_other, _) => true,
+    }
+}
+
+/// How long the answer may take.
+fn patience(request: &Request, turn: &Turn<'_, '_>) -> Duration {
+    let (timeout, consumer) = (turn.settings.request_timeout, turn.settings.consumer);
+    match (turn.kind, request) {
+        (Kind::Consumer, Request::JoinGroup(_) | Request::SyncGroup(_)) => {
+            timeout.max(consumer.rebalance_timeout() + ROUND)
+        }
+        (Kind::Consumer, Request::Fetch(fetch)) if fetch.max_wait >= timeout => {
+            timeout + fetch.max_wait
+        }
+        (_other, _) => timeout,
+    }
+}

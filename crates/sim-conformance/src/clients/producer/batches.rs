@@ -1,0 +1,186 @@
+//! What a producer puts into a request: records that wait for it, each in its partition, neither
+//! too early nor too many at a time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use seedlog::config::Partitioner;
+use seedlog::ids::{ProducerEpoch, ProducerId};
+use seedlog::message::Request;
+use seedlog::message::produce::{Acks, ProduceResponse};
+use seedlog::record::{BatchHeader, HEADER_BYTES, records};
+
+use super::keys;
+use super::sends::{Pending, Place, Sends, Stage, accepted};
+use super::transactions::Transactions;
+use crate::clients::leaders::Leaders;
+use crate::clients::links::Flight;
+use crate::clients::turn::{Partition, Turn};
+
+pub type Session = (ProducerId, ProducerEpoch);
+
+/// The session in which a producer numbers the batches of each partition (KIP-98).
+#[derive(Clone, Default)]
+pub struct Sessions {
+    /// With whether a batch of it was accepted.
+    partitions: BTreeMap<Partition, (Session, bool)>,
+    /// How often something has failed that may leave a gap in the numbers.
+    pub gaps: i64,
+}
+
+pub fn header_of(chunks: &[Bytes]) -> Option<BatchHeader> {
+    BatchHeader::parse(chunks.first()?).ok()
+}
+
+impl Sessions {
+    /// Gives how many batches of the partition may be in flight with a new one.
+    fn sent(&mut self, to: &Partition, header: &BatchHeader, turn: &mut Turn<'_, '_>) -> usize {
+        let config = turn.settings.producer;
+        let limit = usize::try_from(config.max_in_flight).expect("32 bits fit");
+        let is_numbered = header.has_producer();
+        must!(turn, is_numbered == config.is_idempotent(), "numbers batches against its settings");
+        if !is_numbered {
+            // KAFKA-3197: one in flight keeps the order, also while the leader changes.
+            return if limit == 1 { 1 } else { usize::MAX };
+        }
+        let session = (header.producer_id, header.producer_epoch);
+        let last = self.partitions.get(to).copied();
+        if let Some((_, is_accepted)) = last.filter(|(last, _)| *last == session) {
+            // A leader that does not know the session takes any first number (KIP-360).
+            return if is_accepted { limit } else { 1 };
+        }
+        let is_newer = last.is_none_or(|((id, epoch), _)| id != session.0 || epoch < session.1);
+        must!(turn, is_newer, "goes back to an older epoch");
+        must!(turn, header.base_sequence == 0, "does not begin a new epoch at sequence 0");
+        let has_reason = header.is_transactional() || i64::from(session.1.0) <= self.gaps;
+        must!(turn, has_reason, "takes a new epoch, though its numbers have no gap");
+        self.partitions.insert(to.clone(), (session, false));
+        1
+    }
+
+    pub fn answered(&mut self, flight: &Flight, response: &ProduceResponse, leaders: &Leaders) {
+        let Request::Produce(request) = &*flight.request else { return };
+        for (asked, answer) in request.partitions.iter().zip(&response.partitions) {
+            self.gaps += i64::from(!answer.error.is_ok());
+            let partition = leaders.partition(&asked.topic, asked.partition);
+            let known = partition.and_then(|it| self.partitions.get_mut(&it));
+            if let (Some((session, is_accepted)), Some(it)) =
+                (known, header_of(asked.records.chunks()))
+            {
+                *is_accepted |=
+                    answer.error.is_ok() && *session == (it.producer_id, it.producer_epoch);
+            }
+        }
+    }
+}
+
+impl Sends {
+    pub(super) fn sent(
+        &mut self,
+        flight: &Flight,
+        leaders: &Leaders,
+        transactions: &Transactions,
+        turn: &mut Turn<'_, '_>,
+    ) {
+        let Request::Produce(request) = &*flight.request else { return };
+        let may_linger = !self.is_ready(turn) && !transactions.was_called_to_end();
+        must!(turn, !may_linger, "sends records before they have lingered");
+        let mut size = 0;
+        for (index, asked) in request.partitions.iter().enumerate() {
+            let chunks = asked.records.chunks();
+            let to = leaders.partition(&asked.topic, asked.partition);
+            let (Some(to), Some(header)) = (to, header_of(chunks)) else { continue };
+            let room = self.sessions.sent(&to, &header, turn);
+            let before = self.batches_in_flight(&to);
+            let is_new = self.batch((flight, index), &to, &chunks[0], leaders, turn);
+            must!(turn, !is_new || before < room, "has too many batches of a partition in flight");
+            size += chunks[0].len();
+        }
+        let limit = usize::try_from(turn.settings.producer.max_request_size).expect("32 bits fit");
+        let first = request.partitions.first().and_then(|it| header_of(it.records.chunks()));
+        let fits = match (request.partitions.len(), first) {
+            (1, Some(header)) => header.record_count > 1 || size <= limit + HEADER_BYTES,
+            (_other, _) => size <= limit,
+        };
+        must!(turn, fits, "sends {size} bytes, with max.request.size={limit}");
+    }
+
+    /// Whether the producer has a reason not to wait for more records.
+    fn is_ready(&self, turn: &Turn<'_, '_>) -> bool {
+        let config = turn.settings.producer;
+        let has_lingered = |send: &Pending| match send.stage {
+            Stage::Unsent => turn.now.since(send.since) >= config.linger,
+            Stage::Again | Stage::Open => true,
+            Stage::InFlight(_) | Stage::Refused | Stage::Accepted(_) => false,
+        };
+        let may_be_full = || {
+            let size: usize = self.sends.values().map(Pending::size).sum();
+            let limit = u64::from(config.batch_size).min(config.buffer_memory);
+            u64::try_from(size).is_ok_and(|size| size >= limit) || config.sequence_max != i32::MAX
+        };
+        !self.flushes.is_empty() || self.sends.values().any(has_lingered) || may_be_full()
+    }
+
+    fn batches_in_flight(&self, (topic, partition): &Partition) -> usize {
+        let requests = self.sends.values().filter_map(|send| {
+            let Stage::InFlight(place) = send.stage else { return None };
+            let is_there = send.first?.1 == *partition && send.record().topic == *topic;
+            is_there.then_some(place.correlation)
+        });
+        requests.collect::<BTreeSet<_>>().len()
+    }
+
+    /// Follows the records of a batch. True if none of them was sent before.
+    fn batch(
+        &mut self,
+        (flight, batch): (&Flight, usize),
+        to: &Partition,
+        bytes: &Bytes,
+        leaders: &Leaders,
+        turn: &mut Turn<'_, '_>,
+    ) -> bool {
+        let is_one_way = matches!(&*flight.request, Request::Produce(it) if it.acks == Acks::None);
+        let (all, epoch) = (records(bytes).unwrap_or_default(), leaders.epoch(to));
+        let (mut is_new, mut since) = (true, turn.now);
+        for (delta, record) in (0..).zip(&all) {
+            let send = self.sends.values_mut().find(|send| send.record().value == record.value);
+            let waits =
+                |it: &&mut Pending| matches!(it.stage, Stage::Unsent | Stage::Again | Stage::Open);
+            let Some(send) = send.filter(waits) else {
+                must!(turn, false, "sends a record that does not wait for that");
+                continue;
+            };
+            let is_right = send.record().key == record.key && belongs(send, to, leaders, turn);
+            must!(turn, is_right, "puts a record into {}-{}, not where it belongs", to.0, to.1);
+            send.retry.tries("a batch", turn);
+            is_new &= send.first.is_none();
+            since = since.min(send.since);
+            send.since = since;
+            send.first.get_or_insert((turn.now, to.1));
+            let (correlation, timestamp, is_alone) =
+                (flight.correlation, record.timestamp, all.len() == 1);
+            let place = Place { correlation, batch, delta, is_alone, timestamp, epoch };
+            send.stage = match is_one_way {
+                true => Stage::Accepted(accepted(place, to.1, None)),
+                false => Stage::InFlight(place),
+            };
+            self.owed += usize::from(is_one_way);
+        }
+        is_new
+    }
+}
+
+fn belongs(send: &Pending, to: &Partition, leaders: &Leaders, turn: &Turn<'_, '_>) -> bool {
+    let (record, (topic, partition)) = (send.record(), to);
+    let by_key =
+        record.key.as_ref().filter(|_| turn.settings.producer.partitioner == Partitioner::Murmur2);
+    let is_its =
+        match (send.first.map(|(_, first)| first).or(record.partition), by_key) {
+            (Some(own), _) => own == *partition,
+            (None, Some(key)) => leaders.counts(topic).into_iter().flatten().any(|count| {
+                keys::hash(key).checked_rem(count) == usize::try_from(*partition).ok()
+            }),
+            (None, None) => true,
+        };
+    is_its && record.topic == *topic
+}

@@ -1,0 +1,80 @@
+//! A producer: its records, and its transactions.
+
+mod batches;
+mod keys;
+mod sends;
+mod transactions;
+
+use seedlog::config::ProducerCompression;
+use seedlog::message::{Request, Response};
+use seedlog::time::Instant;
+use seedlog_sim_cluster::scenario::script::Role;
+
+use self::batches::header_of;
+use self::sends::Sends;
+use self::transactions::Transactions;
+use super::Known;
+use super::turn::{Deed, Turn};
+
+#[derive(Clone, Default)]
+pub struct Producer {
+    sends: Sends,
+    transactions: Transactions,
+    /// When it last got an answer, for which a send may have waited.
+    heard: Instant,
+    /// How many brokers it was last told of.
+    brokers: usize,
+}
+
+/// Whether each record can be followed: only those of the workload are unique.
+fn shows_records(turn: &Turn<'_, '_>) -> bool {
+    let is_plain = turn.settings.producer.compression_type == ProducerCompression::None;
+    turn.role == Role::Producer && is_plain
+}
+
+impl Producer {
+    pub fn take(&mut self, deed: Deed<'_>, known: &mut Known, turn: &mut Turn<'_, '_>) {
+        if let Deed::Answered(_, response) = deed {
+            self.heard = turn.now;
+            if let Response::Metadata(it) = response
+                && std::mem::replace(&mut self.brokers, it.brokers.len()) != it.brokers.len()
+            {
+                known.links.trouble(turn);
+            }
+        }
+        if let Deed::Sent(flight) = deed
+            && let Request::Produce(request) = &*flight.request
+        {
+            let codec = turn.settings.producer.compression_type.into();
+            let mut all = request.partitions.iter().filter_map(|it| header_of(it.records.chunks()));
+            must!(turn, all.all(|it| it.compression() == codec), "compresses against its settings");
+        }
+        if shows_records(turn) {
+            self.sends.take(deed, known, &self.transactions, turn);
+        }
+        self.transactions.take(deed, &known.leaders, turn);
+    }
+
+    /// Whether its application waits for a coordinator.
+    pub fn is_called(&self) -> bool {
+        self.transactions.is_called()
+    }
+
+    pub fn settled(&self, known: &Known, turn: &mut Turn<'_, '_>) {
+        self.sends.settled(turn);
+        self.transactions.settled(turn);
+        let Some(troubled) = known.links.idle().filter(|_| shows_records(turn)) else { return };
+        // With nothing in flight and nothing unknown, only lingering and back-offs hold it up.
+        let (what, due) = match self.sends.due(&known.leaders, self.heard, &self.transactions, turn)
+        {
+            Some(due) => ("send a batch", due),
+            None if self.transactions.is_called() => ("go on with its transaction", turn.now),
+            None => return,
+        };
+        if known.leaders.is_complete(turn) {
+            let config = turn.settings.producer;
+            let backoffs = (config.retry_backoff_max + config.reconnect_backoff_max) * 6 / 5;
+            turn.owes(due.max(troubled + backoffs), what);
+        }
+    }
+}

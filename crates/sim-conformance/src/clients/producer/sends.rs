@@ -1,0 +1,272 @@
+//! A send ends as its batch was answered, and is given up only for a reason.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{CallId, CorrelationId, LeaderEpoch, Offset};
+use seedlog::message::produce::ProducedPartition;
+use seedlog::message::{Request, Response};
+use seedlog::op::{Op, Outcome, SendRecord};
+use seedlog::time::{Instant, Timestamp};
+
+use super::batches::Sessions;
+use super::transactions::Transactions;
+use crate::calls::Call;
+use crate::clients::Known;
+use crate::clients::leaders::Leaders;
+use crate::clients::links::Flight;
+use crate::clients::turn::{Deed, Retry, Turn, passes};
+
+/// What a record takes beside its key and value, with a batch of its own, at most.
+const OVERHEAD: usize = 100;
+
+#[derive(Clone, Default)]
+pub struct Sends {
+    /// In the order of their calls.
+    pub(super) sends: BTreeMap<CallId, Pending>,
+    /// The flushes under way, each with the last send before it.
+    pub(super) flushes: BTreeMap<CallId, Option<CallId>>,
+    pub(super) sessions: Sessions,
+    /// How many have to be returned in this step.
+    pub(super) owed: usize,
+    /// When a send last timed out. Others of its batch go with it.
+    expired: Option<Instant>,
+}
+
+#[derive(Clone)]
+pub(super) struct Pending {
+    pub op: Arc<Op>,
+    /// When the oldest send of its batch was called.
+    pub since: Instant,
+    pub stage: Stage,
+    /// When it was first sent, and to which partition.
+    pub first: Option<(Instant, i32)>,
+    pub retry: Retry,
+    effect: Appended,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Stage {
+    Unsent,
+    InFlight(Place),
+    /// The last try has failed, and the producer has to make another.
+    Again,
+    /// It may do either.
+    Open,
+    /// It must not try again.
+    Refused,
+    Accepted(Outcome),
+}
+
+/// Where a record is in a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Place {
+    pub correlation: CorrelationId,
+    pub batch: usize,
+    pub delta: i64,
+    pub is_alone: bool,
+    pub timestamp: Timestamp,
+    pub epoch: LeaderEpoch,
+}
+
+/// What the tries that have failed may have done.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Appended {
+    No,
+    /// Clients differ on what the error says.
+    Disputed,
+    Maybe,
+}
+
+impl Pending {
+    pub fn record(&self) -> &SendRecord {
+        let Op::Send(record) = &*self.op else { panic!("only sends are kept") };
+        record
+    }
+
+    /// The bytes that it takes at most.
+    pub fn size(&self) -> usize {
+        let SendRecord { key, value, .. } = self.record();
+        OVERHEAD + key.iter().chain(value).map(|bytes| bytes.len()).sum::<usize>()
+    }
+
+    /// A try has failed; with none, it has no answer.
+    fn failed(&mut self, error: Option<ErrorCode>, place: Place, turn: &Turn<'_, '_>) {
+        use ErrorCode as E;
+        self.effect = self.effect.max(match error {
+            None | Some(E::RequestTimedOut | E::NotEnoughReplicasAfterAppend) => Appended::Maybe,
+            Some(E::NotEnoughReplicas | E::CorruptMessage | E::MessageTooLarge) => Appended::No,
+            Some(E::OutOfOrderSequenceNumber | E::InvalidProducerEpoch) => Appended::No,
+            Some(E::NotLeaderOrFollower) if turn.settings.producer.is_idempotent() => {
+                Appended::Maybe
+            }
+            Some(_) => Appended::Disputed,
+        });
+        self.retry.failed(turn);
+        self.stage = match error {
+            // The batch is split, and its halves begin anew.
+            Some(E::MessageTooLarge) if !place.is_alone => {
+                self.retry = Retry::default();
+                Stage::Again
+            }
+            _spent if self.retry.failures > turn.settings.producer.retries => Stage::Refused,
+            Some(E::OutOfOrderSequenceNumber | E::UnknownProducerId | E::InvalidProducerEpoch) => {
+                Stage::Open
+            }
+            Some(error) if !passes(error) => Stage::Refused,
+            Some(_) | None => Stage::Again,
+        };
+    }
+}
+
+impl Sends {
+    pub fn take(
+        &mut self,
+        deed: Deed<'_>,
+        known: &Known,
+        transactions: &Transactions,
+        turn: &mut Turn<'_, '_>,
+    ) {
+        match deed {
+            Deed::Called(id, op) if matches!(**op, Op::Send(_)) => {
+                let (op, since, retry) = (Arc::clone(op), turn.now, Retry::default());
+                let (stage, effect) = (Stage::Unsent, Appended::No);
+                self.sends.insert(id, Pending { op, since, stage, first: None, retry, effect });
+            }
+            Deed::Called(id, op) if matches!(**op, Op::Flush | Op::Close) => {
+                self.flushes.insert(id, self.sends.keys().next_back().copied());
+            }
+            Deed::Sent(flight) => self.sent(flight, &known.leaders, transactions, turn),
+            Deed::Answered(flight, Response::Produce(answer)) => {
+                self.sessions.answered(flight, answer, &known.leaders);
+                self.ended(flight, &answer.partitions, &known.leaders, turn);
+            }
+            Deed::Unanswered(flight) => self.ended(flight, &[], &known.leaders, turn),
+            Deed::Returned(call, outcome) => {
+                let is_over = known.links.is_closing() || transactions.is_doomed();
+                self.returned(call, outcome, is_over, turn);
+            }
+            Deed::Called(..) | Deed::Woken | Deed::Answered(..) | Deed::Disconnected => {}
+        }
+    }
+
+    /// A request has these answers, or none.
+    fn ended(
+        &mut self,
+        flight: &Flight,
+        answers: &[ProducedPartition],
+        leaders: &Leaders,
+        turn: &Turn<'_, '_>,
+    ) {
+        let Request::Produce(request) = &*flight.request else { return };
+        for send in self.sends.values_mut() {
+            let Stage::InFlight(place) = send.stage else { continue };
+            if place.correlation != flight.correlation {
+                continue;
+            }
+            let (answer, partition) = (answers.get(place.batch), &request.partitions[place.batch]);
+            if let Some(answer) = answer.filter(|answer| answer.error.is_ok()) {
+                send.stage = Stage::Accepted(accepted(place, partition.partition, Some(answer)));
+                self.owed += 1;
+                continue;
+            }
+            send.failed(answer.map(|answer| answer.error), place, turn);
+            // KIP-951: a new leader is asked at once.
+            let partition = (send.record().topic.clone(), partition.partition);
+            if leaders.newest(&partition) != Some(place.epoch) {
+                send.retry.earliest = turn.now;
+            }
+        }
+    }
+
+    fn returned(&mut self, call: &Call, outcome: &Outcome, is_over: bool, turn: &mut Turn<'_, '_>) {
+        if let (Some(last), Outcome::Done) = (self.flushes.remove(&call.id), outcome) {
+            must!(turn, !self.has_sends_up_to(last), "ends a flush before a send that came first");
+        }
+        let Some(send) = self.sends.remove(&call.id) else { return };
+        if let Stage::Accepted(due) = &send.stage {
+            self.owed -= 1;
+            return must!(turn, outcome == due, "tells its application {outcome:?}, not {due:?}");
+        }
+        let (Outcome::Failed(error) | Outcome::Unknown(error)) = *outcome else {
+            return must!(turn, false, "tells its application {outcome:?}, as no broker has said");
+        };
+        self.sessions.gaps += 1;
+        let effect =
+            if let Stage::InFlight(_) = send.stage { Appended::Maybe } else { send.effect };
+        let wrong = if let Outcome::Failed(_) = outcome { Appended::Maybe } else { Appended::No };
+        must!(turn, effect != wrong, "tells its application {outcome:?}, against its answers");
+        let config = turn.settings.producer;
+        let patience = match send.first {
+            Some(_) => config.delivery_timeout,
+            None => config.delivery_timeout.min(config.max_block),
+        };
+        if turn.now.since(send.since) >= patience {
+            self.expired = Some(turn.now);
+        }
+        let limit = u64::from(config.max_request_size).min(config.buffer_memory / 2);
+        let is_large = u64::try_from(send.size()).is_ok_and(|size| size > limit);
+        let has_reason = is_over
+            || send.stage == Stage::Refused
+            || (error == ErrorCode::RequestTimedOut && self.expired == Some(turn.now))
+            || (error == ErrorCode::MessageTooLarge && is_large)
+            // After a gap, what may be in the log under its old number gets no new one.
+            || (error == ErrorCode::OutOfOrderSequenceNumber && effect != Appended::No)
+            || (transactions_exist(turn) && (send.stage == Stage::Open || turn.brings(call.id)));
+        must!(turn, has_reason, "gives a send up with {error:?}, without a reason");
+    }
+
+    fn has_sends_up_to(&self, last: Option<CallId>) -> bool {
+        self.sends.keys().next().is_some_and(|first| Some(*first) <= last)
+    }
+
+    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+        must!(turn, self.owed == 0, "does not tell its application of a send that was accepted");
+        let config = turn.settings.producer;
+        let oldest = self.sends.values().next();
+        if let Some((at, _)) = oldest.and_then(|send| send.first) {
+            turn.owes(at + config.delivery_timeout, "give a send up");
+        }
+    }
+
+    /// When the first record has lingered enough; none if there is no record.
+    pub fn due(
+        &self,
+        leaders: &Leaders,
+        heard: Instant,
+        transactions: &Transactions,
+        turn: &Turn<'_, '_>,
+    ) -> Option<Instant> {
+        let (id, first) = self.sends.first_key_value()?;
+        let is_placed = |send: &Pending| {
+            let index = usize::try_from(send.record().partition.unwrap_or(0)).unwrap_or(0);
+            leaders.counts(&send.record().topic).is_some_and(|counts| index < *counts.start())
+        };
+        let limit = usize::try_from(turn.settings.producer.batch_size).expect("32 bits fit");
+        let is_full = |send: &Pending| send.size() - OVERHEAD >= limit;
+        let hurries = self.flushes.values().any(|last| Some(*id) <= *last)
+            || self.sends.values().any(is_full);
+        Some(match self.sends.values().all(is_placed) {
+            false => Instant::FAR,
+            true if hurries || transactions.is_called_to_end() => turn.now,
+            true => first.since.max(heard) + turn.settings.producer.linger,
+        })
+    }
+}
+
+fn transactions_exist(turn: &Turn<'_, '_>) -> bool {
+    turn.step.scenario.transactions.is_some()
+}
+
+/// What the application is told of a record; with acks=0 there is no answer.
+pub(super) fn accepted(
+    place: Place,
+    partition: i32,
+    answer: Option<&ProducedPartition>,
+) -> Outcome {
+    let base = answer.map(|it| it.base_offset).filter(|base| *base != Offset::NONE);
+    let stamp = answer.map(|it| it.log_append_time).filter(|time| *time != Timestamp::NONE);
+    let offset = base.map_or(Offset::NONE, |base| Offset(base.0 + place.delta));
+    Outcome::Sent { partition, offset, timestamp: stamp.unwrap_or(place.timestamp) }
+}

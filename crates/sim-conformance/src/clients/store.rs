@@ -1,0 +1,69 @@
+//! The external store gives out each token once, and takes writes only with the newest.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::message::store::{Apply, Fence, StoreRequest, StoreResponse};
+use seedlog::message::{Request, Response};
+
+use crate::court::{Court, Step};
+
+/// The newest token of each scope.
+#[derive(Clone, Default)]
+pub struct Tokens(BTreeMap<Arc<str>, i64>);
+
+impl Tokens {
+    pub fn step(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
+        for answer in &step.answers {
+            if let (Request::Store(asked), Response::Store(it)) =
+                (&*answer.request, answer.response)
+            {
+                let name = if fence_of(asked).is_some() { "a write" } else { "a request" };
+                rule!(
+                    court,
+                    JustClient,
+                    self.is_due(asked, it),
+                    "answers {name} against its tokens"
+                );
+            }
+        }
+    }
+
+    fn is_due(&mut self, request: &StoreRequest, response: &StoreResponse) -> bool {
+        match request {
+            StoreRequest::Tokens { scopes } => {
+                let newest = scopes.iter().map(|scope| self.newest(scope));
+                *response == StoreResponse::Tokens(newest.collect())
+            }
+            StoreRequest::Claim { fences } => {
+                let given = fences.iter().map(|fence| self.claim(fence));
+                *response == StoreResponse::Claimed(given.collect())
+            }
+            StoreRequest::Get { .. } | StoreRequest::Put { .. } | StoreRequest::Apply(_) => {
+                let is_old = fence_of(request).is_some_and(|it| it.token != self.newest(&it.scope));
+                is_old == (*response == StoreResponse::Fenced)
+            }
+        }
+    }
+
+    fn newest(&self, scope: &str) -> i64 {
+        self.0.get(scope).copied().unwrap_or(0)
+    }
+
+    fn claim(&mut self, fence: &Fence) -> bool {
+        let newest = self.0.entry(Arc::clone(&fence.scope)).or_default();
+        let is_next = fence.token - *newest == 1;
+        *newest += i64::from(is_next);
+        is_next
+    }
+}
+
+/// The token that goes with a write.
+pub fn fence_of(request: &StoreRequest) -> Option<&Fence> {
+    match request {
+        StoreRequest::Put { fence, .. } | StoreRequest::Apply(Apply { fence, .. }) => {
+            fence.as_ref()
+        }
+        StoreRequest::Get { .. } | StoreRequest::Tokens { .. } | StoreRequest::Claim { .. } => None,
+    }
+}

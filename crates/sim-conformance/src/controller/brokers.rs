@@ -1,0 +1,225 @@
+//! Which brokers are registered, serve and may shut down (KIP-631, KIP-841), and which producer
+//! ids they get (KIP-730).
+
+use std::collections::BTreeMap;
+
+use seedlog::controller::Controller;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, NodeId, Offset, ProducerId};
+use seedlog::machine::{Input, Machine as _};
+use seedlog::message::cluster::{
+    AllocateProducerIdsResponse, BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+    BrokerRegistrationRequest, BrokerRegistrationResponse, UnregisterBrokerResponse,
+};
+use seedlog::message::{Request, Response};
+use seedlog::metadata::Image;
+use seedlog::time::Instant;
+use seedlog_sim_cluster::cluster::Cluster;
+
+use super::Change;
+use crate::court::{Court, Step};
+
+#[derive(Clone)]
+pub struct Sessions(BTreeMap<NodeId, Session>);
+
+#[derive(Clone, Copy)]
+struct Session {
+    epoch: BrokerEpoch,
+    end: Instant,
+    /// How far the broker has said that it has applied the log.
+    applied: Offset,
+    /// If it shuts down: what the active brokers have to apply first, at least and at most.
+    handover: Option<(Offset, Offset)>,
+}
+
+impl Session {
+    fn new(epoch: BrokerEpoch, step: &Step<'_>) -> Self {
+        let end = step.now.mono + step.scenario.controller.broker_session_timeout;
+        Session { epoch, end, applied: Offset::NONE, handover: None }
+    }
+}
+
+impl Sessions {
+    pub fn begin(image: &Image, step: &Step<'_>) -> Self {
+        let unfenced = image.brokers.iter().filter(|(_, broker)| !broker.fenced);
+        Sessions(unfenced.map(|(node, broker)| (*node, Session::new(broker.epoch, step))).collect())
+    }
+
+    fn is_alive(&self, node: NodeId, step: &Step<'_>) -> bool {
+        self.0.get(&node).is_some_and(|session| session.end > step.now.mono)
+    }
+
+    /// Renews and ends sessions, after the step was judged.
+    pub fn step(
+        &mut self,
+        change: &Change<'_>,
+        is_plain: bool,
+        controller: &Controller,
+        court: &mut Court<'_>,
+    ) {
+        let Change { step, new, ends: (before, after), .. } = *change;
+        let brokers = &new.brokers;
+        self.0.retain(|node, session| {
+            brokers.get(node).is_some_and(|broker| broker.epoch == session.epoch)
+                && (session.end > step.now.mono || *step.input != Input::Wake)
+        });
+        for request in &step.begun {
+            let Some((node, beat)) = renews(request, new) else { continue };
+            let (broker, renewed) = (&brokers[&node], Session::new(brokers[&node].epoch, step));
+            let session = self.0.entry(node).or_insert(renewed);
+            session.end = renewed.end;
+            let Some(beat) = beat else { continue };
+            session.applied = session.applied.max(beat.metadata_offset);
+            if broker.fenced || !broker.in_controlled_shutdown {
+                session.handover = None;
+            } else if beat.want_shutdown {
+                let least = if is_plain { after } else { before };
+                session.handover.get_or_insert((least + -1, after + -1));
+            }
+        }
+        for node in change.old.brokers.keys().filter(|node| !brokers.contains_key(node)) {
+            let forgets = controller.session_end(*node).is_none();
+            rule!(court, JustController, forgets, "keeps the session of b{node}, which is gone");
+        }
+        for (node, broker) in brokers.iter().filter(|_| step.is_audit || !step.begun.is_empty()) {
+            let end = self.0.get(node).map(|session| session.end);
+            let is_right = controller.session_end(*node) == end;
+            rule!(court, JustController, is_right, "miscounts the session of b{node}");
+            let wakes = controller.deadline().zip(end).is_some_and(|(wakes, end)| wakes <= end);
+            let may = broker.fenced || wakes;
+            rule!(court, JustController, may, "does not fence b{node} when its session ends");
+        }
+    }
+
+    /// No broker changes but by its own request, or by its silence.
+    pub fn changes(&self, change: &Change<'_>, court: &mut Court<'_>) {
+        let asker = change.request.and_then(|request| {
+            if let Request::UnregisterBroker(it) = request {
+                return Some(it.node);
+            }
+            renews(request, change.new).map(|(node, _)| node)
+        });
+        for (node, was) in change.old.brokers.iter().filter(|(node, _)| Some(**node) != asker) {
+            let may = change.new.brokers.get(node).is_some_and(|is| {
+                let has_ended = !self.is_alive(*node, change.step);
+                is == was || (has_ended && is.fenced && is.epoch == was.epoch)
+            });
+            rule!(court, JustController, may, "has no cause to fence, unfence or replace b{node}");
+        }
+    }
+
+    /// Judges what a broker's request has changed, and gives its answer.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about brokers")]
+    pub fn answer(&self, change: &Change<'_>, court: &mut Court<'_>) -> Option<Response> {
+        let Change { request, old, new, step, ends: (before, after), .. } = *change;
+        let (response, is_done) = match request? {
+            Request::BrokerRegistration(request) => self.register(request, change),
+            Request::BrokerHeartbeat(beat) => self.heartbeat(beat, change),
+            Request::UnregisterBroker(it) => {
+                let is_known = old.brokers.contains_key(&it.node);
+                let error =
+                    if is_known { ErrorCode::None } else { ErrorCode::BrokerIdNotRegistered };
+                let response = Response::UnregisterBroker(UnregisterBrokerResponse { error });
+                (response, !new.brokers.contains_key(&it.node))
+            }
+            Request::AllocateProducerIds(it) => {
+                let (first, count) =
+                    (old.next_producer_id, step.scenario.controller.producer_id_block);
+                let mut told = AllocateProducerIdsResponse { error: ErrorCode::None, first, count };
+                let mut is_done = new.next_producer_id.0 == first.0 + i64::from(count);
+                if old.brokers.get(&it.node).is_none_or(|broker| broker.epoch != it.epoch) {
+                    (told.error, told.first, told.count) =
+                        (ErrorCode::StaleBrokerEpoch, ProducerId::NONE, 0);
+                    is_done = before == after;
+                }
+                (Response::AllocateProducerIds(told), is_done)
+            }
+            _ => return None,
+        };
+        rule!(
+            court,
+            JustController,
+            is_done,
+            "does not do what {response:?} says, for {request:?}"
+        );
+        Some(response)
+    }
+
+    fn register(
+        &self,
+        request: &BrokerRegistrationRequest,
+        change: &Change<'_>,
+    ) -> (Response, bool) {
+        let (before, after) = change.ends;
+        let known = change.old.brokers.get(&request.node);
+        let (error, epoch) = if *request.cluster_id != *Cluster::ID {
+            (ErrorCode::InconsistentClusterId, BrokerEpoch::NONE)
+        } else if let Some(same) = known.filter(|it| it.incarnation == request.incarnation) {
+            (ErrorCode::None, same.epoch)
+        } else if self.is_alive(request.node, change.step) {
+            (ErrorCode::DuplicateBrokerRegistration, BrokerEpoch::NONE)
+        } else {
+            (ErrorCode::None, BrokerEpoch(before.0))
+        };
+        let is_registered = change.new.brokers.get(&request.node).is_some_and(|is| {
+            (is.epoch, is.incarnation, is.directory)
+                == (epoch, request.incarnation, request.directory)
+                && (&is.endpoint, &is.rack) == (&request.endpoint, &request.rack)
+                && is.fenced
+        });
+        let is_done = if epoch.0 == before.0 { is_registered } else { before == after };
+        (Response::BrokerRegistration(BrokerRegistrationResponse { error, epoch }), is_done)
+    }
+
+    fn heartbeat(&self, beat: &BrokerHeartbeatRequest, change: &Change<'_>) -> (Response, bool) {
+        let Change { old, new, ends: (before, after), .. } = *change;
+        let mut told = BrokerHeartbeatResponse {
+            error: ErrorCode::StaleBrokerEpoch,
+            caught_up: false,
+            fenced: true,
+            should_shutdown: false,
+        };
+        let was = old.brokers.get(&beat.node).filter(|it| it.epoch == beat.epoch);
+        let Some((was, is)) = was.zip(new.brokers.get(&beat.node)) else {
+            return (Response::BrokerHeartbeat(told), before == after);
+        };
+        (told.error, told.caught_up) = (ErrorCode::None, beat.metadata_offset.0 >= beat.epoch.0);
+        if was.fenced {
+            told.should_shutdown = beat.want_shutdown;
+            told.fenced = beat.want_shutdown || beat.want_fence || !told.caught_up;
+        } else if was.in_controlled_shutdown {
+            let handover = self.0.get(&beat.node).and_then(|session| session.handover);
+            let (least, most) = handover.unwrap_or((before + -1, before + -1));
+            let mut active = self.0.iter().filter(|(node, _)| old.is_active(**node));
+            let needed = if is.fenced { least } else { most };
+            told.should_shutdown = beat.want_shutdown && active.all(|(_, it)| it.applied >= needed);
+            told.fenced = told.should_shutdown;
+        } else {
+            let leads = old.partitions().any(|(_, state)| state.leader == beat.node);
+            told.should_shutdown = beat.want_shutdown && (beat.want_fence || !leads);
+            told.fenced = told.should_shutdown || beat.want_fence;
+        }
+        let leaves = beat.want_shutdown || (was.in_controlled_shutdown && !was.fenced);
+        // Without an ELR a fenced broker may be the last of an ISR, whose partition is looked at.
+        let is_last = || old.partitions().any(|(_, state)| state.isr.contains(&beat.node));
+        let is_done = is.fenced == told.fenced
+            && (is.fenced || is.in_controlled_shutdown == leaves)
+            && (is != was || before == after || (was.fenced && leaves && is_last()));
+        (Response::BrokerHeartbeat(told), is_done)
+    }
+}
+
+/// The broker whose session a request renews, and the request if it is a heartbeat.
+fn renews<'a>(
+    request: &'a Request,
+    image: &Image,
+) -> Option<(NodeId, Option<&'a BrokerHeartbeatRequest>)> {
+    if let Request::BrokerHeartbeat(beat) = request {
+        (image.brokers.get(&beat.node)?.epoch == beat.epoch).then_some((beat.node, Some(beat)))
+    } else if let Request::BrokerRegistration(new) = request {
+        let is_known = image.brokers.get(&new.node)?.incarnation == new.incarnation;
+        (is_known && *new.cluster_id == *Cluster::ID).then_some((new.node, None))
+    } else {
+        None
+    }
+}

@@ -1,0 +1,128 @@
+//! What the active controller does by the clock: neither early nor late.
+
+use seedlog::config::ControllerConfig;
+use seedlog::controller::Controller;
+use seedlog::ids::NodeId;
+use seedlog::machine::{Input, Machine as _};
+use seedlog::metadata::{Image, PartitionImage};
+use seedlog::time::{Duration, Instant};
+
+use super::Change;
+use crate::court::{Court, Step};
+
+/// When each was last done.
+#[derive(Clone)]
+pub struct Chores {
+    written: Instant,
+    balanced: Instant,
+    elected_uncleanly: Instant,
+}
+
+/// Those of one step.
+#[derive(Clone, Copy, Default)]
+pub struct Due {
+    pub preferred_elections: bool,
+    pub replica_moves: bool,
+    pub unclean_elections: bool,
+}
+
+fn balances(config: &ControllerConfig) -> bool {
+    config.auto_leader_rebalance || config.auto_replica_rebalance
+}
+
+impl Chores {
+    pub fn begin(now: Instant) -> Self {
+        Chores { written: now, balanced: now, elected_uncleanly: now }
+    }
+
+    pub fn due(&mut self, step: &Step<'_>) -> Due {
+        let (config, now) = (&step.scenario.controller, step.now.mono);
+        let is_due = |last: &mut Instant, interval: Duration| {
+            let is_due = *step.input == Input::Wake && now.since(*last) >= interval;
+            *last = if is_due { now } else { *last };
+            is_due
+        };
+        let is_check = is_due(&mut self.balanced, config.leader_imbalance_check_interval);
+        Due {
+            preferred_elections: is_check && config.auto_leader_rebalance,
+            replica_moves: is_check && config.auto_replica_rebalance,
+            unclean_elections: is_due(
+                &mut self.elected_uncleanly,
+                config.unclean_election_interval,
+            ),
+        }
+    }
+
+    pub fn step(&mut self, change: &Change<'_>, controller: &Controller, court: &mut Court<'_>) {
+        let (step, config) = (change.step, &change.step.scenario.controller);
+        if change.ends.0 != change.ends.1 {
+            self.written = step.now.mono;
+        }
+        if *step.input != Input::Wake && !step.is_audit {
+            return;
+        }
+        let balance = self.balanced + config.leader_imbalance_check_interval;
+        let next = (self.written + config.no_op_interval)
+            .min(self.elected_uncleanly + config.unclean_election_interval);
+        let next = if balances(config) { next.min(balance) } else { next };
+        let wakes = controller.deadline().is_some_and(|deadline| deadline <= next);
+        rule!(court, JustController, wakes, "would miss the time for a NoOp or for elections");
+    }
+
+    pub fn does(&self, change: &Change<'_>, court: &mut Court<'_>) {
+        let Change { step, request, due, old, new, ends: (before, after) } = *change;
+        // KIP-835.
+        let is_idle = step.now.mono.since(self.written) >= step.scenario.controller.no_op_interval;
+        if request.is_none() && before != after && !is_idle {
+            rule!(court, JustController, old != new, "writes a NoOp, though it is not idle");
+        }
+        for (id, is) in new.partitions().filter(|_| due.preferred_elections) {
+            let is_moved = old.partition(id).is_none_or(|was| was.replicas != is.replicas);
+            let may = is_moved || is.leader == is.replicas[0] || !is.isr.contains(&is.replicas[0]);
+            let may = may || is.leader == NodeId::NONE;
+            rule!(court, JustController, may, "does not give {id} back to its preferred leader");
+        }
+        if due.replica_moves && old.brokers == new.brokers {
+            let may = spreads(old, new);
+            rule!(court, JustController, may, "moves replicas without need, or leaves them uneven");
+        }
+    }
+}
+
+/// Whether replicas are evened out if that is needed and no reassignment is under way, and are
+/// left alone otherwise.
+fn spreads(old: &Image, new: &Image) -> bool {
+    let both = || old.partitions().filter_map(|(id, was)| Some((was, new.partition(id)?)));
+    let moves = both().any(|(was, is)| !staying(was).eq(staying(is)));
+    if both().any(|(was, _)| was.is_reassigning()) {
+        // An election in the same step may have ended the last one.
+        return !moves || both().all(|(was, is)| !was.is_reassigning() || was != is);
+    }
+    let is_gone = |node: &NodeId| !old.brokers.contains_key(node);
+    if both().any(|(was, _)| was.replicas.iter().any(is_gone)) {
+        // A partition may have nowhere to go.
+        return true;
+    }
+    if is_even(old) { !moves } else { is_even(new) }
+}
+
+/// The replicas that a partition has once it is not being reassigned.
+fn staying(state: &PartitionImage) -> impl Iterator<Item = &NodeId> {
+    state.replicas.iter().filter(|node| !state.removing.contains(node))
+}
+
+/// Whether no move of a replica, and no other preferred leader, brings active brokers closer.
+fn is_even(image: &Image) -> bool {
+    let all = || image.partitions().map(|(_, state)| state);
+    let hosts = |node: &NodeId| all().filter(|it| staying(it).any(|own| own == node)).count();
+    let leads = |node: &NodeId| all().filter(|it| it.replicas[0] == *node).count();
+    let is_active = |node: &&NodeId| image.is_active(**node);
+    let loads = image.brokers.keys().filter(is_active).map(hosts);
+    let is_spread =
+        loads.clone().max().zip(loads.min()).is_none_or(|(most, least)| most <= least + 1);
+    is_spread
+        && all().filter(|it| image.is_active(it.replicas[0])).all(|state| {
+            let first = leads(&state.replicas[0]);
+            staying(state).filter(is_active).all(|other| first <= leads(other) + 1)
+        })
+}

@@ -1,0 +1,96 @@
+//! Which ISR a leader may ask for, and what it is told (KIP-497, KIP-704, KIP-841, KIP-903).
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId};
+use seedlog::message::Request;
+use seedlog::message::partition::{
+    AlterPartition, AlterPartitionRequest, AlterPartitionResponse, AlteredPartition, LeaderRecovery,
+};
+
+use super::Change;
+use crate::court::Court;
+
+impl Change<'_> {
+    fn is_current(&self, request: &AlterPartitionRequest) -> bool {
+        self.old.brokers.get(&request.node).is_some_and(|it| it.epoch == request.broker_epoch)
+    }
+
+    /// In Kafka's order.
+    fn refusal(&self, sender: NodeId, wanted: &AlterPartition) -> Option<ErrorCode> {
+        let Some(was) = self.old.partition(wanted.partition) else {
+            return Some(match self.old.topics.contains_key(&wanted.partition.topic) {
+                true => ErrorCode::UnknownTopicOrPartition,
+                false => ErrorCode::UnknownTopicId,
+            });
+        };
+        let isr = &wanted.new_isr;
+        let is_named = |node: &NodeId| isr.iter().any(|(member, _)| member == node);
+        let are_replicas = was.replicas.iter().filter(|it| is_named(it)).count() == isr.len();
+        let may_recover = wanted.recovery == LeaderRecovery::Recovered
+            || (isr.len() == 1 && was.recovery == LeaderRecovery::Recovering);
+        let is_eligible = |(node, epoch): &(NodeId, BrokerEpoch)| {
+            let broker = self.old.brokers.get(node);
+            broker.is_some_and(|it| it.is_active() && [it.epoch, BrokerEpoch::NONE].contains(epoch))
+        };
+        let conditions = [
+            (wanted.leader_epoch <= was.leader_epoch, ErrorCode::NotController),
+            (wanted.partition_epoch <= was.partition_epoch, ErrorCode::NotController),
+            (wanted.leader_epoch == was.leader_epoch, ErrorCode::FencedLeaderEpoch),
+            (sender == was.leader, ErrorCode::InvalidRequest),
+            (wanted.partition_epoch == was.partition_epoch, ErrorCode::InvalidUpdateVersion),
+            (are_replicas && is_named(&sender) && may_recover, ErrorCode::InvalidRequest),
+            (isr.iter().all(is_eligible), ErrorCode::IneligibleReplica),
+        ];
+        conditions.into_iter().find(|(holds, _)| !holds).map(|(_, error)| error)
+    }
+
+    /// What the leader has asked for, if that is to be accepted.
+    pub fn proposal(&self, id: PartitionId) -> Option<&AlterPartition> {
+        let Some(Request::AlterPartition(request)) = self.request else { return None };
+        let wanted = request.partitions.iter().find(|it| it.partition == id)?;
+        (self.is_current(request) && self.refusal(request.node, wanted).is_none()).then_some(wanted)
+    }
+
+    /// Judges what a request has changed, and gives its answer.
+    pub fn alters(
+        &self,
+        request: &AlterPartitionRequest,
+        court: &mut Court<'_>,
+    ) -> AlterPartitionResponse {
+        for wanted in &request.partitions {
+            let (id, is) = (wanted.partition, self.new.partition(wanted.partition));
+            let Some(is) = is.filter(|_| self.proposal(id).is_some()) else {
+                let stays = is == self.old.partition(id);
+                rule!(court, JustController, stays, "changes {id} for a request that is not valid");
+                continue;
+            };
+            let isr = wanted.new_isr.iter().map(|(node, _)| node);
+            let is_taken = isr.filter(|node| is.replicas.contains(node)).eq(&*is.isr)
+                && is.recovery == wanted.recovery;
+            rule!(court, JustController, is_taken, "refuses a valid ISR for {id}");
+        }
+        if !self.is_current(request) {
+            return AlterPartitionResponse {
+                error: ErrorCode::StaleBrokerEpoch,
+                partitions: Vec::new(),
+            };
+        }
+        let partitions = request.partitions.iter().map(|it| self.altered(request.node, it));
+        AlterPartitionResponse { error: ErrorCode::None, partitions: partitions.collect() }
+    }
+
+    fn altered(&self, sender: NodeId, wanted: &AlterPartition) -> AlteredPartition {
+        let refusal = self.refusal(sender, wanted);
+        let is = self.new.partition(wanted.partition);
+        let is = is.filter(|is| refusal.is_none() && is.leader == sender);
+        AlteredPartition {
+            partition: wanted.partition,
+            error: is.map_or(refusal.unwrap_or(ErrorCode::NewLeaderElected), |_| ErrorCode::None),
+            leader: is.map_or(NodeId::NONE, |is| is.leader),
+            leader_epoch: is.map_or(LeaderEpoch::NONE, |is| is.leader_epoch),
+            partition_epoch: is.map_or(PartitionEpoch(-1), |is| is.partition_epoch),
+            isr: is.map_or_else(Vec::new, |is| is.isr.to_vec()),
+            recovery: is.map_or(LeaderRecovery::Recovered, |is| is.recovery),
+        }
+    }
+}

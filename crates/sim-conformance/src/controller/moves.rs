@@ -1,0 +1,70 @@
+//! A reassignment is cancelled when it is half done, and the old replica may be gone by then
+//! (KIP-455). In a run all replicas catch up before that can happen.
+
+use seedlog::ids::{BrokerEpoch, NodeId, PartitionId, TopicName};
+use seedlog::message::Request;
+use seedlog::message::admin::{AlterReassignmentsRequest, CreatableTopic, CreateTopicsRequest};
+use seedlog::message::partition::{AlterPartition, AlterPartitionRequest};
+use seedlog::metadata::Image;
+use seedlog::rng::Rng;
+use seedlog::time::Duration;
+
+use super::strays::Trial;
+use crate::court::Court;
+
+const TOPIC: &str = "stray.moved";
+
+impl Trial<'_> {
+    /// A partition moves from one broker to two others, of which only the first catches up.
+    pub fn cancels_move(&mut self, rng: &mut Rng, court: &mut Court<'_>) {
+        let image = &self.term.image;
+        let mut active = image.brokers.keys().copied().filter(|node| image.is_active(*node));
+        let (Some(old), Some(quick), Some(slow)) = (active.next(), active.next(), active.next())
+        else {
+            return;
+        };
+        self.ask(creation(old), court);
+        self.ask(reassignment(Some(vec![quick, slow])), court);
+        let Some(request) = expansion(&self.term.image, quick) else { return };
+        self.ask(request, court);
+        for node in [old, quick].into_iter().take(rng.index(3)) {
+            self.beat(node, true, court);
+        }
+        self.ask(reassignment(None), court);
+    }
+}
+
+fn creation(replica: NodeId) -> Request {
+    let topics = vec![CreatableTopic {
+        name: TOPIC.into(),
+        num_partitions: -1,
+        replication_factor: -1,
+        assignments: vec![(0, vec![replica])],
+        configs: Vec::new(),
+    }];
+    let timeout = Duration::ZERO;
+    Request::CreateTopics(CreateTopicsRequest { timeout, validate_only: false, topics })
+}
+
+fn reassignment(to: Option<Vec<NodeId>>) -> Request {
+    Request::AlterPartitionReassignments(AlterReassignmentsRequest {
+        timeout: Duration::ZERO,
+        allow_factor_change: true,
+        partitions: vec![(TOPIC.into(), 0, to)],
+    })
+}
+
+/// The leader takes a replica into the ISR.
+fn expansion(image: &Image, replica: NodeId) -> Option<Request> {
+    let partition = PartitionId { topic: *image.names.get(&TopicName::from(TOPIC))?, partition: 0 };
+    let state = image.partition(partition)?;
+    let partitions = vec![AlterPartition {
+        partition,
+        leader_epoch: state.leader_epoch,
+        partition_epoch: state.partition_epoch,
+        new_isr: [state.leader, replica].map(|node| (node, BrokerEpoch::NONE)).into(),
+        recovery: state.recovery,
+    }];
+    let (node, broker_epoch) = (state.leader, image.brokers.get(&state.leader)?.epoch);
+    Some(Request::AlterPartition(AlterPartitionRequest { node, broker_epoch, partitions }))
+}

@@ -1,0 +1,45 @@
+//! A controller that is not the active one decides nothing and tells nothing: its metadata may be
+//! old. It sends everybody away, so that they look for the active one (KIP-631).
+
+use std::sync::Arc;
+
+use seedlog::controller::Controller;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{ConnId, CorrelationId};
+use seedlog::machine::{Effect, Effects, Input, Machine as _};
+use seedlog::message::Api;
+use seedlog::message::refusal::error_of;
+use seedlog::rng::Rng;
+
+use super::strays::of_broker;
+use crate::court::{Court, Step};
+use crate::operators::Stray;
+use crate::requests::Requests;
+
+pub fn audit(controller: &Controller, requests: &Requests, court: &mut Court<'_>) {
+    for (_, request) in requests.waiting() {
+        let (may, what) =
+            (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
+        rule!(court, AnsweredInTime, may, "is not the active controller, and lets {what} wait");
+    }
+    let may = controller.image().brokers.keys().all(|it| controller.session_end(*it).is_none());
+    rule!(court, JustController, may, "is not the active controller, and keeps sessions");
+}
+
+/// Brokers seldom ask the wrong controller, so a copy is asked.
+pub fn try_on_copy(step: &Step<'_>, controller: &Controller, court: &mut Court<'_>) {
+    let rng = &mut Rng::from_number(step.now.mono.as_nanos());
+    let mut stray = Stray { image: controller.image(), rng };
+    let requests = [Some(stray.order()), Some(stray.order()), of_broker(&mut stray)];
+    let mut copy = controller.clone();
+    for request in requests.into_iter().flatten().map(Arc::new) {
+        let (from, out) = (ConnId::inbound(u64::MAX), &mut Effects::new());
+        let what = request.api().name();
+        copy.step(step.now, Input::Request { from, correlation: CorrelationId(0), request }, out);
+        let refuses = out.as_slice().iter().any(|effect| {
+            matches!(effect, Effect::Respond { to, response, .. }
+                if *to == from && error_of(response) == ErrorCode::NotController)
+        });
+        rule!(court, JustController, refuses, "is not active, and would not refuse {what}");
+    }
+}

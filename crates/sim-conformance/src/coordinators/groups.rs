@@ -1,0 +1,258 @@
+//! Holds each step of a group coordinator against the model, group by group.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use seedlog::coordinator::group::GroupCoordinator;
+use seedlog::coordinator::group::inside::{Inside, Timer, Waiting};
+use seedlog::coordinator::{Coordinator as _, Requester};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, Offset, TopicId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::{Request, Response};
+use seedlog::record::{BatchHeader, Control};
+use seedlog_sim_cluster::cluster::stray::{errors, subject};
+
+use super::model::Model;
+use super::{Cause, Turn, answer_to, replay};
+use crate::court::Court;
+use crate::requests::is_of_member;
+
+#[derive(Clone)]
+pub struct GroupShard {
+    pub epoch: LeaderEpoch,
+    before: GroupCoordinator,
+    replayed: GroupCoordinator,
+    /// The topics that its broker knew of.
+    topics: Vec<TopicId>,
+}
+
+/// A request that changes groups, and what has become of it.
+#[derive(Clone, Copy)]
+struct Asked<'a> {
+    to: Requester,
+    request: &'a Request,
+    response: Option<&'a Response>,
+    /// What is committed when the response goes out.
+    committed: Offset,
+}
+
+impl GroupShard {
+    /// A coordinator has begun to serve: all sessions begin anew.
+    pub(super) fn begin(turn: Turn<'_>, now: &GroupCoordinator, court: &mut Court<'_>) -> Self {
+        let inside = now.inside();
+        let has_served = turn.step.begun.iter().any(|request| subject(request).is_some());
+        for name in inside.groups.keys().filter(|_| !has_served) {
+            let mut model = Model::of(name, turn, inside, inside);
+            model.lead();
+            judge(&model, turn, court);
+        }
+        let (epoch, topics) = (turn.replica.leader_epoch(), topics(turn));
+        GroupShard { epoch, before: now.clone(), replayed: now.clone(), topics }
+    }
+
+    pub(super) fn step(&mut self, turn: Turn<'_>, now: &GroupCoordinator, court: &mut Court<'_>) {
+        let (before, after) = (self.before.inside(), now.inside());
+        let has_changed = !Arc::ptr_eq(before.groups, after.groups)
+            || !Arc::ptr_eq(before.timers, after.timers)
+            || before.end != after.end;
+        let is_known = !matches!(turn.cause, Cause::Unknown);
+        if is_known && is_foreseeable(turn, court) {
+            foresee(turn, (before, after), has_changed, court);
+        }
+        if turn.appended().next().is_some() {
+            let was = self.replayed.clone();
+            turn.appended().for_each(|batch| self.replayed.replay(&turn.context(), batch));
+            let (was, replayed) = (is_known.then(|| was.inside()), self.replayed.inside());
+            let mut names = after.groups.keys().chain(replayed.groups.keys());
+            let flaw =
+                names.find_map(|it| Some((it, replay::difference(it, after, replayed, was)?)));
+            rule!(court, JustCoordinator, flaw.is_none(), "has not in its log: {flaw:?}");
+        }
+        if turn.step.applies_metadata() {
+            self.follow_topics(turn, after, court);
+        }
+        if let Input::Closed { conn } = turn.step.input {
+            let is_its = |it: &Waiting| matches!(it, Waiting::Answer { to, .. } if to.0 == *conn);
+            let forgets = !after.waiting.values().any(is_its);
+            rule!(court, JustCoordinator, forgets, "keeps an answer for a closed connection");
+        }
+        if turn.step.is_audit {
+            let interval = turn.step.scenario.broker.offsets_retention_check_interval;
+            let next = after.timers.get(&Timer::Expire);
+            let looks = next.is_some_and(|at| *at <= turn.step.now.mono + interval);
+            rule!(court, JustCoordinator, looks, "does not look for expired offsets in time");
+        }
+        if has_changed {
+            self.before = now.clone();
+        }
+    }
+
+    /// The offsets of a topic go with it.
+    fn follow_topics(&mut self, turn: Turn<'_>, after: Inside<'_>, court: &mut Court<'_>) {
+        let (image, node) = (turn.broker.image(), turn.context().node);
+        let mut known = std::mem::replace(&mut self.topics, topics(turn));
+        known.retain(|topic| !image.topics.contains_key(topic));
+        let acts = image.brokers.get(&node).is_some_and(|it| it.epoch == turn.broker.epoch());
+        if known.is_empty() || !acts || !turn.can_write() || turn.broker.is_shutting_down() {
+            return;
+        }
+        for name in after.groups.keys() {
+            let left = Model::of(name, turn, after, after).of_deleted_topics();
+            rule!(court, JustCoordinator, left.is_empty(), "keeps offsets of {name} for {left:?}");
+        }
+    }
+}
+
+/// A log that has lost committed records may give two members one partition: the protocol says
+/// nothing of such a group.
+fn is_foreseeable(turn: Turn<'_>, court: &Court<'_>) -> bool {
+    !court.checkers.has_lost_records(turn.replica.id())
+}
+
+fn topics(turn: Turn<'_>) -> Vec<TopicId> {
+    turn.broker.image().topics.keys().copied().collect()
+}
+
+fn foresee(
+    turn: Turn<'_>,
+    (before, after): (Inside<'_>, Inside<'_>),
+    has_changed: bool,
+    court: &mut Court<'_>,
+) {
+    let asked = asked(turn, before, after);
+    let named = asked.map(|it| turn.keys(CoordinatorKind::Group, it.request)).unwrap_or_default();
+    let is_woken = matches!(turn.step.input, Input::Wake)
+        && before.timers.values().any(|at| *at <= turn.step.now.mono);
+    if !has_changed && !is_woken && named.is_empty() {
+        return;
+    }
+    let headers = turn.appended().filter_map(|it| Some((BatchHeader::parse(it).ok()?, it)));
+    let (markers, records): (Vec<_>, Vec<_>) = headers.partition(|(it, _)| it.is_control());
+    let assigns = before.waiting.values().any(|it| matches!(it, Waiting::Assigned { .. }));
+    let concerns_all = is_woken || assigns || !markers.is_empty();
+    let all = before.groups.keys().chain(after.groups.keys()).chain(named.iter().copied());
+    let mut writes = false;
+    for name in all.collect::<BTreeSet<_>>() {
+        let asked = asked.filter(|_| named.contains(&name));
+        if !concerns_all && asked.is_none() && before.groups.get(name) == after.groups.get(name) {
+            continue;
+        }
+        let mut model = Model::of(name, turn, before, after);
+        for (header, batch) in &markers {
+            let commits = matches!(Control::read(batch), Some(Control::Commit { .. }));
+            model.end_transaction(header.producer_id, commits);
+        }
+        if let Some(asked) = asked {
+            serve(&mut model, asked, turn, court);
+        } else if is_woken {
+            model.wake();
+        }
+        model.commit(turn.replica.high_watermark());
+        writes |= model.has_written;
+        judge(&model, turn, court);
+    }
+    let (id, is_right) = (turn.replica.id(), writes != records.is_empty());
+    let what = if writes { "appends nothing" } else { "has no cause to append" };
+    rule!(court, JustCoordinator, is_right, "{what} to {id}");
+}
+
+/// The request of this step. A TxnOffsetCommit may have its turn later, when the coordinator of its
+/// transaction has agreed.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others change no group")]
+fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<Asked<'a>> {
+    let mut waiting = after.waiting.iter().filter(|(key, _)| !before.waiting.contains_key(key));
+    let waiting = || {
+        waiting.find_map(|((committed, _), it)| {
+            let Waiting::Answer { to, request, response } = it else { return None };
+            Some(Asked { to: *to, request, response: Some(response), committed: *committed })
+        })
+    };
+    let (to, request) = match (turn.cause, turn.step.heard()) {
+        (Cause::Request(to, request), _) => (to, &**request),
+        (_, Some((Request::AddPartitionsToTxn(_), _))) => {
+            return enrolled(turn, before).or_else(waiting);
+        }
+        _ => return None,
+    };
+    let (response, committed) = (answer_to(turn.step, to), turn.replica.high_watermark());
+    let asked = Asked { to, request, response, committed };
+    let answered = response.map(|_| asked);
+    let is_deletion = matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_));
+    match request {
+        Request::TxnOffsetCommit(_) => answered.filter(is_of_group).or_else(waiting),
+        Request::DeleteGroups(it) if it.groups.len() > 1 => Some(asked),
+        _ if is_of_member(request) || is_deletion => answered.or_else(waiting).or(Some(asked)),
+        _ => None,
+    }
+}
+
+/// The TxnOffsetCommit that is answered as soon as its turn has come. Its record may move the high
+/// watermark, and so let the answers to earlier ones go.
+fn enrolled<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
+    let has_waited = |client: Requester| {
+        before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
+    };
+    let answers = turn.step.answers.iter();
+    let commits = answers.filter(|it| matches!(*it.request, Request::TxnOffsetCommit(_)));
+    let mut asked = commits.filter_map(|answer| {
+        let to = turn.step.effects.iter().find_map(|effect| {
+            let Effect::Respond { to, correlation, response } = effect else { return None };
+            std::ptr::eq(&**response, answer.response).then_some((*to, *correlation))
+        })?;
+        let (response, committed) = (Some(answer.response), turn.replica.high_watermark());
+        Some(Asked { to, request: &answer.request, response, committed })
+    });
+    asked.find(|it| !has_waited(it.to)).filter(is_of_group)
+}
+
+/// Whether the group has answered a TxnOffsetCommit, and not the coordinator of its transaction.
+fn is_of_group(asked: &Asked<'_>) -> bool {
+    use ErrorCode as E;
+    let own = [
+        E::None,
+        E::IllegalGeneration,
+        E::UnknownMemberId,
+        E::FencedInstanceId,
+        E::StaleMemberEpoch,
+        E::GroupIdNotFound,
+        E::InvalidGroupId,
+        E::OffsetMetadataTooLarge,
+    ];
+    asked.response.is_some_and(|it| errors(it).iter().any(|error| own.contains(error)))
+}
+
+fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
+    let Asked { to, request, response, committed } = asked;
+    if let Some(Response::JoinGroup(joined)) = response {
+        model.learn_id(&joined.member);
+    }
+    let Some(due) = model.serve(to, request) else { return };
+    if model.is_blind || subject(request).is_some_and(|(_, keys)| keys.len() > 1) {
+        return;
+    }
+    let is_right = response == Some(&due);
+    rule!(court, JustCoordinator, is_right, "answers {request:?} with {response:?}, not {due:?}");
+    let (needed, id) = (model.rests_on, turn.replica.id());
+    rule!(court, JustCoordinator, needed <= committed, "answers before {id} has committed {due:?}");
+}
+
+fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
+    if model.is_blind || !is_foreseeable(turn, court) {
+        return;
+    }
+    let (name, flaw) = (model.name, model.difference());
+    rule!(
+        court,
+        JustCoordinator,
+        flaw.is_none(),
+        "in group {name:?}: {}",
+        flaw.unwrap_or_default()
+    );
+    for (to, due) in &model.answers {
+        let given = answer_to(turn.step, *to);
+        let is_right = given == Some(due);
+        rule!(court, JustCoordinator, is_right, "tells a member of {name} {given:?}, not {due:?}");
+    }
+}

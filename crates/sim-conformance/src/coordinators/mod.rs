@@ -1,0 +1,184 @@
+//! D11: a coordinator does what the protocol says, and nothing else.
+//!
+//! Each step is judged by itself. From the state before it and its cause, a request or a timer, a
+//! `model` works out the state after it and the answers. A step that serves several requests is not
+//! judged so, as their order cannot be seen. Beside each coordinator another one replays what it
+//! appends: the next leader has to find in the log what this one has in memory.
+
+mod assignors;
+mod enrolments;
+#[cfg(test)]
+mod foreign;
+mod groups;
+mod model;
+mod pattern;
+mod reads;
+mod replay;
+mod transactions;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::coordinator::{Context, Requester, shard_of};
+use seedlog::error::ErrorCode;
+use seedlog::ids::PartitionId;
+use seedlog::machine::{Effect, Input};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::{Request, Response, refusal};
+use seedlog::replica::Replica;
+use seedlog_sim_cluster::cluster::stray::subject;
+
+use self::groups::GroupShard;
+use self::reads::Reads;
+use self::transactions::TransactionShard;
+use super::answers::min_isr;
+use super::court::{Court, Step};
+use super::requests::Requests;
+
+/// The coordinators that serve on a broker, as they were after its last step.
+#[derive(Clone, Default)]
+pub struct Coordinators {
+    /// The partitions of the internal topics that it leads.
+    led: Vec<(CoordinatorKind, PartitionId)>,
+    groups: BTreeMap<PartitionId, GroupShard>,
+    transactions: BTreeMap<PartitionId, TransactionShard>,
+    reads: Reads,
+}
+
+/// What coordinators are asked in a step.
+#[derive(Clone, Copy)]
+enum Cause<'a> {
+    /// Only timers, the high watermark or other brokers move them.
+    Nothing,
+    Request(Requester, &'a Arc<Request>),
+    /// Requests that have waited for their turn; or the broker may have stopped serving.
+    Unknown,
+}
+
+/// A step, as the coordinator of one partition meets it.
+#[derive(Clone, Copy)]
+struct Turn<'a> {
+    step: &'a Step<'a>,
+    broker: &'a Broker,
+    replica: &'a Replica,
+    cause: Cause<'a>,
+}
+
+impl<'a> Cause<'a> {
+    fn of(step: &'a Step<'_>, broker: &Broker) -> Self {
+        let is_theirs =
+            |it: &Request| matches!(it, Request::WriteTxnMarkers(_)) || subject(it).is_some();
+        let mut asked = step.begun.iter().filter(|it| is_theirs(it));
+        match (asked.next(), asked.next(), step.input) {
+            _ if broker.is_shutting_down() || step.applies_metadata() => Cause::Unknown,
+            (None, ..) => Cause::Nothing,
+            (Some(only), None, Input::Request { from, correlation, .. }) if step.brings(only) => {
+                Cause::Request((*from, *correlation), only)
+            }
+            _ => Cause::Unknown,
+        }
+    }
+}
+
+impl<'a> Turn<'a> {
+    fn can_write(&self) -> bool {
+        self.replica.isr_view().is_some_and(|isr| isr.committed.len() >= min_isr(self.replica))
+    }
+
+    fn appended(self) -> impl Iterator<Item = &'a Bytes> {
+        let own = self.replica.log().id();
+        self.step.effects.iter().filter_map(move |effect| {
+            if let Effect::Append { log, batch, .. } = effect {
+                (*log == own).then_some(batch)
+            } else {
+                None
+            }
+        })
+    }
+
+    /// The keys of a request that this partition has.
+    fn keys(&self, kind: CoordinatorKind, request: &'a Request) -> Vec<&'a Arc<str>> {
+        let named = subject(request).filter(|(its, _)| *its == kind);
+        let mut keys = named.map(|(_, keys)| keys).unwrap_or_default();
+        keys.retain(|key| shard_of(self.broker.image(), kind, key) == Some(self.replica.id()));
+        keys
+    }
+
+    fn context(&self) -> Context<'a> {
+        let setup = self.broker.setup();
+        Context {
+            now: self.step.now,
+            node: setup.server.node,
+            image: self.broker.image(),
+            config: &setup.broker,
+            defects: setup.server.defects,
+        }
+    }
+}
+
+/// The answer that a step gives to somebody.
+fn answer_to<'a>(step: &Step<'a>, whom: Requester) -> Option<&'a Response> {
+    step.effects.iter().find_map(|effect| {
+        if let Effect::Respond { to, correlation, response } = effect {
+            ((*to, *correlation) == whom).then_some(&**response)
+        } else {
+            None
+        }
+    })
+}
+
+fn refused(request: &Request, error: ErrorCode) -> Response {
+    refusal::coordinated(request, error).expect("it is a request to a coordinator")
+}
+
+impl Coordinators {
+    pub fn step(
+        &mut self,
+        step: &Step<'_>,
+        broker: &Broker,
+        requests: &Requests,
+        court: &mut Court<'_>,
+    ) {
+        if step.applies_metadata() || step.is_audit {
+            self.follow(broker);
+        }
+        let cause = Cause::of(step, broker);
+        for (kind, id) in &self.led {
+            let Some(replica) = broker.replica(*id) else { continue };
+            let turn = Turn { step, broker, replica, cause };
+            if *kind == CoordinatorKind::Group {
+                let Some(now) = broker.group_coordinator(*id) else { continue };
+                match self.groups.get_mut(id).filter(|it| it.epoch == replica.leader_epoch()) {
+                    Some(shard) => shard.step(turn, now, court),
+                    None => drop(self.groups.insert(*id, GroupShard::begin(turn, now, court))),
+                }
+            } else if let Some(now) = broker.transaction_coordinator(*id) {
+                let known = self.transactions.get_mut(id);
+                match known.filter(|it| it.epoch == replica.leader_epoch()) {
+                    Some(shard) => shard.step(turn, now, court),
+                    None => drop(self.transactions.insert(*id, TransactionShard::begin(turn, now))),
+                }
+            }
+        }
+        self.reads.step(step, broker, cause, requests, court);
+        enrolments::step(step, broker, court);
+        if step.is_audit && !broker.is_shutting_down() {
+            transactions::answers_or_writes(broker, requests, court);
+        }
+    }
+
+    fn follow(&mut self, broker: &Broker) {
+        self.led.clear();
+        for kind in [CoordinatorKind::Group, CoordinatorKind::Transaction] {
+            self.led.extend(led(broker, kind).map(|id| (kind, id)));
+        }
+    }
+}
+
+/// The partitions of an internal topic that a broker leads.
+fn led(broker: &Broker, kind: CoordinatorKind) -> impl Iterator<Item = PartitionId> {
+    let topic = broker.image().names.get(kind.topic()).copied();
+    broker.replicas().filter(move |(id, it)| Some(id.topic) == topic && it.leads()).map(|it| it.0)
+}

@@ -1,0 +1,118 @@
+//! Who asks about groups, offsets or transactions is told what their coordinators have, once that
+//! is committed. A request about several keys is answered for each.
+
+mod told;
+
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::{Requester, shard_of};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{Offset, PartitionId};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::message::{Request, Response};
+use seedlog_sim_cluster::cluster::stray::{errors, subject};
+
+use self::told::Reader;
+use super::{Cause, answer_to};
+use crate::court::{Court, Step};
+use crate::requests::Requests;
+
+/// The answers that are due, until they are given.
+#[derive(Clone, Default)]
+pub struct Reads(Vec<Read>);
+
+#[derive(Clone)]
+struct Read {
+    to: Requester,
+    request: Arc<Request>,
+    due: Response,
+    rests_on: Vec<(PartitionId, Offset)>,
+}
+
+impl Reads {
+    pub(super) fn step(
+        &mut self,
+        step: &Step<'_>,
+        broker: &Broker,
+        cause: Cause<'_>,
+        requests: &Requests,
+        court: &mut Court<'_>,
+    ) {
+        if let Cause::Request(to, request) = cause {
+            let mut reader = Reader { broker, now: step.now, rests_on: Vec::new() };
+            if let Some(due) = reader.read(request) {
+                let (request, rests_on) = (Arc::clone(request), reader.rests_on);
+                self.0.push(Read { to, request, due, rests_on });
+            } else if let Some(response) = answer_to(step, to) {
+                elsewhere(request, response, broker, court);
+            }
+        }
+        self.0.retain(|read| match answer_to(step, read.to) {
+            Some(response) => {
+                read.judge(response, step.brings(&read.request), broker, court);
+                false
+            }
+            None => requests.waiting().any(|(conn, _)| conn == read.to.0),
+        });
+        for answer in &step.answers {
+            let named = match (&*answer.request, answer.response) {
+                (Request::DeleteGroups(asked), Response::DeleteGroups(told)) => {
+                    asked.groups.iter().eq(told.groups.iter().map(|it| &it.0))
+                }
+                (Request::AddPartitionsToTxn(asked), Response::AddPartitionsToTxn(told)) => {
+                    let ids = asked.transactions.iter().map(|it| &it.transactional_id);
+                    ids.eq(told.transactions.iter().map(|it| &it.0))
+                }
+                _ => continue,
+            };
+            rule!(court, JustCoordinator, named, "answers a part of {:?}", answer.request);
+        }
+    }
+}
+
+/// Why a broker cannot serve the keys of a partition.
+fn absence(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
+    match shard.and_then(|id| broker.replica(id)).is_some_and(|own| own.leads()) {
+        true => ErrorCode::CoordinatorLoadInProgress,
+        false => ErrorCode::NotCoordinator,
+    }
+}
+
+/// A broker without the coordinator says whether to look for it, or to wait.
+fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mut Court<'_>) {
+    let Some((kind, keys)) = subject(request) else { return };
+    let ([key], false) = (&keys[..], matches!(request, Request::TxnOffsetCommit(_))) else {
+        return;
+    };
+    let shard = shard_of(broker.image(), kind, key);
+    let serves = shard.is_some_and(|id| match kind {
+        CoordinatorKind::Group => broker.group_coordinator(id).is_some(),
+        CoordinatorKind::Transaction => broker.transaction_coordinator(id).is_some(),
+    });
+    if !serves && !key.is_empty() {
+        let due = absence(broker, shard);
+        let is_right = errors(response).iter().all(|error| *error == due);
+        rule!(court, JustCoordinator, is_right, "answers {response:?} for {key}, not {due:?}");
+    }
+}
+
+impl Read {
+    fn judge(&self, given: &Response, at_once: bool, broker: &Broker, court: &mut Court<'_>) {
+        let Read { request, due, .. } = self;
+        let failures = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
+        let has_failed = errors(given).iter().any(|error| failures.contains(error));
+        // A list has only the first error of all its coordinators, which may hide such a failure.
+        let is_list = matches!(due, Response::ListGroups(_) | Response::ListTransactions(_));
+        let may_hide = is_list && errors(due) != [ErrorCode::None] && errors(given) == errors(due);
+        if !at_once && (has_failed || may_hide) {
+            return;
+        }
+        let is_right = given == due;
+        rule!(court, JustCoordinator, is_right, "answers {request:?} with {given:?}, not {due:?}");
+        let is_committed = self.rests_on.iter().all(|(id, end)| {
+            broker.replica(*id).is_none_or(|own| !own.leads() || *end <= own.high_watermark())
+        });
+        rule!(court, JustCoordinator, is_committed, "tells what is not committed: {given:?}");
+    }
+}

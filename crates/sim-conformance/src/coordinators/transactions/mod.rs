@@ -1,0 +1,217 @@
+//! Holds each step of a transaction coordinator against the protocol: every record has a cause, is
+//! the one that this cause asks for, and is written in time.
+
+mod rules;
+mod sweeps;
+
+use std::sync::Arc;
+
+use seedlog::broker::Broker;
+use seedlog::coordinator::transaction::{Entry, TransactionCoordinator};
+use seedlog::coordinator::{Coordinator as _, Requester, shard_of};
+use seedlog::error::ErrorCode;
+use seedlog::event::{Event, TransactionNote, TransactionState};
+use seedlog::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
+use seedlog::machine::Input;
+use seedlog::message::Request;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog_sim_cluster::cluster::stray::{errors, subject};
+
+use self::rules::Rules;
+use self::sweeps::Sweeps;
+use super::{Cause, Turn, answer_to};
+use crate::court::Court;
+use crate::requests::Requests;
+
+#[derive(Clone)]
+pub struct TransactionShard {
+    pub epoch: LeaderEpoch,
+    before: TransactionCoordinator,
+    /// Has replayed all that was appended since it was a copy; its transitions are stale.
+    replayed: TransactionCoordinator,
+    /// The ids that `replayed` has a record of this coordinator for.
+    written: Vec<Arc<str>>,
+    sweeps: Sweeps,
+}
+
+/// A record of this step, and the one before it of its transactional id.
+struct Written<'a> {
+    note: &'a TransactionNote,
+    old: Option<Entry>,
+    new: Option<Entry>,
+}
+
+impl Written<'_> {
+    /// No request asks for that, and any step may bring it: a marker whose next try is due counts
+    /// as written if its partition has been deleted.
+    fn completes(&self) -> bool {
+        matches!(self.note.to, TransactionState::CompleteCommit | TransactionState::CompleteAbort)
+    }
+}
+
+/// The entry with what is pending.
+fn newest<'a>(coordinator: &'a TransactionCoordinator, id: &str) -> Option<&'a Entry> {
+    coordinator.transition(id).map_or(coordinator.entry(id).map(|it| &**it), |it| it.entry)
+}
+
+/// The log does not keep the epoch before the present one.
+fn logged(entry: Option<&Entry>) -> Option<Entry> {
+    entry.map(|entry| Entry { last_producer_epoch: ProducerEpoch::NONE, ..entry.clone() })
+}
+
+impl TransactionShard {
+    pub(super) fn begin(turn: Turn<'_>, now: &TransactionCoordinator) -> Self {
+        let (epoch, written) = (turn.replica.leader_epoch(), Vec::new());
+        let sweeps = Sweeps::begin(turn.step);
+        TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written, sweeps }
+    }
+
+    pub(super) fn step(
+        &mut self,
+        turn: Turn<'_>,
+        now: &TransactionCoordinator,
+        court: &mut Court<'_>,
+    ) {
+        let notes = turn.step.notes().filter_map(|note| {
+            if let Event::Transaction(note) = note { Some(&**note) } else { None }
+        });
+        let notes: Vec<_> = notes.filter(|it| it.shard == turn.replica.id().partition).collect();
+        let mut records = Vec::new();
+        for (note, batch) in notes.iter().filter(|note| !note.committed).zip(turn.appended()) {
+            let id = &note.transactional_id;
+            let old = match self.written.contains(id) {
+                true => logged(self.replayed.entry(id).map(|it| &**it)),
+                false => logged(newest(&self.before, id)),
+            };
+            self.written.retain(|other| other != id);
+            self.written.push(id.clone());
+            self.replayed.replay(&turn.context(), batch);
+            records.push(Written {
+                note,
+                old,
+                new: self.replayed.entry(id).map(|it| Entry::clone(it)),
+            });
+        }
+        for id in notes.iter().map(|it| &it.transactional_id).filter(|id| self.written.contains(id))
+        {
+            let (own, read) = (logged(newest(now, id)), self.replayed.entry(id).map(|it| &**it));
+            let is_same = own.as_ref() == read;
+            rule!(court, JustCoordinator, is_same, "has {own:?} for {id}, and in its log {read:?}");
+        }
+        if let Cause::Request(to, request) = turn.cause {
+            for id in turn.keys(CoordinatorKind::Transaction, request) {
+                let is_asked =
+                    |it: &Written<'_>| it.note.transactional_id == *id && !it.completes();
+                let first = records.iter().position(is_asked);
+                let record = first.map(|first| records.remove(first));
+                self.serve(turn, (to, request, id), record, now, court);
+            }
+        }
+        if !matches!(turn.cause, Cause::Unknown) {
+            records.iter().for_each(|record| unasked(turn, record, court));
+        }
+        if turn.step.is_audit && turn.can_write() && !turn.broker.is_shutting_down() {
+            audit(turn, now, court);
+        }
+        self.sweeps.step(turn.step, now, court);
+        if !notes.is_empty() {
+            self.before = now.clone();
+        }
+    }
+
+    fn serve(
+        &self,
+        turn: Turn<'_>,
+        (to, request, id): (Requester, &Request, &Arc<str>),
+        record: Option<Written<'_>>,
+        now: &TransactionCoordinator,
+        court: &mut Court<'_>,
+    ) {
+        let at_once = answer_to(turn.step, to);
+        let written = record.as_ref().and_then(|record| record.new.as_ref());
+        let is_whole = subject(request).is_some_and(|(_, keys)| keys.len() == 1);
+        // A broker may have run out of producer ids.
+        let lacks_id =
+            at_once.is_some_and(|it| errors(it) == [ErrorCode::CoordinatorLoadInProgress]);
+        let new_id = written.map(new_producer_id).or((!lacks_id).then_some(ProducerId::NONE));
+        let (entry, is_busy) =
+            (self.before.entry(id).map(|it| &**it), self.before.transition(id).is_some());
+        let rules = Rules { turn, entry, is_busy, new_id };
+        let Some((due, entry)) = rules.serve(id, request) else { return };
+        let is_right =
+            written == logged(entry.as_ref()).as_ref() && record.is_some() == entry.is_some();
+        rule!(
+            court,
+            JustCoordinator,
+            is_right,
+            "writes {written:?} for {request:?}, not {entry:?}"
+        );
+        let kept = newest(now, id).map(|it| it.last_producer_epoch);
+        let remembers = entry.as_ref().is_none_or(|it| Some(it.last_producer_epoch) == kept);
+        rule!(court, JustCoordinator, remembers, "has {kept:?} as the last epoch of {id}");
+        if !is_whole {
+            return;
+        }
+        let is_pending = record.is_some_and(|it| it.note.offset >= turn.replica.high_watermark());
+        let given = match is_pending && errors(&due).iter().all(|error| error.is_ok()) {
+            true => now.transition(id).and_then(|it| it.response),
+            false => at_once,
+        };
+        let is_right = given == Some(&due);
+        rule!(court, JustCoordinator, is_right, "answers {request:?} with {given:?}, not {due:?}");
+    }
+}
+
+/// A request waits only for a record that it has caused. Its client may hang up long before the
+/// broker's own timeout, which would hide an answer that is never given.
+pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
+    let is_written = |id: &Arc<str>| {
+        let shard = shard_of(broker.image(), CoordinatorKind::Transaction, id);
+        let own = shard.and_then(|shard| broker.transaction_coordinator(shard));
+        own.and_then(|own| own.transition(id)).is_some_and(|it| it.response.is_some())
+    };
+    for (_, request) in requests.waiting() {
+        let Some((CoordinatorKind::Transaction, ids)) = subject(request) else { continue };
+        let may = ids.into_iter().any(is_written);
+        rule!(court, JustCoordinator, may, "lets {request:?} wait for nothing");
+    }
+}
+
+fn new_producer_id(entry: &Entry) -> ProducerId {
+    Some(entry.next_producer_id).filter(|id| *id != ProducerId::NONE).unwrap_or(entry.producer_id)
+}
+
+/// Without a request a coordinator completes what is decided, and ends what has had its time.
+fn unasked(turn: Turn<'_>, Written { note, old, new }: &Written<'_>, court: &mut Court<'_>) {
+    let new_id = new.as_ref().map(new_producer_id);
+    let rules = Rules { turn, entry: old.as_ref(), is_busy: false, new_id };
+    let is_woken = matches!(turn.step.input, Input::Wake);
+    let may = match old {
+        Some(old) if old.state.decision().is_some() => *new == Some(rules.completed(old)),
+        Some(old) if rules.is_overdue(old) => {
+            is_woken && *new == logged(rules.aborted(old).as_ref())
+        }
+        Some(old) => is_woken && rules.is_unused(old) && new.is_none(),
+        None => false,
+    };
+    let id = &note.transactional_id;
+    rule!(court, JustCoordinator, may, "has no cause to move {id} from {old:?} to {new:?}");
+}
+
+fn audit(turn: Turn<'_>, now: &TransactionCoordinator, court: &mut Court<'_>) {
+    let config = &turn.step.scenario.broker;
+    let rules = Rules { turn, entry: None, is_busy: false, new_id: None };
+    for (id, entry) in now.entries().filter(|(id, _)| now.transition(id).is_none()) {
+        // An abort in the last epoch may have to wait for a producer id.
+        let interval = if rules.is_overdue(entry) && !rules.is_last(entry.producer_epoch) {
+            config.transaction_timeout_sweep_interval
+        } else if rules.is_unused(entry) {
+            config.transactional_id_sweep_interval
+        } else {
+            continue;
+        };
+        let debt = (id, entry.last_update.0, turn.replica.partition_epoch());
+        let (may, state) = (court.may_owe(debt, interval), entry.state.name());
+        rule!(court, JustCoordinator, may, "keeps {id} in {state}, though its time is over");
+    }
+}

@@ -1,0 +1,36 @@
+//! A transaction coordinator looks for transactions and ids whose time is over by the clock, each
+//! at its own interval.
+
+use seedlog::coordinator::Coordinator as _;
+use seedlog::coordinator::transaction::TransactionCoordinator;
+use seedlog::machine::Input;
+use seedlog::time::{Duration, Instant};
+
+use crate::court::{Court, Step};
+
+/// When each is due, and its interval.
+#[derive(Clone)]
+pub struct Sweeps([(Instant, Duration); 2]);
+
+impl Sweeps {
+    pub fn begin(step: &Step<'_>) -> Self {
+        let config = &step.scenario.broker;
+        let intervals =
+            [config.transaction_timeout_sweep_interval, config.transactional_id_sweep_interval];
+        Sweeps(intervals.map(|interval| (step.now.mono + interval, interval)))
+    }
+
+    /// One that comes early puts off the next, and so shows as late.
+    pub fn step(&mut self, step: &Step<'_>, own: &TransactionCoordinator, court: &mut Court<'_>) {
+        if !matches!(step.input, Input::Wake) {
+            return;
+        }
+        for (due, interval) in &mut self.0 {
+            if *due <= step.now.mono {
+                *due = step.now.mono + *interval;
+            }
+            let wakes = own.deadline().is_some_and(|deadline| deadline <= *due);
+            rule!(court, JustCoordinator, wakes, "does not sweep transactions every {interval:?}");
+        }
+    }
+}

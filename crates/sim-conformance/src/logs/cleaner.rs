@@ -1,0 +1,200 @@
+//! D5: a compaction leaves the newest record of each key, and the batches that others go by.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{CleanupPolicy, TopicConfig};
+use seedlog::ids::{LeaderEpoch, Offset};
+use seedlog::log::Log;
+use seedlog::machine::{Effect, Effects};
+use seedlog::record::{self, BatchHeader, Compression, Record};
+use seedlog::rng::Rng;
+use seedlog::time::Now;
+use seedlog_sim_check::codecs::CODECS;
+
+use super::history::misplaced;
+use super::restart::{Image, flipped};
+use super::retention::active;
+use super::trial::{Stored, Trial};
+
+/// Compacts a copy of the log, and once more when the time of its tombstones is up.
+pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
+    let (mut now, mut stored) = (trial.now, trial.stored.to_vec());
+    let topic = TopicConfig::clone(&trial.own.log().config().topic);
+    let topic = Arc::new(TopicConfig { cleanup_policy: CleanupPolicy::Compact, ..topic });
+    loop {
+        let mut log =
+            Image::of(trial, &stored).open(trial.own.log(), trial.now, &mut Effects::new());
+        log.set_topic_config(Arc::clone(&topic));
+        let committed = trial.own.high_watermark().clamp(log.start_offset(), log.end_offset());
+        let upto = whole_below(&stored, active(&log).min(log.last_stable_offset(committed)));
+        if upto <= log.start_offset() || !Stored::are_indexed(&stored, &log) {
+            return Ok(());
+        }
+        let wrong = miscompacted(&mut log, (committed, upto), &mut stored, now, rng);
+        if let Some(what) = wrong {
+            return Err(format!(
+                "that is compacted up to offset {upto}, and is wrong about {what}"
+            ));
+        }
+        if now != trial.now || stored.iter().all(|it| it.header.delete_horizon().is_none()) {
+            return Ok(());
+        }
+        now.wall = now.wall.saturating_add(topic.delete_retention);
+        if now == trial.now {
+            return Ok(());
+        }
+    }
+}
+
+/// Where a compaction ends that must not pass this offset: a batch that reaches over it stays.
+pub fn whole_below(stored: &[Stored], offset: Offset) -> Offset {
+    let reaching = stored.iter().filter(|it| it.header.last_offset() >= offset);
+    reaching.map(|it| it.header.base_offset).fold(offset, Offset::min)
+}
+
+/// Compacts a log, which has to go `upto` there, and tells what it is wrong about then.
+pub fn miscompacted(
+    log: &mut Log,
+    (committed, upto): (Offset, Offset),
+    stored: &mut Vec<Stored>,
+    now: Now,
+    rng: &mut Rng,
+) -> Option<String> {
+    if let wrong @ Some(_) = disturbed(log.clone(), committed, stored, now, rng) {
+        return wrong;
+    }
+    let old = stored.clone();
+    drive(log, committed, stored, now, rng);
+    // What is compacted is not read again.
+    log.compact(committed, &mut Effects::new());
+    match Stored::are_indexed(stored, log) && !log.is_compacting() {
+        true => misjudged(log, (&old, stored), upto, now).or_else(|| misplaced(log)),
+        false => Some("its batches".into()),
+    }
+}
+
+/// A compaction goes on only with the very batches that it has asked for, and once at a time.
+fn disturbed(
+    mut log: Log,
+    committed: Offset,
+    stored: &[Stored],
+    now: Now,
+    rng: &mut Rng,
+) -> Option<String> {
+    let first = stored.iter().find(|it| it.header.last_offset() >= log.start_offset())?;
+    let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
+    let (kind, out) = (rng.below(6), &mut Effects::new());
+    // KAFKA-10778: nothing is written behind a write that has failed.
+    let is_lost = kind == 0 && rng.chance(1, 2);
+    if is_lost {
+        log.lost();
+    }
+    log.compact(committed, &mut Effects::new());
+    let was_compacting = log.is_compacting() && !is_lost;
+    match kind {
+        0 => log.compact(committed, out),
+        1 => log.loaded(now, from.next(), std::slice::from_ref(&first.bytes), out),
+        2 => log.loaded(now, from, &[flipped(&first.bytes, first.bytes.len() - 1)], out),
+        3 => log.loaded(
+            now,
+            from,
+            &[record::stamp(&first.bytes, from, LeaderEpoch(epoch.0 + 1))],
+            out,
+        ),
+        4 => log.loaded(now, from, &[], out),
+        _ => {
+            log.truncate(log.end_offset() + -1, out);
+        }
+    }
+    let loads = out.as_slice().iter().any(|it| matches!(it, Effect::Load { .. }));
+    let is_right = !loads && log.is_compacting() == (was_compacting && kind < 2);
+    (!is_right).then(|| "a compaction that is disturbed".into())
+}
+
+/// Is the disk of a compaction, and gives it its batches in parts of any size.
+fn drive(log: &mut Log, committed: Offset, stored: &mut Vec<Stored>, now: Now, rng: &mut Rng) {
+    let mut out = Effects::new();
+    log.compact(committed, &mut out);
+    // Each of the two passes takes a batch at least from each part.
+    for _ in 0..=2 * stored.len() {
+        for effect in std::mem::take(&mut out).drain() {
+            let at = |offset: Offset| stored.partition_point(|it| it.header.base_offset < offset);
+            if let Effect::Rewrite { from, to, batches, .. } = effect {
+                let range = at(from)..at(to);
+                stored.splice(range, batches.iter().filter_map(Stored::of));
+            } else if let Effect::Load { from, .. } = effect {
+                let part = stored[at(from)..].iter().take(1 + rng.index(2 * stored.len()));
+                let chunks: Vec<Bytes> = part.map(|it| it.bytes.clone()).collect();
+                log.loaded(now, from, &chunks, &mut out);
+            }
+        }
+    }
+}
+
+fn records_of(batch: &Stored) -> Vec<Record> {
+    let plain = record::open_batch(&batch.bytes, Some(CODECS));
+    plain.and_then(|plain| record::records(&plain)).unwrap_or_default()
+}
+
+fn is_aborted(header: &BatchHeader, log: &Log) -> bool {
+    header.is_transactional()
+        && log.aborted(Offset::ZERO, Offset::MAX).any(|it| {
+            it.producer_id == header.producer_id
+                && (it.first..it.last).contains(&header.base_offset)
+        })
+}
+
+fn misjudged(
+    log: &Log,
+    (old, new): (&[Stored], &[Stored]),
+    upto: Offset,
+    now: Now,
+) -> Option<String> {
+    let is_cleaned = |it: &Stored| it.header.base_offset < upto && !it.header.is_control();
+    let counts = |it: &Stored| is_cleaned(it) && !is_aborted(&it.header, log);
+    let all: Vec<Vec<Record>> =
+        old.iter().map(|it| if counts(it) { records_of(it) } else { Vec::new() }).collect();
+    let newest: BTreeMap<&Bytes, Offset> =
+        all.iter().flatten().filter_map(|it| Some((it.key.as_ref()?, it.offset))).collect();
+    let mut new = new.iter().peekable();
+    let (_, wrong) = old.iter().enumerate().find(|(number, batch)| {
+        let header = &batch.header;
+        let left = new.next_if(|it| it.header.base_offset == header.base_offset);
+        if !is_cleaned(batch) {
+            return left.is_none_or(|left| left.bytes != batch.bytes);
+        }
+        // KIP-534.
+        let is_expired = header.delete_horizon().is_some_and(|horizon| horizon <= now.wall);
+        let stays = |it: &&Record| {
+            it.key.as_ref().is_some_and(|key| newest[key] == it.offset)
+                && (it.value.is_some() || !is_expired)
+        };
+        let kept: Vec<Record> = all[*number].iter().filter(stays).cloned().collect();
+        let Some(left) = left else {
+            return !kept.is_empty() || is_needed(log, old, *number, upto);
+        };
+        let horizon = now.wall.saturating_add(log.config().topic.delete_retention);
+        let horizon = kept.iter().any(|it| it.value.is_none()).then_some(horizon);
+        let has_horizon = left.header.delete_horizon() == header.delete_horizon().or(horizon);
+        let compression = if kept.is_empty() { Compression::None } else { header.compression() };
+        let is_packed = left.header.compression() == compression;
+        let is_spare = kept.is_empty()
+            && header.base_offset > log.start_offset()
+            && !is_needed(log, old, *number, upto);
+        is_spare || !has_horizon || !is_packed || records_of(left) != kept
+    })?;
+    Some(format!("the batch at offset {}", wrong.header.base_offset))
+}
+
+/// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
+/// a gap ends, or what its producer has to send next.
+fn is_needed(log: &Log, all: &[Stored], number: usize, upto: Offset) -> bool {
+    let header = &all[number].header;
+    let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());
+    number == 0
+        || all.get(number + 1).is_none_or(|next| next.header.base_offset >= upto)
+        || all[number - 1].header.leader_epoch != header.leader_epoch
+        || newest.is_some_and(|newest| newest.base == header.base_offset)
+}

@@ -1,0 +1,164 @@
+//! D4, D5: what a follower has to make of its leader's answer (KIP-101, KIP-279, KIP-595).
+
+use bytes::Bytes;
+use seedlog::config::BrokerConfig;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LogPoint, Offset};
+use seedlog::log::Producers;
+use seedlog::machine::Effect;
+use seedlog::message::fetch::{FetchPartition, FetchedPartition};
+use seedlog::record;
+use seedlog::replica::Replica;
+use seedlog::time::Instant;
+
+use super::model::Write;
+use super::trial::Stored;
+use super::twin::{Twin, Verdict, expect, remembers, writes};
+use crate::replicas::is_asked;
+
+/// A follower's fetch with its answer, and the follower afterwards.
+pub struct Exchange<'a> {
+    pub sent: &'a FetchPartition,
+    pub told: &'a FetchedPartition,
+    pub now: Instant,
+    pub config: &'a BrokerConfig,
+    pub own: &'a Replica,
+    pub effects: &'a [Effect],
+}
+
+/// What an answer leads to.
+enum Outcome {
+    /// Or ignored, as it is to another fetch than the follower would send now.
+    Taken,
+    /// The follower pauses before it asks again.
+    Refused,
+    Truncated,
+    Reset(Producers),
+}
+
+impl Twin {
+    pub fn hears(&mut self, exchange: &Exchange<'_>) -> Verdict {
+        let Exchange { sent, told, now, config, own, effects } = *exchange;
+        let (log, mut mark) = (own.log(), self.own.high_watermark());
+        let outcome = match told.diverging {
+            _ if !is_asked(&self.own, sent) => Outcome::Taken,
+            _ if told.error == ErrorCode::OffsetOutOfRange => self.out_of_range(exchange),
+            _ if !told.error.is_ok() => Outcome::Refused,
+            Some(leader) => self.diverge(leader, exchange),
+            None => {
+                let outcome = self.copy(told.records.chunks(), &writes(effects, log.id()));
+                mark = told.high_watermark.min(self.model.end);
+                self.model.trim(told.log_start_offset.min(mark));
+                outcome
+            }
+        };
+        self.compare(log, effects)?;
+        let mark = mark.min(self.model.end).max(self.model.start);
+        expect(own.high_watermark() == mark, "its high watermark")?;
+        let (old, new) = (self.own.log(), log.producers());
+        let has_passed = new.first_unstable(Offset::ZERO) == new.first_unstable(mark);
+        expect(has_passed || mark == self.own.high_watermark(), "transactions that are over")?;
+        let mut pause = self.own.deadline();
+        match outcome {
+            Outcome::Taken => {}
+            Outcome::Refused => pause = Some(now + config.replica_fetch_backoff),
+            Outcome::Truncated => {
+                let knows = self.has_gaps || remembers(old.producers(), new, log.end_offset());
+                expect(knows, "the producers of the batches that it keeps")?;
+            }
+            Outcome::Reset(due) => expect(due.iter().eq(new.iter()), "the producers of a reset")?,
+        }
+        expect(own.deadline() == pause, "whether it has to pause")
+    }
+
+    fn cut(&mut self, to: Offset, exchange: &Exchange<'_>) -> Outcome {
+        if to < self.model.start {
+            self.model.reset(to, false);
+            return Outcome::Reset(Producers::default());
+        }
+        // It leaves no end in a gap.
+        let mut ends = self.model.batches.iter().map(|it| it.header.last_offset().next());
+        let to = ends.rfind(|end| *end <= to).unwrap_or_default().max(self.model.start);
+        self.model.truncate(to, !exchange.own.log().producers().is_empty());
+        Outcome::Truncated
+    }
+
+    /// It keeps nothing of later epochs, nor more of that one than its leader has.
+    fn diverge(&mut self, leader: LogPoint, exchange: &Exchange<'_>) -> Outcome {
+        let (epochs, end) = (&self.model.epochs, self.model.end);
+        let (begun, later) = epochs.split_at(epochs.partition_point(|it| it.epoch <= leader.epoch));
+        let to = match (begun.last(), later.first()) {
+            (Some(own), Some(next)) if own.epoch < leader.epoch => next.offset,
+            (_, next) => leader.offset.min(next.map_or(end, |next| next.offset)),
+        };
+        let before = (epochs.len(), end);
+        let outcome = self.cut(to, exchange);
+        if (self.model.epochs.len(), self.model.end) == before { Outcome::Refused } else { outcome }
+    }
+
+    /// Its leader's log begins behind all its records, or ends before it (KIP-106).
+    fn out_of_range(&mut self, exchange: &Exchange<'_>) -> Outcome {
+        let (told, end) = (exchange.told, self.model.end);
+        let start = told.log_start_offset;
+        if start < end || start == self.model.start {
+            let shorter = told.diverging.filter(|leader| leader.offset < end);
+            return shorter.map_or(Outcome::Refused, |leader| self.cut(leader.offset, exchange));
+        }
+        let is_read =
+            |file: &&Bytes| exchange.config.replica_fetch_producer_state && !file.is_empty();
+        let producers = match told.records.chunks().first().filter(is_read) {
+            // What is committed does not diverge.
+            _ if self.own.high_watermark() == start => self.own.log().producers().clone(),
+            None => Producers::default(),
+            Some(file) => match Producers::decode(file) {
+                Some((at, producers)) if at.offset == start => producers,
+                Some(_) | None => return Outcome::Refused,
+            },
+        };
+        self.model.reset(start, !producers.is_empty());
+        Outcome::Reset(producers)
+    }
+
+    /// It takes the batches up to the first bad one. KAFKA-18723: no checksum covers a batch's
+    /// leader epoch, so one that is out of turn spoils them all.
+    fn copy(&mut self, chunks: &[Bytes], wrote: &[Write]) -> Outcome {
+        let all: Result<Vec<_>, _> = chunks.iter().flat_map(record::batches).collect();
+        let Ok(all) = all else { return Outcome::Refused };
+        let (known, topic) = (self.own.log().producers(), &self.own.log().config().topic);
+        let epochs = all.iter().map(|(header, _)| header.leader_epoch);
+        let (last, present) = (self.own.log().last_epoch(), self.own.leader_epoch());
+        if !all.is_empty() && !std::iter::once(last).chain(epochs).chain([present]).is_sorted() {
+            return Outcome::Refused;
+        }
+        let (model, mut has_producers) = (&mut self.model, !known.is_empty());
+        let mut appends = wrote.split_inclusive(|it| matches!(it, Write::Append(_)));
+        for (header, bytes) in all {
+            let (base, end) = (header.base_offset, model.end);
+            // Only a log without records takes the batch within which its leader's log starts.
+            let is_empty = model.start == end || model.batches.is_empty();
+            let fits = base >= end || (is_empty && header.last_offset() >= end);
+            let batch = Stored::of(&bytes).filter(|_| fits && header.leader_epoch.0 >= 0);
+            let Some(batch) = batch else { return Outcome::Refused };
+            if base < end {
+                let mut sent = known.iter().flat_map(|(_, known)| known.batches());
+                if !model.batches.is_empty() || sent.any(|it| it.last >= base) {
+                    has_producers = !wrote.contains(&Write::NoProducers);
+                    model.reset(end, has_producers);
+                }
+                model.go_back(base);
+                model.start = model.start.max(base);
+            }
+            model.begin_epoch(header.leader_epoch, base);
+            let has_rolled = appends.next().is_some_and(|writes| writes.contains(&Write::Roll));
+            let is_full = model.is_full(&header, topic);
+            let rolls = if model.is_active_trimmed() { has_rolled } else { is_full };
+            if rolls {
+                model.roll(has_producers);
+            }
+            model.append(batch, topic);
+            has_producers |= header.has_producer();
+            self.has_gaps |= base > end;
+        }
+        Outcome::Taken
+    }
+}

@@ -1,0 +1,124 @@
+//! What readers ask of a log, answered by a walk over all its batches.
+
+use std::collections::BTreeMap;
+
+use seedlog::ids::{LeaderEpoch, LogPoint, Offset};
+use seedlog::log::Producers;
+use seedlog::message::LogRange;
+use seedlog::record::Control;
+use seedlog::time::Timestamp;
+
+use super::model::size;
+use super::restarts::are_same;
+use super::{Drill, ID, Verdict, expect};
+use crate::logs::Stored;
+
+fn range(batches: &[Stored]) -> Option<LogRange> {
+    let (from, to) = (batches.first()?.header.base_offset, batches.last()?.header.last_offset());
+    Some(LogRange { log: ID, from, to: to.next(), bytes: u32::try_from(size(batches)).ok()? })
+}
+
+impl Drill {
+    pub(super) fn ask(&mut self) -> Verdict {
+        let (from, upper) = (self.offset(), self.offset());
+        match self.rng.below(4) {
+            0 => self.read(from, upper),
+            1 => self.search(from),
+            2 => self.aborted(from, upper),
+            _ => self.stable(),
+        }
+    }
+
+    fn read(&mut self, from: Offset, upper: Offset) -> Verdict {
+        let (count, at_least_one) = (self.rng.index(4), self.rng.chance(1, 2));
+        let later = self.model.since(from);
+        let edge = size(&later[..count.min(later.len())]);
+        let limit = self.rng.pick(&[edge, edge.saturating_sub(1), 1 << 30]);
+        let mut bytes = 0;
+        let fit = later.iter().take_while(|it| {
+            let is_forced = bytes == 0 && at_least_one;
+            bytes += size(std::slice::from_ref(it));
+            it.header.last_offset() < upper && (bytes <= limit || is_forced)
+        });
+        let due = range(&later[..fit.count()]);
+        let limit = u32::try_from(limit).unwrap_or(u32::MAX);
+        expect(self.log.read(from, upper, limit, at_least_one) == due, "a read")?;
+        let several = later.get(..1).and_then(range).filter(|it| it.to - it.from > 1);
+        expect(self.log.batch_of_several(from) == several, "the batch of an offset")
+    }
+
+    /// By time (KIP-734) and by leader epoch (KIP-279).
+    fn search(&mut self, from: Offset) -> Verdict {
+        let near = self.offset();
+        let near = self.model.since(near).first().map(|it| it.header);
+        let time = near.map_or(self.now.wall, |it| it.max_timestamp).0 + self.rng.pick(&[0, 0, 1]);
+        let (log, model) = (&self.log, &self.model);
+        let find = |time, from: Offset| {
+            let mut later = model.since(from.max(model.start)).iter().map(|it| it.header);
+            let found = later.find(|it| it.max_timestamp >= time)?;
+            Some((found.max_timestamp, found.base_offset.max(model.start)))
+        };
+        let newest = model.since(model.start).iter().map(|it| it.header.max_timestamp).max();
+        let is_found = log.offset_for_time(Timestamp(time), from) == find(Timestamp(time), from)
+            && log.max_timestamp() == newest.and_then(|newest| find(newest, model.start));
+        expect(is_found, "the offset of a time")?;
+        let asked =
+            LeaderEpoch(near.map_or(0, |it| it.leader_epoch.0) + self.rng.pick(&[-1, 0, 1]));
+        let (begun, later) =
+            model.epochs.split_at(model.epochs.partition_point(|it| it.epoch <= asked));
+        let due = match model.epochs.last() {
+            Some(last) if (0..=last.epoch.0).contains(&asked.0) => LogPoint {
+                epoch: begun.last().map_or(asked, |it| it.epoch),
+                offset: later.first().map_or(model.end, |it| it.offset),
+            },
+            Some(_) | None => LogPoint { epoch: LeaderEpoch::NONE, offset: Offset::NONE },
+        };
+        expect(log.end_offset_for(asked) == due, "the end of a leader epoch")
+    }
+
+    /// KIP-98: a reader skips a batch just if its producer's next marker aborts it.
+    fn aborted(&self, from: Offset, upper: Offset) -> Verdict {
+        let all: Vec<_> = self.log.aborted(Offset::ZERO, Offset::MAX).collect();
+        let near = all.iter().filter(|it| it.last >= from && it.first < upper).copied();
+        let first = self.model.first().map_or(self.model.end, |it| it.base_offset);
+        let is_listed = near.eq(self.log.aborted(from, upper))
+            && all.iter().all(|it| (first..self.model.end).contains(&it.last));
+        expect(is_listed, "the transactions that were aborted")?;
+        let mut aborts = BTreeMap::new();
+        for Stored { header, bytes } in self.model.since(self.model.start).iter().rev() {
+            let (id, base) = (header.producer_id, header.base_offset);
+            if header.is_control() {
+                let is_abort = matches!(Control::read(bytes), Some(Control::Abort { .. }));
+                aborts.insert(id, is_abort.then_some(base));
+            } else if header.is_transactional() {
+                let later = &all[all.partition_point(|it| it.last < base)..];
+                let next = later.iter().find(|it| it.producer_id == id);
+                let marker = next.filter(|it| it.first <= base).map(|it| it.last);
+                expect(marker == aborts.get(&id).copied().flatten(), "an aborted batch")?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The last stable offset, and the producers for a replica that begins at its start.
+    fn stable(&mut self) -> Verdict {
+        let (committed, start) = (self.high_watermark(), self.model.start);
+        let stable = |producers: &Producers, below: Offset| {
+            producers.iter().filter_map(|(_, it)| it.transaction_start).fold(below, Offset::min)
+        };
+        let end = self.model.end;
+        let is_stable = self.log.last_stable_offset(end) == stable(self.log.producers(), end)
+            && (!self.is_exact(committed)
+                || self.log.last_stable_offset(committed)
+                    == stable(&self.producers_at(committed), committed));
+        expect(is_stable, "its last stable offset")?;
+        let told = Producers::decode(&self.log.producers_at_start());
+        let was = self.producers_at(start);
+        let is_told = told.is_some_and(|(at, told)| {
+            let is_in_gap = self.model.first().is_some_and(|first| first.base_offset > start);
+            let is_sure = self.is_exact(start) && !is_in_gap;
+            at.offset == start && (!is_sure || are_same(&was, &told))
+        });
+        expect(is_told, "the producers at its start")
+    }
+}

@@ -1,0 +1,55 @@
+//! D6: a replica begins with the high watermark that its broker has saved.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog::ids::{LogId, Offset};
+use seedlog::log::{BatchMeta, Epochs};
+use seedlog::machine::FileKey;
+use seedlog::replica::Replica;
+use seedlog_sim_world::Disk;
+
+/// The checkpoints that a broker has started with.
+#[derive(Clone, Default)]
+pub struct Found {
+    high_watermarks: Bytes,
+    epochs: BTreeMap<LogId, Epochs>,
+}
+
+impl Found {
+    pub fn on(disk: &Disk) -> Self {
+        let epochs = |log| Some((log, Epochs::decode(disk.file(FileKey::LeaderEpochs(log))?)?));
+        Found {
+            high_watermarks: disk.file(FileKey::HighWatermarks).cloned().unwrap_or_default(),
+            epochs: disk.logs().filter_map(|(log, _)| epochs(log)).collect(),
+        }
+    }
+
+    /// It does not reach into batches that a power loss has brought back.
+    pub fn high_watermark(&self, own: &Replica) -> Offset {
+        let log = own.log();
+        let end = own.epoch_start().unwrap_or(log.end_offset());
+        self.saved(own).min(end).min(self.revived(own)).max(log.start_offset())
+    }
+
+    /// Whether the saved one does.
+    pub fn is_wrong_about(&self, own: &Replica) -> bool {
+        self.revived(own) < self.saved(own)
+    }
+
+    fn saved(&self, own: &Replica) -> Offset {
+        let text = String::from_utf8_lossy(&self.high_watermarks);
+        let name = format!("{} {} ", own.id().topic, own.id().partition);
+        Offset(text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap_or(0))
+    }
+
+    /// Where batches begin that are of other epochs than were saved.
+    fn revived(&self, own: &Replica) -> Offset {
+        let log = own.log();
+        let is_revived = |batch: &&BatchMeta| {
+            let due = self.epochs.get(&log.id()).and_then(|epochs| epochs.at(batch.last));
+            batch.last >= log.start_offset() && due.is_some_and(|due| due != batch.epoch)
+        };
+        log.batches().find(is_revived).map_or(Offset::MAX, |batch| batch.base)
+    }
+}

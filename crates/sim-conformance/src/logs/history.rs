@@ -1,0 +1,228 @@
+//! D5, D6: one log in one life of its broker, by what was written to the disk.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LogPoint, Offset};
+use seedlog::log::{Epochs, Log, decode_offset};
+use seedlog::machine::{Effect, FileKey};
+use seedlog::message::fetch::FetchedPartition;
+use seedlog::record::BatchHeader;
+use seedlog::replica::Replica;
+use seedlog::time::{Duration, Timestamp};
+
+use super::flushes::Flushes;
+use super::log_of;
+use super::sessions::{Batch, Sessions};
+use super::twin::knows_its_start;
+use crate::court::{Court, Step};
+
+/// So many batches are kept at least.
+const KEPT: usize = 256;
+
+#[derive(Clone)]
+pub struct History {
+    /// The last ones, whether or not they were deleted or compacted away since.
+    batches: VecDeque<Batch>,
+    /// Where those of them began that were compacted away.
+    removed: BTreeSet<Offset>,
+    sessions: Sessions,
+    /// A truncation below goes back into what compaction may have thinned out.
+    compacted: Offset,
+    /// The lowest offset to which the present step has truncated it.
+    cut: Option<Offset>,
+    /// What a flush has covered.
+    durable: Offset,
+    /// As saved last, or as found at the start.
+    start: Offset,
+    epochs: Option<Epochs>,
+    /// The shortest `producer.id.expiration.ms` so far.
+    expiration: Duration,
+    /// Whether that is so short that producers may have expired in earlier lives, by wrong clocks.
+    pub may_forget: bool,
+    /// Whether batches have been missing between others in this life, or have rotted. Then it may
+    /// know more of their producers than a replay can give.
+    pub has_gaps: bool,
+    end: Offset,
+    /// Its end at the last flush that it has asked for, unless it was truncated since.
+    pub flush_asked: Option<Offset>,
+    pub flushes: Flushes,
+}
+
+impl History {
+    pub fn opened(log: &Log, step: &Step<'_>) -> Self {
+        // A power loss may bring back deleted batches, and with them the gaps of a compaction.
+        let trims = |it: &Effect| matches!(it, Effect::Trim { log: id, .. } if *id == log.id());
+        let (scenario, has_unseen_batches) = (step.scenario, step.effects.iter().any(trims));
+        let mut history = History {
+            batches: last_batches(log),
+            removed: BTreeSet::new(),
+            sessions: Sessions::default(),
+            compacted: Offset::ZERO,
+            cut: None,
+            durable: Offset::ZERO,
+            start: log.start_offset(),
+            epochs: Some(log.epochs().clone()),
+            // An operator may have raised it since an earlier life.
+            expiration: scenario.broker.producer_id_expiration,
+            may_forget: false,
+            has_gaps: has_unseen_batches || has_gaps(log),
+            end: log.end_offset(),
+            flush_asked: None,
+            flushes: Flushes::default(),
+        };
+        let own = step.effects.iter().filter(|it| log_of(it) == Some(log.id()));
+        own.for_each(|effect| history.flushes.effect(effect));
+        history.configured(log, scenario.phases.safety);
+        history.sessions = history.sessions_of(log);
+        history
+    }
+
+    /// `run`: how long the faults of a run last.
+    pub fn configured(&mut self, log: &Log, run: Duration) {
+        self.expiration = self.expiration.min(log.config().producer_id_expiration);
+        // No clock of a run is that wrong.
+        self.may_forget = self.expiration <= 100 * run;
+    }
+
+    /// What this log has to know.
+    fn sessions_of(&self, log: &Log) -> Sessions {
+        let batches = self.batches.iter().take_while(|batch| batch.base < log.end_offset());
+        Sessions::of(batches.copied(), log, self.may_forget)
+    }
+
+    /// `latest`: the latest time that the broker's clock has shown.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing of a log")]
+    pub fn effect(
+        &mut self,
+        effect: &Effect,
+        own: &Replica,
+        latest: Timestamp,
+        court: &mut Court<'_>,
+    ) {
+        self.flushes.effect(effect);
+        match effect {
+            Effect::Append { batch, .. } if let Ok(header) = BatchHeader::parse(batch) => {
+                let (id, base, batch) = (own.id(), header.base_offset, Batch::read(&header, batch));
+                let forgotten = latest.saturating_sub(self.expiration);
+                let sequence_max = own.log().config().sequence_max;
+                let may = !own.leads() || self.sessions.admits(&batch, forgotten, sequence_max);
+                rule!(court, TrueAnswer, may, "takes a batch out of turn at {id} offset {base}");
+                self.sessions.add(&batch, forgotten, sequence_max);
+                self.batches.push_back(batch);
+                self.has_gaps |= base > std::mem::replace(&mut self.end, batch.last.next());
+            }
+            Effect::Truncate { to, .. } => {
+                self.batches.retain(|batch| batch.base < *to);
+                self.removed.retain(|base| base < to);
+                self.cut = Some(self.cut.map_or(*to, |cut| cut.min(*to)));
+                self.durable = self.durable.min(*to);
+                (self.end, self.flush_asked) = (own.log().end_offset(), None);
+            }
+            Effect::Flush { upto, .. } => self.flush_asked = Some(upto.offset),
+            Effect::Rewrite { .. } => {
+                let kept: BTreeSet<Offset> = own.log().batches().map(|it| it.base).collect();
+                let bases = self.batches.iter().map(|it| it.base);
+                self.removed = bases.filter(|base| !kept.contains(base)).collect();
+                (self.compacted, self.has_gaps) =
+                    (self.compacted.max(own.log().end_offset()), true);
+            }
+            Effect::Save { file: FileKey::LogStart(_), value } => {
+                self.start = decode_offset(value).unwrap_or(Offset::NONE);
+            }
+            Effect::Save { file: FileKey::LeaderEpochs(_), value } => {
+                self.epochs = Epochs::decode(value);
+            }
+            _ => {}
+        }
+    }
+
+    /// At the end of a step that has appended or truncated.
+    pub fn written(&mut self, own: &Replica, court: &mut Court<'_>) {
+        let (id, log) = (own.id(), own.log());
+        if let Some(cut) = self.cut.take() {
+            if cut < self.compacted {
+                self.batches = last_batches(log);
+            }
+            self.sessions = self.sessions_of(log);
+            self.judge(own, court);
+        } else if self.batches.len() > 2 * KEPT {
+            self.batches.drain(..self.batches.len() - KEPT);
+            self.sessions = self.sessions_of(log);
+        } else if let Some(Batch { producer, base, .. }) = self.batches.back() {
+            let knows = self.sessions.is_known(*producer, log);
+            rule!(court, LogKnowledge, knows, "is wrong about the producer of {id} offset {base}");
+        }
+    }
+
+    pub fn judge(&self, own: &Replica, court: &mut Court<'_>) {
+        let wrong = self.sessions.misjudged(own.log()).or_else(|| misplaced(own.log()));
+        let (id, knows) = (own.id(), wrong.is_none());
+        rule!(court, LogKnowledge, knows, "is wrong in {id} about {}", wrong.unwrap_or_default());
+        let knows = self.has_gaps || knows_its_start(own.log());
+        rule!(court, LogKnowledge, knows, "is wrong about the producers at the start of {id}");
+    }
+
+    pub fn flushed(&mut self, upto: LogPoint) {
+        self.durable = self.durable.max(self.flushes.done(upto));
+    }
+
+    /// Below this offset a power loss takes nothing.
+    pub fn durable(&self, log: &Log) -> Offset {
+        self.durable.max(log.batches().next().map_or(log.end_offset(), |first| first.base))
+    }
+
+    pub fn audit(&mut self, own: &Replica, latest: Timestamp, court: &mut Court<'_>) {
+        let (id, log) = (own.id(), own.log());
+        self.sessions.forget(log, latest.saturating_sub(self.expiration));
+        let is_first = || log.batches().next().is_some_and(|it| it.base == log.start_offset());
+        let is_saved = (self.start == log.start_offset() || is_first())
+            && self.epochs.as_ref() == Some(log.epochs());
+        rule!(court, LogKeeping, is_saved, "has not saved the start or the leader epochs of {id}");
+        let is_flushed = log.flushed_offset() <= self.durable(log);
+        rule!(court, LogKeeping, is_flushed, "takes more of {id} for flushed than is");
+    }
+
+    /// KIP-101, KIP-279: a follower removes only what its leader's answer shows to be of no use.
+    pub fn may_truncate(&self, to: Offset, told: &FetchedPartition) -> bool {
+        let is_there = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
+        let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_there);
+        match told.diverging {
+            Some(leader) if told.error == ErrorCode::OffsetOutOfRange => {
+                gone.all(|it| it.last < told.log_start_offset || it.last >= leader.offset)
+            }
+            Some(leader) => gone.all(|it| it.epoch > leader.epoch || it.last >= leader.offset),
+            None => gone.next().is_none(),
+        }
+    }
+}
+
+fn last_batches(log: &Log) -> VecDeque<Batch> {
+    log.batches().skip(log.batch_count().saturating_sub(KEPT)).map(Batch::indexed).collect()
+}
+
+fn has_gaps(log: &Log) -> bool {
+    let bases = log.batches().skip(1).map(|batch| batch.base).chain([log.end_offset()]);
+    let mut batches = log.batches().map(Batch::indexed).zip(bases);
+    batches.any(|(batch, next)| batch.last.next() != next || batch.is_rotten())
+}
+
+/// Where the leader epochs or the segments of a log do not agree with its batches.
+pub fn misplaced(log: &Log) -> Option<String> {
+    log.check_all();
+    let mut segments = log.segments().peekable();
+    let mut segment = None;
+    for batch in log.batches().filter(|batch| batch.base >= log.start_offset()) {
+        while let Some(next) = segments.next_if(|next| next.base <= batch.base) {
+            segment = Some(next);
+        }
+        let is_placed = [batch.base, batch.last].map(|it| log.epoch_at(it))
+            == [Some(batch.epoch); 2]
+            && segment.is_some_and(|it| it.max_timestamp >= batch.max_timestamp);
+        if !is_placed {
+            return Some(format!("the leader epoch or the segment of offset {}", batch.base));
+        }
+    }
+    let beyond = log.epochs().entries().last().filter(|last| last.offset > log.end_offset());
+    beyond.map(|last| format!("leader epoch {}, which begins behind its end", last.epoch))
+}

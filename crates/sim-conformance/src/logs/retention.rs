@@ -1,0 +1,106 @@
+//! D6: a log deletes and compacts what its settings say, in time, and nothing else.
+
+use seedlog::broker::Broker;
+use seedlog::config::CleanupPolicy;
+use seedlog::ids::Offset;
+use seedlog::log::Log;
+use seedlog::machine::Input;
+use seedlog::message::{Request, Response};
+use seedlog::replica::Replica;
+use seedlog::time::{Instant, millis};
+
+use crate::answers::replica;
+use crate::court::{Court, Step};
+
+/// What a broker has to do for a log by itself. `compacted`: see [`super::Logs`].
+pub fn chores(own: &Replica, compacted: Offset, step: &Step<'_>, court: &mut Court<'_>) {
+    let (id, log, topic) = (own.id(), own.log(), &own.log().config().topic);
+    let (start, active) = (log.start_offset(), active(log));
+    let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
+    let mut owes = |chore: &str, progress: i64| {
+        let may = court.may_owe(
+            (chore, id, progress, skew),
+            2 * step.scenario.broker.log_retention_check_interval,
+        );
+        rule!(court, LogKeeping, may, "does not {chore} of {id}");
+    };
+    let mut segments = log.segments();
+    if let (Some(first), Some(second)) = (segments.next(), segments.next())
+        && second.base <= own.last_stable_offset()
+        && second.base > start
+        && log.batches().next().is_some_and(|batch| batch.base < second.base)
+    {
+        let is_old = topic
+            .retention
+            .is_some_and(|time| first.max_timestamp < step.now.wall.saturating_sub(time));
+        let size = || {
+            log.batches()
+                .take_while(|it| it.base < second.base)
+                .map(|it| u64::from(it.size))
+                .sum::<u64>()
+        };
+        let is_spare = topic
+            .retention_bytes
+            .is_some_and(|limit| log.size() > limit && log.size() - size() >= limit);
+        if deletes(log) && (is_old || is_spare) {
+            owes("delete an old segment", start.0);
+        }
+        let is_sealed = compacted < active && active <= own.last_stable_offset();
+        if topic.cleanup_policy == CleanupPolicy::Compact && is_sealed && !log.is_compacting() {
+            owes("compact the sealed segments", compacted.0);
+        }
+    }
+    let oldest = step.now.wall.saturating_sub(log.config().producer_id_expiration);
+    let mut producers = log.producers().iter();
+    if let Some((silent, _)) =
+        producers.find(|(_, it)| it.transaction_start.is_none() && it.last_timestamp < oldest)
+    {
+        owes("forget a silent producer", silent.0 + log.end_offset().0);
+    }
+}
+
+pub fn active(log: &Log) -> Offset {
+    log.segments().last().map_or(Offset::ZERO, |segment| segment.base)
+}
+
+fn deletes(log: &Log) -> bool {
+    matches!(
+        log.config().topic.cleanup_policy,
+        CleanupPolicy::Delete | CleanupPolicy::CompactDelete
+    )
+}
+
+/// Whether its leader, a client or its retention lets a log begin there.
+pub fn may_begin_at(
+    start: Offset,
+    own: &Replica,
+    step: &Step<'_>,
+    broker: &Broker,
+    court: &Court<'_>,
+) -> bool {
+    let is_own =
+        |topic, partition| replica(broker, topic, partition).is_some_and(|it| it.id() == own.id());
+    let is_asked_for = |start: Offset| {
+        step.begun.iter().any(|request| {
+            let Request::DeleteRecords(request) = &**request else { return false };
+            let mut asks = request.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
+            own.leads() && asks.any(|ask| [start, Offset::NONE].contains(&ask.before))
+        })
+    };
+    let is_asked = is_asked_for(start);
+    let newest = court.checkers.newest_below(broker.setup().server.node, own.id(), start);
+    // A log that is opened may go back to the start that it had saved.
+    let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else {
+        return true;
+    };
+    let (log, topic) = (own.log(), &own.log().config().topic);
+    if let Some((_, Response::Fetch(told))) = step.heard() {
+        let mut told = told.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
+        return told.any(|told| start <= told.log_start_offset);
+    }
+    let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
+    // A request that has waited may delete more in the same step: the size between is not known.
+    let is_overtaken = log.start_offset() > start && is_asked_for(log.start_offset());
+    let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
+    *step.input == Input::Wake && deletes(log) && (is_old || is_spare)
+}

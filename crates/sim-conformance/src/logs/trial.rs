@@ -1,0 +1,147 @@
+//! Trials: now and then a copy of a broker or of a log meets what seldom happens to the real one:
+//! a stray client, a restart, a compaction, a truncation. The run goes on as it would without.
+
+use bytes::Bytes;
+use seedlog::broker::Broker;
+use seedlog::log::Log;
+use seedlog::machine::Input;
+use seedlog::message::Response;
+use seedlog::message::fetch::FetchResponse;
+use seedlog::record::{self, BatchHeader};
+use seedlog::replica::Replica;
+use seedlog::rng::Rng;
+use seedlog::time::Now;
+use seedlog_sim_check::Checkers;
+use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_world::{Disk, ProcessId, World};
+
+use super::found::Found;
+use super::history::History;
+use super::twin::Twin;
+use super::{Logs, cleaner, walk};
+use crate::court::Court;
+use crate::replicas::is_registered;
+use crate::{Conduct, answers};
+
+/// Inputs of a broker between two trials.
+const EVERY: u64 = 32;
+/// A trial takes a pass over a log, so one with more batches has fewer trials.
+const SHORT: usize = 64;
+
+/// A batch on a disk.
+#[derive(Clone)]
+pub struct Stored {
+    pub header: BatchHeader,
+    pub bytes: Bytes,
+}
+
+/// A log between two steps, with all that its disk has of it.
+pub struct Trial<'a> {
+    pub now: Now,
+    pub broker: &'a Broker,
+    pub own: &'a Replica,
+    pub history: &'a History,
+    pub disk: &'a Disk,
+    pub stored: &'a [Stored],
+}
+
+impl Conduct {
+    /// A process is about to take an input: its disk has all that it has written so far.
+    #[inline(never)]
+    pub fn rests(&mut self, world: &World<Process>, process: ProcessId, checkers: &mut Checkers) {
+        let Some(broker) = world.node(process).and_then(Process::broker) else { return };
+        let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
+        let (logs, disk) = (&mut seen.logs, world.disk(process));
+        if logs.inputs == 0 {
+            logs.found = Found::on(disk);
+        }
+        logs.inputs += 1;
+        logs.followers.clear();
+        if let Some(Input::Response { response, .. }) = &self.input
+            && let Response::Fetch(told) = &**response
+        {
+            logs.await_answer(told, broker, disk);
+        }
+        if !logs.inputs.is_multiple_of(EVERY) || broker.is_shutting_down() || !is_registered(broker)
+        {
+            return;
+        }
+        let now = world.clock(process);
+        let rng = &mut Rng::from_number(now.mono.as_nanos());
+        let court = &mut Court { name: world.name(process), checkers, debts: &mut seen.debts };
+        let replicas = broker.replicas().map(|(_, own)| own);
+        let used: Vec<&Replica> = replicas.filter(|it| it.log().end_offset().0 > 0).collect();
+        let Some(own) = used.get(rng.index(used.len().max(1))) else { return };
+        if rng.index(own.log().batch_count().max(1)) >= SHORT {
+            return;
+        }
+        let Some(stored) = &Stored::all(disk, own.log()) else { return };
+        if !stored.is_empty() && (own.leads() && rng.chance(2, 3) || rng.chance(1, 8)) {
+            let waiting = seen.requests.waiting().map(|(conn, _)| conn);
+            answers::strays::visit(broker, waiting, (own.id(), stored), now, court);
+        } else if let Some(history) = logs.histories.get(&own.log().id())
+            && logs.saving == 0
+        {
+            let trial = Trial { now, broker, own, history, disk, stored };
+            let (id, wrong) = (own.id(), trial.hold(rng).err());
+            let holds = wrong.is_none();
+            rule!(court, LogKnowledge, holds, "has a copy of {id} {}", wrong.unwrap_or_default());
+        }
+    }
+}
+
+impl Logs {
+    /// Notes the followers for which an answer is more than the next batches, and now and then the
+    /// others.
+    fn await_answer(&mut self, told: &FetchResponse, broker: &Broker, disk: &Disk) {
+        for told in told.partitions.iter().filter(|_| told.error.is_ok()) {
+            let Some(own) = answers::replica(broker, &told.topic, told.partition) else { continue };
+            let (log, has_batches) = (own.log(), !told.records.chunks().is_empty());
+            let is_bare = log.batch_count() == 0 || log.start_offset() == log.end_offset();
+            let is_news = told.diverging.is_some()
+                || told.log_start_offset > log.start_offset()
+                || (has_batches && (is_bare || self.inputs.is_multiple_of(EVERY)));
+            if is_news
+                && log.batch_count() <= 4 * SHORT
+                && !broker.is_shutting_down()
+                && let Some(history) = self.histories.get(&log.id())
+                && let Some(stored) = Stored::all(disk, log)
+                && Stored::are_indexed(&stored, log)
+            {
+                self.followers.push(Twin::of(own, &stored, history));
+            }
+        }
+    }
+}
+
+impl Stored {
+    /// None if a batch is damaged, or if the last write has failed.
+    fn all(disk: &Disk, log: &Log) -> Option<Vec<Stored>> {
+        let all: Option<Vec<Stored>> = disk.batches(log.id()).map(|it| Stored::of(it.1)).collect();
+        let last = log.batches().last().map(|it| (it.base, it.epoch));
+        all.filter(|all| {
+            all.last().map(|it| (it.header.base_offset, it.header.leader_epoch)) == last
+        })
+    }
+
+    pub fn of(bytes: &Bytes) -> Option<Stored> {
+        Some(Stored { header: record::verify(bytes).ok()?, bytes: bytes.clone() })
+    }
+
+    /// Whether a log's index has these batches, and no others.
+    pub fn are_indexed(all: &[Stored], log: &Log) -> bool {
+        let stored = all.iter().map(|it| (it.header.base_offset, it.header.last_offset()));
+        let sizes = all.iter().map(|it| u32::try_from(it.bytes.len()).unwrap_or(u32::MAX));
+        stored.zip(sizes).eq(log.batches().map(|it| ((it.base, it.last), it.size)))
+    }
+}
+
+impl Trial<'_> {
+    /// The error tells what was done to the copy, and what is wrong with it then.
+    fn hold(&self, rng: &mut Rng) -> Result<(), String> {
+        if !Stored::are_indexed(self.stored, self.own.log()) {
+            return Err("with other batches in its index than on its disk".into());
+        }
+        if rng.chance(1, 6) { cleaner::compact(self, rng) } else { walk::walk(self, rng) }
+    }
+}

@@ -1,0 +1,278 @@
+//! A trial: the copy of a replica follows a leader that has lost or deleted records, or whose
+//! answers are damaged, and is started again in between. The batches are those of the run.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{CleanupPolicy::Delete, TopicConfig};
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset};
+use seedlog::log::{Log, Producers};
+use seedlog::machine::{Effects, FileKey};
+use seedlog::message::Records;
+use seedlog::message::fetch::FetchedPartition;
+use seedlog::metadata::PartitionImage;
+use seedlog::record::stamp;
+use seedlog::replica::{Context, Replica};
+use seedlog::rng::Rng;
+use seedlog::time::Duration;
+
+use super::copying::Exchange;
+use super::flushes::Flushes;
+use super::model::{Write, size};
+use super::restart::{self, End, Image};
+use super::trial::Trial;
+use super::twin::{Twin, Verdict, expect, writes};
+use crate::replicas::context;
+
+/// At most so many come before the last restart. Each has a leader epoch of its own.
+const MOVES: i32 = 6;
+
+struct Walk<'a> {
+    trial: &'a Trial<'a>,
+    ctx: Context<'a>,
+    /// What the copy is told of its partition.
+    state: PartitionImage,
+    twin: Twin,
+    /// The files on its disk.
+    image: Image,
+    /// What a crash may leave of its leader epochs, as later saves are still under way.
+    older: Option<Bytes>,
+    flushes: Flushes,
+    /// No batch has it yet.
+    epoch: LeaderEpoch,
+    /// What it has met so far.
+    story: Vec<String>,
+    rng: &'a mut Rng,
+}
+
+pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
+    let (own, ctx) = (trial.own, context(trial.broker, trial.now));
+    let Some(state) = ctx.image.partition(own.id()) else { return Ok(()) };
+    let state = PartitionImage {
+        leader: NodeId(i32::MAX),
+        leader_epoch: LeaderEpoch(own.leader_epoch().0 + MOVES),
+        partition_epoch: own.partition_epoch().next(),
+        replicas: [ctx.node].into(),
+        ..PartitionImage::clone(state)
+    };
+    let mut walk = Walk {
+        trial,
+        ctx,
+        state,
+        twin: Twin::of(own, trial.stored, trial.history),
+        image: Image::of(trial, &[]),
+        older: None,
+        flushes: trial.history.flushes.clone(),
+        epoch: own.leader_epoch(),
+        story: Vec::new(),
+        rng,
+    };
+    walk.twin.own.apply(&ctx, &walk.state, &mut Effects::new());
+    let verdict = walk.go();
+    verdict.map_err(|what| format!("that {}, and is wrong about {what}", walk.story.join(", ")))
+}
+
+impl Walk<'_> {
+    fn go(&mut self) -> Verdict {
+        for _ in 0..self.rng.pick(&[0, 2, 4, MOVES]) {
+            self.epoch.0 += 1;
+            match self.rng.below(12) {
+                0..=8 => self.fetch()?,
+                9 => self.retain()?,
+                _ => {
+                    let end = self.rng.pick(&[End::Crash, End::Crash, End::Shutdown]);
+                    self.restart(end)?;
+                }
+            }
+            self.complete_flush()?;
+        }
+        let batches = &self.twin.model.batches;
+        let end = if batches.is_empty() { End::Crash } else { restart::draw(batches, self.rng) };
+        self.restart(end)
+    }
+
+    fn log(&self) -> &Log {
+        self.twin.own.log()
+    }
+
+    fn epochs_file(&self) -> FileKey {
+        FileKey::LeaderEpochs(self.log().id())
+    }
+
+    /// An offset of the log, or one next to where something begins or ends.
+    fn offset(&mut self) -> Offset {
+        let model = &self.twin.model;
+        let (start, end) = (model.start, model.end);
+        let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
+        let segment = self.rng.pick(&model.segments);
+        let offset = self.rng.pick(&[start, end, end, end, segment, within, within]);
+        (offset + self.rng.pick(&[-1, 0, 0, 0, 1])).max(Offset::ZERO)
+    }
+
+    /// Carries out what the copy has written.
+    fn write(&mut self, own: Replica, out: &Effects) {
+        let wrote = writes(out.as_slice(), own.log().id());
+        if wrote.contains(&Write::Start) {
+            self.older = None;
+        } else if wrote.contains(&Write::Epochs) && self.older.is_none() {
+            self.older = self.image.files.get(&self.epochs_file()).cloned();
+        }
+        self.image.write(out.as_slice());
+        out.as_slice().iter().for_each(|effect| self.flushes.effect(effect));
+        self.twin.own = own;
+    }
+
+    fn restart(&mut self, end: End) -> Verdict {
+        if let Some(older) = self.older.take().filter(|_| self.rng.chance(2, 3)) {
+            self.image.files.insert(self.epochs_file(), older);
+        }
+        self.story.push(format!("is opened again ({end:?})"));
+        let (now, out) = (self.ctx.now, &mut Effects::new());
+        let log = restart::open(&mut self.twin, &mut self.image, end, (now, out), self.rng)?;
+        if let Some(log) = log {
+            let mut own = Replica::new(self.twin.own.id(), log);
+            own.apply(&self.ctx, &self.state, out);
+            self.flushes = Flushes::default();
+            self.write(own, out);
+        }
+        Ok(())
+    }
+
+    fn complete_flush(&mut self) -> Verdict {
+        let last = self.flushes.under_way().pop();
+        let Some(upto) = last.filter(|_| self.rng.chance(1, 2)) else { return Ok(()) };
+        let Twin { own, model, .. } = &mut self.twin;
+        own.log_mut().flushed(upto);
+        model.flushed = model.flushed.max(self.flushes.done(upto));
+        expect(own.log().flushed_offset() == model.flushed, "a flush that is done")
+    }
+
+    /// The limit of its retention is right at one of its segments.
+    fn retain(&mut self) -> Verdict {
+        let segments: Vec<_> = self.log().segments().copied().collect();
+        let (edge, less, now) = (self.rng.pick(&segments), self.rng.below(2), self.ctx.now);
+        let age = (now.wall.0 - edge.max_timestamp.0).unsigned_abs().saturating_sub(less);
+        let bytes = size(self.twin.model.since(edge.base)) + less;
+        let limits = [(Some(Duration::from_millis(age)), None), (None, Some(bytes))];
+        let ((retention, retention_bytes), cleanup_policy) = (self.rng.pick(&limits), Delete);
+        let topic = TopicConfig::clone(&self.log().config().topic);
+        let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
+        self.story.push(format!("keeps {retention:?} or {retention_bytes:?} bytes"));
+        let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
+        own.update_config(Arc::new(topic));
+        let committed = own.high_watermark();
+        self.twin.model.retain(own.log(), now.wall, committed);
+        own.log_mut().retain(now, committed, out);
+        self.twin.compare(own.log(), out.as_slice())?;
+        self.write(own, out);
+        Ok(())
+    }
+
+    fn fetch(&mut self) -> Verdict {
+        let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
+        self.ctx.now.mono += self.ctx.config.replica_fetch_backoff;
+        let mut sent = own.fetch_request(&self.ctx).ok_or("the end of its pause")?;
+        let mut told = FetchedPartition::refused(&sent, ErrorCode::None);
+        (told.high_watermark, told.log_start_offset) = (self.offset(), self.offset());
+        let (offset, near) = (self.offset(), self.offset());
+        let epoch = self.log().epoch_at(near).map_or(0, |it| it.0) + self.rng.pick(&[-1, 0, 0, 1]);
+        let leader = LogPoint { epoch: LeaderEpoch(epoch.max(0)), offset };
+        match self.rng.below(8) {
+            0 | 1 => told.diverging = Some(leader),
+            2 | 3 => {
+                told.error = ErrorCode::OffsetOutOfRange;
+                told.diverging = self.rng.chance(7, 8).then_some(leader);
+                told.records = Records::Inline(self.producers(told.log_start_offset));
+            }
+            4 => told.high_watermark = told.log_start_offset,
+            _ => {
+                told.records = Records::Inline(self.batches());
+                told.log_start_offset = self.rng.pick(&[told.log_start_offset, Offset::ZERO]);
+            }
+        }
+        // It is late, and was meant for a log that ended otherwise.
+        match self.rng.below(24) {
+            0 => sent.fetch_offset += 1,
+            1 => sent.last_fetched_epoch.0 += 1,
+            _ => {}
+        }
+        let offsets = told.log_start_offset..told.high_watermark;
+        self.story.push(format!("hears {} of {offsets:?} and {:?}", told.error, told.diverging));
+        own.fetched(&self.ctx, &sent, &told, out);
+        own.check();
+        let (now, config, effects) = (self.ctx.now.mono, self.ctx.config, out.as_slice());
+        let is_left_behind = !told.error.is_ok()
+            && told.log_start_offset >= self.twin.model.end
+            && told.log_start_offset > self.twin.model.start;
+        let old = is_left_behind.then(|| self.twin.model.batches.clone());
+        self.twin.hears(&Exchange { sent: &sent, told: &told, now, config, own: &own, effects })?;
+        self.write(own, out);
+        if let Some(old) = old.filter(|_| self.log().start_offset() == told.log_start_offset)
+            && self.rng.chance(1, 4)
+        {
+            self.story.push("gets its old batches back by a power loss".into());
+            self.twin.model.batches = old;
+            return self.restart(End::Crash);
+        }
+        Ok(())
+    }
+
+    /// What a leader whose log starts there tells of its producers, if anything.
+    fn producers(&mut self, start: Offset) -> Vec<Bytes> {
+        let early = Producers::decode(&self.log().producers_at_start()).unwrap_or_default().1;
+        let producers = self.rng.pick(&[self.log().producers().clone(), early]);
+        let file = |offset| producers.encode(LogPoint { epoch: LeaderEpoch::NONE, offset });
+        match self.rng.below(10) {
+            0 => Vec::new(),
+            1 => vec![Bytes::new()],
+            2 => vec![file(start + 1)],
+            3 => vec![file(start).slice(1..)],
+            _ => vec![file(start)],
+        }
+    }
+
+    /// Batches of the run, which a later leader has at the copy's end, or next to it.
+    fn batches(&mut self) -> Vec<Bytes> {
+        let (stored, model) = (self.trial.stored, &self.twin.model);
+        let (mut base, is_empty) = (model.end, model.start == model.end);
+        let mut epoch = self.earlier_epoch().unwrap_or(self.epoch);
+        let is_open_at =
+            |base| self.log().producers().iter().any(|it| it.1.transaction_start >= Some(base));
+        let may_overlap = base > Offset::ZERO && !is_open_at(base + -1);
+        if may_overlap && self.rng.chance(if is_empty { 6 } else { 1 }, 16) {
+            base += -1;
+        } else if self.rng.chance(1, 16) {
+            base += 2;
+        }
+        let count = 1 + self.rng.index(4);
+        let (first, flawed) = (self.rng.index(stored.len().max(1)), self.rng.index(6 * count));
+        let mut chunks = Vec::new();
+        for (number, batch) in stored.iter().cycle().skip(first).take(count).enumerate() {
+            let mut chunk = stamp(&batch.bytes, base, epoch);
+            if number == flawed {
+                let odd = self.rng.pick(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
+                // It would be a good one, of a history that the files on the disk may tell of.
+                let is_good =
+                    number == 0 && odd >= self.log().last_epoch().0.max(0) && odd < epoch.0;
+                chunk = match self.rng.below(4) {
+                    0 => chunk.slice(..chunk.len() - 1),
+                    1 | 2 if !is_good => stamp(&batch.bytes, base, LeaderEpoch(odd)),
+                    _ => restart::flipped(&chunk, chunk.len() - 1),
+                };
+            }
+            chunks.push(chunk);
+            base += i64::from(batch.header.last_offset_delta) + 1;
+            epoch = self.rng.pick(&[epoch, self.epoch]);
+        }
+        chunks
+    }
+
+    /// After an unclean election the next batch may be of an epoch before that of a deleted one.
+    fn earlier_epoch(&self) -> Option<LeaderEpoch> {
+        let (model, snapshot) = (&self.twin.model, self.image.snapshot(self.log()));
+        let is_free = model.epochs.is_empty() && snapshot.is_none_or(|it| it.0.offset <= model.end);
+        let last = model.last().filter(|last| is_free && last.leader_epoch.0 > 0)?;
+        Some(LeaderEpoch(last.leader_epoch.0 - 1))
+    }
+}

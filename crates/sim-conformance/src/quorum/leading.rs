@@ -1,0 +1,186 @@
+//! What a leader knows of the replicas by their fetches, and what follows from that.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use seedlog::event::Event;
+use seedlog::ids::{NodeId, Offset, QuorumEpoch};
+use seedlog::machine::{FileKey, Input};
+use seedlog::message::Request;
+use seedlog::message::overview::QuorumReplica;
+use seedlog::message::raft::ReplicaKey;
+use seedlog::time::{Instant, Timestamp};
+
+use super::Moment;
+use super::links::{Asked, Links};
+use super::storage::Storage;
+use crate::court::Court;
+
+#[derive(Clone)]
+pub struct Leading {
+    since: Instant,
+    epoch_start: Offset,
+    /// The other ones.
+    voters: Vec<ReplicaKey>,
+    replicas: BTreeMap<ReplicaKey, Progress>,
+    /// When each voter is to get BeginQuorumEpoch, unless one is in flight.
+    to_tell: BTreeMap<NodeId, Instant>,
+    /// A fetch has come in a step in which the log grew: whether it had caught up cannot be seen.
+    is_vague: bool,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    end: Offset,
+    fetched: Instant,
+    /// When a fetch of it last agreed with the log, and where that ended then.
+    agreed: Option<(Instant, Offset)>,
+    caught_up: Option<Instant>,
+}
+
+impl Leading {
+    pub fn new(epoch_start: Offset, at: Moment<'_>) -> Self {
+        // The directories of the voters are a setting, which only this tells.
+        let voters = at.raft.describe(at.step.now).voters.into_iter().map(|it| it.key);
+        Leading {
+            since: at.now(),
+            epoch_start,
+            voters: voters.filter(|key| key.node != at.raft.key().node).collect(),
+            replicas: BTreeMap::new(),
+            to_tell: at.others().map(|node| (node, at.now())).collect(),
+            is_vague: false,
+        }
+    }
+
+    pub fn is_voter(&self, replica: ReplicaKey) -> bool {
+        self.voters.contains(&replica)
+    }
+
+    fn end_of(&self, replica: &ReplicaKey) -> Offset {
+        self.replicas.get(replica).map_or(Offset::ZERO, |progress| progress.end)
+    }
+
+    pub fn heirs(&self) -> Vec<ReplicaKey> {
+        let mut heirs = self.voters.clone();
+        heirs.sort_by_key(|voter| Reverse(self.end_of(voter)));
+        heirs
+    }
+
+    fn next_telling(at: Moment<'_>) -> Instant {
+        at.now() + at.step.scenario.quorum.fetch_timeout / 2
+    }
+
+    /// Whether it may send a voter BeginQuorumEpoch. A fetch may come later in the same step.
+    pub fn tells(&mut self, voter: NodeId, at: Moment<'_>) -> bool {
+        let Some(due) = self.to_tell.get(&voter).copied() else { return false };
+        if due <= at.now() {
+            self.to_tell.remove(&voter);
+        }
+        due <= at.now() || (due == Self::next_telling(at) && at.has_queued_requests())
+    }
+
+    /// A request is answered or lost.
+    pub fn has_told(&mut self, asked: &Asked, epoch: QuorumEpoch, at: Moment<'_>) {
+        if matches!(&*asked.request, Request::BeginQuorumEpoch(begin) if begin.epoch == epoch) {
+            self.to_tell.insert(asked.to, Self::next_telling(at));
+        }
+    }
+
+    /// `reaches`: up to where the replica's log agrees with this one, if the fetch shows that.
+    pub fn is_fetched(
+        &mut self,
+        replica: ReplicaKey,
+        reaches: Option<Offset>,
+        before: &Storage,
+        at: Moment<'_>,
+    ) {
+        self.is_vague |= before.end != at.raft.end_offset();
+        let mut progress = self.replicas.remove(&replica).unwrap_or_default();
+        progress.fetched = at.now();
+        if self.is_voter(replica) {
+            self.to_tell.insert(replica.node, Self::next_telling(at));
+        } else {
+            // An observer may have lost its log, or be gone for good.
+            progress.end = Offset::ZERO;
+            let timeout = at.step.scenario.quorum.fetch_timeout;
+            self.replicas.retain(|key, it| {
+                self.voters.contains(key) || at.now().since(it.fetched) < timeout
+            });
+        }
+        if let Some(end) = reaches {
+            // KIP-836.
+            let now = (at.now(), at.raft.end_offset());
+            let had_all = [Some(now), progress.agreed].into_iter().flatten().find(|it| end >= it.1);
+            progress.caught_up = progress.caught_up.max(had_all.map(|(when, _)| when));
+            (progress.agreed, progress.end) = (Some(now), progress.end.max(end));
+        }
+        self.replicas.insert(replica, progress);
+    }
+
+    /// None for the only voter.
+    pub fn majority_heard(&self, at: Moment<'_>) -> Option<Instant> {
+        let heard = |voter| self.replicas.get(voter).map_or(self.since, |it| it.fetched);
+        let times = self.voters.iter().map(heard);
+        let since = |time: &Instant| times.clone().filter(|other| other >= time).count();
+        times.clone().filter(|time| 2 * (since(time) + 1) > at.voters()).max()
+    }
+
+    /// After each step; `before` is its storage before that.
+    pub fn leads(&self, links: &Links, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+        let ends = self.voters.iter().map(|it| self.end_of(it)).chain([at.raft.flushed_end()]);
+        let is_backed =
+            |end: &Offset| 2 * ends.clone().filter(|it| it >= end).count() > at.voters();
+        // KAFKA-12619.
+        let backed = ends.clone().filter(|end| *end > self.epoch_start && is_backed(end));
+        let (is, wanted) =
+            (at.raft.high_watermark(), backed.fold(before.high_watermark, Offset::max));
+        rule!(court, JustVoter, is == wanted, "leads with high watermark {is} instead of {wanted}");
+        for (voter, due) in &self.to_tell {
+            let may = links.will_send(*voter, *due, at);
+            rule!(court, JustVoter, may, "does not tell node {voter} that it leads");
+        }
+        if !at.has_queued_requests() {
+            self.trims(before, at, court);
+        }
+    }
+
+    /// It keeps the log for replicas that still read it, but not below two snapshots.
+    fn trims(&self, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+        let Some(snapshot) = at.raft.snapshot_point().filter(|it| *it != before.start) else {
+            return;
+        };
+        let is_saved = *at.step.input == (Input::Saved { file: FileKey::Snapshot });
+        let is_second = is_saved && before.snapshot.is_some_and(|it| it != before.start);
+        let is_read = self.replicas.values().any(|it| it.end < snapshot.offset);
+        let trims = at.step.notes().any(|note| matches!(note, Event::Snapshot { .. }));
+        let has_agreed = |it: &Progress| it.agreed.is_some_and(|(when, _)| when == at.now());
+        let looks = is_saved
+            || matches!(at.step.begun.first().map(|it| &**it), Some(Request::QuorumFetch(fetch))
+                if self.replicas.get(&fetch.replica).is_some_and(has_agreed));
+        let may = if is_read && !is_second { !trims } else { trims || !looks };
+        rule!(court, LogKeeping, may, "drops metadata that is still read, or keeps what is not");
+    }
+
+    /// KIP-836.
+    pub fn describes(&self, at: Moment<'_>, court: &mut Court<'_>) {
+        let (now, told) = (at.step.now, at.raft.describe(at.step.now));
+        let time = |then: Option<Instant>| {
+            then.map_or(Timestamp::NONE, |then| now.wall.saturating_sub(now.mono.since(then)))
+        };
+        let is_true = |told: &QuorumReplica| {
+            let known = self.replicas.get(&told.key);
+            let end = known.filter(|it| it.agreed.is_some()).map_or(Offset::NONE, |it| it.end);
+            let fetched = time(known.map(|it| it.fetched));
+            let caught_up = time(known.and_then(|it| it.caught_up));
+            if told.key == at.raft.key() {
+                return (told.end, told.fetched) == (at.raft.end_offset(), now.wall);
+            }
+            (told.end, told.fetched) == (end, fetched)
+                && (told.caught_up == caught_up || self.is_vague)
+        };
+        let observers = self.replicas.keys().filter(|key| !self.is_voter(**key)).count();
+        let is_right = told.observers.len() == observers
+            && told.voters.iter().chain(&told.observers).all(is_true);
+        rule!(court, JustVoter, is_right, "describes the quorum as {told:?}");
+    }
+}

@@ -1,0 +1,116 @@
+//! A node's connections to the voters, and its requests on them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::ids::{ConnId, CorrelationId, Endpoint, NodeId};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::Request;
+use seedlog::time::{Duration, Instant};
+use seedlog_sim_cluster::scenario::CONTROLLER_BASE;
+
+use super::Moment;
+use crate::court::Step;
+
+/// That of the quorum's connections.
+pub const SPACE: u8 = 1;
+
+#[derive(Clone, Default)]
+pub struct Links {
+    by_node: BTreeMap<NodeId, Link>,
+    in_flight: Vec<Asked>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Link {
+    Dialled(ConnId),
+    Open(ConnId),
+    Down { since: Instant },
+}
+
+#[derive(Clone)]
+pub struct Asked {
+    pub to: NodeId,
+    pub id: (ConnId, CorrelationId),
+    pub request: Arc<Request>,
+}
+
+/// The controller that listens there.
+pub fn controller_at(endpoint: &Endpoint) -> Option<NodeId> {
+    let number: i32 = endpoint.host.strip_prefix('c')?.parse().ok()?;
+    Some(NodeId(CONTROLLER_BASE + number))
+}
+
+/// The connections that end in a step, by either side.
+pub fn closed<'a>(step: &Step<'a>) -> impl Iterator<Item = ConnId> + use<'a> {
+    let by_other = if let Input::Closed { conn } = step.input { Some(*conn) } else { None };
+    let own = step.effects.iter();
+    let own = own.filter_map(|it| if let Effect::Close { conn } = it { Some(*conn) } else { None });
+    by_other.into_iter().chain(own)
+}
+
+/// The shortest and the longest pause after so many failures before the last one (KIP-580).
+pub fn backoff(base: Duration, max: Duration, failures: u32) -> (Duration, Duration) {
+    let full = base.saturating_mul(2_u32.saturating_pow(failures)).min(max.max(base));
+    (full - full / 5, full + full / 5)
+}
+
+impl Links {
+    fn of(&mut self, conn: ConnId) -> Option<(&NodeId, &mut Link)> {
+        let states = [Link::Dialled(conn), Link::Open(conn)];
+        self.by_node.iter_mut().find(|(_, link)| states.contains(link))
+    }
+
+    /// Takes note of connections that open and end. Gives the requests that are lost with them.
+    pub fn closed(&mut self, step: &Step<'_>) -> Vec<Asked> {
+        if let Input::Opened { conn } = step.input
+            && let Some((_, link)) = self.of(*conn)
+        {
+            *link = Link::Open(*conn);
+        }
+        let mut lost = Vec::new();
+        for conn in closed(step) {
+            let Some((_, link)) = self.of(conn) else { continue };
+            *link = Link::Down { since: step.now.mono };
+            lost.extend(self.in_flight.extract_if(.., |asked| asked.id.0 == conn));
+        }
+        lost
+    }
+
+    pub fn answered(&mut self, step: &Step<'_>) -> Option<Asked> {
+        let Input::Response { conn, correlation, .. } = step.input else { return None };
+        let place = self.in_flight.iter().position(|asked| asked.id == (*conn, *correlation))?;
+        Some(self.in_flight.remove(place))
+    }
+
+    /// Gives the request that an effect sends to a voter.
+    pub fn effect(&mut self, effect: &Effect) -> Option<Asked> {
+        if let Effect::Connect { conn, to } = effect
+            && conn.space() == SPACE
+        {
+            self.by_node.insert(controller_at(to)?, Link::Dialled(*conn));
+        }
+        let Effect::Send { conn, correlation, request } = effect else { return None };
+        let to = *self.of(*conn)?.0;
+        let asked = Asked { to, id: (*conn, *correlation), request: Arc::clone(request) };
+        self.in_flight.push(asked.clone());
+        Some(asked)
+    }
+
+    /// Whether the node will send a voter something when that is due, or as soon as it can.
+    pub fn will_send(&self, to: NodeId, due: Instant, at: Moment<'_>) -> bool {
+        match self.by_node.get(&to) {
+            Some(Link::Dialled(_)) => true,
+            Some(Link::Open(_)) | None => at.wakes_by(due),
+            Some(Link::Down { since }) => {
+                let (_, longest) = pause(u32::MAX, at);
+                at.wakes_by(due.max(*since + longest))
+            }
+        }
+    }
+}
+
+/// The quorum's own backoff.
+pub fn pause(failures: u32, at: Moment<'_>) -> (Duration, Duration) {
+    backoff(at.step.scenario.quorum.retry_backoff, Duration::from_secs(1), failures)
+}

@@ -1,0 +1,122 @@
+//! Answers to fetches that no correct leader gives, or only a rare course of events. A copy of a
+//! follower gets them: it takes nothing of them into its log, and pauses.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::error::ErrorCode;
+use seedlog::event::RaftRole;
+use seedlog::ids::{LeaderEpoch, LogPoint, QuorumEpoch};
+use seedlog::machine::{Effects, Input};
+use seedlog::message::Response;
+use seedlog::message::raft::{FetchSnapshotResponse, QuorumFetchResponse};
+use seedlog::raft::Raft;
+use seedlog::record::Builder;
+use seedlog::rng::Rng;
+use seedlog::time::Timestamp;
+
+use super::Moment;
+use super::node::Node;
+use crate::court::{Court, Step};
+
+/// Answers and wake-ups: one may prepare the next.
+const INPUTS: u64 = 6;
+
+pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
+    if node.standing.role != RaftRole::Follower {
+        return;
+    }
+    let (mut node, mut raft, mut requests) = (node.clone(), at.raft.clone(), at.requests.clone());
+    let (mut now, rng) = (at.step.now, &mut Rng::from_number(at.now().as_nanos()));
+    let name = format!("a copy of {}, given stray answers,", court.name);
+    let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
+    // A copy of the node alone does not serve those that wait behind a request.
+    requests.forget_queued();
+    for _ in 0..INPUTS {
+        let input = if let Some((conn, correlation)) = node.following.in_flight() {
+            let response = Arc::new(match node.following.download() {
+                Some(download) => Response::FetchSnapshot(part(download, &node, rng)),
+                None => Response::QuorumFetch(fetched(&raft, rng)),
+            });
+            Input::Response { conn, correlation, response }
+        } else {
+            now.mono = raft.deadline().unwrap_or_default().max(now.mono);
+            Input::Wake
+        };
+        let mut out = Effects::new();
+        raft.on_input(now, &input, &mut out);
+        let mut step = Step::new(at.step.scenario, now, &input, out.as_slice(), false);
+        requests.step(&mut step, court);
+        node.step(Moment { step: &step, raft: &raft, requests: &requests }, court);
+        if node.standing.role != RaftRole::Follower {
+            return;
+        }
+        if node.following.downloads() {
+            // The disk's answer to that would pass for one to the leader's snapshot.
+            let out = &mut Effects::new();
+            raft.snapshot(now, raft.high_watermark(), Bytes::new(), out);
+            let may = out.as_slice().is_empty();
+            rule!(court, LogKeeping, may, "writes a snapshot while it fetches another");
+        }
+    }
+}
+
+fn fetched(raft: &Raft, rng: &mut Rng) -> QuorumFetchResponse {
+    let (last, epoch) = (raft.last(), LeaderEpoch(raft.epoch().0));
+    let batch = |offset, epoch| {
+        let mut batch = Builder::new().at(offset, epoch);
+        batch.append(Timestamp(0), None, None);
+        vec![batch.build()]
+    };
+    let mut told = QuorumFetchResponse {
+        error: ErrorCode::None,
+        epoch: raft.epoch(),
+        leader: raft.leader(),
+        high_watermark: raft.high_watermark(),
+        diverging: None,
+        snapshot: None,
+        batches: Vec::new(),
+    };
+    match rng.below(10) {
+        0 => (told.epoch, told.leader) = (QuorumEpoch(epoch.0 - 1), None),
+        1 => told.diverging = Some(last),
+        2 => told.snapshot = Some(LogPoint { offset: raft.high_watermark(), ..last }),
+        3 => told.batches = batch(last.offset.next(), epoch),
+        4 => told.batches = batch(last.offset, LeaderEpoch(last.epoch.0 - 1)),
+        5 => told.batches = batch(last.offset, LeaderEpoch(epoch.0 + 1)),
+        _ => told.snapshot = Some(LogPoint { offset: last.offset.next(), epoch }),
+    }
+    told
+}
+
+/// A part of a snapshot that never becomes whole and right.
+fn part(
+    (snapshot, position): (LogPoint, u64),
+    node: &Node,
+    rng: &mut Rng,
+) -> FetchSnapshotResponse {
+    let mut told = FetchSnapshotResponse {
+        error: ErrorCode::None,
+        epoch: node.standing.epoch,
+        leader: node.standing.leader,
+        snapshot,
+        size: u64::MAX,
+        position,
+        bytes: Bytes::from_static(b"state"),
+    };
+    match rng.below(9) {
+        0 => told.error = ErrorCode::SnapshotNotFound,
+        1 => told.error = ErrorCode::PositionOutOfRange,
+        2 => told.snapshot.offset = snapshot.offset.next(),
+        3 => told.position += 1,
+        4 => told.bytes = Bytes::new(),
+        5 => told.epoch = QuorumEpoch(told.epoch.0 + 1),
+        6 | 7 if position == 0 => {
+            // Its own is whole, and an older one.
+            told.bytes = node.storage.snapshot_file.clone().unwrap_or(told.bytes);
+            told.size = 1;
+        }
+        _ => {}
+    }
+    told
+}

@@ -1,0 +1,160 @@
+//! A node starts over a copy of its disk that is whole, torn or rotten. A voter that may have lost
+//! what others rely on must not start at all, so no run could go on with such a disk.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use seedlog::config::{ServerConfig, Voter};
+use seedlog::event::RaftRole;
+use seedlog::ids::{Endpoint, Offset, Uuid};
+use seedlog::machine::{Effect, Effects, FileKey, LogName, Survived, SurvivedLog};
+use seedlog::message::raft::ReplicaKey;
+use seedlog::raft::{Entry, Raft};
+use seedlog::rng::Rng;
+use seedlog_sim_cluster::cluster::Cluster;
+
+use super::Moment;
+use super::storage::{LOG, Storage};
+use crate::court::Court;
+
+/// Of the log, behind the snapshot.
+const BATCHES: usize = 3;
+
+/// Those of batches name the batch by its place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Damage {
+    None,
+    Torn(usize),
+    Blank(usize),
+    Rotten(usize),
+    Missing(usize),
+    NoVote,
+    RottenVote,
+    RottenSnapshot,
+}
+
+impl Damage {
+    fn draw(rng: &mut Rng, has_snapshot: bool) -> Self {
+        let batch = rng.index(BATCHES);
+        match rng.below(8) {
+            0 => Damage::Torn(batch),
+            1 => Damage::Blank(batch),
+            2 => Damage::Rotten(batch),
+            3 => Damage::Missing(batch),
+            4 => Damage::NoVote,
+            5 => Damage::RottenVote,
+            6 if has_snapshot => Damage::RottenSnapshot,
+            _ => Damage::None,
+        }
+    }
+
+    /// Whether it is more than a write that was cut short can leave.
+    fn is_loss(self) -> bool {
+        match self {
+            Damage::None | Damage::NoVote => false,
+            Damage::Torn(batch) | Damage::Blank(batch) | Damage::Missing(batch) => {
+                batch + 1 < BATCHES
+            }
+            Damage::Rotten(_) | Damage::RottenVote | Damage::RottenSnapshot => true,
+        }
+    }
+
+    /// A start cuts off what it cannot use, and leaves a whole log alone.
+    fn is_mended_by(self, effects: &[Effect]) -> bool {
+        let is_cut = |it: &Effect| matches!(it, Effect::Truncate { .. } | Effect::Trim { .. });
+        match self {
+            Damage::None | Damage::NoVote => !effects.iter().any(is_cut),
+            Damage::Torn(_) | Damage::Blank(_) | Damage::Rotten(_) => effects.iter().any(is_cut),
+            Damage::Missing(_) | Damage::RottenVote | Damage::RottenSnapshot => true,
+        }
+    }
+
+    /// Where the log ends for a node that starts all the same.
+    fn end(self, entries: &[&Entry]) -> Offset {
+        match self {
+            Damage::None | Damage::NoVote | Damage::RottenVote => entries[BATCHES - 1].last.next(),
+            Damage::Torn(batch)
+            | Damage::Blank(batch)
+            | Damage::Rotten(batch)
+            | Damage::Missing(batch) => entries[batch].base,
+            Damage::RottenSnapshot => Offset::ZERO,
+        }
+    }
+
+    fn disk(self, entries: &[&Entry], vote: &Bytes, snapshot: Option<&Bytes>) -> Survived {
+        let rot =
+            |bytes: &Bytes, damage| if self == damage { flipped(bytes) } else { bytes.clone() };
+        let chunks =
+            entries.iter().enumerate().filter(|(place, _)| self != Damage::Missing(*place));
+        let chunks = chunks.map(|(place, Entry { batch, .. })| {
+            if self == Damage::Torn(place) {
+                batch.slice(..batch.len() - 1)
+            } else if self == Damage::Blank(place) {
+                vec![0; batch.len()].into()
+            } else {
+                rot(batch, Damage::Rotten(place))
+            }
+        });
+        let (name, headers) = (Arc::new(LogName::Metadata), Bytes::new());
+        let log = SurvivedLog { log: LOG, name, headers, chunks: chunks.collect() };
+        let vote = (FileKey::QuorumState, rot(vote, Damage::RottenVote));
+        let snapshot = snapshot.map(|it| (FileKey::Snapshot, rot(it, Damage::RottenSnapshot)));
+        let files = (self != Damage::NoVote).then_some(vote).into_iter().chain(snapshot);
+        Survived { files: files.collect(), logs: [log].into() }
+    }
+}
+
+fn flipped(bytes: &Bytes) -> Bytes {
+    let mut bytes = bytes.to_vec();
+    bytes.last_mut().into_iter().for_each(|last| *last ^= 1);
+    bytes.into()
+}
+
+/// Of a quorum with that voter alone.
+fn config(key: ReplicaKey, at: Moment<'_>) -> Arc<ServerConfig> {
+    let endpoint = Endpoint { host: "copy".into(), port: 0 };
+    Arc::new(ServerConfig {
+        node: key.node,
+        cluster_id: Cluster::ID.into(),
+        voters: [Voter { key, endpoint: endpoint.clone() }].into(),
+        endpoint,
+        listeners: Default::default(),
+        rack: None,
+        quorum: at.step.scenario.quorum.clone(),
+        defects: at.step.scenario.defects,
+    })
+}
+
+pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+    let (own, snapshot) = (at.raft.key(), storage.snapshot_file.as_ref());
+    let start = storage.snapshot.unwrap_or_default().offset;
+    let entries: Vec<&Entry> = at.raft.entries(start).take(BATCHES).collect();
+    // Only what it has saved in this life is known.
+    let is_known = storage.is_at_rest(at.raft)
+        && !storage.saves_vote
+        && snapshot.cloned().and_then(seedlog::raft::snapshot_point) == storage.snapshot;
+    let Some(vote) = storage.vote_file.as_ref().filter(|_| is_known && entries.len() == BATCHES)
+    else {
+        return;
+    };
+    let mut rng = Rng::from_number(at.now().as_nanos());
+    let (damage, is_voter) = (Damage::draw(&mut rng, snapshot.is_some()), rng.chance(2, 3));
+    let key = if is_voter { own } else { ReplicaKey { directory: Uuid::ZERO, ..own } };
+    let (disk, mut out) = (damage.disk(&entries, vote, snapshot), Effects::new());
+    let copy = Raft::start(&config(own, at), key, rng, at.step.now, &disk, LOG, &mut out);
+    let has_to_halt = damage == Damage::RottenVote || (is_voter && damage.is_loss());
+    let keeps_its_word = match damage == Damage::NoVote {
+        true => copy.epoch().0 == entries[BATCHES - 1].epoch.0,
+        false => copy.durable_vote() == at.raft.durable_vote(),
+    };
+    // KAFKA-10527.
+    let has_led = is_voter && damage != Damage::NoVote && at.raft.role() == RaftRole::Leader;
+    let is_restored = keeps_its_word
+        && damage.is_mended_by(out.as_slice())
+        && copy.end_offset() == damage.end(&entries)
+        && (!has_led || copy.role() == RaftRole::Resigned);
+    let is_right =
+        out.as_slice().contains(&Effect::Halt) == has_to_halt && (has_to_halt || is_restored);
+    let who = if is_voter { "a voter" } else { "an observer" };
+    rule!(court, JustVoter, is_right, "as {who} would start wrongly after this damage: {damage:?}");
+}

@@ -1,0 +1,246 @@
+//! Which role a node has in which epoch, and whom it gives its vote (KIP-595, KIP-996).
+
+use std::collections::BTreeMap;
+
+use seedlog::error::ErrorCode;
+use seedlog::event::RaftRole;
+use seedlog::ids::{NodeId, QuorumEpoch};
+use seedlog::message::raft::{
+    BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest,
+    EndQuorumEpochResponse, ReplicaKey, VoteRequest, VoteResponse,
+};
+use seedlog::time::{Duration, Instant};
+
+use super::Moment;
+use crate::court::Court;
+
+#[derive(Clone)]
+pub struct Standing {
+    pub role: RaftRole,
+    pub epoch: QuorumEpoch,
+    pub leader: Option<NodeId>,
+    /// It has begun a role, which may be the same once more.
+    pub is_new: bool,
+    voted: Option<ReplicaKey>,
+    /// Whether its leader has answered it, and not resigned since.
+    has_leader_alive: bool,
+    /// The earliest and the latest time at which it gives this role up.
+    timeout: Option<(Instant, Instant)>,
+    /// What the other voters have answered it in this role.
+    is_granted: BTreeMap<NodeId, bool>,
+    is_beaten: bool,
+}
+
+impl Standing {
+    /// KAFKA-10527: nobody leads or follows by what a disk says.
+    pub fn started(at: Moment<'_>, court: &mut Court<'_>) -> Self {
+        let (role, epoch, (saved, voted)) =
+            (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
+        let has_stood = voted == Some(at.raft.key());
+        let may = epoch.0 == saved.0.max(at.raft.last().epoch.0)
+            && (role == RaftRole::Unattached || (role == RaftRole::Resigned && has_stood));
+        rule!(court, JustVoter, may, "starts as {role:?} in quorum epoch {epoch}");
+        let mut standing = Standing {
+            role,
+            epoch,
+            leader: None,
+            is_new: false,
+            voted: voted.filter(|_| saved == epoch),
+            has_leader_alive: false,
+            timeout: None,
+            is_granted: BTreeMap::new(),
+            is_beaten: false,
+        };
+        standing.begin(role, None, at);
+        Standing { is_new: false, ..standing }
+    }
+
+    pub fn is_saved(&self, at: Moment<'_>) -> bool {
+        at.raft.durable_vote() == (self.epoch, self.voted)
+    }
+
+    pub fn may_fetch(&self, at: Moment<'_>) -> bool {
+        (self.role == RaftRole::Follower || !at.raft.is_voter()) && self.is_saved(at)
+    }
+
+    /// Whether its role is to ask a voter for a vote, or to say that it resigns.
+    pub fn has_to_tell(&self, voter: NodeId, at: Moment<'_>) -> bool {
+        let stands = matches!(self.role, RaftRole::Prospective | RaftRole::Candidate);
+        self.role == RaftRole::Resigned
+            || (stands && self.is_saved(at) && !self.is_granted.contains_key(&voter))
+    }
+
+    pub fn latest_timeout(&self) -> Option<Instant> {
+        self.timeout.map(|(_, latest)| latest)
+    }
+
+    pub fn is_timed_out(&self, now: Instant, has_acted: bool) -> bool {
+        self.timeout
+            .is_some_and(|(earliest, latest)| now >= latest || (has_acted && now >= earliest))
+    }
+
+    fn wait(&mut self, (least, most): (Duration, Duration), at: Moment<'_>) {
+        self.timeout = Some((at.now() + least, at.now() + most));
+    }
+
+    /// KAFKA-15489. The only voter never resigns.
+    pub fn resign_at(&mut self, majority_heard: Option<Instant>, at: Moment<'_>) {
+        let due = majority_heard.map(|heard| heard + at.step.scenario.quorum.fetch_timeout * 3 / 2);
+        self.timeout = due.zip(due);
+    }
+
+    pub fn leader_answers(&mut self, at: Moment<'_>) {
+        let timeout = at.step.scenario.quorum.fetch_timeout;
+        self.has_leader_alive = true;
+        self.wait((timeout, timeout + timeout / 4), at);
+    }
+
+    pub fn begin(&mut self, role: RaftRole, leader: Option<NodeId>, at: Moment<'_>) {
+        let (election, is_alone) = (at.step.scenario.quorum.election_timeout, at.voters() == 1);
+        match role {
+            RaftRole::Leader => self.resign_at((!is_alone).then_some(at.now()), at),
+            RaftRole::Follower => self.leader_answers(at),
+            RaftRole::Unattached if !at.raft.is_voter() => self.wait((election, election), at),
+            RaftRole::Unattached | RaftRole::Resigned if is_alone => {
+                self.wait((Duration::ZERO, Duration::ZERO), at);
+            }
+            RaftRole::Unattached
+            | RaftRole::Resigned
+            | RaftRole::Prospective
+            | RaftRole::Candidate => self.wait((election, 2 * election), at),
+        }
+        (self.role, self.leader, self.is_new) = (role, leader, true);
+        (self.has_leader_alive, self.is_beaten) = (false, false);
+        self.is_granted.clear();
+        self.count_votes(at);
+    }
+
+    /// Follows that leader, or waits for one.
+    fn attach(&mut self, leader: Option<NodeId>, at: Moment<'_>) {
+        let role = if leader.is_some() { RaftRole::Follower } else { RaftRole::Unattached };
+        self.begin(role, leader, at);
+    }
+
+    pub fn time_out(&mut self, at: Moment<'_>) {
+        match self.role {
+            _ if !at.raft.is_voter() => self.attach(None, at),
+            RaftRole::Unattached | RaftRole::Follower | RaftRole::Candidate => {
+                self.begin(RaftRole::Prospective, self.leader, at);
+            }
+            RaftRole::Prospective => self.attach(self.leader, at),
+            RaftRole::Leader => self.begin(RaftRole::Resigned, None, at),
+            RaftRole::Resigned => {
+                self.learn(self.epoch.next(), None, at);
+            }
+        }
+    }
+
+    /// Another node names an epoch and its leader. True if that is news.
+    pub fn learn(&mut self, epoch: QuorumEpoch, leader: Option<NodeId>, at: Moment<'_>) -> bool {
+        let leader = leader.filter(|it| !at.raft.is_voter() || *it != at.raft.key().node);
+        let looks_for_leader = self.leader.is_none() && self.role != RaftRole::Resigned;
+        let is_news =
+            epoch > self.epoch || (epoch == self.epoch && leader.is_some() && looks_for_leader);
+        if epoch > self.epoch {
+            (self.epoch, self.voted) = (epoch, None);
+        }
+        if is_news {
+            self.attach(leader, at);
+        }
+        is_news
+    }
+
+    pub fn gets_vote(&mut self, asked: &VoteRequest, told: &VoteResponse, at: Moment<'_>) {
+        let asker = if asked.pre_vote { RaftRole::Prospective } else { RaftRole::Candidate };
+        if !self.learn(told.epoch, told.leader, at) && self.role == asker {
+            self.is_granted.insert(asked.voter.node, told.granted && told.error.is_ok());
+            self.count_votes(at);
+        }
+    }
+
+    pub fn count_votes(&mut self, at: Moment<'_>) {
+        let granted = self.is_granted.values().filter(|it| **it).count();
+        let rejected = self.is_granted.len() - granted;
+        let has_won = 2 * (granted + 1) > at.voters() && self.is_saved(at);
+        let has_lost = 2 * rejected >= at.voters();
+        if self.role == RaftRole::Prospective && has_won {
+            (self.epoch, self.voted) = (self.epoch.next(), Some(at.raft.key()));
+            self.begin(RaftRole::Candidate, None, at);
+        } else if self.role == RaftRole::Prospective && has_lost {
+            self.attach(self.leader, at);
+        } else if self.role == RaftRole::Candidate && has_won {
+            self.begin(RaftRole::Leader, Some(at.raft.key().node), at);
+        } else if self.role == RaftRole::Candidate && has_lost && !self.is_beaten {
+            self.is_beaten = true;
+            self.wait((Duration::ZERO, at.step.scenario.quorum.election_backoff_max), at);
+        }
+    }
+
+    /// KIP-853: a request is meant for a node with a certain disk.
+    fn error(&self, epoch: QuorumEpoch, meant: Option<ReplicaKey>, at: Moment<'_>) -> ErrorCode {
+        if epoch < self.epoch {
+            ErrorCode::FencedLeaderEpoch
+        } else if meant.is_some_and(|key| key != at.raft.key() || !at.raft.is_voter()) {
+            ErrorCode::InvalidVoterKey
+        } else {
+            ErrorCode::None
+        }
+    }
+
+    pub fn votes(&mut self, vote: &VoteRequest, at: Moment<'_>) -> VoteResponse {
+        self.learn(vote.epoch, None, at);
+        let mut error = self.error(vote.epoch, Some(vote.voter), at);
+        if error.is_ok() && at.others().all(|node| node != vote.candidate.node) {
+            error = ErrorCode::InconsistentVoterSet;
+        }
+        let is_free = if vote.pre_vote {
+            self.role != RaftRole::Leader && !self.has_leader_alive
+        } else {
+            let has_no_choice = self.voted.is_none() && self.leader.is_none();
+            let has_chosen_it = self.voted == Some(vote.candidate);
+            has_no_choice || (has_chosen_it && self.role != RaftRole::Follower)
+        };
+        let own = at.raft.last();
+        let is_up_to_date = (vote.last.epoch, vote.last.offset) >= (own.epoch, own.offset);
+        let granted = error.is_ok() && is_free && is_up_to_date;
+        if granted && !vote.pre_vote && self.voted.is_none() {
+            self.voted = Some(vote.candidate);
+            self.attach(None, at);
+        }
+        VoteResponse { error, epoch: self.epoch, leader: self.leader, granted }
+    }
+
+    pub fn leader_begins(
+        &mut self,
+        begin: &BeginQuorumEpochRequest,
+        at: Moment<'_>,
+    ) -> BeginQuorumEpochResponse {
+        self.learn(begin.epoch, Some(begin.leader), at);
+        if begin.epoch == self.epoch && self.role == RaftRole::Prospective {
+            self.attach(self.leader, at);
+        }
+        let error = self.error(begin.epoch, Some(begin.voter), at);
+        BeginQuorumEpochResponse { error, epoch: self.epoch, leader: self.leader }
+    }
+
+    /// The first successor stands at once, and the others soon.
+    pub fn leader_ends(
+        &mut self,
+        end: &EndQuorumEpochRequest,
+        at: Moment<'_>,
+    ) -> EndQuorumEpochResponse {
+        self.learn(end.epoch, Some(end.leader), at);
+        let config = &at.step.scenario.quorum;
+        if end.epoch == self.epoch && self.role == RaftRole::Follower {
+            self.has_leader_alive = false;
+            if at.raft.is_voter() {
+                let soon =
+                    (config.retry_backoff, config.election_backoff_max.max(config.retry_backoff));
+                let is_first = end.preferred.first() == Some(&at.raft.key());
+                self.wait(if is_first { (Duration::ZERO, Duration::ZERO) } else { soon }, at);
+            }
+        }
+        let error = self.error(end.epoch, None, at);
+        EndQuorumEpochResponse { error, epoch: self.epoch, leader: self.leader }
+    }
+}

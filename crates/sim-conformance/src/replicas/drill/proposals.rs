@@ -1,0 +1,141 @@
+//! A leader's proposals, and each answer that a controller may give (KIP-497).
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, NodeId, PartitionEpoch};
+use seedlog::message::partition::{AlterPartition, AlteredPartition, LeaderRecovery};
+use seedlog::time::Instant;
+
+use super::leading::Drill;
+use super::{BEAT, ID, LIFE, ME, Verdict, expect};
+use crate::replicas::isr::{DECIDED, REFUSED};
+
+const UNANSWERED: [ErrorCode; 2] = [ErrorCode::NetworkException, ErrorCode::RequestTimedOut];
+
+pub struct Proposal {
+    request: AlterPartition,
+    joins: Option<NodeId>,
+    phase: Phase,
+    /// When the last copy got no answer, until one is sent that it cannot come after.
+    unanswered: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Due,
+    RestsUntil(Instant),
+    Sent,
+    Decided,
+}
+
+impl Drill {
+    /// With the one who may have joined.
+    pub fn maximal(&self) -> Vec<NodeId> {
+        let joins = self.proposal.as_ref().and_then(|it| it.joins);
+        self.stage.state.isr.iter().copied().chain(joins).collect()
+    }
+
+    /// Unless a proposal is under way.
+    pub fn propose(&mut self, stay: Vec<NodeId>, joins: Option<NodeId>) {
+        let life = |node| match self.followers.get(&node) {
+            Some(follower) => follower.last.map_or(BrokerEpoch::NONE, |last| last.life),
+            None => LIFE,
+        };
+        let request = AlterPartition {
+            partition: ID,
+            leader_epoch: self.stage.state.leader_epoch,
+            partition_epoch: self.stage.state.partition_epoch,
+            new_isr: stay.into_iter().chain(joins).map(|node| (node, life(node))).collect(),
+            recovery: LeaderRecovery::Recovered,
+        };
+        self.stage.changes.proposal |= self.proposal.is_none();
+        self.proposal.get_or_insert(Proposal {
+            request,
+            joins,
+            phase: Phase::Due,
+            unanswered: None,
+        });
+    }
+
+    pub fn rests_until(&self) -> Option<Instant> {
+        if let Phase::RestsUntil(at) = self.proposal.as_ref()?.phase { Some(at) } else { None }
+    }
+
+    /// Whether a rest ends now.
+    pub fn wake(&mut self) -> bool {
+        let is_over = self.rests_until().is_some_and(|at| at <= self.stage.now());
+        if let Some(proposal) = self.proposal.as_mut().filter(|_| is_over) {
+            proposal.phase = Phase::Due;
+        }
+        is_over
+    }
+
+    /// It sends what is due, and may get an answer.
+    pub fn talk(&mut self) -> Verdict {
+        if self.rests_until().is_some() && self.stage.rng.chance(1, 2) {
+            self.stage.pass();
+        }
+        self.wake();
+        let (now, timeout) = (self.stage.now(), self.stage.world.config.request_timeout);
+        let due = self.proposal.as_mut().filter(|it| it.phase == Phase::Due).map(|proposal| {
+            proposal.phase = Phase::Sent;
+            proposal.unanswered = proposal.unanswered.filter(|at| now.since(*at) <= timeout);
+            proposal.request.clone()
+        });
+        expect(self.stage.own.isr_proposal(&self.stage.world.ctx()) == due, "what it proposes")?;
+        if let Some(proposal) = self.proposal.take_if(|it| it.phase == Phase::Sent) {
+            self.proposal = self.answer(proposal);
+            if self.proposal.is_none() {
+                self.commit();
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the proposal back, unless that is over.
+    fn answer(&mut self, mut proposal: Proposal) -> Option<Proposal> {
+        let (stage, mut sent) = (&mut self.stage, proposal.request.clone());
+        let (now, other) = (stage.now(), [ErrorCode::NotController, ErrorCode::RequestTimedOut]);
+        let errors = [&[ErrorCode::None][..], &REFUSED, &UNANSWERED, &DECIDED, &other];
+        let errors = errors[stage.rng.pick(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
+        let error = stage.rng.pick(errors);
+        let is_of_request = errors == UNANSWERED || (errors == other && stage.rng.chance(1, 2));
+        let mut told = AlteredPartition {
+            partition: ID,
+            error,
+            leader: ME,
+            leader_epoch: sent.leader_epoch,
+            partition_epoch: sent.partition_epoch.next(),
+            isr: sent.new_isr.iter().map(|(node, _)| *node).collect(),
+            recovery: LeaderRecovery::Recovered,
+        };
+        match stage.rng.below(16) {
+            0 => sent.partition_epoch.0 -= 1,
+            1 => told.leader_epoch.0 += 1,
+            2 => told.partition_epoch = PartitionEpoch(sent.partition_epoch.0 - 1),
+            3 => {
+                (told.partition_epoch, told.isr) = (sent.partition_epoch, stage.state.isr.to_vec())
+            }
+            _ => {}
+        }
+        let answer = if is_of_request { Err(error) } else { Ok(&told) };
+        stage.own.isr_answer(&stage.world.ctx(), &sent, answer, &mut stage.out);
+        let is_current =
+            told.leader_epoch == sent.leader_epoch && told.partition_epoch >= sent.partition_epoch;
+        // A copy that got no answer may yet let somebody in.
+        let is_alive = proposal.joins.and(proposal.unanswered).is_some();
+        if sent != proposal.request {
+            return Some(proposal);
+        } else if error.is_ok() && is_current {
+            (stage.state.partition_epoch, stage.state.isr) =
+                (told.partition_epoch, told.isr.into());
+            return None;
+        } else if REFUSED.contains(&error) && !is_alive {
+            return None;
+        } else if is_of_request && UNANSWERED.contains(&error) {
+            proposal.unanswered = Some(now);
+        }
+        let is_decided = DECIDED.contains(&error);
+        proposal.phase = if is_decided { Phase::Decided } else { Phase::RestsUntil(now + BEAT) };
+        Some(proposal)
+    }
+}

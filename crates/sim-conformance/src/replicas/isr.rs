@@ -1,0 +1,206 @@
+//! D4: a leader proposes a change of its ISR when one is due, and holds on to it until the
+//! controller has decided (KIP-497).
+
+use seedlog::broker::Broker;
+use seedlog::error::ErrorCode;
+use seedlog::event::IsrView;
+use seedlog::ids::{BrokerEpoch, NodeId};
+use seedlog::message::partition::{AlterPartition, AlteredPartition};
+use seedlog::message::{Api, Response};
+use seedlog::replica::Replica;
+use seedlog::time::{Duration, Instant};
+
+use super::leader::Leadership;
+use crate::court::{Court, Step};
+use crate::requests::Requests;
+
+/// The controller has surely not applied a proposal, and nothing else has changed.
+pub const REFUSED: [ErrorCode; 2] =
+    [ErrorCode::IneligibleReplica, ErrorCode::OperationNotAttempted];
+/// The controller's metadata will settle it.
+pub const DECIDED: [ErrorCode; 7] = [
+    ErrorCode::None,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::FencedLeaderEpoch,
+    ErrorCode::InvalidUpdateVersion,
+    ErrorCode::InvalidRequest,
+    ErrorCode::NewLeaderElected,
+];
+/// Longer than any back-off before a proposal is sent.
+pub const PAUSE: Duration = Duration::from_secs(2);
+
+/// A change of the ISR that is under way.
+#[derive(Clone, Default)]
+pub struct Proposal {
+    joins: Option<(NodeId, BrokerEpoch)>,
+    may_leave: Vec<NodeId>,
+    sends: u64,
+    /// When the copy was sent that waits for its answer, and the last one that got none.
+    in_flight: Option<Instant>,
+    unanswered: Option<Instant>,
+    /// When the last copy was sent, answered or not.
+    sent: Instant,
+    is_decided: bool,
+}
+
+/// What the controller says about a partition in this step.
+fn told<'a>(step: &Step<'a>, own: &Replica) -> Option<&'a AlteredPartition> {
+    let (_, Response::AlterPartition(told)) = step.heard()? else { return None };
+    told.partitions.iter().find(|it| it.partition == own.id() && told.error.is_ok())
+}
+
+impl Leadership {
+    /// A leader notes its ISR when it is told one, makes a proposal, or withdraws it.
+    pub fn noted(
+        &mut self,
+        view: &IsrView,
+        own: &Replica,
+        (step, broker): (&Step<'_>, &Broker),
+        court: &mut Court<'_>,
+    ) {
+        let (id, old) = (own.id(), self.isr.replace(view.clone()));
+        let is_same = old.as_ref().is_some_and(|old| {
+            (old.partition_epoch, &old.committed) == (view.partition_epoch, &view.committed)
+        });
+        if is_same && self.proposal.is_none() {
+            self.proposal = Some(self.proposed(view, own, (step, broker), court));
+            return;
+        }
+        let proposal = self.proposal.take();
+        self.settled = step.now.mono;
+        let is_view =
+            |epoch, isr: &[NodeId]| (epoch, isr) == (view.partition_epoch, &*view.committed);
+        let is_told = match told(step, own) {
+            Some(told) if REFUSED.contains(&told.error) => {
+                // A copy that was still under way when this one was sent may be accepted after it.
+                let age = proposal.and_then(|it| Some(it.sent.since(it.joins.and(it.unanswered)?)));
+                is_same && age.is_none_or(|age| age > step.scenario.broker.request_timeout)
+            }
+            Some(told) => told.error.is_ok() && is_view(told.partition_epoch, &told.isr),
+            None => {
+                let state = broker.image().partition(id).filter(|_| !is_same);
+                state.is_some_and(|state| is_view(state.partition_epoch, &state.isr))
+            }
+        };
+        let may = is_told
+            && view.maximal == view.committed
+            && old.is_none_or(|old| old.partition_epoch <= view.partition_epoch);
+        rule!(court, JustReplica, may, "goes by an ISR of {id} that it cannot be sure of");
+    }
+
+    fn proposed(
+        &self,
+        view: &IsrView,
+        own: &Replica,
+        (step, broker): (&Step<'_>, &Broker),
+        court: &mut Court<'_>,
+    ) -> Proposal {
+        let Some(node) = view.maximal.iter().find(|node| !view.committed.contains(node)) else {
+            let max_lag = step.scenario.broker.replica_lag_time_max;
+            // A fetch may have had its turn afterwards, or none, as its broker is about to stop.
+            let is_unsure = !step.begun.is_empty() || broker.is_shutting_down();
+            let followers = self.followers.iter();
+            let laggards =
+                followers.filter(|(_, it)| is_unsure || it.may_lag(step.now.mono, max_lag));
+            let may_leave = laggards.map(|(node, _)| *node).collect();
+            return Proposal { may_leave, ..Proposal::default() };
+        };
+        rule!(
+            court,
+            JustReplica,
+            self.may_join(*node, own, broker) || step.begun.len() > 1,
+            "takes b{node} into the ISR of {}, which is behind, fenced or in another life",
+            own.id()
+        );
+        let incarnation = self.followers.get(node).map_or(BrokerEpoch::NONE, |it| it.incarnation);
+        Proposal { joins: Some((*node, incarnation)), ..Proposal::default() }
+    }
+
+    /// KAFKA-7128, KIP-841, KIP-903.
+    fn may_join(&self, node: NodeId, own: &Replica, broker: &Broker) -> bool {
+        let needed = own.epoch_start().max(Some(self.high_watermark));
+        let follower = self.followers.get(&node);
+        follower.is_some_and(|it| Some(it.end) >= needed && it.is_eligible(node, broker))
+    }
+
+    /// After a fetch of that follower.
+    pub fn has_expanded(
+        &self,
+        node: NodeId,
+        own: &Replica,
+        broker: &Broker,
+        court: &mut Court<'_>,
+    ) {
+        let is_out = self.isr.as_ref().is_some_and(|isr| !isr.committed.contains(&node));
+        let is_due = is_out && self.proposal.is_none() && self.may_join(node, own, broker);
+        rule!(court, JustReplica, !is_due, "keeps b{node} out of the ISR of {}", own.id());
+    }
+
+    /// After a wake: a follower that lags for longer than between two checks, and is in the ISR.
+    pub fn overlooked(&self, step: &Step<'_>) -> Option<NodeId> {
+        let max_lag = step.scenario.broker.replica_lag_time_max;
+        let isr = self.isr.as_ref().filter(|_| self.proposal.is_none())?;
+        let (node, _) = self.followers.iter().find(|(node, it)| {
+            let from = it.lags_from(max_lag).map(|from| from.max(self.settled));
+            from.is_some_and(|from| step.now.mono.since(from) > max_lag / 2)
+                && isr.committed.contains(node)
+        })?;
+        Some(*node)
+    }
+
+    /// The proposal under way, if that is the one in a request.
+    fn meant(&mut self, asked: &AlterPartition) -> Option<(&mut Proposal, &IsrView)> {
+        let isr = self.isr.as_ref().filter(|isr| isr.partition_epoch == asked.partition_epoch)?;
+        Some((self.proposal.as_mut()?, isr))
+    }
+
+    pub fn sends(
+        &mut self,
+        asked: &AlterPartition,
+        own: &Replica,
+        step: &Step<'_>,
+        court: &mut Court<'_>,
+    ) {
+        let Some((proposal, isr)) = self.meant(asked) else { return };
+        (proposal.sends, proposal.sent) = (proposal.sends + 1, step.now.mono);
+        proposal.unanswered = proposal.in_flight.replace(step.now.mono).or(proposal.unanswered);
+        let is_named = |node: &NodeId| asked.new_isr.iter().any(|(it, _)| it == node);
+        if let Some(node) =
+            isr.committed.iter().find(|node| !is_named(node) && !proposal.may_leave.contains(node))
+        {
+            let id = own.id();
+            rule!(court, JustReplica, false, "puts b{node} out of the ISR of {id}, which keeps up");
+        }
+        // KIP-903: the controller checks each member by the life in which it has fetched.
+        let is_true = asked.leader_epoch == isr.leader_epoch
+            && asked.new_isr.iter().all(|(node, _)| isr.maximal.contains(node))
+            && proposal.joins.is_none_or(|joins| asked.new_isr.contains(&joins))
+            && !asked.new_isr.contains(&(own.leader(), BrokerEpoch::NONE));
+        rule!(court, JustReplica, is_true, "proposes another ISR than it goes by: {asked:?}");
+    }
+
+    pub fn answered(&mut self, asked: &AlterPartition, own: &Replica, step: &Step<'_>) {
+        if let Some((proposal, _)) = self.meant(asked) {
+            proposal.in_flight = None;
+            proposal.is_decided = told(step, own).is_some_and(|it| DECIDED.contains(&it.error));
+        }
+    }
+
+    /// At an audit: a proposal is sent, again and again, until the controller has decided.
+    pub fn insists(
+        &self,
+        own: &Replica,
+        broker: &Broker,
+        requests: &Requests,
+        court: &mut Court<'_>,
+    ) {
+        let can_ask = || broker.raft().leader().is_some() && !requests.awaits(Api::AlterPartition);
+        if let Some(proposal) = self.proposal.as_ref().filter(|it| !it.is_decided && can_ask()) {
+            let id = own.id();
+            let debt = ("propose", id, self.settled, proposal.sends, requests.dials);
+            let may = court.may_owe(debt, PAUSE);
+            rule!(court, JustReplica, may, "does not ask the controller for a new ISR of {id}");
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! D4: one leadership, by its followers' fetches. Who keeps up, and what is committed.
+
+use std::collections::BTreeMap;
+
+use seedlog::broker::Broker;
+use seedlog::event::IsrView;
+use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
+use seedlog::machine::Effect;
+use seedlog::replica::Replica;
+use seedlog::time::{Duration, Instant};
+
+use super::isr::Proposal;
+use crate::answers::{is_single, min_isr};
+use crate::court::{Court, Step};
+
+#[derive(Clone)]
+pub struct Leadership {
+    pub epoch: LeaderEpoch,
+    pub high_watermark: Offset,
+    /// As noted last.
+    pub isr: Option<IsrView>,
+    pub followers: BTreeMap<NodeId, Follower>,
+    pub proposal: Option<Proposal>,
+    /// When it began, or when its last proposal ended.
+    pub settled: Instant,
+}
+
+/// A follower's fetches in this leader epoch.
+#[derive(Clone, Copy)]
+pub struct Follower {
+    pub end: Offset,
+    pub incarnation: BrokerEpoch,
+    /// When the last one came, and where the leader's log ended then.
+    last: Option<(Instant, Offset)>,
+    /// When it last had all that the leader had: not before the one, nor after the other. They
+    /// differ only after a step that has appended, which may have been after the fetch.
+    caught_up: (Option<Instant>, Option<Instant>),
+    /// Since when it lacks a record.
+    behind: Option<Instant>,
+}
+
+impl Follower {
+    fn new(now: Instant, is_in_sync: bool) -> Self {
+        let caught_up = is_in_sync.then_some(now);
+        Follower {
+            end: Offset::NONE,
+            incarnation: BrokerEpoch::NONE,
+            last: None,
+            caught_up: (caught_up, caught_up),
+            behind: Some(now),
+        }
+    }
+
+    pub fn may_lag(&self, now: Instant, max_lag: Duration) -> bool {
+        self.behind.is_some() && self.caught_up.0.is_none_or(|at| now.since(at) > max_lag)
+    }
+
+    /// From when on it surely lags, unless it catches up.
+    pub fn lags_from(&self, max_lag: Duration) -> Option<Instant> {
+        Some(self.behind?.max(self.caught_up.1.map_or(Instant::ZERO, |at| at + max_lag)))
+    }
+
+    /// KIP-841, KIP-903.
+    pub fn is_eligible(&self, node: NodeId, broker: &Broker) -> bool {
+        let registered = broker.image().brokers.get(&node);
+        registered.is_some_and(|it| it.is_active() && it.epoch == self.incarnation)
+    }
+}
+
+impl Leadership {
+    pub fn begin(own: &Replica, isr: &IsrView, now: Instant) -> Self {
+        let others = isr.committed.iter().filter(|node| **node != own.leader());
+        Leadership {
+            epoch: own.leader_epoch(),
+            high_watermark: own.high_watermark(),
+            isr: None,
+            followers: others.map(|node| (*node, Follower::new(now, true))).collect(),
+            proposal: None,
+            settled: now,
+        }
+    }
+
+    pub fn fetched(
+        &mut self,
+        (node, incarnation): (NodeId, BrokerEpoch),
+        end: Offset,
+        own: &Replica,
+        step: &Step<'_>,
+    ) {
+        let (now, own_end) = (step.now.mono, own.log().end_offset());
+        let follower = self.followers.entry(node).or_insert_with(|| Follower::new(now, false));
+        let caught_up = match follower.last {
+            _ if end >= own_end => Some(now),
+            // Under load it has what the leader had at its last fetch.
+            Some((then, had)) if end >= had => Some(then),
+            Some(_) | None => None,
+        };
+        // A coordinator writes as soon as a fetch has committed its last record.
+        let appends =
+            |it: &Effect| matches!(it, Effect::Append { log, .. } if *log == own.log().id());
+        let at_most = if step.effects.iter().any(appends) { Some(now) } else { caught_up };
+        *follower = Follower {
+            end,
+            incarnation,
+            last: Some((now, own_end)),
+            caught_up: (follower.caught_up.0.max(caught_up), follower.caught_up.1.max(at_most)),
+            behind: (end < own_end).then(|| follower.behind.unwrap_or(now)),
+        };
+    }
+
+    pub fn appended(&mut self, own: &Replica, now: Instant) {
+        for follower in self.followers.values_mut().filter(|it| it.end < own.log().end_offset()) {
+            follower.behind.get_or_insert(now);
+        }
+    }
+
+    /// Up to where the whole ISR has the log, with all that may have joined it (KIP-497).
+    fn replicated(&self, own: &Replica, broker: &Broker) -> Offset {
+        let Some(isr) = self.isr.as_ref().filter(|isr| isr.committed.len() >= min_isr(own)) else {
+            return Offset::NONE;
+        };
+        if broker.setup().broker.replica_commit_awaits_metadata {
+            let heard = broker.image().partition(own.id()).map(|state| state.partition_epoch);
+            if heard < Some(isr.partition_epoch) {
+                return Offset::NONE;
+            }
+        }
+        let others = isr.maximal.iter().filter(|node| **node != own.leader());
+        let ends = others.map(|node| self.followers.get(node).map_or(Offset::NONE, |it| it.end));
+        ends.fold(own.log().end_offset(), Offset::min)
+    }
+
+    pub fn commits(
+        &mut self,
+        offset: Offset,
+        own: &Replica,
+        (step, broker): (&Step<'_>, &Broker),
+        court: &mut Court<'_>,
+    ) {
+        let is_more = offset > std::mem::replace(&mut self.high_watermark, offset);
+        if is_more && is_single(step) {
+            let (id, may) = (own.id(), offset <= self.replicated(own, broker));
+            rule!(court, JustReplica, may, "commits {id} to offset {offset} without its whole ISR");
+            // KAFKA-7128: one that keeps up would never reach a high watermark that runs ahead.
+            let max_lag = step.scenario.broker.replica_lag_time_max;
+            let leaves_behind = self.followers.iter().any(|(node, it)| {
+                let keeps_up = it.caught_up.0.is_some_and(|at| step.now.mono.since(at) <= max_lag);
+                it.end < offset && keeps_up && it.is_eligible(*node, broker)
+            });
+            let may = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
+            rule!(court, JustReplica, may, "commits {id} without a follower that is about to join");
+        }
+    }
+
+    /// After a fetch, an append or a change of the ISR a leader commits what it can. It may wait
+    /// for a follower that keeps up, and is about to join (KAFKA-7128).
+    pub fn has_committed(
+        &self,
+        own: &Replica,
+        (step, broker): (&Step<'_>, &Broker),
+        court: &mut Court<'_>,
+    ) {
+        let max_lag = step.scenario.broker.replica_lag_time_max;
+        let about_to_join = self.followers.iter().filter(|(node, it)| {
+            it.caught_up.1.is_some_and(|at| step.now.mono.since(at) <= max_lag)
+                && it.is_eligible(**node, broker)
+        });
+        let due = about_to_join.fold(self.replicated(own, broker), |due, (_, it)| due.min(it.end));
+        let (id, has) = (own.id(), own.high_watermark() >= due);
+        rule!(court, JustReplica, has, "does not commit {id} up to offset {due}, as it could");
+    }
+
+    /// A setting, or the time that passes, may allow a commit, too.
+    pub fn audit(&self, own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+        let (id, mark) = (own.id(), own.high_watermark());
+        if self.replicated(own, broker) > mark {
+            let limit = 2 * step.scenario.broker.replica_lag_time_max;
+            let may = court.may_owe(("commit", id, mark), limit);
+            rule!(court, JustReplica, may, "does not commit what the whole ISR of {id} has");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Which processes were away, and when. The account names these absences as causes.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use seedlog::time::{Duration, Instant};
+use seedlog_sim_world::{Lifecycle, ProcessId};
+
+/// In which way a process was away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Away {
+    Crashed,
+    PowerLost,
+    Stopped,
+    Paused,
+    CutOff,
+}
+
+impl Away {
+    /// The absence that this lifecycle change begins, if it begins one.
+    #[must_use]
+    pub const fn of(change: Lifecycle) -> Option<Self> {
+        match change {
+            Lifecycle::Crashed => Some(Away::Crashed),
+            Lifecycle::PowerLost => Some(Away::PowerLost),
+            Lifecycle::Halted => Some(Away::Stopped),
+            Lifecycle::Paused => Some(Away::Paused),
+            Lifecycle::Started | Lifecycle::Resumed | Lifecycle::Wiped => None,
+        }
+    }
+
+    /// `b1 ..`
+    const fn words(self) -> &'static str {
+        match self {
+            Away::Crashed => "crashed",
+            Away::PowerLost => "lost power",
+            Away::Stopped => "was stopped",
+            Away::Paused => "stood still",
+            Away::CutOff => "was cut off from the others",
+        }
+    }
+}
+
+/// One absence of a process.
+#[derive(Clone, Debug)]
+pub struct Absence {
+    pub who: ProcessId,
+    name: Arc<str>,
+    how: Away,
+    pub from: Instant,
+    /// None: it still is.
+    pub to: Option<Instant>,
+}
+
+impl Absence {
+    /// Whether it ends after that time, or has not ended.
+    #[must_use]
+    pub fn is_on(&self, at: Instant) -> bool {
+        self.to.is_none_or(|end| end > at)
+    }
+
+    /// How much of it falls into that time.
+    #[must_use]
+    pub fn within(&self, (from, to): (Instant, Instant)) -> Duration {
+        let (from, to) = (self.from.max(from), self.to.unwrap_or(to).min(to));
+        if from < to { to.since(from) } else { Duration::ZERO }
+    }
+
+    /// `b2 lost power at 12.3 s`
+    #[must_use]
+    pub fn describe(&self) -> String {
+        format!("{} {} at {}", self.name, self.how.words(), super::at(self.from))
+    }
+}
+
+/// The newest of all absences, in the order in which they began.
+#[derive(Clone, Debug, Default)]
+pub struct Absences(VecDeque<Absence>);
+
+const REMEMBERED: usize = 1 << 12;
+
+/// A wait is blamed on an absence that began at most this long before or after it.
+const MOMENT: Duration = Duration::from_secs(1);
+
+impl Absences {
+    pub fn begins(&mut self, who: ProcessId, name: &Arc<str>, how: Away, now: Instant) {
+        if self.0.len() == REMEMBERED {
+            self.0.pop_front();
+        }
+        self.0.push_back(Absence { who, name: Arc::clone(name), how, from: now, to: None });
+    }
+
+    /// Whoever was cut off is back, or the process runs again.
+    pub fn ends(&mut self, who: ProcessId, was_cut_off: bool, now: Instant) {
+        for absence in self.0.iter_mut().rev().filter(|absence| absence.who == who) {
+            if absence.to.is_none() && (absence.how == Away::CutOff) == was_cut_off {
+                absence.to = Some(now);
+            }
+        }
+    }
+
+    /// Nobody is cut off any more.
+    pub fn all_connected(&mut self, now: Instant) {
+        for absence in &mut self.0 {
+            if absence.how == Away::CutOff && absence.to.is_none() {
+                absence.to = Some(now);
+            }
+        }
+    }
+
+    /// Of the processes that `is_one` accepts: the absence that took most of that time.
+    pub fn during(
+        &self,
+        (from, to): (Instant, Instant),
+        is_one: impl Fn(ProcessId) -> bool,
+    ) -> Option<&Absence> {
+        let overlaps =
+            |absence: &&Absence| absence.from <= to && absence.is_on(from) && is_one(absence.who);
+        self.0.iter().filter(overlaps).max_by_key(|absence| absence.within((from, to)))
+    }
+
+    /// The absences that explain a wait in that time: at most three, in the order in which they
+    /// began. Those that began together with the wait come before those that only took an eighth of
+    /// it.
+    pub fn all_during(
+        &self,
+        during: (Instant, Instant),
+        is_one: impl Fn(ProcessId) -> bool,
+    ) -> Vec<&Absence> {
+        let least = during.1.since(during.0) / 8;
+        let begins = |absence: &Absence| {
+            absence.from <= during.0 + MOMENT && absence.from + MOMENT >= during.0
+        };
+        let counts = |absence: &&Absence| {
+            is_one(absence.who) && (begins(absence) || absence.within(during) >= least)
+        };
+        let mut found: Vec<&Absence> = self.0.iter().filter(counts).collect();
+        found.sort_by_key(|absence| Reverse((begins(absence), absence.within(during))));
+        found.truncate(3);
+        found.sort_by_key(|absence| absence.from);
+        found
+    }
+
+    /// The longest absence of the process of that name, if it took a quarter of that time.
+    pub fn of(&self, name: &str, during: (Instant, Instant)) -> Option<&Absence> {
+        let least = during.1.since(during.0) / 4;
+        let mine = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= least);
+        mine.max_by_key(|absence| absence.within(during))
+    }
+
+    /// How often one of these processes crashed, lost power or was stopped in that time, or just
+    /// before.
+    pub fn ended(&self, during: (Instant, Instant), is_one: impl Fn(ProcessId) -> bool) -> usize {
+        let counts = |absence: &&Absence| {
+            let in_time = absence.from + MOMENT >= during.0 && absence.from <= during.1;
+            let is_end = !matches!(absence.how, Away::Paused | Away::CutOff);
+            in_time && is_end && is_one(absence.who)
+        };
+        self.0.iter().filter(counts).count()
+    }
+
+    /// The first power loss of one of these from then on.
+    pub fn power_loss(
+        &self,
+        from: Instant,
+        is_one: impl Fn(ProcessId) -> bool,
+    ) -> Option<&Absence> {
+        let mut lost = self.0.iter().filter(|absence| absence.how == Away::PowerLost);
+        lost.find(|absence| absence.from >= from && is_one(absence.who))
+    }
+
+    /// The last absence of a process that had begun by then.
+    pub fn before(&self, now: Instant, who: ProcessId) -> Option<&Absence> {
+        self.0.iter().rev().find(|absence| absence.who == who && absence.from <= now)
+    }
+}

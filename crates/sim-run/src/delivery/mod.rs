@@ -1,0 +1,407 @@
+//! The account of a run: what became of everybody's records, and who had to wait, in the words of
+//! those who use Kafka.
+//!
+//! Checkers judge what Kafka promises. The account counts what users call lost, skipped, repeated,
+//! doubled, out of order or stuck, whether the settings allow it or not, and names the setting and
+//! the event that led to it. A scenario says in `[claims]` which of it may not happen.
+//!
+//! During the run, `written` keeps what producers were told, `readers` what groups have processed,
+//! `standalone` what other consumers have read, and `absences` which processes were away. At its
+//! `end`, `records`, `groups` and `waits` make statements of that.
+
+mod absences;
+mod end;
+mod groups;
+mod readers;
+mod records;
+mod standalone;
+mod statement;
+mod stretch;
+#[cfg(test)]
+mod tests;
+mod transactions;
+mod waits;
+mod written;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
+use seedlog::event::{ApplicationNote, Event};
+use seedlog::ids::{Offset, PartitionId, TopicId, TopicName};
+use seedlog::metadata::Image;
+use seedlog::op::Outcome;
+use seedlog::time::{Duration, Instant, Timestamp, millis};
+use seedlog_sim_check::{Checkers, Tag};
+use seedlog_sim_cluster::cluster::Cluster;
+use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId};
+
+use crate::workload::{ClientEvent, Fed, Sent};
+
+pub use end::{EndOfRun, Shared};
+pub use statement::{Statement, broken};
+pub use stretch::Percentiles;
+
+use absences::{Absences, Away};
+use readers::{Group, ReprocessCause};
+use standalone::StandaloneConsumer;
+use stretch::Latency;
+use transactions::LongTransactions;
+use written::{Acked, Written};
+
+/// A partition by its topic's name.
+type TopicPartition = (TopicName, i32);
+
+/// One value per partition, in the order in which the partitions were first seen.
+type ByPartition<T> = IndexMap<TopicPartition, T, FxBuildHasher>;
+
+/// What is kept of a run for its account.
+#[derive(Clone, Debug)]
+pub struct Account {
+    written: Written,
+    groups: BTreeMap<Arc<str>, Group>,
+    /// Processes that may be members of a group: the group, and the process's name.
+    members: BTreeMap<ProcessId, Member>,
+    /// Consumers that are in a group, by number.
+    consumers: Vec<ProcessId>,
+    /// Consumers without a group: their numbers follow those of the others.
+    standalone: Vec<StandaloneConsumer>,
+    /// Producers by their numbers.
+    producers: Vec<Arc<str>>,
+    absences: Absences,
+    transactions: LongTransactions,
+    /// Who began to lead a partition, and when.
+    leaders: BTreeMap<PartitionId, VecDeque<(Instant, ProcessId)>>,
+    /// The size of each partition's ISR as its leader saw it, with the time of each change.
+    in_sync: BTreeMap<PartitionId, VecDeque<(Instant, usize)>>,
+    /// Topics as the newest metadata has them.
+    topics: BTreeMap<TopicName, TopicId>,
+    /// When it was last tidied.
+    tidied: Instant,
+}
+
+#[derive(Clone, Debug)]
+struct Member {
+    group: Arc<str>,
+    name: Arc<str>,
+}
+
+/// Changes remembered of each partition, the newest.
+const CHANGES: usize = 64;
+
+fn remember<T>(changes: &mut VecDeque<T>, change: T) {
+    changes.push_back(change);
+    if changes.len() > CHANGES {
+        changes.pop_front();
+    }
+}
+
+const TIDY: Duration = Duration::from_secs(1);
+
+/// How long a deleted record stays in the account: somebody may still be processing it.
+const DONE: Duration = Duration::from_secs(60);
+
+/// `12.3 s`
+fn at(instant: Instant) -> String {
+    let ms = ms(instant.since(Instant::ZERO));
+    format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
+}
+
+/// `12.3 s`, or `12 ms` of little.
+#[must_use]
+pub fn seconds(ms: u64) -> String {
+    if ms < 1_000 { format!("{ms} ms") } else { format!("{}.{} s", ms / 1_000, ms % 1_000 / 100) }
+}
+
+/// `1 record`, `5 records`
+fn counted(count: u64, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+fn ms(duration: Duration) -> u64 {
+    u64::try_from(millis(duration)).expect("time goes on")
+}
+
+/// When a client made a record, by its timestamp: the clocks of clients are right.
+fn made_at(timestamp: Timestamp) -> Instant {
+    let ms = u64::try_from(timestamp.0 - EPOCH_MS).unwrap_or(0);
+    Instant::ZERO + Duration::from_millis(ms)
+}
+
+impl Account {
+    #[must_use]
+    pub fn new(scenario: &Scenario, cluster: &Cluster) -> Self {
+        let (mut groups, mut members) = (BTreeMap::new(), BTreeMap::new());
+        let mut consumers = Vec::new();
+        let name = |process: ProcessId| -> Arc<str> { cluster.who(process).to_string().into() };
+        let member = |process: ProcessId, group: &Arc<str>| {
+            (process, Member { group: Arc::clone(group), name: name(process) })
+        };
+        if let Some(work) = &scenario.group {
+            let topics = scenario.topics.iter().map(|topic| topic.name.clone()).collect();
+            let mut group = Group::reading(topics);
+            group.piles_up = work.workers.is_some();
+            groups.insert(Arc::clone(&work.id), group);
+            consumers.extend(cluster.all(Role::Consumer).zip(0..work.members).map(|(it, _)| it));
+            members.extend(consumers.iter().map(|process| member(*process, &work.id)));
+        }
+        let standalone = cluster.all(Role::Consumer).skip(consumers.len());
+        let standalone = standalone.map(|it| StandaloneConsumer::new(it, name(it))).collect();
+        let mut processes = cluster.all(Role::App);
+        for app in &scenario.apps {
+            let group: &mut Group = groups.entry(Arc::clone(&app.group)).or_default();
+            group.topics.extend(app.input.iter().cloned());
+            group.exact |= app.is_exactly_once();
+            let instances = (0..app.instances).filter_map(|_| processes.next());
+            members.extend(instances.map(|process| member(process, &app.group)));
+        }
+        Account {
+            written: Written::default(),
+            groups,
+            members,
+            consumers,
+            standalone,
+            producers: cluster.all(Role::Producer).map(name).collect(),
+            absences: Absences::default(),
+            transactions: LongTransactions::default(),
+            leaders: BTreeMap::new(),
+            in_sync: BTreeMap::new(),
+            topics: BTreeMap::new(),
+            tidied: Instant::ZERO,
+        }
+    }
+
+    /// A client told its application something.
+    pub fn client_did(&mut self, event: &ClientEvent, now: Instant) {
+        match event {
+            ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
+                let by = usize::try_from(record.source / 1_000).ok();
+                let Some(by) = by.and_then(|by| self.producers.get(by)).cloned() else { return };
+                self.sent(&by, (topic, (*record).into()), outcome, (*since, now));
+            }
+            ClientEvent::Fed(Fed { by, topic, tag, outcome, since }) => {
+                self.sent(by, (topic, *tag), outcome, (*since, now));
+            }
+            ClientEvent::Polled { consumer, records } => {
+                let number = usize::try_from(*consumer).expect("few clients");
+                let Some(process) = self.consumers.get(number) else {
+                    let standalone = &mut self.standalone[number - self.consumers.len()];
+                    return standalone.polled(records, &self.written, now);
+                };
+                let group = self.members.get(process).map(|member| &member.group);
+                if let Some(group) = group.and_then(|group| self.groups.get_mut(group)) {
+                    group.polled(*process, records, &self.written, now);
+                }
+            }
+            ClientEvent::Worked { group, records } => {
+                if let Some(group) = self.groups.get_mut(group) {
+                    group.worked(records);
+                }
+            }
+            ClientEvent::Rebalanced { consumer, change, .. } => {
+                if let Some((process, name, group)) = self.consumer(*consumer) {
+                    group.rebalanced((process, &name), change, now);
+                }
+            }
+            ClientEvent::Left { consumer } => {
+                if let Some((process, name, group)) = self.consumer(*consumer) {
+                    group.gone((process, &name), ReprocessCause::Rebalance, now);
+                }
+            }
+            // It commits offsets in transactions: a record that is processed again had no effect
+            // before.
+            ClientEvent::Offsets(_, group, _) => {
+                if let Some(group) = self.groups.get_mut(group) {
+                    group.exact = true;
+                }
+            }
+            ClientEvent::Joined(..)
+            | ClientEvent::Ending(..)
+            | ClientEvent::Ended(..)
+            | ClientEvent::Committed { .. } => {}
+        }
+    }
+
+    fn sent(
+        &mut self,
+        by: &Arc<str>,
+        (topic, tag): (&TopicName, Tag),
+        outcome: &Outcome,
+        (since, now): (Instant, Instant),
+    ) {
+        match outcome {
+            Outcome::Sent { partition, offset, .. } => {
+                let acked = Acked { offset: *offset, tag, at: now };
+                self.written.acked(by, (topic.clone(), *partition), acked, since);
+            }
+            Outcome::Failed(error) => self.written.failed(by, (*error, false), (since, now)),
+            Outcome::Unknown(error) => self.written.failed(by, (*error, true), (since, now)),
+            Outcome::Done
+            | Outcome::Polled(_)
+            | Outcome::Rebalanced(_)
+            | Outcome::Committed(_)
+            | Outcome::Answered(_) => {}
+        }
+    }
+
+    /// The process of a consumer that is in a group, its name, and the group.
+    fn consumer(&mut self, number: u32) -> Option<(ProcessId, Arc<str>, &mut Group)> {
+        let process = *self.consumers.get(usize::try_from(number).ok()?)?;
+        let Member { group, name } = self.members.get(&process)?;
+        Some((process, Arc::clone(name), self.groups.get_mut(group)?))
+    }
+
+    /// A process noted something.
+    pub fn noted(&mut self, process: ProcessId, event: &Event, now: Instant) {
+        match event {
+            Event::LeaderStarted { partition, .. } => {
+                let leaders = self.leaders.entry(*partition).or_default();
+                remember(leaders, (now, process));
+            }
+            Event::Isr { partition, view } => {
+                remember(self.in_sync.entry(*partition).or_default(), (now, view.maximal.len()));
+            }
+            Event::Transaction(note) if note.committed => self.transactions.noted(note, now),
+            Event::Group(note) => {
+                if let Some(group) = self.groups.get_mut(&note.group) {
+                    group.coordinator = Some(process);
+                }
+            }
+            Event::OffsetCommitted(note) => {
+                if let Some(group) = self.groups.get_mut(&note.group) {
+                    group.committed((note.topic.clone(), note.partition), note.offset);
+                }
+            }
+            Event::Reset(note) => {
+                let group = self.members.get(&process).map(|member| &member.group);
+                if let Some(group) = group.and_then(|group| self.groups.get_mut(group)) {
+                    group.reset(note, now);
+                }
+            }
+            Event::Application(note) => self.application(process, note, now),
+            Event::Transaction(_)
+            | Event::FollowerStarted { .. }
+            | Event::ReplicaStopped { .. }
+            | Event::HighWatermark { .. }
+            | Event::Registered { .. }
+            | Event::Fenced { .. }
+            | Event::MetadataApplied { .. }
+            | Event::Voted { .. }
+            | Event::RoleChanged { .. }
+            | Event::QuorumHighWatermark { .. }
+            | Event::Snapshot { .. }
+            | Event::StateApplied { .. }
+            | Event::ControllerReplied { .. }
+            | Event::SettingWithoutEffect { .. }
+            | Event::Damaged { .. }
+            | Event::Sometimes(_) => {}
+        }
+    }
+
+    fn application(&mut self, process: ProcessId, note: &ApplicationNote, now: Instant) {
+        if let ApplicationNote::Processed { group, topic, partition, offset } = note {
+            let place = (topic.clone(), *partition);
+            let since = self.written.parts.get(&place).and_then(|part| part.since(*offset));
+            if let Some(group) = self.groups.get_mut(group) {
+                group.processed(place, *offset, since, now);
+            }
+        } else if let ApplicationNote::Rebalanced { group, change } = note
+            && let Some(Member { name, .. }) = self.members.get(&process)
+            && let Some(group) = self.groups.get_mut(group)
+        {
+            group.rebalanced((process, name), change, now);
+        }
+    }
+
+    /// A process went, or came back.
+    pub fn lifecycle(
+        &mut self,
+        (process, name): (ProcessId, &Arc<str>),
+        change: Lifecycle,
+        now: Instant,
+    ) {
+        let standalone = self.standalone.iter_mut().find(|it| it.process == process);
+        let Some(away) = Away::of(change) else {
+            if change != Lifecycle::Wiped {
+                self.absences.ends(process, false, now);
+                standalone.into_iter().for_each(|it| it.started(now));
+            }
+            return;
+        };
+        self.absences.begins(process, name, away, now);
+        if away == Away::Paused {
+            return;
+        }
+        self.written.gone(name);
+        standalone.into_iter().for_each(StandaloneConsumer::gone);
+        let group = self.members.get(&process).map(|member| &member.group);
+        if let Some(group) = group.and_then(|group| self.groups.get_mut(group)) {
+            group.gone((process, name), ReprocessCause::Crash, now);
+        }
+    }
+
+    /// Somebody is cut off from all others, or not any more.
+    pub fn cut_off(&mut self, who: (ProcessId, &Arc<str>), is_cut: bool, now: Instant) {
+        match is_cut {
+            true => self.absences.begins(who.0, who.1, Away::CutOff, now),
+            false => self.absences.ends(who.0, true, now),
+        }
+    }
+
+    /// All links are whole.
+    pub fn healed(&mut self, now: Instant) {
+        self.absences.all_connected(now);
+    }
+
+    /// Takes over newer metadata. A topic that was deleted and created again starts from nothing.
+    pub fn updated(&mut self, image: &Image) {
+        for (name, id) in &image.names {
+            let before = self.topics.insert(name.clone(), *id);
+            if before.is_some_and(|before| before != *id) {
+                self.written.parts.retain(|(topic, _), _| topic != name);
+                let groups = self.groups.values_mut();
+                groups.for_each(|group| group.parts.retain(|(topic, _), _| topic != name));
+                self.standalone.iter_mut().for_each(|it| it.forget(name));
+            }
+        }
+    }
+
+    fn id(&self, (topic, partition): &TopicPartition) -> Option<PartitionId> {
+        Some(PartitionId { topic: *self.topics.get(topic)?, partition: *partition })
+    }
+
+    /// Forgets deleted records after a while, so that the account of an endless run stays small.
+    pub fn tidy(&mut self, checkers: &Checkers, now: Instant) {
+        if now < self.tidied + TIDY {
+            return;
+        }
+        self.tidied = now;
+        for (place, part) in &mut self.written.parts {
+            let Some(topic) = self.topics.get(place.0.as_ref()) else { continue };
+            let id = PartitionId { topic: *topic, partition: place.1 };
+            let below = checkers.deleted(id);
+            let is_over = |acked: &Acked| acked.offset < below && acked.at + DONE < now;
+            let count = part.acked.iter().take_while(|acked| is_over(acked)).count();
+            if count == 0 {
+                continue;
+            }
+            let gone: Vec<Acked> = part.acked.drain(..count).collect();
+            let end = gone.iter().map(|acked| acked.offset).max().unwrap_or(Offset::ZERO);
+            for group in self.groups.values_mut() {
+                group.deleted(place, end, &gone);
+            }
+        }
+    }
+
+    /// How long sends took, and how long records took from producer to consumer.
+    #[must_use]
+    pub fn latencies(&self) -> [(&'static str, Option<Percentiles>); 2] {
+        let mut all = Latency::default();
+        self.groups.values().for_each(|group| all.add(&group.latency));
+        self.standalone.iter().for_each(|consumer| all.add(&consumer.latency));
+        [("send", self.written.latency.percentiles()), ("end-to-end", all.percentiles())]
+    }
+}

@@ -1,0 +1,344 @@
+//! What groups have worked on: once, again, or never; and how long they got nothing.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use seedlog::config::OffsetReset;
+use seedlog::event::ResetNote;
+use seedlog::ids::{Offset, TopicName};
+use seedlog::op::{ConsumedRecord, Rebalance};
+use seedlog::time::{Duration, Instant};
+use seedlog_sim_check::Tag;
+use seedlog_sim_world::ProcessId;
+
+use super::stretch::{Latency, Stretch};
+use super::written::{Acked, Written};
+use super::{ByPartition, TopicPartition};
+
+/// Why a record was worked on again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReprocessCause {
+    /// The member that had processed it crashed before it committed.
+    Crash,
+    /// The member that had processed it was removed after a timeout, and may have gone on working.
+    Timeout,
+    /// A rebalance gave the partition to another member.
+    Rebalance,
+    /// The same member did it again: its committed offset went back.
+    Return,
+}
+
+/// How the last owner of a partition lost it.
+#[derive(Clone, Debug)]
+pub struct OwnerChange {
+    pub how: ReprocessCause,
+    pub who: Arc<str>,
+    pub at: Instant,
+}
+
+/// Who has a partition.
+#[derive(Clone, Debug)]
+struct Owner {
+    process: ProcessId,
+    name: Arc<str>,
+}
+
+/// How far a group has come in one partition.
+#[derive(Clone, Debug, Default)]
+pub struct GroupPosition {
+    /// The offset that `done` begins at.
+    first: i64,
+    /// Which record was worked on at each offset; 0 for none.
+    done: VecDeque<u32>,
+    last: Instant,
+    /// The longest time in which there was something to read and nobody read it.
+    waited: Stretch,
+    owner: Option<Owner>,
+    /// When a member first got the partition.
+    pub taken: Option<Instant>,
+    pub change: Option<OwnerChange>,
+    /// How many records were processed again, by cause, with the change of owner before the first.
+    pub again: BTreeMap<ReprocessCause, (u64, Option<OwnerChange>)>,
+    /// Where the group started at the end of the log (`auto.offset.reset=latest`): the offset, and
+    /// whether an earlier committed offset had expired.
+    pub late: Vec<(Offset, bool)>,
+    /// Its committed offset was removed, and there is no new one.
+    expired: bool,
+    /// Records that were deleted before the group processed them.
+    pub deleted: u64,
+}
+
+/// Marks an offset as processed where the record is not known: applications note only offsets.
+const SOME: u32 = 1;
+
+impl GroupPosition {
+    fn mark(tag: Tag) -> u32 {
+        let mixed = tag.mixed();
+        mixed.max(SOME + 1)
+    }
+
+    fn is_of(&self, process: ProcessId) -> bool {
+        self.owner.as_ref().is_some_and(|owner| owner.process == process)
+    }
+
+    /// A member gets the partition. True if the previous owner has not given it up: it was removed
+    /// after a timeout, and may still be working.
+    fn is_given(&mut self, (process, name): (ProcessId, &Arc<str>), now: Instant) -> bool {
+        self.taken.get_or_insert(now);
+        let owner = Owner { process, name: Arc::clone(name) };
+        if let Some(old) = self.owner.replace(owner).filter(|old| old.process != process) {
+            self.change =
+                Some(OwnerChange { how: ReprocessCause::Timeout, who: old.name, at: now });
+            return true;
+        }
+        false
+    }
+
+    /// Whether the group has processed this very record at that offset.
+    #[must_use]
+    fn has_done(&self, offset: Offset, tag: Tag) -> bool {
+        let index = usize::try_from(offset.0 - self.first).ok();
+        let known = index.and_then(|index| self.done.get(index)).copied().unwrap_or(0);
+        known == SOME || known == Self::mark(tag)
+    }
+
+    /// Whether the group has processed any record at that offset.
+    fn has_done_some(&self, offset: Offset) -> bool {
+        let index = usize::try_from(offset.0 - self.first).ok();
+        index.and_then(|index| self.done.get(index)).is_some_and(|mark| *mark != 0)
+    }
+
+    /// Notes that a record was worked on. True if it was before.
+    fn does(&mut self, offset: Offset, mark: u32) -> bool {
+        if self.done.is_empty() {
+            self.first = offset.0;
+        }
+        while offset.0 < self.first {
+            self.done.push_front(0);
+            self.first -= 1;
+        }
+        let index = usize::try_from(offset.0 - self.first).expect("it is not before the first");
+        if self.done.len() <= index {
+            self.done.resize(index + 1, 0);
+        }
+        std::mem::replace(&mut self.done[index], mark) == mark
+    }
+
+    fn repeats(&mut self) {
+        let how = self.change.as_ref().map_or(ReprocessCause::Return, |change| change.how);
+        let change = self.change.clone();
+        self.again.entry(how).or_insert((0, change)).0 += 1;
+    }
+
+    /// Something was read now that could have been read since then.
+    fn got(&mut self, since: Instant, now: Instant) {
+        self.waited.waited(since.max(self.last), now);
+        self.last = now;
+    }
+
+    /// The longest wait, also one that is not over: something is unread since `left`.
+    #[must_use]
+    pub fn longest(&self, left: Option<Instant>, now: Instant) -> Stretch {
+        let mut longest = self.waited;
+        if let Some(since) = left {
+            longest.waited(since.max(self.last), now);
+        }
+        longest
+    }
+
+    fn forget(&mut self, below: Offset) {
+        while self.first < below.0 && self.done.pop_front().is_some() {
+            self.first += 1;
+        }
+    }
+}
+
+/// A group, or the processes of an application.
+#[derive(Clone, Debug, Default)]
+pub struct Group {
+    pub topics: Vec<TopicName>,
+    /// It commits offsets and output in one transaction: a record that is processed again had no
+    /// effect before.
+    pub exact: bool,
+    /// Its members poll again before they have processed what they got.
+    pub piles_up: bool,
+    pub parts: ByPartition<GroupPosition>,
+    /// Records that are written from this time on are for the group to process.
+    pub since: Option<Instant>,
+    began: Option<Instant>,
+    /// When members were taken for dead.
+    pub removals: BTreeSet<Instant>,
+    /// Who coordinates it.
+    pub coordinator: Option<ProcessId>,
+    /// What members were given last and may still work on.
+    in_hand: BTreeMap<ProcessId, Vec<(TopicPartition, Offset)>>,
+    /// The time from the creation of a record until a member gets it.
+    pub latency: Latency,
+}
+
+/// What is written while the first members get their partitions does not count as skipped.
+const SETTLING: Duration = Duration::from_secs(5);
+
+impl Group {
+    #[must_use]
+    pub fn reading(topics: Vec<TopicName>) -> Self {
+        Group { topics, ..Group::default() }
+    }
+
+    fn reader(&mut self, place: TopicPartition) -> &mut GroupPosition {
+        self.parts.entry(place).or_default()
+    }
+
+    /// A rebalance changed what a member holds.
+    pub fn rebalanced(&mut self, who: (ProcessId, &Arc<str>), change: &Rebalance, now: Instant) {
+        match change {
+            Rebalance::Assigned(partitions, _) => {
+                self.began.get_or_insert(now);
+                self.since.get_or_insert(now);
+                for place in partitions {
+                    if self.reader(place.clone()).is_given(who, now) {
+                        self.removals.insert(now);
+                    }
+                }
+            }
+            Rebalance::Revoked(partitions) => {
+                self.lost(who, partitions, ReprocessCause::Rebalance, now)
+            }
+            Rebalance::Lost(partitions) => self.lost(who, partitions, ReprocessCause::Timeout, now),
+        }
+    }
+
+    fn lost(
+        &mut self,
+        who: (ProcessId, &Arc<str>),
+        places: &[TopicPartition],
+        how: ReprocessCause,
+        now: Instant,
+    ) {
+        for place in places {
+            let reader = self.reader(place.clone());
+            // Otherwise another member has it already.
+            if reader.is_of(who.0) {
+                reader.owner = None;
+                reader.change = Some(OwnerChange { how, who: Arc::clone(who.1), at: now });
+                if how == ReprocessCause::Timeout {
+                    self.removals.insert(now);
+                }
+            }
+        }
+    }
+
+    /// A member's process died, or it has left.
+    pub fn gone(&mut self, who: (ProcessId, &Arc<str>), how: ReprocessCause, now: Instant) {
+        self.in_hand.remove(&who.0);
+        let places = self.parts.iter().filter(|(_, reader)| reader.is_of(who.0));
+        let places: Vec<TopicPartition> = places.map(|(place, _)| place.clone()).collect();
+        self.lost(who, &places, how, now);
+    }
+
+    /// A member got records.
+    pub fn polled(
+        &mut self,
+        who: ProcessId,
+        records: &[ConsumedRecord],
+        written: &Written,
+        now: Instant,
+    ) {
+        let mut hand = self.in_hand.remove(&who).unwrap_or_default();
+        let parts = &self.parts;
+        let is_open = |place: &TopicPartition, offset| {
+            parts.get(place).is_some_and(|reader| !reader.has_done_some(offset))
+        };
+        hand.retain(|(place, offset)| self.piles_up && is_open(place, *offset));
+        for record in records {
+            let place = (record.topic.clone(), record.partition);
+            let made = super::made_at(record.timestamp).min(now);
+            self.latency.took(super::ms(now.since(made)));
+            // A record that is not acknowledged yet counts as readable only from now on.
+            let since = written.there_since(&place, record.offset).unwrap_or(now);
+            self.reader(place.clone()).got(since.min(now), now);
+            hand.push((place, record.offset));
+        }
+        self.in_hand.insert(who, hand);
+    }
+
+    /// Members have worked on these.
+    pub fn worked(&mut self, records: &[ConsumedRecord]) {
+        for record in records {
+            let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
+            let reader = self.reader((record.topic.clone(), record.partition));
+            if reader.does(record.offset, GroupPosition::mark(tag)) {
+                reader.repeats();
+            }
+        }
+    }
+
+    /// An application has processed a record that could be read since `since`, if that is known.
+    pub fn processed(
+        &mut self,
+        place: TopicPartition,
+        offset: Offset,
+        since: Option<Instant>,
+        now: Instant,
+    ) {
+        let reader = self.reader(place);
+        match since {
+            Some(since) => reader.got(since, now),
+            None => reader.last = now,
+        }
+        if reader.does(offset, SOME) {
+            reader.repeats();
+        }
+    }
+
+    /// A member without a committed offset was told where to start.
+    pub fn reset(&mut self, note: &ResetNote, now: Instant) {
+        if note.offset == Offset::NONE {
+            return;
+        }
+        if self.began.is_some_and(|began| now.since(began) <= SETTLING) {
+            self.since = Some(now);
+        }
+        let reader = self.reader((note.topic.clone(), note.partition));
+        if note.to == OffsetReset::Latest {
+            reader.late.push((note.offset, reader.expired));
+        }
+    }
+
+    /// The group's offset in a partition was committed, or removed.
+    pub fn committed(&mut self, place: TopicPartition, offset: Offset) {
+        self.reader(place).expired = offset == Offset::NONE;
+    }
+
+    /// Whether the group should have processed this record, has not, and no member has it in hand.
+    #[must_use]
+    pub fn has_missed(&self, place: &TopicPartition, acked: &Acked) -> bool {
+        let is_due = self.since.is_some_and(|since| since <= acked.at);
+        let done = self.parts.get(place).is_some_and(|it| it.has_done(acked.offset, acked.tag));
+        let mut held = self.in_hand.values().flatten();
+        is_due && !done && !held.any(|(at, offset)| at == place && *offset == acked.offset)
+    }
+
+    /// Since when the oldest record waits that the group should have processed, if there is one.
+    #[must_use]
+    pub fn left(&self, place: &TopicPartition, acked: &VecDeque<Acked>) -> Option<Instant> {
+        // Backwards: records are processed nearly in order, so what is left is at the end.
+        let begins = self.parts.get(place).and_then(|reader| reader.late.last());
+        let begins = begins.map_or(Offset::ZERO, |(offset, _)| *offset);
+        let is_left = |acked: &&Acked| acked.offset >= begins && self.has_missed(place, acked);
+        let undone = acked.iter().rev().take_while(is_left);
+        undone.map(|acked| acked.at).min()
+    }
+
+    /// Records of a partition below an offset were deleted; `gone` are the acknowledged ones of
+    /// them.
+    pub fn deleted(&mut self, place: &TopicPartition, below: Offset, gone: &[Acked]) {
+        if !self.topics.contains(&place.0) {
+            return;
+        }
+        let missed = gone.iter().filter(|acked| self.has_missed(place, acked)).count();
+        let reader = self.reader(place.clone());
+        reader.deleted += u64::try_from(missed).expect("a count fits u64");
+        reader.forget(below);
+    }
+}

@@ -1,0 +1,133 @@
+//! What the remaining processes can still do, and so have to do, once others are gone for good.
+//!
+//! A partition with fewer replicas than min.insync.replicas takes no records, and one whose last
+//! candidate for leadership is gone has no leader. Whoever needs such a partition makes no
+//! progress: a group that commits to it, an application that writes to it, a transaction that
+//! includes it. Everybody else has to.
+
+use seedlog::config::AcksSetting;
+use seedlog::coordinator::shard_of;
+use seedlog::ids::{NodeId, PartitionId};
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::metadata::PartitionImage;
+use seedlog_sim_cluster::app::AppTable;
+use seedlog_sim_cluster::scenario::script::{Part, Role};
+use seedlog_sim_world::ProcessId;
+
+use super::Survivors;
+
+impl Survivors<'_> {
+    /// Whether a server is gone for good.
+    #[must_use]
+    pub fn is_lost(&self, node: NodeId) -> bool {
+        self.view.process(node).is_some_and(|process| self.faults.is_gone(process))
+    }
+
+    /// Whether enough controllers are left to decide anything.
+    #[must_use]
+    pub fn have_quorum(&self) -> bool {
+        let faults = self.faults;
+        let is_away = |voter: &ProcessId| {
+            faults.is_gone(*voter) || faults.data_loss.lost_voters.contains(voter)
+        };
+        let voters = self.view.cluster.all(Role::Controller);
+        let left = voters.filter(|voter| !is_away(voter)).count();
+        let all = self.view.cluster.all(Role::Controller).count();
+        faults.gone.is_empty() || 2 * left > all
+    }
+
+    /// Whether a partition can get a leader: a candidate is left, or the metadata has none and an
+    /// operator has to elect one uncleanly.
+    #[must_use]
+    pub fn can_lead(&self, partition: &PartitionImage) -> bool {
+        let candidates = candidates(partition);
+        candidates.is_empty() || candidates.into_iter().any(|node| !self.is_lost(*node))
+    }
+
+    /// Whether a partition has replicas enough for acks=all.
+    fn takes_records(&self, id: PartitionId) -> bool {
+        let image = self.view.image;
+        let Some(partition) = image.partition(id) else { return true };
+        let needed = image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c));
+        let left = partition.replicas.iter().filter(|node| !self.is_lost(**node)).count();
+        self.faults.gone.is_empty() || (left >= needed.max(1) && self.can_lead(partition))
+    }
+
+    /// Whether a partition can acknowledge records, with the scenario's acks.
+    #[must_use]
+    pub fn acknowledge(&self, part: &Part) -> bool {
+        let view = self.view;
+        match view.scenario.producer.acks {
+            AcksSetting::All => view.id(part).is_none_or(|id| self.takes_records(id)),
+            AcksSetting::Leader | AcksSetting::None => {
+                view.partition(part).is_none_or(|partition| self.can_lead(partition))
+            }
+        }
+    }
+
+    /// Whether all partitions of a topic have replicas enough for acks=all.
+    #[must_use]
+    pub fn topic_takes_records(&self, topic: &str) -> bool {
+        let image = self.view.image;
+        let Some(id) = image.names.get(topic) else { return true };
+        let partitions = image.topics.get(id).map_or(0, |topic| topic.partitions.len());
+        let mut partitions = 0..i32::try_from(partitions).expect("few partitions");
+        partitions.all(|partition| self.takes_records(PartitionId { topic: *id, partition }))
+    }
+
+    /// Whether every transaction can end. One may have written to any topic.
+    #[must_use]
+    pub fn can_end_transactions(&self) -> bool {
+        let internal = [CoordinatorKind::Transaction, CoordinatorKind::Group];
+        let mut topics = self.view.scenario.topics.iter().map(|topic| &*topic.name);
+        self.faults.gone.is_empty()
+            || (topics.all(|topic| self.topic_takes_records(topic))
+                && internal.iter().all(|kind| self.topic_takes_records(kind.topic())))
+    }
+
+    /// Whether the coordinator of a group can commit.
+    #[must_use]
+    pub fn can_coordinate(&self, group: &str) -> bool {
+        let shard = shard_of(self.view.image, CoordinatorKind::Group, group);
+        shard.is_none_or(|shard| self.takes_records(shard))
+    }
+
+    /// Whether an application can work: one of its processes is left, and so are its store, its
+    /// coordinator and the topics that it writes to.
+    #[must_use]
+    pub fn can_run(&self, app: &AppTable) -> bool {
+        if self.faults.gone.is_empty() {
+            return true;
+        }
+        let cluster = self.view.cluster;
+        let is_its = |process: &ProcessId| {
+            let cast = self.view.scenario.cast(cluster.who(*process));
+            cast.is_some_and(|(table, _)| table.group == app.group)
+        };
+        let mut processes = cluster.all(Role::App).filter(is_its);
+        let mut stores = cluster.all(Role::Store).filter(|_| app.store);
+        let written = app.output.iter().chain(&app.changelog).cloned();
+        let mut written = written.chain(app.kind.writes(app));
+        processes.any(|process| !self.faults.is_gone(process))
+            && stores.all(|store| !self.faults.is_gone(store))
+            && self.can_coordinate(&app.group)
+            && (!app.is_exactly_once() || self.can_end_transactions())
+            && written.all(|topic| self.topic_takes_records(&topic))
+    }
+
+    /// Whether all remaining processes can make progress.
+    #[must_use]
+    pub fn can_do_everything(&self) -> bool {
+        let mut apps = self.view.scenario.apps.iter();
+        self.can_end_transactions() && apps.all(|app| self.can_run(app))
+    }
+}
+
+/// Who may be elected: ISR and ELR, and where both are empty the last known leader (KIP-966).
+pub(super) fn candidates(partition: &PartitionImage) -> Vec<&NodeId> {
+    let mut candidates: Vec<&NodeId> = partition.isr.iter().chain(partition.elr.iter()).collect();
+    if candidates.is_empty() {
+        candidates.extend(partition.last_known_elr.iter());
+    }
+    candidates
+}

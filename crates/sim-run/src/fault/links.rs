@@ -1,0 +1,120 @@
+//! Faults between processes: groups, processes and single links that are cut or slow.
+
+use seedlog::rng::Rng;
+use seedlog::time::Duration;
+use seedlog_sim_cluster::scenario::script::{Action, LinkAct, NodeExpr, ProcessSet, Role};
+use seedlog_sim_world::ProcessId;
+
+use super::{PlannedFault, Source, Survivors};
+
+/// Processes that have exchanged a message within this time count as connected: heartbeats come
+/// more often.
+pub(super) const LATELY: Duration = Duration::from_secs(3);
+
+impl Survivors<'_> {
+    /// Splits the processes into two groups that cannot reach each other. The smaller has at most
+    /// as many servers as the atlas lets be away.
+    pub(super) fn split(&self, rng: &mut Rng) -> Option<PlannedFault> {
+        let inside = self.minority(rng);
+        if inside.is_empty() {
+            return None;
+        }
+        let cluster = self.view.cluster;
+        let nodes: Vec<NodeExpr> = inside.iter().map(|one| cluster.node_expr(*one)).collect();
+        let one = ProcessSet::Nodes(nodes.clone());
+        let other = ProcessSet::Except(Box::new(ProcessSet::Everybody), nodes);
+        Some(PlannedFault {
+            begin: vec![Action::Link(LinkAct::Cut, one.clone(), other.clone(), true)],
+            end: vec![Action::Link(LinkAct::Heal, one, other, true)],
+            away: inside,
+            loses: None,
+        })
+    }
+
+    /// Draws servers and clients to cut off together: at most as many servers as the atlas allows.
+    fn minority(&self, rng: &mut Rng) -> Vec<ProcessId> {
+        let mut inside = Vec::new();
+        let (cluster, atlas) = (self.view.cluster, &self.view.scenario.atlas);
+        let limits = match self.faults.atlas_on {
+            true => [(Role::Broker, atlas.brokers), (Role::Controller, atlas.controllers)],
+            false => [(Role::Broker, cluster.brokers), (Role::Controller, cluster.controllers)],
+        };
+        let away = self.faults.away();
+        for (role, limit) in limits {
+            let gone = away.iter().filter(|process| cluster.who(**process).role == role);
+            let gone = u32::try_from(gone.count()).unwrap_or(u32::MAX);
+            let limit = u64::from(limit.saturating_sub(gone));
+            let count = rng.below(limit + 1);
+            for _ in 0..count {
+                let is_left =
+                    |process: &ProcessId| !inside.contains(process) && !away.contains(process);
+                let all: Vec<ProcessId> = cluster.all(role).filter(is_left).collect();
+                if !all.is_empty() {
+                    inside.push(rng.pick(&all));
+                }
+            }
+        }
+        for client in cluster.clients() {
+            if rng.chance(1, 4) {
+                inside.push(client);
+            }
+        }
+        inside
+    }
+
+    /// Cuts all links of one process: those from it, those to it, or both.
+    pub(super) fn cut_off(
+        &self,
+        source: &mut Source,
+        (from_it, to_it): (bool, bool),
+    ) -> Option<PlannedFault> {
+        let process = self.target(source)?;
+        let is_for_good = source.settings.lasts.is_none();
+        if !self.may_be_away(process) || (is_for_good && !self.may_lose(process)) {
+            return None;
+        }
+        let (one, all) = (self.view.cluster.only(process), ProcessSet::Everybody);
+        let (from, to) = if from_it { (&one, &all) } else { (&all, &one) };
+        let cut = Action::Link(LinkAct::Cut, from.clone(), to.clone(), from_it && to_it);
+        Some(PlannedFault {
+            begin: vec![cut],
+            end: vec![Action::Link(LinkAct::Heal, one, all, true)],
+            away: vec![process],
+            loses: is_for_good.then_some(process),
+        })
+    }
+
+    /// Cuts a server off from its own kind, the other, or both. It goes on answering clients.
+    pub(super) fn strand(&self, source: &mut Source) -> Option<PlannedFault> {
+        let process = self.target(source).filter(|process| self.may_be_away(*process))?;
+        let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
+        let others = source.rng.pick(&others);
+        let link =
+            |act| vec![Action::Link(act, self.view.cluster.only(process), others.clone(), true)];
+        Some(PlannedFault {
+            begin: link(LinkAct::Cut),
+            end: link(LinkAct::Heal),
+            away: vec![process],
+            loses: None,
+        })
+    }
+
+    /// Disturbs one direction between a process and one that it is connected to: a fault of an
+    /// unused link would change nothing.
+    pub(super) fn disturb_link(&self, source: &mut Source, act: LinkAct) -> Option<PlannedFault> {
+        let from = self.target(source)?;
+        let peers = self.view.world.peers(from, LATELY);
+        if peers.is_empty() {
+            return None;
+        }
+        let rng = &mut source.rng;
+        let to = rng.pick(&peers);
+        let (from, to) = (self.view.cluster.only(from), self.view.cluster.only(to));
+        let (from, to) = if rng.chance(1, 2) { (from, to) } else { (to, from) };
+        Some(PlannedFault {
+            begin: vec![Action::Link(act, from.clone(), to.clone(), false)],
+            end: vec![Action::Link(LinkAct::Heal, from, to, false)],
+            ..PlannedFault::default()
+        })
+    }
+}

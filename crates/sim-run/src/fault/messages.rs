@@ -1,0 +1,88 @@
+//! Faults of single messages: those of one kind are late or lost, while all others go on.
+
+use seedlog::message::Api;
+use seedlog_sim_cluster::scenario::script::{Action, MessageHold, ProcessSet};
+use seedlog_sim_cluster::scenario::{FaultKind, Scenario, Target};
+use seedlog_sim_world::MessageKind;
+
+use super::{PlannedFault, Source, Survivors};
+
+const OF_THE_QUORUM: &[Api] = &[
+    Api::Vote,
+    Api::BeginQuorumEpoch,
+    Api::QuorumFetch,
+    Api::FetchSnapshot,
+    Api::BrokerRegistration,
+    Api::BrokerHeartbeat,
+    Api::AlterPartition,
+    Api::AllocateProducerIds,
+];
+const OF_PARTITIONS: &[Api] = &[
+    Api::Produce,
+    Api::Fetch,
+    Api::Metadata,
+    Api::ListOffsets,
+    Api::OffsetForLeaderEpoch,
+    Api::InitProducerId,
+];
+const OF_GROUPS: &[Api] = &[
+    Api::FindCoordinator,
+    Api::JoinGroup,
+    Api::SyncGroup,
+    Api::Heartbeat,
+    Api::LeaveGroup,
+    Api::ConsumerGroupHeartbeat,
+    Api::OffsetCommit,
+    Api::OffsetFetch,
+];
+const OF_TRANSACTIONS: &[Api] =
+    &[Api::AddPartitionsToTxn, Api::TxnOffsetCommit, Api::EndTxn, Api::WriteTxnMarkers];
+
+/// What the processes of a scenario say to each other.
+fn spoken(scenario: &Scenario) -> Vec<Api> {
+    let has_groups = scenario.group.is_some() || !scenario.apps.is_empty();
+    let transacts =
+        scenario.transactions.is_some() || scenario.apps.iter().any(|app| app.is_exactly_once());
+    let lists = [
+        (true, OF_THE_QUORUM),
+        (true, OF_PARTITIONS),
+        (has_groups, OF_GROUPS),
+        (transacts, OF_TRANSACTIONS),
+    ];
+    lists.iter().filter(|(is_spoken, _)| *is_spoken).flat_map(|(_, apis)| *apis).copied().collect()
+}
+
+impl Survivors<'_> {
+    /// Keeps back the next few requests or responses of one API, and what follows them on their
+    /// connections; or loses just those.
+    pub(super) fn hold(&self, number: usize, source: &mut Source) -> Option<PlannedFault> {
+        let is_anywhere = source.settings.target == Target::Anyone && source.coordinator.is_none();
+        let end = match is_anywhere {
+            true => ProcessSet::Everybody,
+            false => self.view.cluster.only(self.target(source)?),
+        };
+        let Source { settings, rng, .. } = source;
+        let apis =
+            if settings.apis.is_empty() { &spoken(self.view.scenario) } else { &settings.apis };
+        let api = Some(rng.pick(apis));
+        let kind = if rng.chance(1, 2) { MessageKind::Request } else { MessageKind::Response };
+        let (name, count) = (format!("late{number}"), 1 + rng.below(3));
+        let in_order = settings.kind == FaultKind::Hold;
+        let hold = |from, to| {
+            Action::Hold(MessageHold {
+                name: name.clone(),
+                api,
+                kind,
+                from,
+                to,
+                nth: 1,
+                count,
+                in_order,
+            })
+        };
+        let mut begin = vec![hold(end.clone(), ProcessSet::Everybody)];
+        begin.extend((!is_anywhere).then(|| hold(ProcessSet::Everybody, end)));
+        let end = if in_order { Action::Release(name, 0) } else { Action::Drop(name) };
+        Some(PlannedFault { begin, end: vec![end], ..PlannedFault::default() })
+    }
+}

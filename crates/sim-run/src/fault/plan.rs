@@ -1,0 +1,211 @@
+//! Plans the next fault of a source: its target, and the actions that begin and end it.
+
+use seedlog::ids::NodeId;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog_sim_cluster::cluster::stray;
+use seedlog_sim_cluster::scenario::script::{
+    Action, ClockAct, DiskAct, LinkAct, Part, ProcessAct, Role, Unflushed,
+};
+use seedlog_sim_cluster::scenario::{FaultKind, Target};
+use seedlog_sim_world::ProcessId;
+
+use super::{PlannedFault, Source, Survivors};
+
+impl Survivors<'_> {
+    /// The next fault of a source; None if there is no target for it, or the cluster would not
+    /// survive it. `number` is the source's place among all.
+    pub(super) fn plan(&self, number: usize, source: &mut Source) -> Option<PlannedFault> {
+        use FaultKind as F;
+        match source.settings.kind {
+            F::Crash | F::Power => self.stop(source, (ProcessAct::Crash, ProcessAct::Start)),
+            F::Pause => self.stop(source, (ProcessAct::Pause, ProcessAct::Resume)),
+            F::Wipe => self.stop(source, (ProcessAct::Wipe, ProcessAct::Start)),
+            // The restart also cuts short a shutdown that hangs.
+            F::Shutdown | F::Roll => self.stop(source, (ProcessAct::Shutdown, ProcessAct::Restart)),
+            F::Split => self.split(&mut source.rng),
+            F::Isolate => self.cut_off(source, (true, true)),
+            F::Deafen => self.cut_off(source, (false, true)),
+            F::Mute => self.cut_off(source, (true, false)),
+            F::Strand => self.strand(source),
+            F::Hold | F::Lose => self.hold(number, source),
+            F::Cut => self.disturb_link(source, LinkAct::Cut),
+            F::Clog => self.disturb_link(source, LinkAct::Clog),
+            F::Lag => self.disturb_link(source, LinkAct::Lag(source.settings.amount)),
+            F::Reset => {
+                let process = self.view.cluster.only(self.target(source)?);
+                Some(PlannedFault::of(Action::Process(ProcessAct::Reset, process)))
+            }
+            F::DiskSlow => self.slow_disk(source),
+            F::DiskStall => self.stall_disk(source),
+            F::DiskError => self.fail_disk(source, DiskAct::Error),
+            F::DiskFull => self.fail_disk(source, DiskAct::Full),
+            F::DiskRot => self.rot_disk(source),
+            F::ClockJump => self.jump_clock(source),
+            F::ClockFreeze => self.freeze_clock(source),
+            F::Reassign => self.reassign(source),
+            F::Elect => {
+                let part = self.random_partition(source)?;
+                Some(PlannedFault::of(Action::Elect(part, false)))
+            }
+            F::Churn => Some(self.churn(number, &mut source.rng)),
+            F::Grow if source.settings.topics.is_empty() => {
+                Some(self.grow(number, &mut source.rng))
+            }
+            F::Grow => self.grow_in_use(source),
+            F::Configure => self.configure(source),
+            F::Tool => Some(PlannedFault::of(Action::Tool(tool(source)))),
+            F::Trim => self.trim(source),
+        }
+    }
+
+    /// One of the processes that a source aims at: it is up, and no other fault has it.
+    pub(super) fn target(&self, source: &mut Source) -> Option<ProcessId> {
+        let (view, cluster) = (self.view, self.view.cluster);
+        let target = source.settings.target;
+        let all: Vec<ProcessId> = match target {
+            Target::Broker => cluster.all(Role::Broker).collect(),
+            Target::Controller => cluster.all(Role::Controller).collect(),
+            Target::Server => cluster.servers().collect(),
+            Target::Producer => cluster.all(Role::Producer).collect(),
+            Target::Consumer => cluster.all(Role::Consumer).collect(),
+            Target::App => cluster.all(Role::App).collect(),
+            Target::Feed => cluster.all(Role::Feed).collect(),
+            Target::Store => cluster.all(Role::Store).collect(),
+            Target::Client => cluster.clients().collect(),
+            Target::Anyone => cluster.everybody().collect(),
+            Target::ActiveController => view.controller().into_iter().collect(),
+            Target::GroupCoordinator => view.hosts(CoordinatorKind::Group),
+            Target::TransactionCoordinator => match source.coordinator {
+                Some(process) => vec![process],
+                None => view.hosts(CoordinatorKind::Transaction),
+            },
+            Target::Leader | Target::Follower => {
+                let part = self.random_partition(source)?;
+                let state = view.partition(&part)?;
+                let wanted =
+                    |node: &&NodeId| (**node == state.leader) == (target == Target::Leader);
+                let nodes = state.replicas.iter().filter(wanted);
+                nodes.filter_map(|node| view.process(*node)).collect()
+            }
+        };
+        let comes_back = source.settings.lasts.is_some();
+        let is_well = |process: &ProcessId| {
+            let role = cluster.who(*process).role;
+            (role != Role::Store || target == Target::Store)
+                // The admin client is never gone for good: it has to elect leaders where only an
+                // operator can.
+                && (role != Role::Admin || comes_back)
+                && source.coordinator.is_none_or(|cued| cued == *process)
+                && view.world.is_up(*process)
+                && !view.world.is_paused(*process)
+                && !self.faults.is_affected(*process)
+        };
+        let well: Vec<ProcessId> = all.into_iter().filter(is_well).collect();
+        (!well.is_empty()).then(|| source.rng.pick(&well))
+    }
+
+    pub(super) fn random_partition(&self, source: &mut Source) -> Option<Part> {
+        let Source { settings, rng, .. } = source;
+        let parts = match &settings.topics[..] {
+            [] => self.view.partitions(),
+            topics => topics.iter().flat_map(|topic| self.view.partitions_of(topic)).collect(),
+        };
+        (!parts.is_empty()).then(|| rng.pick(&parts))
+    }
+
+    /// Stops or pauses one process, for a time or for good.
+    fn stop(
+        &self,
+        source: &mut Source,
+        (begin, end): (ProcessAct, ProcessAct),
+    ) -> Option<PlannedFault> {
+        let kind = source.settings.kind;
+        let process = match kind == FaultKind::Roll {
+            true => self.next_to_restart(source)?,
+            false => self.target(source)?,
+        };
+        let is_for_good = source.settings.lasts.is_none();
+        let loses = matches!(kind, FaultKind::Power | FaultKind::Wipe) || is_for_good;
+        if !self.may_be_away(process)
+            || (loses && !self.may_lose(process))
+            || (begin != ProcessAct::Pause && !self.may_die(process))
+        {
+            source.held_back += u64::from(is_for_good);
+            return None;
+        }
+        let group = self.view.cluster.only(process);
+        let begin = if kind == FaultKind::Power {
+            let unflushed = [
+                Unflushed::Some,
+                Unflushed::Some,
+                Unflushed::Lost,
+                Unflushed::Kept,
+                Unflushed::Torn,
+            ];
+            Action::Power(group.clone(), source.rng.pick(&unflushed))
+        } else {
+            Action::Process(begin, group.clone())
+        };
+        Some(PlannedFault {
+            begin: vec![begin],
+            end: vec![Action::Process(end, group)],
+            away: vec![process],
+            loses: loses.then_some(process),
+        })
+    }
+
+    /// The next server of a rolling restart, once every partition has its whole ISR again.
+    fn next_to_restart(&self, source: &mut Source) -> Option<ProcessId> {
+        let view = self.view;
+        let count = view.cluster.brokers + view.cluster.controllers;
+        let from = source.next_server;
+        let is_there = |next: &u32| !self.faults.is_gone(ProcessId(next % count));
+        let next = (from..from + count).find(is_there)?;
+        let process = ProcessId(next % count);
+        let is_whole = |part: &Part| {
+            view.partition(part).is_some_and(|state| {
+                let is_back = |node: &NodeId| state.isr.contains(node) || self.is_lost(*node);
+                state.replicas.iter().all(is_back)
+            })
+        };
+        let is_whole = view.partitions().iter().all(is_whole);
+        if !is_whole || !view.world.is_up(process) || self.faults.is_affected(process) {
+            return None;
+        }
+        source.next_server = next + 1;
+        Some(process)
+    }
+
+    fn freeze_clock(&self, source: &mut Source) -> Option<PlannedFault> {
+        let process = self.target(source)?;
+        if !self.may_be_away(process) {
+            return None;
+        }
+        let clock = |act| Action::Clock(self.view.cluster.node_expr(process), act);
+        Some(PlannedFault {
+            begin: vec![clock(ClockAct::Freeze)],
+            end: vec![clock(ClockAct::Thaw)],
+            away: vec![process],
+            loses: None,
+        })
+    }
+
+    fn jump_clock(&self, source: &mut Source) -> Option<PlannedFault> {
+        let process = self.view.cluster.node_expr(self.target(source)?);
+        let by = source.settings.amount.draw(&mut source.rng);
+        let is_forward = source.rng.chance(1, 2);
+        let act = if is_forward { ClockAct::Forward(by) } else { ClockAct::Back(by) };
+        Some(PlannedFault::of(Action::Clock(process, act)))
+    }
+}
+
+/// The number of a tool's request. A tool that is aimed at coordinators is a stray client.
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other is an operator")]
+fn tool(source: &mut Source) -> u64 {
+    let first = match source.settings.target {
+        Target::GroupCoordinator => stray::NUMBERS,
+        Target::TransactionCoordinator => 2 * stray::NUMBERS,
+        _ => 0,
+    };
+    first + source.rng.below(stray::NUMBERS)
+}

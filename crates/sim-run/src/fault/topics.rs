@@ -1,0 +1,177 @@
+//! What operators do to topics: create, grow, move, configure and delete them, and delete records.
+
+use std::sync::Arc;
+
+use seedlog::ids::{NodeId, Offset, TopicName};
+use seedlog::message::admin::ConfigResource;
+use seedlog::message::coordinator::CoordinatorKind;
+use seedlog::rng::Rng;
+use seedlog_sim_cluster::cluster::View;
+use seedlog_sim_cluster::scenario::script::{Action, Number, Part, Role};
+use seedlog_sim_world::ProcessId;
+
+use super::{PlannedFault, Source, Survivors};
+
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
+
+/// A setting that is drawn, and its value.
+type Drawn = (&'static str, String);
+
+/// The topic that a source makes for itself.
+fn own_topic(number: usize) -> TopicName {
+    format!("churn-{number}").into()
+}
+
+/// Whether coordinators keep their state in it.
+fn is_internal(topic: &str) -> bool {
+    [CoordinatorKind::Group, CoordinatorKind::Transaction].iter().any(|kind| kind.topic() == topic)
+}
+
+fn small(rng: &mut Rng, bound: u64) -> u32 {
+    u32::try_from(rng.below(bound)).expect("a small number")
+}
+
+impl Survivors<'_> {
+    /// A topic of the source's own is made, or removed.
+    pub(super) fn churn(&self, number: usize, rng: &mut Rng) -> PlannedFault {
+        let topic = own_topic(number);
+        PlannedFault::of(match self.view.image.names.contains_key(&topic) {
+            true => Action::Delete(topic),
+            false => Action::Create(topic, 1 + small(rng, 3), Vec::new()),
+        })
+    }
+
+    /// A topic of the source's own gets more partitions, and is removed when it has many.
+    pub(super) fn grow(&self, number: usize, rng: &mut Rng) -> PlannedFault {
+        let topic = own_topic(number);
+        let image = self.view.image;
+        let known = image.names.get(&topic).and_then(|id| image.topics.get(id));
+        let partitions = known.map_or(0, |topic| topic.partitions.len());
+        PlannedFault::of(match u32::try_from(partitions).unwrap_or(u32::MAX) {
+            0 => Action::Create(topic, 1, Vec::new()),
+            few @ 1..=7 => Action::Grow(topic, few + 1 + small(rng, 3)),
+            _ => Action::Delete(topic),
+        })
+    }
+
+    /// A topic that clients use gets one more partition.
+    pub(super) fn grow_in_use(&self, source: &mut Source) -> Option<PlannedFault> {
+        let topic = self.random_partition(source)?.topic;
+        let count = u32::try_from(self.view.partitions_of(&topic).len()).ok()?;
+        Some(PlannedFault::of(Action::Grow(topic, count + 1)))
+    }
+
+    /// A partition gets as many replicas as before, on other brokers where there are some. A source
+    /// that names its topics may also cancel a move that is under way.
+    pub(super) fn reassign(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
+        let (state, cluster) = (self.view.partition(&part)?, self.view.cluster);
+        if state.is_reassigning() {
+            let cancels = !source.settings.topics.is_empty() && rng.chance(1, 2);
+            return cancels.then(|| PlannedFault::of(Action::CancelReassignment(part)));
+        }
+        let mut brokers: Vec<ProcessId> = cluster.all(Role::Broker).collect();
+        for index in (1..brokers.len()).rev() {
+            brokers.swap(index, rng.index(index + 1));
+        }
+        brokers.retain(|broker| !self.faults.is_gone(*broker));
+        if brokers.len() < state.replicas.len() {
+            return None;
+        }
+        brokers.truncate(state.replicas.len());
+        let to = brokers.into_iter().map(|broker| cluster.node_expr(broker)).collect();
+        Some(PlannedFault::of(Action::Reassign(part, to)))
+    }
+
+    /// A setting of a topic changes, and changes back.
+    pub(super) fn configure(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (topic, rng) = (self.random_partition(source)?.topic, &mut source.rng);
+        let (name, value) = match self.keeps_all(&topic) {
+            true => harmless(rng),
+            false if rng.chance(1, 2) => harmless(rng),
+            false => self.shortening(rng),
+        };
+        let known = self.view.image.configs.get(&ConfigResource::Topic(topic.clone()));
+        let before = known.and_then(|known| known.get(name)).cloned();
+        let set = |value: Option<Arc<str>>| Action::SetConfig(topic.clone(), name.into(), value);
+        let begin = set(Some(value.into()));
+        if leaves_no_candidate(self.view, &begin) {
+            return None;
+        }
+        Some(PlannedFault { begin: vec![begin], end: vec![set(before)], ..PlannedFault::default() })
+    }
+
+    /// Whether applications need every record of a topic: they work on it, or keep their state in
+    /// it.
+    fn keeps_all(&self, topic: &TopicName) -> bool {
+        let mut apps = self.view.scenario.apps.iter();
+        is_internal(topic)
+            || apps.any(|app| app.input.contains(topic) || app.changelog.as_ref() == Some(topic))
+    }
+
+    /// A setting that deletes records.
+    fn shortening(&self, rng: &mut Rng) -> Drawn {
+        // A compacted topic takes no record without a key.
+        let policies = ["delete", "compact", "compact,delete"];
+        let policies =
+            if self.view.scenario.workload.keys > 0 { &policies[..] } else { &policies[..1] };
+        match rng.below(4) {
+            0 => ("retention.ms", (500 + rng.below(10_000)).to_string()),
+            1 => ("retention.bytes", (1_000 + rng.below(50_000)).to_string()),
+            _ => ("cleanup.policy", rng.pick(policies).to_owned()),
+        }
+    }
+
+    /// Deletes records from the beginning of a partition, half of the time all of them. Records
+    /// that an application has still to read stay, and so do changelogs.
+    pub(super) fn trim(&self, source: &mut Source) -> Option<PlannedFault> {
+        let (part, rng) = (self.random_partition(source)?, &mut source.rng);
+        let view = self.view;
+        let leader = view.process(view.partition(&part)?.leader)?;
+        let replica = view.replica(leader, view.id(&part)?)?;
+        let (start, end) = (replica.start, done_with(view, &part, replica.high_watermark));
+        let length = u64::try_from(end - start).ok().filter(|length| *length > 0)?;
+        let less = if rng.chance(1, 2) { 0 } else { rng.below(length) };
+        let to = end.0 - i64::try_from(less).expect("less than an offset");
+        Some(PlannedFault::of(Action::Trim(part, Number::Literal(to))))
+    }
+}
+
+/// The offset, `end` at most, below which no application needs the records any more.
+pub(crate) fn done_with(view: View<'_>, part: &Part, end: Offset) -> Offset {
+    if is_internal(&part.topic) {
+        return Offset::ZERO;
+    }
+    let done = view.scenario.apps.iter().filter_map(|app| {
+        if app.changelog.as_ref() == Some(&part.topic) {
+            return Some(Offset::ZERO);
+        }
+        let committed = || {
+            view.coordinators
+                .offset(&app.group, &part.topic, part.partition)
+                .unwrap_or(Offset::ZERO)
+        };
+        app.input.contains(&part.topic).then(committed)
+    });
+    done.min().map_or(end, |done| done.min(end))
+}
+
+/// Whether an action would leave a partition without any candidate for leadership. A change of
+/// min.insync.replicas clears the ELR (KIP-966), and a partition without a leader has no ISR.
+pub(super) fn leaves_no_candidate(view: View<'_>, action: &Action) -> bool {
+    let Action::SetConfig(topic, name, _) = action else { return false };
+    let mut states = view.partitions_of(topic).into_iter().filter_map(|part| view.partition(&part));
+    &**name == MIN_ISR && states.any(|state| state.leader == NodeId::NONE)
+}
+
+/// A setting that deletes no records.
+fn harmless(rng: &mut Rng) -> Drawn {
+    match rng.below(6) {
+        0 => ("segment.bytes", (2_000 + rng.below(1_000_000)).to_string()),
+        1 => ("segment.ms", (500 + rng.below(10_000)).to_string()),
+        2 => ("segment.records", (5 + rng.below(200)).to_string()),
+        3 => ("max.message.bytes", (1_000_000 + rng.below(1_000_000)).to_string()),
+        4 => ("flush.messages", (1 + rng.below(1_000)).to_string()),
+        _ => (MIN_ISR, (1 + rng.below(3)).to_string()),
+    }
+}

@@ -1,0 +1,57 @@
+//! Replays a recorded run and compares it with the recording.
+
+use crate::execute;
+use crate::run::{Recording, Report, Run, Verdict};
+
+/// What came of a replay.
+pub struct Replayed {
+    pub report: Report,
+    /// If it differs from the recording: the events between which it began to.
+    pub parted: Option<(u64, u64)>,
+    /// How many of the recorded decisions it carried out.
+    pub carried_out: u64,
+}
+
+impl Replayed {
+    /// The exit code of the verdict. A run that holds but differs from the recording proves
+    /// nothing, and counts as undecided.
+    #[must_use]
+    pub fn exit_code(&self) -> u8 {
+        match (self.report.verdict, self.parted) {
+            (Verdict::Held, Some(_)) => Verdict::Undecided.exit_code(),
+            (verdict, _) => verdict.exit_code(),
+        }
+    }
+}
+
+/// Runs to the end, and compares with what was recorded on the way.
+#[must_use]
+pub fn replay(mut run: Run, recording: &Recording) -> Replayed {
+    let mut parted = None;
+    let mut last = 0;
+    let mut checkpoints = recording.checkpoints.iter();
+    let mut next = checkpoints.next();
+    let result = execute::caught(|| {
+        while run.step() {
+            let Some((events, digest)) = next else { continue };
+            if run.world.events() < *events {
+                continue;
+            }
+            let same = run.world.events() == *events && run.world.digest().to_string() == *digest;
+            if !same && parted.is_none() {
+                parted = Some((last, *events));
+            }
+            last = *events;
+            next = checkpoints.next();
+        }
+    });
+    let report = match result {
+        Ok(()) => run.report(),
+        Err(payload) => execute::panicked(&run, &*payload),
+    };
+    let same = report.digest == recording.digest && report.verdict.name() == recording.verdict;
+    if parted.is_none() && !same {
+        parted = Some((last, recording.events.max(report.events)));
+    }
+    Replayed { report, parted, carried_out: run.replayed() }
+}

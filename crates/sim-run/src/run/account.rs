@@ -1,0 +1,100 @@
+//! Collects what the account needs at the end of a run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::event::Mark;
+use seedlog::ids::PartitionId;
+use seedlog::time::Duration;
+use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_world::{Fault, ProcessId};
+
+use super::Judge;
+use crate::delivery::{EndOfRun, Shared, Statement};
+
+/// Faults that delay or lose messages.
+const NETWORK: [Fault; 8] = [
+    Fault::Loss,
+    Fault::Break,
+    Fault::Delay,
+    Fault::Lag,
+    Fault::Corrupt,
+    Fault::Clog,
+    Fault::Block,
+    Fault::Reset,
+];
+
+/// The clients that share a name, and how often one of them was fenced.
+type Bearers = (Vec<String>, u64);
+
+impl Judge<'_> {
+    /// The statements of the account: what became of the records. Empty without checkers.
+    #[must_use]
+    pub fn account(&self) -> Vec<Statement> {
+        let (Some(account), Some(checkers)) = (&self.watch.account, &self.watch.checkers) else {
+            return Vec::new();
+        };
+        let view = self.view;
+        let replicas = |id: PartitionId| -> Vec<ProcessId> {
+            let partition = view.image.partition(id);
+            let nodes = partition.into_iter().flat_map(|partition| partition.replicas.iter());
+            nodes.filter_map(|node| view.process(*node)).collect()
+        };
+        let claims = view.scenario.claims.iter().filter(|claim| claim.harm == Harm::Blocked);
+        let least = claims.map(|claim| Duration::from_millis(claim.most)).min();
+        let producers = self.workload.producers.iter();
+        let waiting = producers.filter_map(|producer| {
+            Some((view.world.name(producer.process).clone(), producer.waits_since()?))
+        });
+        let end = EndOfRun {
+            scenario: view.scenario,
+            checkers,
+            now: view.world.now(),
+            committed: &|group, (topic, partition)| {
+                view.coordinators.offset(group, topic, *partition)
+            },
+            replicas: &replicas,
+            is_server: &|process| view.cluster.node(process).is_some(),
+            waiting: waiting.collect::<BTreeMap<_, _>>(),
+            fenced: self.shared_names(),
+            network: NETWORK.iter().any(|fault| view.world.delivered_faults().get(*fault) > 0),
+            trimmed: view.world.delivered_faults().get(Fault::Trim) > 0,
+            unclean: self.watch.marks.reached().any(|(mark, _)| mark == Mark::UncleanElected),
+            least: least.unwrap_or(Duration::MAX),
+        };
+        account.statements(&end)
+    }
+
+    /// Each transactional.id or group.instance.id that several clients share, if one of them was
+    /// fenced.
+    fn shared_names(&self) -> Vec<Shared> {
+        let view = self.view;
+        let mut names: BTreeMap<(&'static str, Arc<str>), Bearers> = BTreeMap::new();
+        let mut add = |setting, name: Option<Arc<str>>, process, fenced| {
+            let Some(name) = name else { return };
+            let (clients, times) = names.entry((setting, name)).or_default();
+            clients.push(view.world.name(process).to_string());
+            *times += fenced;
+        };
+        for producer in &self.workload.producers {
+            let all = view.scenario.transactions.as_ref();
+            let id = all.and_then(|all| all.id(producer.number()));
+            add("transactional.id", id, producer.process, producer.transactions().fenced);
+        }
+        for member in &self.workload.members {
+            let group = view.scenario.group.as_ref();
+            let instance =
+                group.and_then(|it| it.instance(member.number, &member.process.0.to_string()));
+            add("group.instance.id", instance, member.process, member.fenced);
+        }
+        let shared =
+            names.into_iter().filter(|(_, (clients, times))| clients.len() > 1 && *times > 0);
+        let shared = shared.map(|((setting, name), (clients, times))| Shared {
+            setting,
+            name,
+            clients,
+            times,
+        });
+        shared.collect()
+    }
+}

@@ -1,0 +1,95 @@
+//! What a run begins with: clocks and a network as its seed draws them, and a cluster that serves.
+
+use seedlog::time::Duration;
+use seedlog_sim_cluster::cluster::{Process, View};
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_cluster::scenario::{ClockErrors, RatioRange, Scenario};
+use seedlog_sim_world::value::{Draw as _, Ratio, Span};
+use seedlog_sim_world::{NetworkFaults, ProcessId, Subject, World};
+
+/// How long TCP waits before it sends again: 200 ms at first, and twice as long the next time.
+const RETRANSMISSION: (Duration, Duration) =
+    (Duration::from_millis(200), Duration::from_millis(600));
+
+/// Draws how wrong a server's clock is.
+pub fn set_clock(process: ProcessId, clock: &ClockErrors, world: &mut World<Process>) {
+    let mut rng = world.seed().stream("clock", u64::from(process.0), 0);
+    let mut dice = world.dice(Subject::Clock(process), &mut rng);
+    let skew = (clock.skew.high() > Duration::ZERO).then(|| {
+        let ms = seedlog::time::millis(clock.skew.draw(&mut dice));
+        if dice.chance(1, 2) { ms } else { -ms }
+    });
+    let drift = (clock.drift_ppm.high > 0).then(|| {
+        let ppm = clock.drift_ppm.draw(&mut dice);
+        let ppm = i32::try_from(ppm).expect("the range was checked");
+        if dice.chance(1, 2) { ppm } else { -ppm }
+    });
+    if let Some(ms) = skew {
+        world.skew_clock(process, ms);
+    }
+    if let Some(ppm) = drift {
+        world.drift_clock(process, ppm);
+    }
+}
+
+/// What is missing until every broker serves and every partition has its whole ISR.
+pub fn not_served(view: View<'_>) -> Option<String> {
+    for broker in view.cluster.all(Role::Broker) {
+        if !view.serves(broker) {
+            return Some(format!("{} does not serve", view.cluster.who(broker)));
+        }
+    }
+    view.partitions().into_iter().find_map(|part| match view.partition(&part) {
+        None => Some(format!("{part} does not exist")),
+        Some(state) if view.process(state.leader).is_none() => {
+            Some(format!("{part} has no leader"))
+        }
+        Some(state) if state.isr.len() < state.replicas.len() => {
+            Some(format!("{part} has ISR {:?} of {:?}", state.isr, state.replicas))
+        }
+        Some(_) => None,
+    })
+}
+
+/// How often each fault of the network happens in this run: drawn once.
+pub fn draw_network(scenario: &Scenario, world: &mut World<Process>) -> NetworkFaults {
+    let said = &scenario.network;
+    let mut rng = world.seed().stream("network", 0, 0);
+    let mut dice = world.dice(Subject::Network, &mut rng);
+    // In half of the runs of a swarm the network behaves like TCP: connections break, but single
+    // messages are not lost, doubled or reordered.
+    let is_tcp = scenario.swarm && dice.under(2) == 0;
+    let single = |range: RatioRange| if is_tcp { RatioRange::NEVER } else { range };
+    let mut draw = |range: RatioRange| {
+        if range.low == range.high {
+            return range.low;
+        }
+        // Draws one of 1001 evenly spaced values from low to high.
+        let (low, high) = (range.low, range.high);
+        let scale = u32::MAX / 1_000;
+        let fine = |ratio: Ratio| {
+            u128::from(ratio.numerator) * u128::from(scale) / u128::from(ratio.denominator)
+        };
+        let step = u128::from(dice.under(1_001));
+        let between = fine(low) + (fine(high) - fine(low)) * step / 1_000;
+        Ratio::new(u32::try_from(between).expect("below the scale"), scale)
+    };
+    let resend = draw(said.resend);
+    let late = match resend.numerator {
+        0 => NetworkFaults::default().delay_by,
+        _ => Span::new(RETRANSMISSION.0, RETRANSMISSION.1),
+    };
+    NetworkFaults {
+        delay: resend,
+        delay_by: late,
+        latency: said.delay,
+        loss: draw(single(said.loss)),
+        duplicate: draw(single(said.duplicate)),
+        corrupt: draw(said.corrupt),
+        reset: draw(said.reset),
+        breaks: draw(said.breaks),
+        reorder: draw(single(said.reorder)),
+        old_connection: draw(said.ghost),
+        ..NetworkFaults::default()
+    }
+}

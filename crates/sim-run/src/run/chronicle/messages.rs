@@ -1,0 +1,202 @@
+//! Requests and answers in words: those that decide something, and any that come late or in vain.
+
+use seedlog::ids::{NodeId, Offset};
+use seedlog::message::commit::{CommittedPartition, Committer};
+use seedlog::message::fetch::{FetchRequest, FetchedPartition, Isolation};
+use seedlog::message::partition::AlterPartition;
+use seedlog::message::store::{Apply, Fence, StoreRequest};
+use seedlog::message::{Records, Request, Response};
+use seedlog::record::BatchHeader;
+use seedlog_sim_cluster::cluster::Cluster;
+
+use super::logs::content;
+use super::told::{About, Shape, Told, Weight, decision, list, nodes, partition};
+use crate::run::refused::refused;
+
+/// What a request asks for, as words that go on from "asks".
+pub fn wishes(request: &Request, cluster: &Cluster) -> Vec<(About, String)> {
+    if let Request::Produce(produce) = request {
+        let parts = produce.partitions.iter().filter_map(|asked| {
+            let (part, batch) =
+                (partition(&asked.topic, asked.partition), asked.records.chunks().first()?);
+            let content = content(&BatchHeader::parse(batch).ok()?, batch);
+            Some((About::Records(part.clone()), format!("to write {content} to {part}")))
+        });
+        parts.collect()
+    } else if let Request::Fetch(FetchRequest { replica: Some(_), partitions, .. }) = request {
+        let parts = partitions.iter().map(|asked| {
+            let part = partition(&asked.topic, asked.partition);
+            let (offset, epoch) = (asked.fetch_offset, asked.current_leader_epoch);
+            let what = format!("to fetch {part} from offset {offset} in leader epoch {epoch}");
+            (About::Replicas(part), what)
+        });
+        parts.collect()
+    } else if let Request::AlterPartition(alter) = request {
+        let parts = alter.partitions.iter().map(|AlterPartition { partition, new_isr, .. }| {
+            let isr: Vec<NodeId> = new_isr.iter().map(|(node, _)| *node).collect();
+            let what = format!("to set the ISR of {partition} to {}", nodes(&isr, cluster));
+            (About::Replicas(partition.to_string()), what)
+        });
+        parts.collect()
+    } else if let Request::WriteTxnMarkers(write) = request {
+        let markers = write.markers.iter().flat_map(|marker| {
+            marker.partitions.iter().map(move |(topic, number)| {
+                let (part, kind) = (partition(topic, *number), decision(marker.commit));
+                let (epoch, of) = (marker.producer_epoch, marker.coordinator_epoch);
+                let epochs = format!("producer epoch {epoch}, coordinator epoch {of}");
+                (About::Records(part.clone()), format!("to mark the {kind} in {part} ({epochs})"))
+            })
+        });
+        markers.collect()
+    } else {
+        wish(request).into_iter().collect()
+    }
+}
+
+fn wish(request: &Request) -> Option<(About, String)> {
+    Some(if let Request::EndTxn(end) = request {
+        let (kind, epoch) = (decision(end.commit), end.producer_epoch);
+        let what = format!("to {kind} its transaction (epoch {epoch})");
+        (About::Transaction(end.transactional_id.to_string()), what)
+    } else if let Request::InitProducerId(init) = request {
+        let id = init.transactional_id.as_ref()?;
+        (About::Transaction(id.to_string()), format!("to take over the transactional id {id}"))
+    } else if let Request::OffsetCommit(commit) = request {
+        offsets(&commit.committer, &commit.partitions, "")
+    } else if let Request::TxnOffsetCommit(commit) = request {
+        offsets(&commit.committer, &commit.partitions, " with its transaction")
+    } else if let Request::Store(request) = request {
+        (About::Store, stored(request)?)
+    } else if let Request::BrokerRegistration(_) = request {
+        (About::Brokers, "to be registered".into())
+    } else {
+        return None;
+    })
+}
+
+fn stored(request: &StoreRequest) -> Option<String> {
+    let token = |fence: &Option<Fence>| {
+        fence.as_ref().map_or("no fencing token".into(), |it| format!("fencing token {}", it.token))
+    };
+    Some(match request {
+        StoreRequest::Get { key } => format!("to read {key}"),
+        StoreRequest::Put { request, key, value, fence, .. } => {
+            format!("to set {key} to {value} for request {request} ({})", token(fence))
+        }
+        StoreRequest::Apply(Apply { request, once, fence, .. }) => {
+            let once = once
+                .as_ref()
+                .map_or("no idempotency key".into(), |key| format!("idempotency key {key}"));
+            format!("to do request {request} ({once}, {})", token(fence))
+        }
+        StoreRequest::Claim { fences } => {
+            let all = fences.iter().map(|it| format!("token {} for {}", it.token, it.scope));
+            format!("to fence others with {}", list(all, "nothing"))
+        }
+        StoreRequest::Tokens { .. } => return None,
+    })
+}
+
+fn offsets(by: &Committer, all: &[CommittedPartition], how: &str) -> (About, String) {
+    let all =
+        all.iter().map(|it| format!("{} offset {}", partition(&it.topic, it.partition), it.offset));
+    let what = format!("to commit {}{how} (generation {})", list(all, "nothing"), by.generation);
+    (About::Group(by.group.to_string()), what)
+}
+
+/// What is told of a request when it is sent. Of most, what comes of them says enough.
+pub fn sent(request: &Request, cluster: &Cluster) -> Vec<Told> {
+    let (whom, weight, shape) = if let Request::AlterPartition(_) = request {
+        ("the controller ", Weight::Usual, Shape::Line)
+    } else if let Request::OffsetCommit(_) | Request::TxnOffsetCommit(_) = request {
+        ("", Weight::Usual, Shape::Write)
+    } else if let Request::EndTxn(_) = request {
+        ("", Weight::Usual, Shape::Line)
+    } else if let Request::InitProducerId(_) = request {
+        ("", Weight::Aside, Shape::Line)
+    } else if let Request::Store(_) = request {
+        ("the store ", Weight::Usual, Shape::Line)
+    } else {
+        return Vec::new();
+    };
+    let told = |(about, wish): (About, String)| {
+        about.says(weight, format!("asks {whom}{wish}")).shaped(shape.clone())
+    };
+    wishes(request, cluster).into_iter().map(told).collect()
+}
+
+/// What is told of the answer to a request of `whom`.
+pub fn answered(request: &Request, response: &Response, whom: &str, of: &Cluster) -> Vec<Told> {
+    if let (Request::Fetch(fetch), Response::Fetch(answer)) = (request, response) {
+        answer.partitions.iter().filter_map(|part| fetched(fetch, part, whom)).collect()
+    } else if let Response::Produce(answer) = response {
+        let refused = answer.partitions.iter().filter(|part| !part.error.is_ok());
+        let told = refused.map(|refused| {
+            let part = partition(&refused.topic, refused.partition);
+            let what = format!("answers {} to a write of {whom} to {part}", refused.error);
+            About::Records(part).says(Weight::Usual, what)
+        });
+        told.collect()
+    } else if let Some(error) = refused(response) {
+        let told = |(about, wish): (About, String)| {
+            about.says(Weight::Aside, format!("answers {error} to {whom}, which asks {wish}"))
+        };
+        wishes(request, of).into_iter().map(told).collect()
+    } else if let Response::OffsetFetch(answer) = response {
+        let groups = answer.groups.iter().map(|group| {
+            let places = group.partitions.iter().map(|it| {
+                let part = partition(&it.topic, it.partition);
+                match it.offset {
+                    Offset::NONE => format!("nothing in {part}"),
+                    offset => format!("{part} offset {offset}"),
+                }
+            });
+            let what =
+                format!("tells {whom} that its group has committed {}", list(places, "nothing"));
+            About::Group(group.group.to_string()).says(Weight::Usual, what)
+        });
+        groups.collect()
+    } else if let (Request::Vote(vote), Response::Vote(answer)) = (request, response)
+        && answer.granted
+        && !vote.pre_vote
+    {
+        let (epoch, end, last) = (vote.epoch, vote.last.offset, vote.last.epoch);
+        let what =
+            format!("votes in epoch {epoch} for {whom}, whose log ends at {end} with epoch {last}");
+        vec![About::Quorum.says(Weight::Change, what)]
+    } else {
+        Vec::new()
+    }
+}
+
+fn fetched(fetch: &FetchRequest, answer: &FetchedPartition, whom: &str) -> Option<Told> {
+    let part = || partition(&answer.topic, answer.partition);
+    if let Some(point) = answer.diverging {
+        let mut asked = fetch.partitions.iter();
+        let asked =
+            asked.find(|it| it.topic == answer.topic && it.partition == answer.partition)?;
+        let (end, last) = (asked.fetch_offset, asked.last_fetched_epoch);
+        let what = format!(
+            "tells {whom} (log end {end}, last epoch {last}) that their logs of {} differ: \
+             epoch {} ends at {}",
+            part(),
+            point.epoch,
+            point.offset
+        );
+        return Some(About::Replicas(part()).says(Weight::Trouble, what));
+    }
+    let Records::Stored(range) = &answer.records else { return None };
+    (fetch.isolation == Isolation::ReadCommitted).then(|| {
+        let aborted = answer.aborted.iter();
+        let aborted =
+            aborted.map(|it| format!("producer id {} from {}", it.producer_id, it.first_offset));
+        let what = format!(
+            "serves {whom} {} {} (read_committed; last stable offset {}; aborted: {})",
+            part(),
+            super::told::offsets(range.from, Offset(range.to.0 - 1)),
+            answer.last_stable_offset,
+            list(aborted, "nothing")
+        );
+        About::Served(part()).says(Weight::Aside, what)
+    })
+}

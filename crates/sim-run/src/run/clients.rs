@@ -1,0 +1,90 @@
+//! Tells the checkers and the account what clients did, and who is cut off.
+
+use seedlog::ids::Offset;
+use seedlog::op::{Outcome, Rebalance};
+use seedlog::time::Instant;
+use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_world::{ProcessId, World};
+
+use super::Watch;
+use crate::workload::{ClientEvent, Sent};
+
+impl Watch {
+    /// Passes on all events of clients, and empties the list.
+    pub fn tell(&mut self, events: &mut Vec<ClientEvent>, now: Instant) {
+        for event in events.drain(..) {
+            self.tell_one(&event, now);
+        }
+    }
+
+    fn tell_one(&mut self, event: &ClientEvent, now: Instant) {
+        if let Some(chronicle) = &mut self.chronicle {
+            chronicle.client_did(event, now);
+        }
+        if let Some(account) = &mut self.account {
+            account.client_did(event, now);
+        }
+        let Some(checkers) = &mut self.checkers else { return };
+        match event {
+            ClientEvent::Fed(_) => {}
+            ClientEvent::Sent(Sent { record, topic, outcome, .. }) => match outcome {
+                Outcome::Sent { partition, offset, .. } if *offset != Offset::NONE => {
+                    checkers.acknowledged(topic, *partition, *record, *offset);
+                }
+                Outcome::Failed(_) => checkers.send_failed(*record),
+                Outcome::Sent { .. }
+                | Outcome::Unknown(_)
+                | Outcome::Done
+                | Outcome::Polled(_)
+                | Outcome::Rebalanced(_)
+                | Outcome::Committed(_)
+                | Outcome::Answered(_) => {}
+            },
+            ClientEvent::Polled { consumer, records } => checkers.polled(*consumer, records),
+            ClientEvent::Joined(transaction, record) => {
+                checkers.transaction_sent(*transaction, *record)
+            }
+            ClientEvent::Offsets(transaction, group, positions) => {
+                checkers.transaction_offsets(*transaction, group, positions);
+            }
+            ClientEvent::Ending(transaction, decision) => {
+                checkers.transaction_ending(*transaction, *decision);
+            }
+            ClientEvent::Ended(transaction, decision, outcome) => {
+                checkers.transaction_ended(*transaction, *decision, outcome);
+            }
+            ClientEvent::Rebalanced { consumer, group, change } => {
+                checkers.rebalanced(*consumer, group, change);
+                let (Rebalance::Revoked(partitions)
+                | Rebalance::Lost(partitions)
+                | Rebalance::Assigned(partitions, _)) = &**change;
+                for (topic, partition) in partitions {
+                    checkers.consumer_moved(*consumer, topic, *partition);
+                }
+            }
+            ClientEvent::Worked { group, records } => checkers.worked(group, records),
+            ClientEvent::Left { consumer } => {
+                checkers.member_gone(*consumer);
+                checkers.consumer_gone(*consumer);
+            }
+            ClientEvent::Committed { consumer, group, positions, outcome } => {
+                checkers.committed(*consumer, group, positions, outcome);
+            }
+        }
+    }
+
+    /// Tells the account who is cut off from all others, or not any more.
+    pub fn cut_off(&mut self, who: &[ProcessId], is_cut: bool, world: &World<Process>) {
+        let Some(account) = &mut self.account else { return };
+        for process in who {
+            account.cut_off((*process, world.name(*process)), is_cut, world.now());
+        }
+    }
+
+    /// Drops deleted records from the account, so that it does not grow for ever.
+    pub fn tidy(&mut self, now: Instant) {
+        if let (Some(account), Some(checkers)) = (&mut self.account, &self.checkers) {
+            account.tidy(checkers, now);
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! What a page shows of a run: every event with the message that brought it, every replica's log,
+//! and what became of transactions, groups and accounts.
+
+mod track;
+
+use seedlog::machine::{Effect, Input};
+use seedlog::message::Response;
+use seedlog::op::Op;
+use seedlog_sim_cluster::cluster::{Cluster, Process};
+use seedlog_sim_cluster::scenario::script::Doing;
+use seedlog_sim_world::{Lifecycle, ProcessId, World};
+use serde::ser::Error as _;
+use serde::{Serialize, Serializer};
+
+use super::flight::Flights;
+use super::story::verb;
+pub use track::{Fact, Replica, Tracks};
+
+/// One event.
+#[derive(Clone, Debug, Serialize)]
+pub struct Row {
+    /// Its number, as `sim trace` has it.
+    #[serde(skip)]
+    pub number: u64,
+    /// The same, as a name: `12.1` is the first thing that was done after event 12.
+    pub n: String,
+    /// Nanoseconds of simulated time.
+    #[serde(rename = "ms", serialize_with = "milliseconds")]
+    pub ns: u64,
+    /// Its process; none: a fault, or what an operator does.
+    pub p: Option<u32>,
+    pub kind: Kind,
+    pub what: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// Whether it led to the broken promise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub past: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Kind {
+    Message,
+    Timer,
+    Disk,
+    Process,
+    Fault,
+}
+
+impl Row {
+    /// Whether it is no mere message, timer or write.
+    #[must_use]
+    pub fn is_news(&self) -> bool {
+        matches!(self.kind, Kind::Process | Kind::Fault)
+    }
+}
+
+/// Keeps a row for every event.
+#[derive(Clone, Debug)]
+pub struct Diagram {
+    cluster: Cluster,
+    pub rows: Vec<Row>,
+    flights: Flights,
+    pub tracks: Tracks,
+}
+
+impl Diagram {
+    #[must_use]
+    pub fn new(cluster: Cluster) -> Self {
+        let (flights, tracks) = (Flights::default(), Tracks::default());
+        Diagram { cluster, rows: Vec::new(), flights, tracks }
+    }
+
+    /// Messages by the rows in which they were sent and received.
+    #[must_use]
+    pub fn messages(&self) -> Vec<(usize, Option<usize>, &'static str)> {
+        self.flights.arrows()
+    }
+
+    /// A row for the present event, or for something that is done after it.
+    fn row(&mut self, world: &World<Process>, p: Option<ProcessId>, kind: Kind, what: &str) {
+        let number = world.events();
+        let n = match self.rows.iter().rev().take_while(|row| row.number == number).count() {
+            0 => number.to_string(),
+            more => format!("{number}.{more}"),
+        };
+        let (p, what, notes) = (p.map(|process| process.0), what.to_owned(), Vec::new());
+        let ns = world.now().as_nanos();
+        self.rows.push(Row { number, n, ns, p, kind, what, notes, past: false });
+    }
+
+    fn at(&self) -> usize {
+        self.rows.len().saturating_sub(1)
+    }
+
+    /// What is done to the cluster. What clients do shows where they do it.
+    pub fn action(&mut self, world: &World<Process>, doing: Doing, what: &str) {
+        match doing {
+            Doing::Fault => self.row(world, None, Kind::Fault, what),
+            // The process says so itself.
+            Doing::Repair if what.starts_with("start ") => {}
+            Doing::Repair => self.row(world, None, Kind::Process, what),
+            Doing::Operation => {}
+        }
+    }
+
+    pub fn delivered(&mut self, world: &World<Process>, process: ProcessId, input: &Input) {
+        let next = self.rows.len();
+        let by = |sent: Option<usize>| {
+            let of = sent.and_then(|row| self.rows[row].p).map(ProcessId);
+            of.map_or_else(|| "somebody".to_owned(), |of| self.cluster.who(of).to_string())
+        };
+        let (kind, what) = match input {
+            Input::Wake => (Kind::Timer, "timer".to_owned()),
+            Input::Opened { .. } => (Kind::Message, "a connection is open".into()),
+            Input::Closed { .. } => (Kind::Message, "a connection is closed".into()),
+            Input::Identified { .. } => (Kind::Message, "a connection says whose it is".into()),
+            Input::Request { from, correlation, request } => {
+                let sender = self.flights.arrived(next, (process, *from, *correlation), request);
+                (Kind::Message, format!("{} request from {}", request.api().name(), by(sender)))
+            }
+            Input::Response { conn, correlation, response } => {
+                let sender = self.flights.returned(next, (process, *conn, *correlation));
+                let told = format!("{} answer from {}", response.api().name(), by(sender));
+                (Kind::Message, format!("{told}{}", refused(response)))
+            }
+            Input::Flushed { upto, .. } => (Kind::Disk, format!("on disk below {}", upto.offset)),
+            Input::Saved { .. } => (Kind::Disk, "a small file is on disk".into()),
+            Input::Loaded { .. } => (Kind::Disk, "records are read from disk".into()),
+            Input::Lost { .. } | Input::LostFile { .. } => {
+                (Kind::Disk, "a write has failed".into())
+            }
+            Input::Call { op, .. } => (Kind::Timer, called(op)),
+        };
+        self.row(world, Some(process), kind, &what);
+    }
+
+    pub fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
+        let at = self.at();
+        for effect in effects {
+            if let Effect::Send { conn, correlation, request } = effect {
+                self.flights.sent(at, (process, *conn, *correlation), request);
+            } else if let Effect::Respond { to, correlation, .. } = effect {
+                self.flights.answered(at, (process, *to, *correlation));
+            }
+        }
+        self.tracks.effects(at, world, process, effects, &self.cluster);
+    }
+
+    pub fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
+        // A fault has a row already.
+        if matches!(change, Lifecycle::Started | Lifecycle::Halted) {
+            self.row(world, Some(process), Kind::Process, verb(change));
+        }
+        self.tracks.lifecycle(self.at(), world, process, change);
+    }
+}
+
+/// Microseconds are enough.
+fn milliseconds<S: Serializer>(ns: &u64, to: S) -> Result<S::Ok, S::Error> {
+    let text = format!("{}.{:03}", ns / 1_000_000, ns / 1_000 % 1_000);
+    text.parse::<serde_json::Number>().map_err(S::Error::custom)?.serialize(to)
+}
+
+fn refused(response: &Response) -> String {
+    super::refused::refused(response).map(|error| format!(": {error}")).unwrap_or_default()
+}
+
+/// What an application asks its client for.
+fn called(op: &Op) -> String {
+    let text = format!("{op:?}");
+    let word = text.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();
+    format!("its application calls {}", word.to_lowercase())
+}

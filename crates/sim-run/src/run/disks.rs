@@ -1,0 +1,81 @@
+//! What actions do to disks.
+
+use seedlog::ids::LogId;
+use seedlog::machine::{FileKey, LogName};
+use seedlog_sim_cluster::cluster::{Cluster, Process, Timer};
+use seedlog_sim_cluster::scenario::script::{DiskAct, Part};
+use seedlog_sim_world::{DiskFaults, ProcessId, World};
+
+use super::Watch;
+
+/// The usual settings of disks, and how often each disk was formatted.
+#[derive(Clone, Debug)]
+pub struct Disks {
+    usual: DiskFaults,
+    formatted: Vec<u64>,
+}
+
+impl Disks {
+    #[must_use]
+    pub fn new(usual: DiskFaults, cluster: &Cluster) -> Self {
+        Disks { usual, formatted: vec![0; cluster.everybody().count()] }
+    }
+
+    pub fn act(&self, process: ProcessId, act: &DiskAct, world: &mut World<Process>) {
+        match act {
+            DiskAct::Error => world.fail_disk(process, None),
+            DiskAct::Full => world.fill_disk(process, true),
+            DiskAct::Ok => self.heal(process, world),
+            DiskAct::Stall(time) => {
+                world.stall_disk(process, true);
+                let at = world.now() + *time;
+                Timer::DiskResumes(process).set(world, at);
+            }
+            DiskAct::Slow(time) => {
+                let (flush, save, load) = (*time, *time, *time);
+                world.set_disk(process, DiskFaults { flush, save, load, ..self.usual.clone() });
+            }
+            DiskAct::Rot(part) => {
+                if let Some(log) = log_with_records(process, part.as_ref(), world) {
+                    world.rot(process, log, None);
+                }
+            }
+        }
+    }
+
+    pub fn heal(&self, process: ProcessId, world: &mut World<Process>) {
+        world.fill_disk(process, false);
+        world.stall_disk(process, false);
+        world.set_disk(process, self.usual.clone());
+    }
+
+    /// Replaces a disk by an empty one. It gets a new directory id, so the quorum takes the server
+    /// for another voter (KIP-853).
+    pub fn replace(&mut self, process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+        world.wipe(process, watch);
+        let place = usize::try_from(process.0).expect("a u32 fits usize");
+        self.formatted[place] += 1;
+        let format = watch.cluster.format(world.seed(), process, self.formatted[place]);
+        if let Some(format) = format {
+            world.format(process, FileKey::MetaProperties, format);
+        }
+    }
+}
+
+/// A log that has records, of `part` or else of any partition.
+fn log_with_records(
+    process: ProcessId,
+    part: Option<&Part>,
+    world: &World<Process>,
+) -> Option<LogId> {
+    let disk = world.disk(process);
+    let is_wanted = |name: &LogName| match (name, part) {
+        (LogName::Metadata, _) => false,
+        (LogName::Partition { .. }, None) => true,
+        (LogName::Partition { topic, id }, Some(part)) => {
+            *topic == part.topic && id.partition == part.partition
+        }
+    };
+    let mut logs = disk.logs().filter(|(_, name)| is_wanted(name));
+    logs.find(|(log, _)| disk.batches(*log).next().is_some()).map(|(log, _)| log)
+}

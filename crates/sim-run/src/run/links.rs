@@ -1,0 +1,136 @@
+//! What actions do to the network between processes.
+
+use seedlog_sim_cluster::cluster::{Cluster, Process};
+use seedlog_sim_cluster::scenario::script::LinkAct;
+use seedlog_sim_world::{NetworkFaults, ProcessId, World};
+
+use super::Watch;
+
+/// From one process to another.
+type Link = (ProcessId, ProcessId);
+
+/// The settings of all links, and which links have a delay of their own.
+#[derive(Clone, Debug)]
+pub struct LinkFaults {
+    usual: NetworkFaults,
+    lagging: Vec<Link>,
+}
+
+impl LinkFaults {
+    #[must_use]
+    pub fn new(usual: NetworkFaults) -> Self {
+        LinkFaults { usual, lagging: Vec::new() }
+    }
+
+    /// Sets the faults of all links that have no settings of their own.
+    pub fn set_usual(&mut self, usual: NetworkFaults, world: &mut World<Process>) {
+        world.set_network(usual.clone());
+        self.usual = usual;
+    }
+
+    /// Ends all random faults of the network. The usual latency stays.
+    pub fn calm(&mut self, world: &mut World<Process>) {
+        let latency = self.usual.latency;
+        self.set_usual(NetworkFaults { latency, ..NetworkFaults::default() }, world);
+    }
+
+    /// Applies an action to links. Links of processes that are gone for good are not healed.
+    pub fn act(
+        &mut self,
+        act: &LinkAct,
+        links: &[Link],
+        gone: &[ProcessId],
+        world: &mut World<Process>,
+    ) {
+        for (from, to) in links.iter().copied() {
+            match act {
+                LinkAct::Cut => world.block(from, to),
+                LinkAct::Clog => world.clog(from, to),
+                LinkAct::Lag(latency) => {
+                    let faults = NetworkFaults { latency: *latency, ..self.usual.clone() };
+                    world.set_link(from, to, Some(faults));
+                    self.lagging.push((from, to));
+                }
+                LinkAct::Heal if gone.contains(&from) || gone.contains(&to) => {}
+                LinkAct::Heal => {
+                    world.unblock(from, to);
+                    world.unclog(from, to);
+                    if let Some(at) = self.lagging.iter().position(|link| *link == (from, to)) {
+                        self.lagging.remove(at);
+                        world.set_link(from, to, None);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Heals all links, except cut ones of processes that are gone for good.
+    pub fn heal_all(&mut self, gone: &[ProcessId], cluster: &Cluster, world: &mut World<Process>) {
+        let links = gone.iter().flat_map(|one| cluster.everybody().map(|other| (*one, other)));
+        let links = links.flat_map(|(one, other)| [(one, other), (other, one)]);
+        let cut: Vec<Link> = links.filter(|(from, to)| world.is_blocked(*from, *to)).collect();
+        world.heal();
+        cut.into_iter().for_each(|(from, to)| world.block(from, to));
+        self.end_lags(world);
+    }
+
+    fn end_lags(&mut self, world: &mut World<Process>) {
+        for (from, to) in self.lagging.drain(..) {
+            world.set_link(from, to, None);
+        }
+    }
+
+    /// Connects the core, and every other process that can talk to all of it. A process that is cut
+    /// off from a part of the core gets cut off from everybody.
+    ///
+    /// Otherwise a leader could keep its partitions, as controllers (even ones outside the core)
+    /// hear it, while clients or followers in the core cannot reach it.
+    pub fn connect(&mut self, core: &[ProcessId], world: &mut World<Process>, watch: &mut Watch) {
+        self.end_lags(world);
+        let everybody: Vec<ProcessId> = watch.cluster.everybody().collect();
+        let (away, connected): (Vec<ProcessId>, Vec<ProcessId>) =
+            everybody.iter().copied().partition(|one| is_cut_off(*one, core, world));
+        watch.cut_off(&connected, false, world);
+        for one in everybody.iter().copied() {
+            for other in everybody.iter().copied().filter(|other| *other != one) {
+                world.unclog(one, other);
+                if away.contains(&one) || away.contains(&other) {
+                    world.block(one, other);
+                } else {
+                    world.unblock(one, other);
+                }
+            }
+        }
+    }
+}
+
+/// Whether a process outside the core and some process of the core do not hear each other.
+fn is_cut_off(one: ProcessId, core: &[ProcessId], world: &World<Process>) -> bool {
+    let is_cut = |other: &ProcessId| world.is_blocked(one, *other) || world.is_blocked(*other, one);
+    !core.contains(&one) && core.iter().any(is_cut)
+}
+
+/// Every link from one group to another, one way or both.
+#[must_use]
+pub fn between(from: &[ProcessId], to: &[ProcessId], both: bool) -> Vec<Link> {
+    let mut links = Vec::new();
+    for one in from {
+        for other in to.iter().filter(|other| *other != one) {
+            links.push((*one, *other));
+            if both {
+                links.push((*other, *one));
+            }
+        }
+    }
+    links
+}
+
+/// Cuts all links between those inside and all others.
+pub fn isolate(inside: &[ProcessId], cluster: &Cluster, world: &mut World<Process>) {
+    for one in inside {
+        for other in cluster.everybody().filter(|other| !inside.contains(other)) {
+            world.block(*one, other);
+            world.block(other, *one);
+        }
+    }
+}

@@ -1,0 +1,411 @@
+//! A run's life: the cluster boots, faults rage, a core heals and has to make progress.
+
+use seedlog::event::AstrayNote;
+use seedlog::ids::{CallId, NodeId};
+use seedlog::time::{Duration, Instant};
+use seedlog_sim_check::{Check, Checkers};
+use seedlog_sim_cluster::cluster::Timer;
+use seedlog_sim_cluster::scenario::script::{Action, Part, Role};
+use seedlog_sim_conformance::unsettled;
+use seedlog_sim_world::value::print_duration;
+
+use super::boot::{draw_network, not_served, set_clock};
+use super::requests::create_topics;
+use super::{Run, processes};
+use crate::fault::draw_order;
+use crate::workload::{ProducerClient, created};
+
+/// Where a run is in its life.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Servers start; topics are made.
+    Boot {
+        until: Instant,
+        topics: Topics,
+    },
+    /// Faults and scripts.
+    Safety {
+        until: Instant,
+    },
+    /// The core is healthy and must make progress.
+    Liveness {
+        until: Instant,
+        probes: Probes,
+    },
+    /// Clients work, and the cluster has to become calm.
+    Calm {
+        until: Instant,
+    },
+    /// Producers have stopped; consumers read to the end.
+    Drain {
+        until: Instant,
+    },
+    Over,
+}
+
+impl Phase {
+    /// Before anything has started.
+    pub(super) const BEGIN: Phase = Phase::Boot { until: Instant::FAR, topics: Topics::NotYet };
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Topics {
+    NotYet,
+    Asked(CallId),
+    Made,
+}
+
+/// Records that prove progress: one to each partition, again until each is acknowledged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Probes {
+    /// [`crate::workload::Workload::advance`] when the phase began.
+    pub(super) before: Vec<Vec<i64>>,
+    /// [`crate::workload::Workload::answered`] then.
+    pub(super) answered: Vec<Vec<i64>>,
+    next: Instant,
+}
+
+/// How often conditions are checked that can come true without an event.
+pub const TICK: Duration = Duration::from_millis(50);
+/// Between two rounds of probes.
+const PROBE: Duration = Duration::from_secs(2);
+
+impl Run {
+    /// Begins: servers and the admin client start.
+    pub(super) fn boot(&mut self) {
+        for process in self.cluster.servers() {
+            set_clock(process, &self.scenario.clock, &mut self.world);
+            self.world.start(process, &mut self.watch);
+        }
+        self.world.start(self.cluster.admin(), &mut self.watch);
+        let now = self.world.now();
+        let until = now + self.scenario.phases.boot;
+        self.phase = Phase::Boot { until, topics: Topics::NotYet };
+        Timer::Tick.set(&mut self.world, now + TICK);
+    }
+
+    /// Checks whether the phase is over, and goes on to the next.
+    pub(super) fn tick(&mut self) {
+        self.refresh_metadata();
+        let now = self.world.now();
+        self.watch.tidy(now);
+        match self.phase.clone() {
+            Phase::Boot { until, topics } => self.tick_boot(until, topics),
+            Phase::Safety { until } => {
+                let is_over = match self.script.is_empty() {
+                    true => now >= until,
+                    false => !self.script.is_running(),
+                };
+                if is_over && !self.has_faults_left() {
+                    self.end_safety();
+                }
+            }
+            Phase::Liveness { until, probes } => self.tick_liveness(until, probes),
+            Phase::Calm { until } => self.tick_calm(until),
+            Phase::Drain { until } => self.tick_drain(until),
+            Phase::Over => return,
+        }
+        if self.phase != Phase::Over {
+            Timer::Tick.set(&mut self.world, now + TICK);
+        }
+    }
+
+    fn tick_boot(&mut self, until: Instant, topics: Topics) {
+        let next = match topics {
+            Topics::NotYet => {
+                let request = create_topics(&self.scenario.topics);
+                Topics::Asked(self.workload.admin.ask_and_wait(&mut self.world, request))
+            }
+            Topics::Asked(call) => match self.workload.admin.take(call) {
+                None => Topics::Asked(call),
+                Some(outcome) => match created(&outcome) {
+                    Ok(()) => Topics::Made,
+                    Err(_) => Topics::NotYet,
+                },
+            },
+            Topics::Made => match not_served(self.view()) {
+                None => return self.begin_safety(),
+                Some(_) => Topics::Made,
+            },
+        };
+        if self.world.now() >= until {
+            let why = match next {
+                Topics::Made => not_served(self.view()).unwrap_or_default(),
+                Topics::NotYet | Topics::Asked(_) => "the topics were not made".to_string(),
+            };
+            return self.give_up(format!("the cluster did not boot: {why}"));
+        }
+        self.phase = Phase::Boot { until, topics: next };
+    }
+
+    fn begin_safety(&mut self) {
+        if let Some(chronicle) = &mut self.watch.chronicle {
+            chronicle.booted();
+        }
+        let network = draw_network(&self.scenario, &mut self.world);
+        let doubles = network.duplicate.numerator > 0;
+        self.links.set_usual(network, &mut self.world);
+        self.spare_messages();
+        if doubles
+            && self.scenario.producer.max_in_flight > 1
+            && let Some(checkers) = &mut self.watch.checkers
+        {
+            checkers.excuse_second_copies();
+        }
+        for process in self.cluster.clients() {
+            if !self.world.is_up(process) {
+                self.world.start(process, &mut self.watch);
+            }
+        }
+        let until = self.world.now() + self.scenario.phases.safety;
+        self.phase = Phase::Safety { until };
+        let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
+        self.workload.set_sending(on, is_replay, &mut self.world);
+        self.faults.begin(&mut self.world);
+        if !self.script.is_empty() {
+            self.script.begin(&mut self.world);
+        }
+    }
+
+    /// Lets random faults and sends go on for that long at most. Then the cluster heals, and is
+    /// judged as at the end of any run.
+    pub fn heal_within(&mut self, time: Duration) {
+        if let Phase::Safety { until } = &mut self.phase {
+            *until = (*until).min(self.world.now() + time);
+        }
+    }
+
+    fn end_safety(&mut self) {
+        self.faults.stop();
+        self.watch.apps.took(self.scenario.phases.safety, self.world.now());
+        let can_heal = self.faults.atlas_on && self.survivors().have_quorum();
+        if self.scenario.phases.liveness == Duration::ZERO || !can_heal {
+            self.phase = Phase::Over;
+            return;
+        }
+        if let Some(chronicle) = &mut self.watch.chronicle {
+            chronicle.healed(&self.world);
+        }
+        self.heal_core();
+        let now = self.world.now();
+        let (before, answered) = (self.workload.advance().to_vec(), self.workload.answered());
+        let probes = Probes { before, answered: answered.to_vec(), next: now };
+        let until = now + self.scenario.phases.liveness;
+        self.workload.sending = false;
+        self.phase = Phase::Liveness { until, probes };
+    }
+
+    /// Chooses the core, starts its processes and connects them. Disks and clocks are healed on all
+    /// servers, so that a server outside the core is either healthy or unreachable.
+    pub(super) fn heal_core(&mut self) {
+        let order = draw_order(&mut self.world, &self.cluster);
+        self.faults.core = self.survivors().choose_core(order);
+        self.links.calm(&mut self.world);
+        self.held.release_all(&mut self.world);
+        self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
+        for process in self.cluster.servers() {
+            self.disks.heal(process, &mut self.world);
+            self.world.heal_clock(process);
+        }
+        for process in self.faults.core.iter().copied() {
+            processes::start(process, &mut self.world, &mut self.watch);
+        }
+    }
+
+    fn tick_liveness(&mut self, until: Instant, mut probes: Probes) {
+        let now = self.world.now();
+        let Some(missing) = self.judge().no_progress(&probes) else {
+            self.phase = Phase::Drain { until };
+            return self.begin_calm();
+        };
+        if now >= until {
+            return self.stuck(missing);
+        }
+        self.widen_core(until);
+        if now >= probes.next {
+            // Producers may wait for a partition without a leader, so its election waits for none.
+            let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned());
+            if has_probed || has_elected {
+                probes.next = now + PROBE;
+            }
+        }
+        self.phase = Phase::Liveness { until, probes };
+    }
+
+    /// Heals a broker that was left out, if a partition has come to need it: what was under way
+    /// when the core was chosen may have cost the others their places. They have half of the time
+    /// for progress, which ends at `until`, to do without it.
+    fn widen_core(&mut self, until: Instant) {
+        if until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
+            return;
+        }
+        if let Some(process) = self.survivors().missed_by_core() {
+            self.faults.core.push(process);
+            self.links.connect(&self.faults.core, &mut self.world, &mut self.watch);
+            processes::start(process, &mut self.world, &mut self.watch);
+        }
+    }
+
+    fn begin_calm(&mut self) {
+        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
+        if let Some(conduct) =
+            self.watch.conduct.as_mut().filter(|_| is_whole && !phases.calm.is_zero())
+        {
+            conduct.unrest = Some((now, String::new()));
+            let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
+            self.workload.set_sending(on, is_replay, &mut self.world);
+            self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
+        }
+    }
+
+    fn tick_calm(&mut self, until: Instant) {
+        let (now, phases) = (self.world.now(), self.scenario.phases);
+        let last = self.watch.conduct.as_ref().and_then(|conduct| conduct.unrest.clone());
+        let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, what)| what);
+        let unrest = last.or_else(|| unsettled(self.view()));
+        if unrest.is_some() && now < until {
+            return;
+        }
+        if let Some(checkers) = &mut self.watch.checkers {
+            let (calm, within) = (print_duration(phases.calm), print_duration(phases.liveness));
+            checkers.expect(Check::Calm, unrest.is_none(), || {
+                format!(
+                    "no {calm} were calm within {within}; in the end {}",
+                    unrest.unwrap_or_default()
+                )
+            });
+        }
+        self.workload.sending = false;
+        self.phase = Phase::Drain { until: now + phases.liveness };
+    }
+
+    /// Sends one record to each partition that can acknowledge it, from a producer that is free.
+    /// False if no producer is.
+    fn send_probes(&mut self) -> bool {
+        let (judge, written) = (self.judge(), &self.scenario.workload.topics);
+        let takes =
+            |part: &Part| judge.survivors.acknowledge(part) && written.contains(&part.topic);
+        let mut parts = judge.view.partitions();
+        parts.retain(takes);
+        let can_send = |producer: &ProducerClient| {
+            judge.view.world.is_up(producer.process)
+                && producer.is_free()
+                && judge.may_probe(producer)
+        };
+        let Some(producer) = self.workload.producers.iter().position(can_send) else {
+            return false;
+        };
+        let in_transaction = self.workload.probe(producer, &parts, &mut self.world);
+        // If the transaction fails, the producer has to abort it before the next round.
+        if in_transaction {
+            self.workload.wait_to_send(producer, &mut self.world);
+        }
+        self.tell_checkers();
+        true
+    }
+
+    /// Elects a leader uncleanly, as an operator would, where a partition has neither leader nor
+    /// ISR nor ELR. A change of min.insync.replicas clears the ELR (KIP-966). False if none is so.
+    fn lead_abandoned(&mut self) -> bool {
+        let view = self.view();
+        let is_abandoned = |part: &Part| {
+            view.partition(part).is_some_and(|state| {
+                let known = [&state.isr, &state.elr, &state.last_known_elr];
+                state.leader == NodeId::NONE && known.iter().all(|nodes| nodes.is_empty())
+            })
+        };
+        let mut abandoned = view.partitions_with_grown();
+        abandoned.retain(is_abandoned);
+        // Here it is a repair, which a run without faults needs too.
+        let spare = std::mem::take(&mut self.deeds.spare);
+        for part in &abandoned {
+            self.perform(&Action::Elect(part.clone(), true));
+        }
+        self.deeds.spare = spare;
+        !abandoned.is_empty()
+    }
+
+    /// Reports a lack of progress; as a hanging transaction if there is one, since that explains
+    /// it.
+    fn stuck(&mut self, mut missing: String) {
+        let (lasts, due) = (self.scenario.phases.liveness, self.scenario.recovery_time());
+        if lasts < due {
+            let (lasts, due) = (print_duration(lasts), print_duration(due));
+            missing += &format!(
+                " (within the {lasts} of phases.liveness; the timeouts in force may take {due}, \
+                 which it is when left out)"
+            );
+        }
+        let can_end = self.survivors().can_end_transactions();
+        let checkers = self.watch.checkers.as_ref().filter(|_| can_end);
+        match checkers.and_then(Checkers::hanging_transaction) {
+            Some(open) => {
+                let check = Check::NoHangingTransaction;
+                let detail = format!("{open}; {missing}");
+                self.violate(check.code(), check.name(), check.claim(), detail);
+            }
+            None => self.violate("L0", "Progress", PROGRESS, missing),
+        }
+    }
+
+    /// Reports an application that emits to a topic that does not exist: it would wait for ever.
+    #[cold]
+    pub(super) fn judge_undeliverable(&mut self) {
+        let Some(note) = self.watch.apps.astray.take() else { return };
+        self.refresh_metadata();
+        if self.metadata.image.names.contains_key(&note.to) {
+            return;
+        }
+        let app = self.scenario.apps.iter().find(|app| app.group == note.group);
+        let name = app.map_or(&*note.group, |app| &*app.name);
+        let AstrayNote { topic, partition, offset, to, .. } = &note;
+        let detail = format!(
+            "the {name} emits for {topic}-{partition} offset {offset} to topic {to:?}, which does \
+             not exist: that record will never be done"
+        );
+        self.violate("L0", "Progress", PROGRESS, detail);
+    }
+
+    fn tick_drain(&mut self, until: Instant) {
+        let judge = self.judge();
+        let pending = judge.unanswered();
+        // Unprocessed input also explains unread output, so it is reported first.
+        let missing = judge.unprocessed().or_else(|| judge.unread());
+        let missing = missing.or_else(|| judge.unfinished());
+        if pending == 0 && missing.is_none() {
+            if self.world.now() >= until || !judge.is_any_member_behind() {
+                self.check_the_end();
+                self.phase = Phase::Over;
+            }
+            return;
+        }
+        if self.world.now() >= until {
+            let pending = || format!("{pending} sends have no answer");
+            return self.stuck(missing.unwrap_or_else(pending));
+        }
+        // Probes need no group coordinator, so only readers may miss its broker.
+        self.widen_core(until);
+    }
+
+    /// Runs the checks that hold only at the end, when all records should have arrived.
+    fn check_the_end(&mut self) {
+        let can_do_everything = self.survivors().can_do_everything();
+        let gone = self.cluster.all(Role::Consumer).filter(|one| self.faults.is_gone(*one));
+        let gone: Vec<u32> = gone.map(|process| self.cluster.who(process).number - 1).collect();
+        let Some(checkers) = &mut self.watch.checkers else { return };
+        checkers.at(self.world.now(), self.world.events());
+        for consumer in gone {
+            checkers.consumer_gone(consumer);
+            checkers.member_gone(consumer);
+        }
+        match can_do_everything {
+            true => checkers.ended(),
+            false => checkers.ended_in_part(),
+        }
+    }
+}
+
+const PROGRESS: &str = "once a large enough core is healthy, partitions have leaders and whole \
+                        ISRs, sends are acknowledged, and consumers and applications read \
+                        everything";

@@ -1,0 +1,123 @@
+//! What actions do to processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use seedlog::ids::CallId;
+use seedlog::op::Op;
+use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_world::{ProcessId, World};
+
+use super::Watch;
+use crate::workload::Workload;
+
+pub fn crash(process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+    if world.is_up(process) {
+        world.crash(process, watch);
+    }
+}
+
+/// Starts a process that is down, or resumes one that is paused.
+pub fn start(process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+    if world.is_up(process) {
+        resume(process, world, watch);
+    } else {
+        world.start(process, watch);
+    }
+}
+
+pub fn pause(process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+    if world.is_up(process) && !world.is_paused(process) {
+        world.pause(process, watch);
+    }
+}
+
+pub fn resume(process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+    if world.is_paused(process) {
+        world.resume(process, watch);
+    }
+}
+
+/// Resets all connections of a process.
+pub fn reset(process: ProcessId, world: &mut World<Process>) {
+    for other in world.processes() {
+        if other != process {
+            world.reset(process, other);
+        }
+    }
+}
+
+/// Controlled shutdowns.
+#[derive(Clone, Debug, Default)]
+pub struct Shutdowns {
+    /// The number of shutdowns so far, which is the call id of the latest.
+    begun: u64,
+    /// The incarnation that shuts down, or did so last.
+    last: BTreeMap<ProcessId, u32>,
+    /// Processes to start as soon as they are down.
+    start_next: BTreeSet<ProcessId>,
+}
+
+impl Shutdowns {
+    /// Controlled where the process knows how (brokers, applications, members of a group),
+    /// otherwise a crash.
+    pub fn begin(
+        &mut self,
+        process: ProcessId,
+        world: &mut World<Process>,
+        watch: &mut Watch,
+        workload: &mut Workload,
+    ) {
+        if !world.is_up(process) {
+            return;
+        }
+        self.last.insert(process, world.incarnation(process));
+        match watch.cluster.who(process).role {
+            Role::Broker | Role::App => {
+                self.begun += 1;
+                world.call(process, CallId(self.begun), Arc::new(Op::Close));
+            }
+            Role::Consumer => match workload.member(process) {
+                Some(member) => workload.members[member].close(world),
+                None => crash(process, world, watch),
+            },
+            Role::Controller | Role::Producer | Role::Admin | Role::Store | Role::Feed => {
+                crash(process, world, watch);
+            }
+        }
+    }
+
+    /// Starts a process, or lets it end its shutdown first, as an init system does.
+    pub fn start(&mut self, process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
+        let is_ending = self.last.get(&process) == Some(&world.incarnation(process));
+        if is_ending && world.is_up(process) && !world.is_paused(process) {
+            self.start_next.insert(process);
+        } else {
+            start(process, world, watch);
+        }
+    }
+
+    /// Starts those that were to start and are down by now.
+    #[inline]
+    pub fn go_on(&mut self, world: &mut World<Process>, watch: &mut Watch) {
+        if !self.start_next.is_empty() {
+            self.start_stopped(world, watch);
+        }
+    }
+
+    #[cold]
+    fn start_stopped(&mut self, world: &mut World<Process>, watch: &mut Watch) {
+        let last = &self.last;
+        let is_over = |process: &ProcessId| {
+            !world.is_up(*process) || last.get(process) != Some(&world.incarnation(*process))
+        };
+        let over: Vec<ProcessId> = self.start_next.extract_if(.., is_over).collect();
+        for process in over {
+            // Somebody else may have started it.
+            if !world.is_up(process) {
+                world.start(process, watch);
+            }
+        }
+    }
+}

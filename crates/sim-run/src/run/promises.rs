@@ -1,0 +1,112 @@
+//! Which promises are checked, given the settings of the scenario.
+
+use std::sync::Arc;
+
+use seedlog::config::{AcksSetting, OffsetReset, ProducerConfig, SequenceRestart};
+use seedlog::defect::Defect;
+use seedlog::time::Duration;
+use seedlog_sim_check::{CheckSettings, Checkers, Pipeline, Promise, Promises};
+use seedlog_sim_cluster::app::Counted;
+use seedlog_sim_cluster::cluster::Cluster;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_cluster::scenario::{CommitMode, GroupWork, Scenario, Topic};
+
+/// All checkers, with those that applications bring.
+pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
+    let mut checkers = Checkers::new(check_settings(scenario, cluster));
+    if !scenario.violates.is_empty() {
+        checkers.show_holes();
+    }
+    if scenario.clock.skew.high() > Duration::ZERO || scenario.clock.drift_ppm.high > 0 {
+        checkers.doubt_clocks();
+    }
+    for app in &scenario.apps {
+        if app.promise() == Promise::AtMostOnce {
+            checkers.watch_set_backs(&app.group);
+        }
+        checkers.watch(Box::new(Counted::new(app)));
+        app.kind.invariants(app).into_iter().for_each(|invariant| checkers.watch(invariant));
+    }
+    checkers
+}
+
+/// What the scenario's group has to process: every topic, at least once. Only for a group that
+/// commits automatically, commits nothing that is not processed, and starts at the earliest offset.
+fn readers(scenario: &Scenario) -> Vec<Pipeline> {
+    let from_start = scenario.consumer.auto_offset_reset == OffsetReset::Earliest;
+    let promises = |group: &&GroupWork| {
+        let auto = group.automatic && group.commit == CommitMode::Auto;
+        auto && from_start && group.commits_what_is_done(&scenario.consumer)
+    };
+    let Some(group) = scenario.group.as_ref().filter(promises) else { return Vec::new() };
+    let reader = |topic: &Topic| Pipeline {
+        input: topic.name.clone(),
+        output: "".into(),
+        group: Arc::clone(&group.id),
+        promise: Promise::AtLeastOnce,
+        ordered: false,
+        function: None,
+    };
+    scenario.topics.iter().map(reader).collect()
+}
+
+/// The promise that an application can keep with these settings: without idempotence its input may
+/// have duplicates and be out of order, and without acks=all its output may be lost.
+fn kept(pipeline: Pipeline, inputs: &ProducerConfig, own: &ProducerConfig) -> Pipeline {
+    let (once, safe) = (inputs.is_idempotent(), own.acks == AcksSetting::All);
+    let promise = match pipeline.promise {
+        Promise::AtMostOnce if once => Promise::AtMostOnce,
+        Promise::AtLeastOnce if safe => Promise::AtLeastOnce,
+        Promise::ExactlyOnce if once => Promise::ExactlyOnce,
+        Promise::ExactlyOnce => Promise::AtLeastOnce,
+        Promise::Nothing | Promise::AtMostOnce | Promise::AtLeastOnce => Promise::Nothing,
+    };
+    let ordered = pipeline.ordered && once && own.is_idempotent();
+    Pipeline { promise, ordered, ..pipeline }
+}
+
+/// How long a transaction may stay open: the longest transaction timeout of the scenario, and the
+/// interval at which coordinators look for transactions that have timed out.
+fn transaction_limit(scenario: &Scenario) -> Duration {
+    let apps = scenario.apps.iter().map(|app| app.producer.transaction_timeout);
+    let longest = apps.fold(scenario.producer.transaction_timeout, Duration::max);
+    longest + scenario.broker.transaction_timeout_sweep_interval
+}
+
+fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
+    let acks_all = scenario.producer.acks == AcksSetting::All;
+    let idempotent = scenario.producer.is_idempotent();
+    // Scenarios with this defect expect that any reordered record is reported.
+    let in_order = scenario.defects.has(Defect::ReorderInflight);
+    let voters = cluster.all(Role::Controller).filter_map(|process| cluster.node(process));
+    let pipelines = scenario.apps.iter().flat_map(|app| {
+        let promised = app.kind.pipelines(app).into_iter();
+        promised.map(|pipeline| kept(pipeline, &scenario.producer, &app.producer))
+    });
+    let pipelines = pipelines.chain(readers(scenario));
+    CheckSettings {
+        voters: voters.collect(),
+        promises: Promises {
+            // With any other setting, a batch that may be in the log already is sent again under a
+            // new sequence number.
+            no_duplicates: idempotent
+                && scenario.producer.sequence_restart == SequenceRestart::Partition,
+            ordered: match scenario.producer.acks {
+                // Without acknowledgements there are no retries.
+                AcksSetting::None => true,
+                // A new leader may lack acknowledged records, and gives their offsets to others.
+                AcksSetting::Leader => false,
+                AcksSetting::All => idempotent || in_order || scenario.producer.max_in_flight == 1,
+            },
+            durable: acks_all,
+        },
+        sequence_max: scenario.broker.sequence_max,
+        producer_expiration: scenario.broker.producer_id_expiration,
+        elr_enabled: scenario.controller.eligible_leader_replicas,
+        isolation: scenario.consumer.isolation_level,
+        reset: scenario.consumer.auto_offset_reset,
+        transaction_limit: transaction_limit(scenario),
+        pipelines: pipelines.collect(),
+        duties: scenario.apps.iter().filter_map(|app| app.kind.duty(app)).collect(),
+    }
+}

@@ -1,0 +1,440 @@
+//! The result of a run: its verdict, and everything that is reported with it.
+
+use serde_json::{Value, json};
+
+use seedlog::event::Mark;
+use seedlog::time::{Instant, millis};
+use seedlog_sim_check::{Check, Checkers, Hole};
+use seedlog_sim_cluster::scenario::require::{PROMISES, is_counter};
+use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
+use seedlog_sim_world::Fault;
+
+use super::{Ending, Judge, Stop};
+use crate::delivery::{self, Account, Percentiles, Statement};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Held,
+    Undecided,
+    Violated,
+    /// The core or the simulator panicked.
+    Panicked,
+}
+
+impl Verdict {
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Verdict::Held => "held",
+            Verdict::Violated | Verdict::Panicked => "violated",
+            Verdict::Undecided => "undecided",
+        }
+    }
+
+    #[must_use]
+    pub const fn exit_code(self) -> u8 {
+        match self {
+            Verdict::Held => 0,
+            Verdict::Violated => 1,
+            Verdict::Undecided => 3,
+            Verdict::Panicked => 101,
+        }
+    }
+}
+
+/// One broken promise.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    pub code: String,
+    pub name: String,
+    pub claim: String,
+    pub at_ms: i64,
+    pub event: u64,
+    pub detail: String,
+}
+
+impl Finding {
+    /// Names of the findings for a panic in the core or the simulator, and for one in a user's
+    /// code.
+    pub const PANICS: [&'static str; 2] = ["Panic", "UsersPanic"];
+
+    /// Whether the same promise is broken, wherever and whenever.
+    #[must_use]
+    pub fn is_like(&self, other: &Finding) -> bool {
+        (&self.code, &self.name, &self.claim) == (&other.code, &other.name, &other.claim)
+    }
+
+    /// Whether it breaks what its scenario claims.
+    #[must_use]
+    pub fn is_of_claims(&self) -> bool {
+        self.code == PROMISES[2]
+    }
+
+    /// Whether it is about applications, so that a [`Story`](super::Story) of what they did
+    /// explains it.
+    #[must_use]
+    pub fn is_of_applications(&self) -> bool {
+        self.code.starts_with(['A', 'U'])
+            || self.code.starts_with('L')
+            || self.is_of_claims()
+            || self.name == Self::PANICS[1]
+    }
+}
+
+/// A run's result. The same run always gives the same bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Report {
+    pub scenario: String,
+    pub claim: String,
+    pub seed: u64,
+    pub verdict: Verdict,
+    /// Why it is undecided.
+    pub why: String,
+    pub digest: String,
+    pub events: u64,
+    pub simulated_ms: i64,
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+    pub acked: u64,
+    pub consumed: u64,
+    pub leaders: u64,
+    pub controllers: u64,
+    /// What coordinators and applications did, by the names that `require` uses.
+    pub counters: Vec<(String, u64)>,
+    /// The settings that its seed has drawn.
+    pub drawn: Vec<(String, String)>,
+    /// Whether faults were limited to what the cluster survives; if not, only safety was checked.
+    pub atlas_on: bool,
+    pub faults: Vec<(String, u64)>,
+    /// Permanent faults that were left out, since the cluster would not have survived them.
+    pub held_back: u64,
+    /// Code, name, checked, violations.
+    pub checks: Vec<(String, String, u64, u64)>,
+    pub sometimes: Vec<(String, u64)>,
+    /// Holes that Kafka has itself, and how often they were met.
+    pub holes: Vec<(Hole, u64)>,
+    pub findings: Vec<Finding>,
+    /// What became of the records.
+    pub account: Vec<Statement>,
+    /// Latencies of sends, and from producers to consumers.
+    pub latencies: Vec<(&'static str, Percentiles)>,
+    /// The command that repeats this run.
+    pub repro: String,
+    /// Whether its scenario has a script.
+    pub is_scripted: bool,
+}
+
+impl Judge<'_> {
+    #[must_use]
+    pub fn report(&self, ending: &Ending) -> Report {
+        let (scenario, world) = (self.view.scenario, self.view.world);
+        let history = self.workload.history;
+        let marks = &self.watch.marks;
+        let mut report = Report {
+            scenario: scenario.name.clone(),
+            claim: scenario.claim.clone(),
+            seed: world.seed().0,
+            verdict: Verdict::Held,
+            why: String::new(),
+            digest: world.digest().to_string(),
+            events: world.events(),
+            simulated_ms: millis(world.now().since(Instant::ZERO)),
+            ok: history.ok,
+            fail: history.fail,
+            info: history.info + self.workload.pending(),
+            acked: self.workload.producers.iter().map(|p| p.totals.acked).sum(),
+            consumed: self.workload.consumed(),
+            leaders: marks.leaders,
+            controllers: marks.controllers,
+            counters: self.counters(),
+            drawn: scenario.drawn.clone(),
+            atlas_on: self.survivors.faults.atlas_on,
+            faults: world
+                .delivered_faults()
+                .iter()
+                .filter(|(_, count)| *count > 0)
+                .map(|(fault, count)| (fault.name().to_string(), count))
+                .collect(),
+            checks: Vec::new(),
+            sometimes: marks.reached().map(|(mark, count)| (mark.name().into(), count)).collect(),
+            held_back: self.survivors.faults.sources.iter().map(|source| source.held_back).sum(),
+            holes: Vec::new(),
+            findings: ending.findings.clone(),
+            account: self.account(),
+            latencies: self.latencies(),
+            repro: self.repro(),
+            is_scripted: !scenario.steps.is_empty(),
+        };
+        if let Some(checkers) = &self.watch.checkers {
+            report.holes.extend(checkers.holes());
+            for check in Check::ALL {
+                let count = checkers.count(*check);
+                let (code, name) = (check.code().to_string(), check.name().to_string());
+                report.checks.push((code, name, count.checked, count.violations));
+            }
+            report.findings.extend(checkers.violations().iter().map(|violation| Finding {
+                code: violation.check.code().into(),
+                name: violation.check.name().into(),
+                claim: violation.check.claim().into(),
+                at_ms: millis(violation.at.since(Instant::ZERO)),
+                event: violation.event,
+                detail: violation.detail.clone(),
+            }));
+        }
+        self.judge(ending, &mut report);
+        for finding in &mut report.findings {
+            let detail = self.view.name_topics(std::mem::take(&mut finding.detail));
+            finding.detail = self.watch.names.apply(detail);
+        }
+        report
+    }
+
+    /// The counters of coordinators and applications that are not 0.
+    fn counters(&self) -> Vec<(String, u64)> {
+        let (coordinators, checkers) = (self.view.coordinators, self.watch.checkers.as_ref());
+        let mut list: Vec<(String, u64)> = vec![
+            ("reordered".into(), checkers.map_or(0, Checkers::reordered)),
+            ("committed".into(), coordinators.committed),
+            ("aborted".into(), coordinators.aborted),
+            ("fenced".into(), self.workload.fenced()),
+            ("refused".into(), checkers.map_or(0, Checkers::refused_commits)),
+            ("rebalances".into(), coordinators.rebalances),
+            ("rejoins".into(), coordinators.rejoins),
+            ("coordinators.group".into(), coordinators.group_takeovers),
+        ];
+        let takeovers = coordinators.takeovers();
+        list.extend(takeovers.map(|(state, count)| (format!("coordinators.{state}"), count)));
+        let apps = self.watch.apps.tally.counts();
+        list.extend(apps.map(|(name, count)| (name.to_string(), count)));
+        list.retain(|(_, count)| *count > 0);
+        list
+    }
+
+    fn latencies(&self) -> Vec<(&'static str, Percentiles)> {
+        let all = self.watch.account.iter().flat_map(Account::latencies);
+        all.filter_map(|(name, percentiles)| Some((name, percentiles?))).collect()
+    }
+
+    /// The claims and limits of the scenario that were broken.
+    fn broken_claims(&self, report: &Report) -> Vec<Finding> {
+        let claims = self.view.scenario.claims.iter();
+        let harms = claims.filter_map(|claim| {
+            let broken = delivery::broken(claim, &self.view.scenario.claims, &report.account);
+            broken.map(|(detail, at)| (claim.to_string(), detail, at))
+        });
+        let limits = self.view.scenario.limits.iter().filter_map(|limit| {
+            let (found, Limit { name, at_most }) = (report.count(&limit.name), limit);
+            let detail = || format!("{name} may be {at_most} at most, and is {found}");
+            let text = || (format!("{name} <= {at_most}"), detail(), None);
+            (found > *at_most).then(text)
+        });
+        let since_begin = |at: Instant| millis(at.since(Instant::ZERO));
+        let finding = |(claim, detail, at): (String, String, Option<Instant>)| Finding {
+            code: PROMISES[2].into(),
+            name: "Claims".into(),
+            claim: format!("the scenario claims {claim}"),
+            at_ms: at.map_or(report.simulated_ms, since_begin),
+            event: report.events,
+            detail,
+        };
+        harms.chain(limits).map(finding).collect()
+    }
+
+    fn judge(&self, ending: &Ending, report: &mut Report) {
+        // A broken claim counts even if the script could not go on.
+        if report.findings.is_empty() {
+            report.findings = self.broken_claims(report);
+        }
+        if !report.findings.is_empty() {
+            report.verdict = Verdict::Violated;
+            return;
+        }
+        if let Some(Stop::Undecided(why)) = &ending.stop {
+            report.verdict = Verdict::Undecided;
+            report.why.clone_from(why);
+            return;
+        }
+        // No false green: a run that did not do what the scenario asks for proves nothing.
+        let survivable: &[Requirement] =
+            if report.atlas_on { &self.view.scenario.atlas.require } else { &[] };
+        for requirement in self.view.scenario.require.iter().chain(survivable) {
+            let count = report.count(&requirement.name);
+            if count < requirement.at_least {
+                report.verdict = Verdict::Undecided;
+                report.why = format!(
+                    "required {} >= {}, found {count}",
+                    requirement.name, requirement.at_least
+                );
+                return;
+            }
+        }
+        if self.is_idle() {
+            report.verdict = Verdict::Undecided;
+            report.why = "nothing was done: no client sends, no script and no fault; give it \
+                          workload.producers, or what else it is about"
+                .into();
+            return;
+        }
+        if let Some(idle) = self.idle_app() {
+            report.verdict = Verdict::Undecided;
+            report.why = idle;
+            return;
+        }
+        let idle = |fault: &Fault| self.view.world.delivered_faults().get(*fault) == 0;
+        if let Some(fault) = self.view.scenario.asks_for().into_iter().find(idle) {
+            report.verdict = Verdict::Undecided;
+            report.why = format!("asked for {}, and none was delivered", fault.name());
+        }
+    }
+
+    /// Whether the scenario has no clients that write, no script and no faults.
+    fn is_idle(&self) -> bool {
+        let Scenario { workload, apps, feeds, steps, faults, .. } = self.view.scenario;
+        workload.producers == 0
+            && apps.is_empty()
+            && feeds.is_empty()
+            && steps.is_empty()
+            && faults.is_empty()
+    }
+
+    /// The command line of this run.
+    #[must_use]
+    pub fn repro(&self) -> String {
+        let file = shell_word(&self.view.scenario.file);
+        let mut line = format!("sim run {file} --seed {}", self.view.world.seed().0);
+        for text in &self.view.scenario.overrides {
+            line.push_str(" --set ");
+            line.push_str(&shell_word(text));
+        }
+        line
+    }
+}
+
+/// A word of a command line, quoted where a shell would read something else.
+#[must_use]
+pub fn shell_word(text: &str) -> String {
+    if text.chars().all(|c| c.is_alphanumeric() || "=._-/".contains(c)) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', "'\\''"))
+}
+
+impl Report {
+    /// The codes of the promises that were broken, each once.
+    #[must_use]
+    pub fn broken(&self) -> Vec<String> {
+        let mut codes: Vec<String> = self.findings.iter().map(|one| one.code.clone()).collect();
+        codes.sort_unstable();
+        codes.dedup();
+        codes
+    }
+
+    /// Whether a promise was broken.
+    #[must_use]
+    pub fn is_red(&self) -> bool {
+        matches!(self.verdict, Verdict::Violated | Verdict::Panicked)
+    }
+
+    /// How often a rare branch was reached.
+    #[must_use]
+    pub fn reached(&self, mark: Mark) -> u64 {
+        let known = self.sometimes.iter().find(|(name, _)| name == mark.name());
+        known.map_or(0, |(_, count)| *count)
+    }
+
+    /// A counter by the name that `require` uses.
+    #[must_use]
+    pub fn count(&self, name: &str) -> u64 {
+        let listed = |list: &[(String, u64)], wanted: &str| {
+            list.iter().find(|(name, _)| name == wanted).map_or(0, |(_, count)| *count)
+        };
+        match name {
+            "acked" => self.acked,
+            "consumed" => self.consumed,
+            "consumed.percent" => (100 * self.consumed).checked_div(self.acked).unwrap_or(0),
+            "leaders" => self.leaders,
+            "controllers" => self.controllers,
+            _ if is_counter(name) => listed(&self.counters, name),
+            _ => {
+                if let Some(fault) = name.strip_prefix("fault.") {
+                    return listed(&self.faults, fault);
+                }
+                if let Some(mark) = name.strip_prefix("sometimes.") {
+                    return listed(&self.sometimes, mark);
+                }
+                let code = name.strip_prefix("check.").unwrap_or(name);
+                let mut checks = self.checks.iter();
+                checks.find(|(known, ..)| known == code).map_or(0, |(_, _, checked, _)| *checked)
+            }
+        }
+    }
+
+    /// The object of `--json`.
+    #[must_use]
+    pub fn json(&self) -> Value {
+        let pairs = |list: &[(String, u64)]| {
+            list.iter().map(|(name, count)| (name.clone(), json!(count))).collect()
+        };
+        let faults: serde_json::Map<String, Value> = pairs(&self.faults);
+        let counters: serde_json::Map<String, Value> = pairs(&self.counters);
+        let sometimes: serde_json::Map<String, Value> = pairs(&self.sometimes);
+        let checks: serde_json::Map<String, Value> = self
+            .checks
+            .iter()
+            .map(|(code, name, checked, violations)| {
+                let key = format!("{code} {name}");
+                (key, json!({ "checked": checked, "violations": violations }))
+            })
+            .collect();
+        let violations: Vec<Value> = self
+            .findings
+            .iter()
+            .map(|finding| {
+                json!({
+                    "code": finding.code,
+                    "name": finding.name,
+                    "claim": finding.claim,
+                    "simulated_ms": finding.at_ms,
+                    "event": finding.event,
+                    "detail": finding.detail,
+                })
+            })
+            .collect();
+        let holes: serde_json::Map<String, Value> =
+            self.holes.iter().map(|(hole, count)| (hole.name().into(), json!(count))).collect();
+        let drawn: serde_json::Map<String, Value> =
+            self.drawn.iter().map(|(key, value)| (key.clone(), value.as_str().into())).collect();
+        let account: Vec<Value> = self.account.iter().map(Statement::json).collect();
+        let latencies = self.latencies.iter().map(|(name, it)| {
+            ((*name).into(), json!({ "p50_ms": it.p50, "p99_ms": it.p99, "worst_ms": it.worst }))
+        });
+        let latencies: serde_json::Map<String, Value> = latencies.collect();
+        json!({
+            "account": account,
+            "held_back": self.held_back,
+            "latency": latencies,
+            "scenario": self.scenario,
+            "seed": self.seed,
+            "verdict": self.verdict.name(),
+            "why": self.why,
+            "digest": self.digest,
+            "events": self.events,
+            "simulated_ms": self.simulated_ms,
+            "operations": { "ok": self.ok, "fail": self.fail, "info": self.info },
+            "acked": self.acked,
+            "consumed": self.consumed,
+            "leaders": self.leaders,
+            "controllers": self.controllers,
+            "counters": counters,
+            "drawn": drawn,
+            "atlas": self.atlas_on,
+            "faults": faults,
+            "checks": checks,
+            "sometimes": sometimes,
+            "holes": holes,
+            "violations": violations,
+            "repro": self.repro,
+        })
+    }
+}

@@ -1,0 +1,164 @@
+//! The admin requests that actions stand for.
+
+use std::sync::Arc;
+
+use seedlog::ids::{NodeId, Offset, TopicName, TopicRef};
+use seedlog::message::{Request, admin, offsets};
+use seedlog::time::Duration;
+use seedlog_sim_cluster::cluster::stray;
+use seedlog_sim_cluster::scenario::Topic;
+use seedlog_sim_cluster::scenario::script::{Action, NodeExpr, Number, Part};
+
+use super::Evaluator;
+
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Evaluator<'_> {
+    /// None if the action needs no admin request, or names a process that does not exist now.
+    pub fn admin_request(&self, action: &Action) -> Option<Request> {
+        let timeout = ADMIN_TIMEOUT;
+        Some(match action {
+            Action::Reassign(part, to) => {
+                let replicas = self.node_ids(to)?;
+                let partitions = vec![(part.topic.clone(), part.partition, Some(replicas))];
+                let request = reassignments(timeout, partitions);
+                Request::AlterPartitionReassignments(request)
+            }
+            Action::CancelReassignment(part) => {
+                let partitions = vec![(part.topic.clone(), part.partition, None)];
+                let request = reassignments(timeout, partitions);
+                Request::AlterPartitionReassignments(request)
+            }
+            Action::Elect(part, unclean) => Request::ElectLeaders(admin::ElectLeadersRequest {
+                election: if *unclean {
+                    admin::Election::Unclean
+                } else {
+                    admin::Election::Preferred
+                },
+                partitions: Some(vec![(part.topic.clone(), part.partition)]),
+                timeout,
+            }),
+            Action::Create(topic, partitions, on) => self.create_request(topic, *partitions, on)?,
+            Action::Delete(topic) => Request::DeleteTopics(admin::DeleteTopicsRequest {
+                timeout,
+                topics: vec![TopicRef::Name(topic.clone())],
+            }),
+            Action::Grow(topic, count) => {
+                Request::CreatePartitions(admin::CreatePartitionsRequest {
+                    timeout,
+                    validate_only: false,
+                    topics: vec![admin::CreatePartitionsTopic {
+                        name: topic.clone(),
+                        count: i32::try_from(*count).unwrap_or(1),
+                        assignments: None,
+                    }],
+                })
+            }
+            Action::SetConfig(topic, name, value) => set_config(topic, name, value.as_ref()),
+            Action::Tool(number) if *number >= stray::NUMBERS => stray::request(*number, self.view),
+            Action::Tool(number) => super::tool::request(*number, self.view),
+            Action::Trim(part, to) => self.trim_request(part, to)?,
+            Action::Process(..)
+            | Action::Power(..)
+            | Action::Link(..)
+            | Action::HealAll
+            | Action::Isolate(_)
+            | Action::Hold(_)
+            | Action::Release(..)
+            | Action::Drop(_)
+            | Action::Send(..)
+            | Action::Flush(_)
+            | Action::Feed(_)
+            | Action::Transact(..)
+            | Action::SendOffsets(..)
+            | Action::Member(..)
+            | Action::Workload(_)
+            | Action::Clock(..)
+            | Action::Disk(..)
+            | Action::End => return None,
+        })
+    }
+
+    fn create_request(&self, topic: &TopicName, count: u32, on: &[NodeExpr]) -> Option<Request> {
+        let replicas = self.node_ids(on)?;
+        let count = i32::try_from(count).unwrap_or(1);
+        let placed = !replicas.is_empty();
+        let brokers = i16::try_from(self.view.cluster.brokers.min(3)).expect("at most three");
+        let assignments = (0..count).map(|index| (index, replicas.clone()));
+        Some(Request::CreateTopics(admin::CreateTopicsRequest {
+            timeout: ADMIN_TIMEOUT,
+            validate_only: false,
+            topics: vec![admin::CreatableTopic {
+                name: topic.clone(),
+                num_partitions: if placed { -1 } else { count },
+                replication_factor: if placed { -1 } else { brokers },
+                assignments: if placed { assignments.collect() } else { Vec::new() },
+                configs: Vec::new(),
+            }],
+        }))
+    }
+
+    fn trim_request(&self, part: &Part, to: &Number) -> Option<Request> {
+        let before = Offset(self.number(to)?);
+        Some(Request::DeleteRecords(offsets::DeleteRecordsRequest {
+            timeout: ADMIN_TIMEOUT,
+            partitions: vec![offsets::DeleteRecordsPartition {
+                topic: TopicRef::Name(part.topic.clone()),
+                partition: part.partition,
+                before,
+            }],
+        }))
+    }
+
+    fn node_ids(&self, nodes: &[NodeExpr]) -> Option<Vec<NodeId>> {
+        nodes.iter().map(|node| self.view.cluster.node(self.node(node)?)).collect()
+    }
+}
+
+fn reassignments(
+    timeout: Duration,
+    partitions: Vec<(Arc<str>, i32, Option<Vec<NodeId>>)>,
+) -> admin::AlterReassignmentsRequest {
+    admin::AlterReassignmentsRequest { timeout, allow_factor_change: true, partitions }
+}
+
+fn set_config(topic: &Arc<str>, name: &Arc<str>, value: Option<&Arc<str>>) -> Request {
+    let change = match value {
+        Some(value) => admin::ConfigChange::Set(Arc::clone(value)),
+        None => admin::ConfigChange::Delete,
+    };
+    let alter = admin::AlterConfig { name: Arc::clone(name), change };
+    Request::IncrementalAlterConfigs(admin::AlterConfigsRequest {
+        validate_only: false,
+        resources: vec![(admin::ConfigResource::Topic(topic.clone()), vec![alter])],
+    })
+}
+
+/// Makes the topics of a scenario.
+#[must_use]
+pub fn create_topics(topics: &[Topic]) -> Request {
+    let topics = topics.iter().map(|topic| {
+        let placed = !topic.assignments.is_empty();
+        let rows = (0..).zip(&topic.assignments);
+        let node = |broker: &u32| NodeId(i32::try_from(*broker).expect("the range was checked"));
+        let count = i32::try_from(topic.partitions).expect("the range was checked");
+        let factor = i16::try_from(topic.replication_factor).expect("the range was checked");
+        admin::CreatableTopic {
+            name: topic.name.clone(),
+            num_partitions: if placed { -1 } else { count },
+            replication_factor: if placed { -1 } else { factor },
+            assignments: rows.map(|(i, row)| (i, row.iter().map(node).collect())).collect(),
+            configs: topic
+                .config
+                .iter()
+                .map(|(name, value)| (name.clone(), Some(value.clone())))
+                .collect(),
+        }
+    });
+    let request = admin::CreateTopicsRequest {
+        timeout: Duration::from_secs(10),
+        validate_only: false,
+        topics: topics.collect(),
+    };
+    Request::CreateTopics(request)
+}

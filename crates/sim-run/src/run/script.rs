@@ -1,0 +1,146 @@
+//! Where a directed scenario is in its steps, and what it waits for.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use seedlog::time::Instant;
+use seedlog_sim_cluster::cluster::{Cluster, Process, Timer};
+use seedlog_sim_cluster::scenario::script::{Otherwise, Step};
+use seedlog_sim_world::World;
+
+use super::TICK;
+use super::evaluate::{BoundValue, Evaluator};
+
+/// Where a script is.
+#[derive(Clone, Debug)]
+pub struct Script {
+    steps: Arc<[Step]>,
+    at: usize,
+    /// When the current step began to wait: the end of the step before.
+    pub since: Instant,
+    is_running: bool,
+    bound: BTreeMap<String, BoundValue>,
+}
+
+/// What the step that waits does now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StepDue {
+    /// It goes on waiting.
+    Nothing,
+    Act,
+    Skip,
+    /// The script ends here.
+    End,
+    /// It has waited in vain, for this.
+    GiveUp(String),
+}
+
+impl Script {
+    #[must_use]
+    pub fn new(steps: &[Step]) -> Self {
+        Script {
+            steps: steps.into(),
+            at: 0,
+            since: Instant::ZERO,
+            is_running: false,
+            bound: BTreeMap::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn bound(&self, name: &str) -> Option<BoundValue> {
+        self.bound.get(name).copied()
+    }
+
+    /// A line with what its names stand for now.
+    #[must_use]
+    pub fn resolve(&self, mut line: String, cluster: &Cluster) -> String {
+        // Backwards: `$older` comes before `$old`.
+        for (name, value) in self.bound.iter().rev() {
+            let value = match value {
+                BoundValue::Process(process) => cluster.who(*process).to_string(),
+                BoundValue::Number(number) => number.to_string(),
+            };
+            line = line.replace(&format!("${name}"), &value);
+        }
+        line
+    }
+
+    pub fn bind(&mut self, name: &str, value: BoundValue) {
+        self.bound.insert(name.into(), value);
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// Whether a step is waiting.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    /// All steps, and the place of the one that waits.
+    #[must_use]
+    pub fn position(&self) -> (Arc<[Step]>, usize) {
+        (Arc::clone(&self.steps), self.at)
+    }
+
+    pub fn begin(&mut self, world: &mut World<Process>) {
+        self.is_running = true;
+        self.wait_for(0, world);
+    }
+
+    pub fn end(&mut self) {
+        self.is_running = false;
+        self.at = self.steps.len();
+    }
+
+    /// Begins to wait for a step, and sets timers for the times that matter to it.
+    pub fn wait_for(&mut self, step: usize, world: &mut World<Process>) {
+        self.at = step;
+        self.since = world.now();
+        let Some(step) = self.steps.get(step) else {
+            self.is_running = false;
+            return;
+        };
+        let begin = self.since + step.after;
+        for at in [begin, begin + step.within] {
+            Timer::Script.set(world, at);
+        }
+        if !step.when.is_empty() {
+            self.tick(world);
+        }
+    }
+
+    /// Sets a timer to look at the conditions again, while a step waits: one on time can come true
+    /// without any event.
+    pub fn tick(&self, world: &mut World<Process>) {
+        if self.is_running {
+            let at = world.now() + TICK;
+            Timer::ScriptTick.set(world, at);
+        }
+    }
+
+    /// What a step does now, if it has waited since [`Script::since`].
+    #[must_use]
+    pub fn due(&self, step: &Step, now: &Evaluator<'_>) -> StepDue {
+        let (time, begin) = (now.view.world.now(), self.since + step.after);
+        if time < begin {
+            return StepDue::Nothing;
+        }
+        let Some(missing) = step.when.iter().find(|condition| !now.holds(&condition.what)) else {
+            return StepDue::Act;
+        };
+        if time < begin + step.within {
+            return StepDue::Nothing;
+        }
+        match step.otherwise {
+            Otherwise::GoOn => StepDue::Act,
+            Otherwise::Skip => StepDue::Skip,
+            Otherwise::End => StepDue::End,
+            Otherwise::Undecided => StepDue::GiveUp(missing.to_string()),
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! Who is away for ever stays away, and everybody else is held to what they can still do.
+
+use std::sync::Arc;
+
+use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_world::ProcessId;
+
+use crate::execute::{execute, record, replay};
+use crate::run::{Phase, Run, Verdict};
+
+const KINDS: [&str; 6] = ["crash", "power", "wipe", "shutdown", "pause", "isolate"];
+
+/// Three brokers with three replicas of everything, and one source.
+fn text(kind: &str, target: &str, more: &str) -> String {
+    format!(
+        "# Nothing is lost.\n[topic]\nmin.insync.replicas = 2\n\
+         [[topics]]\nname = \"orders\"\npartitions = 4\n\
+         [phases]\nsafety = \"20s\"\n[producer]\nrequest.timeout.ms = 2000\n\
+         delivery.timeout.ms = 10000\n\
+         [[fault]]\nkind = {kind:?}\ntarget = {target:?}\nevery = \"1s..4s\"\n\
+         for = \"ever\"\n{more}"
+    )
+}
+
+fn scenario(text: &str) -> Arc<Scenario> {
+    Arc::new(Scenario::parse("ever.toml", text, &[]).unwrap_or_else(|error| panic!("{error}")))
+}
+
+/// The run at its end, which is held.
+fn held(text: &str, seed: u64) -> Run {
+    let mut run = Run::new(&scenario(text), seed, true);
+    run.finish_all();
+    let report = run.report();
+    assert_eq!(report.verdict, Verdict::Held, "{text}\nseed {seed}: {report:#?}");
+    run
+}
+
+fn is_away(run: &Run, process: ProcessId) -> bool {
+    let world = &run.world;
+    // Whoever is well does not reach that one either.
+    let cut = world.processes().filter(|other| world.is_blocked(process, *other)).count() > 1;
+    !world.is_up(process) || world.is_paused(process) || cut
+}
+
+#[test]
+fn a_broker_that_never_comes_back_is_missed_by_nobody() {
+    for kind in KINDS {
+        for seed in 0..3 {
+            let run = held(&text(kind, "broker", "count = 1\n"), seed);
+            let [gone] = run.faults.gone[..] else {
+                panic!("{kind} {seed}: {:?}", run.faults.gone)
+            };
+            assert!(is_away(&run, gone), "{kind} {seed}");
+            let there = run.cluster.everybody().filter(|process| *process != gone);
+            assert!(there.into_iter().all(|process| !is_away(&run, process)), "{kind} {seed}");
+        }
+    }
+}
+
+#[test]
+fn with_too_few_replicas_nothing_is_acknowledged_and_nobody_is_blamed() {
+    for seed in 0..4 {
+        let text = text("crash", "broker", "[atlas]\nbrokers = 2\n");
+        let mut run = Run::new(&scenario(&text), seed, true);
+        while run.faults.gone.len() < 2 {
+            assert!(run.step(), "{seed}: two are away before the run ends");
+        }
+        // Answers may be under way.
+        let until = run.world.now() + crate::run::TICK;
+        while run.world.now() < until {
+            run.step();
+        }
+        let count = |run: &Run| {
+            let report = run.report();
+            (report.acked, report.ok + report.fail + report.info)
+        };
+        let before = count(&run);
+        run.finish_all();
+        let after = count(&run);
+        assert_eq!(run.report().verdict, Verdict::Held, "{seed}: {:#?}", run.report());
+        assert_eq!(after.0, before.0, "{seed}");
+        assert!(after.1 > before.1, "{seed}: others are sent, and fail: {before:?} {after:?}");
+    }
+}
+
+/// Three seconds are too few for the rest to notice that a leader is gone.
+#[test]
+fn those_who_are_left_are_asked_for_what_they_can_do() {
+    let lasts = ["safety = \"20s\"", "safety = \"4s\"\nliveness = \"3s\""];
+    let text = text("crash", "leader", "count = 1\n").replace(lasts[0], lasts[1]);
+    let report = execute(&scenario(&text), 1);
+    assert_eq!(report.broken(), ["L0"], "{report:#?}");
+}
+
+/// The positions of a transaction are committed, and its output has too few replicas for that.
+#[test]
+fn what_a_transaction_cannot_end_is_not_missed() {
+    let app = "when = \"PrepareCommit\"\n[atlas]\nbrokers = 2\nrequire = [\"processed >= 0\"]\n\
+               [[topics]]\nname = \"copies\"\npartitions = 4\n\
+               [[app]]\nkind = \"copy\"\ninput = \"orders\"\noutput = \"copies\"\n\
+               delivery = \"exactly-once\"\nsession.timeout.ms = 6000\n";
+    for seed in 0..8 {
+        let run = held(&text("crash", "transaction-coordinator", app), seed);
+        assert_eq!(run.faults.gone.len(), 2, "{seed}");
+    }
+}
+
+#[test]
+fn the_rest_of_a_group_takes_over_and_nobody_reads_for_one_that_is_gone() {
+    let group = "[workload]\nconsumers = 3\n[group]\n[consumer]\nsession.timeout.ms = 6000\n";
+    for kind in KINDS.into_iter().filter(|kind| *kind != "wipe") {
+        let all = held(&text(kind, "consumer", group), 1);
+        assert_eq!(all.faults.gone.len(), 3, "{kind}");
+        let one = held(&text(kind, "consumer", &format!("count = 1\n{group}")), 1);
+        let left =
+            one.workload.members.iter().filter(|member| !one.faults.gone.contains(&member.process));
+        let owned: usize = left.map(|member| member.owned().len()).sum();
+        assert_eq!((one.faults.gone.len(), owned), (1, 4), "{kind}");
+    }
+}
+
+#[test]
+fn who_was_cut_off_for_good_stays_so_whatever_else_is_healed() {
+    let others = "count = 1\n[[fault]]\nkind = \"split\"\nevery = \"1s..2s\"\nfor = \"1s..2s\"\n\
+                  [[fault]]\nkind = \"cut\"\nevery = \"100ms..500ms\"\nfor = \"100ms..500ms\"\n\
+                  [atlas]\nbrokers = 2\n";
+    let run = held(&text("isolate", "broker", others), 1);
+    let gone = run.faults.gone[0];
+    let mut others = run.cluster.everybody().filter(|process| *process != gone);
+    assert!(
+        others.all(|other| {
+            run.world.is_blocked(gone, other) && run.world.is_blocked(other, gone)
+        })
+    );
+}
+
+#[test]
+fn a_script_may_leave_somebody_where_they_are() {
+    let text = "# Nothing is lost.\n[topic]\nmin.insync.replicas = 2\n\
+                [[step]]\ndo = [\"crash b2\", \"abandon b2\"]\n[[step]]\nafter = \"5s\"\n";
+    let run = held(text, 1);
+    let second = run.cluster.all(Role::Broker).nth(1);
+    assert_eq!((run.faults.gone.first().copied(), run.phase()), (second, &Phase::Over));
+    assert!(!run.world.is_up(run.faults.gone[0]));
+}
+
+#[test]
+fn a_recorded_run_leaves_the_same_away() {
+    let text = text("crash", "broker", "count = 1\n");
+    let (report, recording) = record(&scenario(&text), text, 2);
+    let again = replay(Run::replaying(recording.clone(), None).expect("it reads"), &recording);
+    assert_eq!((again.parted, again.report.digest), (None, report.digest));
+    assert_eq!(execute(&scenario(&recording.text), 2).events, report.events);
+}
+
+#[test]
+fn only_who_is_away_can_stay_away() {
+    let text = |kind: &str, lasts: &str| {
+        let text = format!("# A.\n[[fault]]\nkind = {kind:?}\nfor = {lasts:?}\n");
+        Scenario::parse("s.toml", &text, &[]).map(|_| ()).map_err(|error| error.to_string())
+    };
+    for kind in KINDS {
+        assert_eq!(text(kind, "ever"), Ok(()), "{kind}");
+    }
+    let told = "s.toml:4: fault[0].for: \"lag\" takes nobody away, and does not last for ever; say \
+                for how long, or take one of these: crash, power, wipe, shutdown, pause, isolate";
+    assert_eq!(text("lag", "ever"), Err(told.into()));
+    let error = text("crash", "forever").expect_err("it is no duration");
+    assert!(error.ends_with("found \"forever\"; or \"ever\", for who never comes back"), "{error}");
+}

@@ -1,0 +1,39 @@
+//! `tool N`: one of the many things that operators' tools ask, rightly or wrongly. The number draws
+//! which. It changes only topics and a group of its own, and reads everything.
+
+mod coordinators;
+mod records;
+mod topics;
+
+use seedlog::message::Request;
+use seedlog::rng::Rng;
+use seedlog_sim_cluster::cluster::View;
+use seedlog_sim_world::Seed;
+
+const TOPICS: [&str; 2] = ["tool.a", "tool.b"];
+
+struct Tool<'a> {
+    view: View<'a>,
+    rng: Rng,
+}
+
+pub fn request(number: u64, view: View<'_>) -> Request {
+    let mut tool = Tool { view, rng: Seed(number).stream("tool", 0, 0) };
+    match tool.rng.below(12) {
+        0 | 1 => tool.create(),
+        2..=4 => tool.change(),
+        5 => tool.oversee(),
+        6 | 7 => tool.offsets(),
+        8 => tool.look_up(),
+        9 | 10 => tool.produce(),
+        _ => tool.describe(),
+    }
+}
+
+impl Tool<'_> {
+    /// Mostly one that is right.
+    fn mostly<T: Clone>(&mut self, right: &[T], wrong: &[T]) -> T {
+        let is_wrong = self.rng.chance(1, 8);
+        self.rng.pick(if is_wrong { wrong } else { right })
+    }
+}

@@ -1,0 +1,277 @@
+//! What looks at every event of a run: it feeds the checkers, counts what happened, and keeps what
+//! the run itself has to react to.
+
+use std::collections::BTreeMap;
+use std::hint::cold_path;
+
+use seedlog::event::{Event, Mark, RaftRole};
+use seedlog::ids::CallId;
+use seedlog::machine::{Effect, FileKey, Input, Survived, SurvivedLog};
+use seedlog::op::Outcome;
+use seedlog_sim_check::Checkers;
+use seedlog_sim_cluster::app::Progress;
+use seedlog_sim_cluster::cluster::{Cluster, Coordinators, Process};
+use seedlog_sim_cluster::scenario::Cue;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_conformance::Conduct;
+use seedlog_sim_world::{Lifecycle, Observer, ProcessId, World};
+
+use super::chronicle::Chronicle;
+use super::diagram::Diagram;
+use super::names::Names;
+use super::story::Story;
+use super::trace::Trace;
+use crate::delivery::Account;
+
+/// The observer of a run.
+#[derive(Clone)]
+pub struct Watch {
+    pub cluster: Cluster,
+    /// None in benchmarks.
+    pub checkers: Option<Checkers>,
+    pub(crate) conduct: Option<Conduct>,
+    pub trace: Option<Trace>,
+    pub story: Option<Story>,
+    pub chronicle: Option<Chronicle>,
+    pub diagram: Option<Diagram>,
+    pub names: Names,
+    /// Calls that were answered in the last step.
+    pub returned: Vec<(ProcessId, CallId, Outcome)>,
+    /// What happened to processes in the last step.
+    pub changes: Vec<(ProcessId, Lifecycle)>,
+    /// What servers did in it that faults may wait for.
+    pub cues: Vec<(Cue, ProcessId)>,
+    pub marks: Marks,
+    pub coordinators: Coordinators,
+    /// What applications have done.
+    pub apps: Progress,
+    /// What became of the records. None in benchmarks.
+    pub account: Option<Account>,
+}
+
+/// How often something of interest happened.
+#[derive(Clone, Debug, Default)]
+pub struct Marks {
+    /// Brokers that began to lead a partition.
+    pub leaders: u64,
+    /// Controllers that began to lead the quorum.
+    pub controllers: u64,
+    /// The rare branches that were reached.
+    sometimes: BTreeMap<Mark, u64>,
+}
+
+impl Watch {
+    #[must_use]
+    pub fn new(cluster: &Cluster, checkers: Option<Checkers>, account: Option<Account>) -> Self {
+        Watch {
+            cluster: cluster.clone(),
+            checkers,
+            conduct: None,
+            trace: None,
+            story: None,
+            chronicle: None,
+            diagram: None,
+            names: Names::default(),
+            returned: Vec::new(),
+            changes: Vec::new(),
+            cues: Vec::new(),
+            marks: Marks::default(),
+            coordinators: Coordinators::default(),
+            apps: Progress::default(),
+            account,
+        }
+    }
+
+    fn server(&self, process: ProcessId) -> Option<seedlog::ids::NodeId> {
+        self.cluster.node(process)
+    }
+
+    /// Tells the checkers that wall clocks may be wrong.
+    pub fn doubt_clocks(&mut self) {
+        if let Some(checkers) = &mut self.checkers {
+            checkers.doubt_clocks();
+        }
+    }
+}
+
+impl Marks {
+    /// The rare branches that were reached, and how often.
+    pub fn reached(&self) -> impl Iterator<Item = (Mark, u64)> {
+        self.sometimes.iter().map(|(mark, count)| (*mark, *count))
+    }
+
+    fn effect(&mut self, event: &Event) {
+        match event {
+            Event::LeaderStarted { .. } => self.leaders += 1,
+            Event::RoleChanged { role: RaftRole::Leader, .. } => self.controllers += 1,
+            Event::Sometimes(mark) => *self.sometimes.entry(*mark).or_default() += 1,
+            Event::RoleChanged { .. }
+            | Event::FollowerStarted { .. }
+            | Event::ReplicaStopped { .. }
+            | Event::HighWatermark { .. }
+            | Event::Isr { .. }
+            | Event::Registered { .. }
+            | Event::Fenced { .. }
+            | Event::MetadataApplied { .. }
+            | Event::Voted { .. }
+            | Event::QuorumHighWatermark { .. }
+            | Event::Snapshot { .. }
+            | Event::StateApplied { .. }
+            | Event::ControllerReplied { .. }
+            | Event::Transaction(_)
+            | Event::Group(_)
+            | Event::OffsetCommitted(_)
+            | Event::Application(_)
+            | Event::SettingWithoutEffect { .. }
+            | Event::Damaged { .. }
+            | Event::Reset(_) => {}
+        }
+    }
+}
+
+impl Observer<Process> for Watch {
+    fn delivered(&mut self, world: &World<Process>, process: ProcessId, input: &Input) {
+        if let Some(trace) = &mut self.trace {
+            cold_path();
+            trace.delivered(world, process, input);
+        }
+        if let Some(story) = &mut self.story {
+            cold_path();
+            story.delivered(world, process, self.cluster.who(process), input);
+        }
+        if let Some(chronicle) = &mut self.chronicle {
+            cold_path();
+            chronicle.delivered(world, process, input);
+        }
+        if let Some(diagram) = &mut self.diagram {
+            cold_path();
+            diagram.delivered(world, process, input);
+        }
+        let node = self.cluster.node(process);
+        let Some(checkers) = &mut self.checkers else { return };
+        checkers.at(world.now(), world.events());
+        if let Some(conduct) = &mut self.conduct {
+            conduct.delivered(input);
+            conduct.rests(world, process, checkers);
+        }
+        if let (Some(node), Input::Flushed { log, upto }) = (node, input) {
+            checkers.flushed(node, *log, upto.offset);
+        }
+        if let (Some(node), Input::Request { from, correlation, request }) = (node, input) {
+            checkers.requested(node, *from, *correlation, request);
+        }
+    }
+
+    fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
+        for effect in effects {
+            self.names.learn(world.name(process), effect);
+            if let Some(cue) = Cue::of(effect) {
+                self.cues.push((cue, process));
+            }
+            if let Effect::Note(event) = effect {
+                self.marks.effect(event);
+                self.coordinators.observe(process, event);
+                self.apps.noted(event, world.now());
+                if let Some(account) = &mut self.account {
+                    account.noted(process, event, world.now());
+                }
+            }
+        }
+        if let Some(trace) = &mut self.trace {
+            cold_path();
+            trace.effects(world, process, effects);
+        }
+        if let Some(story) = &mut self.story {
+            cold_path();
+            story.effects(world, process, self.cluster.who(process), effects);
+        }
+        if let Some(chronicle) = &mut self.chronicle {
+            cold_path();
+            chronicle.effects(world, process, effects);
+        }
+        if let Some(diagram) = &mut self.diagram {
+            cold_path();
+            diagram.effects(world, process, effects);
+        }
+        let Some(checkers) = &mut self.checkers else { return };
+        if let Some(conduct) = &mut self.conduct {
+            conduct.stepped(world, process, effects, checkers);
+        }
+        match self.cluster.node(process) {
+            Some(node) => {
+                checkers.clock_read(node, world.clock(process).wall);
+                checkers.effects(node, effects);
+            }
+            None => {
+                let who = self.cluster.who(process);
+                let reader = (who.role == Role::Consumer).then(|| who.number - 1);
+                effects.iter().for_each(|effect| checkers.client_effect(reader, effect));
+            }
+        }
+    }
+
+    fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
+        self.changes.push((process, change));
+        if let Some(trace) = &mut self.trace {
+            trace.lifecycle(world, process, change);
+        }
+        if let Some(story) = &mut self.story {
+            story.lifecycle(world, process, change);
+        }
+        if let Some(chronicle) = &mut self.chronicle {
+            chronicle.lifecycle(world, process, change);
+        }
+        if let Some(diagram) = &mut self.diagram {
+            diagram.lifecycle(world, process, change);
+        }
+        if let Some(account) = &mut self.account {
+            account.lifecycle((process, world.name(process)), change, world.now());
+        }
+        let node = self.server(process);
+        let who = self.cluster.who(process);
+        let Some(checkers) = &mut self.checkers else { return };
+        checkers.at(world.now(), world.events());
+        match (node, change) {
+            (Some(node), Lifecycle::Started) => {
+                checkers.started(node, &survived(world, process));
+            }
+            (Some(node), Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted) => {
+                checkers.stopped(node);
+            }
+            (Some(node), Lifecycle::Wiped) => checkers.wiped(node),
+            (None, Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted)
+                if who.role == Role::Consumer =>
+            {
+                checkers.consumer_gone(who.number - 1);
+                checkers.member_gone(who.number - 1);
+            }
+            (_, Lifecycle::Paused | Lifecycle::Resumed) | (None, _) => {}
+        }
+    }
+
+    fn returned(
+        &mut self,
+        _world: &World<Process>,
+        process: ProcessId,
+        call: CallId,
+        outcome: &Outcome,
+    ) {
+        self.returned.push((process, call, outcome.clone()));
+    }
+}
+
+/// What a process finds on its disk, as its machine gets to see it.
+fn survived(world: &World<Process>, process: ProcessId) -> Survived {
+    let disk = world.disk(process);
+    let logs = disk.logs().map(|(log, name)| SurvivedLog {
+        log,
+        name: std::sync::Arc::clone(name),
+        headers: bytes::Bytes::new(),
+        chunks: disk.batches(log).map(|(_, batch)| batch.clone()).collect(),
+    });
+    // In their order, as `Survived` has them.
+    let starts = disk.logs().map(|(log, _)| FileKey::LogStart(log));
+    let files = [FileKey::Snapshot, FileKey::CleanShutdown].into_iter().chain(starts);
+    let files = files.filter_map(|key| Some((key, disk.file(key)?.clone())));
+    Survived { files: files.collect(), logs: logs.collect() }
+}

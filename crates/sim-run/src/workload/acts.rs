@@ -1,0 +1,106 @@
+//! What clients do when a script, or a recorded run, says so. What they do on their own goes the
+//! same way.
+
+use seedlog::ids::TopicName;
+use seedlog_sim_check::Decision;
+use seedlog_sim_cluster::cluster::Process;
+use seedlog_sim_cluster::scenario::script::{MemberAct, Part, TransactAct};
+use seedlog_sim_world::{ProcessId, World};
+
+use super::Workload;
+
+/// Producers and members are given by their index in the workload's lists.
+impl Workload {
+    #[must_use]
+    pub fn member(&self, process: ProcessId) -> Option<usize> {
+        self.members.iter().position(|member| member.process == process)
+    }
+
+    /// A producer sends this many records to a topic.
+    pub fn send(
+        &mut self,
+        producer: usize,
+        (topic, partition): (&TopicName, Option<i32>),
+        records: u64,
+        world: &mut World<Process>,
+    ) {
+        for _ in 0..records {
+            self.producers[producer].send(world, topic, partition, &mut self.events);
+        }
+    }
+
+    /// A producer sends a record to a topic that it chooses.
+    pub fn send_anywhere(&mut self, producer: usize, world: &mut World<Process>) -> TopicName {
+        let topic = self.producers[producer].topic();
+        self.send(producer, (&topic, None), 1, world);
+        topic
+    }
+
+    /// False if the producer sends without transactions.
+    pub fn transact(
+        &mut self,
+        producer: usize,
+        act: TransactAct,
+        world: &mut World<Process>,
+    ) -> bool {
+        let client = &mut self.producers[producer];
+        match act {
+            TransactAct::Init => client.init(world),
+            TransactAct::Begin => client.begin(world),
+            TransactAct::Commit => client.end(world, Decision::Commit, &mut self.events),
+            TransactAct::Abort => client.end(world, Decision::Abort, &mut self.events),
+        }
+    }
+
+    /// A producer commits, with its transaction, the offsets that a member would commit.
+    pub fn send_offsets(
+        &mut self,
+        producer: usize,
+        member: usize,
+        world: &mut World<Process>,
+    ) -> bool {
+        let member = &mut self.members[member];
+        let (mut positions, group) = (member.take_positions(), member.metadata().clone());
+        if let Some(Process::Consumer(consumer)) = world.node(member.process) {
+            consumer.add_epochs(&mut positions);
+        }
+        self.producers[producer].send_offsets(world, positions, group, &mut self.events)
+    }
+
+    /// False if a member has nothing to commit.
+    pub fn act(&mut self, member: usize, act: MemberAct, world: &mut World<Process>) -> bool {
+        let member = &mut self.members[member];
+        match act {
+            MemberAct::Subscribe => member.subscribe(world),
+            MemberAct::Unsubscribe => {
+                member.unsubscribe(world);
+            }
+            MemberAct::Poll => member.poll(world),
+            MemberAct::Commit => return member.commit(world).is_some(),
+        }
+        self.events.append(&mut member.events);
+        true
+    }
+
+    /// One send of a feed: of what it has to repeat, or of something new. False if the process is
+    /// no feed.
+    pub fn feed(&mut self, process: ProcessId, world: &mut World<Process>) -> bool {
+        let mut feeders = self.feeders.iter_mut();
+        let Some(feeder) = feeders.find(|feeder| feeder.process == process) else { return false };
+        feeder.send(world);
+        true
+    }
+
+    /// A producer sends one record to each of these partitions, in a transaction if it is
+    /// transactional. Returns whether it is.
+    pub fn probe(&mut self, producer: usize, parts: &[Part], world: &mut World<Process>) -> bool {
+        let in_transaction = self.producers[producer].begin(world);
+        for part in parts {
+            self.send(producer, (&part.topic, Some(part.partition)), 1, world);
+        }
+        if in_transaction {
+            self.producers[producer].end(world, Decision::Commit, &mut self.events);
+        }
+        in_transaction
+    }
+}

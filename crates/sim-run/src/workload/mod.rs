@@ -1,0 +1,412 @@
+//! What applications do with the cluster: producers that send unique records, consumers that read
+//! everything, an admin client; and what came of it.
+//!
+//! Every operation ends ok, fail (surely without effect) or info (unknown). A checker has to know
+//! which, or it would blame a correct cluster.
+
+mod acts;
+mod admin;
+mod consumer;
+mod event;
+mod feeder;
+mod member;
+mod pace;
+mod pool;
+mod producer;
+mod transactor;
+mod whims;
+
+use std::sync::Arc;
+
+use seedlog::config::AcksSetting;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{CallId, TopicName};
+use seedlog::op::{Op, Outcome, SeekTo};
+use seedlog::time::Instant;
+use seedlog_sim_check::Decision;
+use seedlog_sim_cluster::cluster::{Cluster, Process};
+use seedlog_sim_cluster::scenario::Scenario;
+use seedlog_sim_cluster::scenario::script::Role;
+use seedlog_sim_world::{Lifecycle, ProcessId, Seed, World};
+
+use self::whims::Whims;
+
+pub use admin::{AdminClient, created};
+pub use consumer::ConsumerClient;
+pub use event::{ClientEvent, Sent};
+pub use feeder::{Fed, Feeder};
+pub use member::MemberClient;
+pub use producer::{ProducerClient, source};
+pub use transactor::{Due, Next, TransactionTotals, Transactor};
+
+/// Operations by how they ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+}
+
+/// The applications of a run.
+#[derive(Clone, Debug)]
+pub struct Workload {
+    pub producers: Vec<ProducerClient>,
+    /// The first consumers, if there is a group.
+    pub members: Vec<MemberClient>,
+    /// All other consumers.
+    pub consumers: Vec<ConsumerClient>,
+    pub admin: AdminClient,
+    pub feeders: Vec<Feeder>,
+    pub history: History,
+    /// Whether producers send on their own.
+    pub sending: bool,
+    /// Whether a recording sends in their place.
+    is_replay: bool,
+    /// Whether transactional producers begin on their own.
+    automatic: bool,
+    /// Whether clients that end are started again. Where there is a script, it says when.
+    supervised: bool,
+    /// The highest acknowledged offset of each partition of each topic of the scenario, -1 for
+    /// none. Records of a transaction count once it is committed.
+    pub acked: Vec<Vec<i64>>,
+    /// How many records were acknowledged, by topic and partition.
+    answered: Vec<Vec<i64>>,
+    /// With acks=1 a new leader may give offsets a second time, so the last acknowledged one
+    /// counts, not the highest.
+    falls_back: bool,
+    topics: Vec<TopicName>,
+    /// What checkers have not been told yet.
+    pub events: Vec<ClientEvent>,
+    /// Clients that their applications close, and open anew.
+    pub closing: Vec<ProcessId>,
+    /// Processes that were shut down and have come to their end.
+    pub closed: Vec<ProcessId>,
+    /// Clients that want to be woken at some time.
+    pub timers: Vec<(ProcessId, Instant)>,
+}
+
+/// If a poll failed because a batch cannot be read, the application seeks back and reads it again.
+fn read_again(world: &World<Process>, process: ProcessId) -> Option<Op> {
+    let Some(Process::Consumer(consumer)) = world.node(process) else { return None };
+    let (topic, partition, offset) = consumer.unreadable()?;
+    Some(Op::Seek { topic, partition, to: SeekTo::Offset(offset) })
+}
+
+impl Workload {
+    #[must_use]
+    pub fn new(scenario: &Scenario, cluster: &Cluster, seed: Seed) -> Self {
+        let producers = cluster.all(Role::Producer);
+        let producers = producers.map(|process| ProducerClient::new(scenario, seed, process));
+        let mut members = Vec::new();
+        let mut consumers = Vec::new();
+        for (number, process) in (0..).zip(cluster.all(Role::Consumer)) {
+            match &scenario.group {
+                Some(group) if number < group.members => {
+                    members.push(MemberClient::new(scenario, group, seed, number, process));
+                }
+                Some(_) | None => consumers.push(
+                    ConsumerClient::new(scenario, number, process)
+                        .with_whims(Whims::new(scenario, seed, process)),
+                ),
+            }
+        }
+        let feeders = (0..).zip(cluster.all(Role::Feed)).zip(&scenario.feeds);
+        let feeders =
+            feeders.map(|((number, process), table)| Feeder::new(table, seed, number, process));
+        let partitions = |topic: &seedlog_sim_cluster::scenario::Topic| {
+            vec![-1; usize::try_from(topic.partitions).expect("few partitions")]
+        };
+        Workload {
+            producers: producers.collect(),
+            members,
+            consumers,
+            admin: AdminClient::new(cluster.admin()),
+            feeders: feeders.collect(),
+            history: History::default(),
+            sending: false,
+            is_replay: false,
+            automatic: scenario.workload.automatic,
+            supervised: scenario.steps.is_empty(),
+            answered: scenario
+                .topics
+                .iter()
+                .map(|topic| vec![0; partitions(topic).len()])
+                .collect(),
+            acked: scenario.topics.iter().map(partitions).collect(),
+            falls_back: scenario.producer.acks == AcksSetting::Leader,
+            topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
+            events: Vec::new(),
+            closing: Vec::new(),
+            closed: Vec::new(),
+            timers: Vec::new(),
+        }
+    }
+
+    /// A process started or ended: its client starts over.
+    pub fn lifecycle(
+        &mut self,
+        world: &mut World<Process>,
+        cluster: &Cluster,
+        process: ProcessId,
+        change: Lifecycle,
+    ) {
+        let who = cluster.who(process);
+        let index = usize::try_from(who.number - 1).expect("few clients");
+        let gone = match change {
+            Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted => true,
+            Lifecycle::Started => false,
+            Lifecycle::Paused | Lifecycle::Resumed | Lifecycle::Wiped => return,
+        };
+        match (who.role, gone) {
+            (Role::Producer, true) => {
+                self.history.info += self.producers[index].gone(&mut self.events);
+            }
+            (Role::Producer, false) if self.automatic => {
+                self.producers[index].init(world);
+            }
+            (Role::Consumer, gone) => match index.checked_sub(self.members.len()) {
+                None if gone => self.members[index].gone(),
+                None => self.members[index].started(world),
+                Some(index) if gone => self.consumers[index].gone(),
+                Some(index) => self.consumers[index].started(world),
+            },
+            (Role::Admin, true) => self.history.info += self.admin.gone(),
+            (Role::Feed, true) => self.history.info += self.feeders[index].gone(),
+            (Role::Producer | Role::Admin | Role::Feed, false)
+            | (Role::Broker | Role::Controller | Role::Store | Role::App, _) => {}
+        }
+    }
+
+    /// A client answered a call.
+    pub fn returned(
+        &mut self,
+        world: &mut World<Process>,
+        cluster: &Cluster,
+        process: ProcessId,
+        call: CallId,
+        outcome: &Outcome,
+    ) {
+        let who = cluster.who(process);
+        let index = usize::try_from(who.number - 1).expect("few clients");
+        match who.role {
+            Role::Producer => self.producer_returned(process, index, call, outcome),
+            Role::Consumer => match index.checked_sub(self.members.len()) {
+                None => self.member_returned(world, index, call, outcome),
+                Some(index) => {
+                    if let Some(records) = self.consumers[index].returned(world, call, outcome) {
+                        self.history.ok += 1;
+                        self.events.push(ClientEvent::Polled { consumer: who.number - 1, records });
+                    }
+                }
+            },
+            Role::Admin => {
+                self.count(outcome);
+                self.admin.returned(call, outcome);
+            }
+            Role::Feed => {
+                let by = Arc::clone(world.name(process));
+                let Some(fed) = self.feeders[index].returned(&by, call, outcome) else { return };
+                self.count(outcome);
+                if let Outcome::Sent { partition, offset, .. } = outcome {
+                    self.note_placed(&fed.topic, *partition, offset.0);
+                }
+                self.events.push(ClientEvent::Fed(fed));
+            }
+            // An application gets no other call than the one to close.
+            Role::App if *outcome == Outcome::Done => self.closed.push(process),
+            Role::Broker | Role::Controller | Role::Store | Role::App => {}
+        }
+    }
+
+    fn producer_returned(
+        &mut self,
+        process: ProcessId,
+        index: usize,
+        call: CallId,
+        outcome: &Outcome,
+    ) {
+        let producer = &mut self.producers[index];
+        if producer.is_closed_by(call) && !self.closing.contains(&process) {
+            return self.closing.push(process);
+        }
+        let next = match producer.controlled(call, outcome, &mut self.events) {
+            Some(next) => {
+                self.note_ended(index);
+                next
+            }
+            None => {
+                let Some(sent) = producer.returned(call, outcome) else { return };
+                let next = producer.sent_in_transaction(&sent);
+                if producer.transactor.is_none() {
+                    self.note_acked(&sent);
+                }
+                self.events.push(ClientEvent::Sent(sent));
+                next
+            }
+        };
+        self.count(outcome);
+        // A script says itself when a new life begins.
+        if next == Next::NewLife && self.automatic && !self.closing.contains(&process) {
+            self.closing.push(process);
+        }
+    }
+
+    /// Once a transaction is committed, its records count as acknowledged.
+    fn note_ended(&mut self, index: usize) {
+        let committed = matches!(
+            self.events.last(),
+            Some(ClientEvent::Ended(transaction, Decision::Commit, Outcome::Done))
+                if transaction.source == self.producers[index].source()
+        );
+        let Some(transactor) = self.producers[index].transactor.as_mut().filter(|_| committed)
+        else {
+            return;
+        };
+        for (topic, partition, offset) in transactor.take_placed() {
+            self.note_placed(&topic, partition, offset);
+        }
+    }
+
+    fn member_returned(
+        &mut self,
+        world: &mut World<Process>,
+        index: usize,
+        call: CallId,
+        outcome: &Outcome,
+    ) {
+        let (member, before) = (&mut self.members[index], self.events.len());
+        let timer = member.returned(world, call, outcome);
+        self.events.append(&mut member.events);
+        let process = member.process;
+        // Fatal for Kafka's clients: another member may have the same `group.instance.id`.
+        let is_fenced = *outcome == Outcome::Failed(ErrorCode::FencedInstanceId);
+        if is_fenced && self.supervised && !self.closing.contains(&process) {
+            self.closing.push(process);
+        }
+        self.timers.extend(timer.map(|at| (process, at)));
+        if member.is_closed() {
+            self.closed.push(process);
+        }
+        if self.events.len() > before {
+            self.count(outcome);
+        }
+    }
+
+    /// A timer of a client went off.
+    pub fn timer(&mut self, world: &mut World<Process>, process: ProcessId) {
+        if let Some(member) = self.members.iter_mut().find(|member| member.process == process)
+            && world.is_up(process)
+        {
+            let timer = member.timer(world);
+            self.timers.extend(timer.map(|at| (process, at)));
+            self.events.append(&mut member.events);
+        }
+    }
+
+    fn count(&mut self, outcome: &Outcome) {
+        match outcome {
+            Outcome::Done
+            | Outcome::Sent { .. }
+            | Outcome::Polled(_)
+            | Outcome::Rebalanced(_)
+            | Outcome::Committed(_)
+            | Outcome::Answered(_) => self.history.ok += 1,
+            Outcome::Failed(_) => self.history.fail += 1,
+            Outcome::Unknown(_) => self.history.info += 1,
+        }
+    }
+
+    fn note_acked(&mut self, sent: &Sent) {
+        if let Outcome::Sent { partition, offset, .. } = sent.outcome {
+            self.note_placed(&sent.topic, partition, offset.0);
+        }
+    }
+
+    /// Numbers by topic and partition that grow with each acknowledged record.
+    #[must_use]
+    pub fn advance(&self) -> &[Vec<i64>] {
+        if self.falls_back { &self.answered } else { &self.acked }
+    }
+
+    /// How many records were acknowledged, by topic and partition.
+    #[must_use]
+    pub fn answered(&self) -> &[Vec<i64>] {
+        &self.answered
+    }
+
+    fn note_placed(&mut self, topic: &TopicName, partition: i32, offset: i64) {
+        let Ok(partition) = usize::try_from(partition) else { return };
+        let Some(topic) = self.topics.iter().position(|name| name == topic) else { return };
+        let Some(highest) = self.acked[topic].get_mut(partition) else { return };
+        *highest = if self.falls_back { offset } else { (*highest).max(offset) };
+        self.answered[topic][partition] += 1;
+    }
+
+    /// Sends that have no answer yet.
+    #[must_use]
+    pub fn pending(&self) -> u64 {
+        let fed: u64 = self.feeders.iter().map(Feeder::pending).sum();
+        fed + self.producers.iter().map(ProducerClient::pending).sum::<u64>()
+    }
+
+    /// A transactional producer that is not ready for its next transaction, and not gone for good.
+    #[must_use]
+    pub fn unfinished(&self, gone: &[ProcessId]) -> Option<String> {
+        let is_busy = |one: &&ProducerClient| !one.is_free() && !gone.contains(&one.process);
+        let busy = self.producers.iter().find(is_busy)?;
+        Some(format!("producer p{} cannot begin a transaction", busy.number() + 1))
+    }
+
+    /// How often producers and members were fenced.
+    #[must_use]
+    pub fn fenced(&self) -> u64 {
+        let members: u64 = self.members.iter().map(|member| member.fenced).sum();
+        members + self.producers.iter().map(|p| p.transactions().fenced).sum::<u64>()
+    }
+
+    /// Records that consumers have got.
+    #[must_use]
+    pub fn consumed(&self) -> u64 {
+        let members: u64 = self.members.iter().map(|member| member.consumed).sum();
+        members + self.consumers.iter().map(|consumer| consumer.consumed).sum::<u64>()
+    }
+
+    /// Whether every consumer that is not gone for good has read everything up to these offsets, by
+    /// topic and partition; otherwise who has not.
+    #[must_use]
+    pub fn unread(&self, due: &[Vec<i64>], gone: &[ProcessId]) -> Option<String> {
+        for consumer in self.consumers.iter().filter(|one| !gone.contains(&one.process)) {
+            if let Some((topic, partition, position)) = consumer.behind(due) {
+                let highest = due[topic][partition];
+                return Some(format!(
+                    "consumer k{} is at offset {position} of {}-{partition}, offset {highest} was \
+                     acknowledged",
+                    consumer.number + 1,
+                    self.topics[topic],
+                ));
+            }
+        }
+        None
+    }
+
+    /// What no member has read. None if all members are gone for good.
+    #[must_use]
+    pub fn unread_by_group(&self, due: &[Vec<i64>], gone: &[ProcessId]) -> Option<String> {
+        let first = self.members.iter().find(|member| !gone.contains(&member.process))?;
+        for (topic, highest) in due.iter().enumerate() {
+            for (partition, highest) in highest.iter().enumerate() {
+                let reached = self.members.iter().map(|member| member.reached[topic][partition]);
+                let reached = reached.max().unwrap_or(-1);
+                if reached < *highest {
+                    return Some(format!(
+                        "group {} has read {}-{partition} up to offset {reached}, offset {highest} \
+                         was acknowledged",
+                        first.group(),
+                        self.topics[topic],
+                    ));
+                }
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,228 @@
+//! Records that a member processes at the same time, and the offsets that it commits meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use seedlog::ids::{Offset, TopicName};
+use seedlog::op::ConsumedRecord;
+use seedlog::rng::Rng;
+use seedlog::time::Instant;
+use seedlog_sim_cluster::scenario::{CommitPosition, Workers};
+use seedlog_sim_world::value::Span;
+
+/// A partition of a topic.
+type Partition = (TopicName, i32);
+
+/// What a member has taken and has not done.
+#[derive(Clone, Debug)]
+pub struct Pool {
+    workers: Workers,
+    /// Records that no worker has taken yet.
+    waiting: VecDeque<ConsumedRecord>,
+    /// Records in work, each with the time at which it is done.
+    working: Vec<(Instant, ConsumedRecord)>,
+    partitions: BTreeMap<Partition, PartitionProgress>,
+    /// When its member is woken next.
+    wakes_at: Option<Instant>,
+}
+
+/// How far a member has come in a partition that it holds.
+#[derive(Clone, Debug, Default)]
+struct PartitionProgress {
+    /// Taken and not done.
+    open: BTreeSet<Offset>,
+    /// The offset after the last record that was taken.
+    taken: Offset,
+    /// The offset after the highest record that is done.
+    done: Offset,
+    /// The last offset that was given out to be committed.
+    said: Offset,
+}
+
+impl PartitionProgress {
+    fn position(&self, position: CommitPosition) -> Offset {
+        match position {
+            CommitPosition::Taken => self.taken,
+            CommitPosition::Highest => self.done,
+            CommitPosition::Done => self.open.first().copied().unwrap_or(self.done),
+        }
+    }
+}
+
+impl Pool {
+    pub fn new(workers: Workers) -> Self {
+        Pool {
+            workers,
+            waiting: VecDeque::new(),
+            working: Vec::new(),
+            partitions: BTreeMap::new(),
+            wakes_at: None,
+        }
+    }
+
+    /// Takes what a poll gave.
+    pub fn take(&mut self, records: &[ConsumedRecord]) {
+        for record in records {
+            let partition = (record.topic.clone(), record.partition);
+            let progress = self.partitions.entry(partition).or_insert_with(|| PartitionProgress {
+                done: record.offset,
+                said: record.offset,
+                ..PartitionProgress::default()
+            });
+            progress.open.insert(record.offset);
+            progress.taken = record.offset.next();
+            self.waiting.push_back(record.clone());
+        }
+    }
+
+    /// Gives records to free workers, and returns those that are done by now.
+    pub fn turn(&mut self, now: Instant, work: Span, rng: &mut Rng) -> Vec<ConsumedRecord> {
+        let mut finished = Vec::new();
+        loop {
+            let free = self.workers.count - self.working.len();
+            for record in self.waiting.drain(..free.min(self.waiting.len())) {
+                self.working.push((now + work.draw(rng), record));
+            }
+            let before = finished.len();
+            finished.extend(self.working.extract_if(.., |(until, _)| *until <= now));
+            if finished.len() == before {
+                break;
+            }
+        }
+        finished.sort_by_key(|(until, _)| *until);
+        for (_, record) in &finished {
+            let progress = self.partitions.get_mut(&(record.topic.clone(), record.partition));
+            // The partition was given up meanwhile, so its records do not count.
+            let Some(progress) = progress else { continue };
+            if progress.open.remove(&record.offset) {
+                progress.done = progress.done.max(record.offset.next());
+            }
+        }
+        finished.into_iter().map(|(_, record)| record).collect()
+    }
+
+    /// Offsets that have moved since the last call, to be committed.
+    pub fn news(&mut self) -> Vec<(Partition, Offset)> {
+        let mut news = Vec::new();
+        for (partition, progress) in &mut self.partitions {
+            let position = progress.position(self.workers.position);
+            if position > progress.said {
+                progress.said = position;
+                news.push((partition.clone(), position));
+            }
+        }
+        news
+    }
+
+    /// When to call [`Pool::turn`] next; none if that is planned already.
+    pub fn wake(&mut self, now: Instant) -> Option<Instant> {
+        let next = self.working.iter().map(|(until, _)| *until).min()?;
+        if self.wakes_at.is_some_and(|at| now < at && at <= next) {
+            return None;
+        }
+        self.wakes_at = Some(next);
+        Some(next)
+    }
+
+    /// Whether it wants no more records now.
+    pub fn is_full(&self) -> bool {
+        self.waiting.len() >= self.workers.count
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.waiting.is_empty() && self.working.is_empty()
+    }
+
+    pub fn holds(&self, topic: &TopicName, partition: i32) -> bool {
+        self.partitions.contains_key(&(topic.clone(), partition))
+    }
+
+    /// These partitions are given up, with the records that no worker has taken yet.
+    pub fn give_up(&mut self, partitions: &[Partition]) {
+        self.partitions.retain(|partition, _| !partitions.contains(partition));
+        let Pool { waiting, partitions, .. } = self;
+        waiting.retain(|record| partitions.contains_key(&(record.topic.clone(), record.partition)));
+    }
+
+    /// All partitions are given up.
+    pub fn leave(&mut self) {
+        self.partitions.clear();
+        self.waiting.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog::time::{Duration, Timestamp};
+
+    use super::*;
+
+    fn records(offsets: std::ops::Range<i64>) -> Vec<ConsumedRecord> {
+        let record = |offset| ConsumedRecord {
+            topic: "orders".into(),
+            partition: 0,
+            offset: Offset(offset),
+            timestamp: Timestamp(0),
+            key: None,
+            value: None,
+            headers: Vec::new(),
+        };
+        offsets.map(record).collect()
+    }
+
+    fn seconds(seconds: u64) -> Span {
+        Span::new(Duration::from_secs(seconds), Duration::from_secs(seconds))
+    }
+
+    fn at(seconds: u64) -> Instant {
+        Instant::ZERO + Duration::from_secs(seconds)
+    }
+
+    /// What is said when of four records the first takes long, the second is done, and the third is
+    /// in work.
+    fn said(position: CommitPosition) -> Vec<i64> {
+        let (mut pool, mut rng) = (Pool::new(Workers { count: 2, position }), Rng::new([1; 32]));
+        let mut said = Vec::new();
+        let mut note = |pool: &mut Pool| said.extend(pool.news().iter().map(|(_, at)| at.0));
+        pool.take(&records(5..6));
+        assert_eq!(pool.turn(at(0), seconds(60), &mut rng), []);
+        pool.take(&records(6..9));
+        assert_eq!(pool.turn(at(0), seconds(2), &mut rng), []);
+        assert!(pool.is_full(), "as many wait as there are workers");
+        note(&mut pool);
+        assert_eq!(pool.wake(at(0)), Some(at(2)));
+        assert_eq!(pool.wake(at(1)), None, "it is woken already");
+        assert_eq!(pool.turn(at(2), seconds(2), &mut rng), records(6..7));
+        note(&mut pool);
+        assert!(!pool.is_full() && !pool.is_idle());
+        said
+    }
+
+    #[test]
+    fn what_is_said_of_a_record_that_takes_long_depends_on_the_bookkeeping() {
+        assert_eq!(said(CommitPosition::Taken), [9]);
+        assert_eq!(said(CommitPosition::Highest), [7], "5 is not done");
+        assert_eq!(said(CommitPosition::Done), [0; 0]);
+    }
+
+    #[test]
+    fn what_is_given_up_is_finished_and_says_nothing() {
+        let workers = Workers { count: 1, position: CommitPosition::Highest };
+        let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
+        pool.take(&records(5..8));
+        pool.turn(at(0), seconds(2), &mut rng);
+        pool.give_up(&[("orders".into(), 0)]);
+        assert_eq!(pool.turn(at(9), seconds(2), &mut rng), records(5..6), "6 and 7 are others'");
+        assert_eq!(pool.news(), []);
+        assert!(pool.is_idle());
+    }
+
+    #[test]
+    fn work_that_takes_no_time_is_done_at_once() {
+        let workers = Workers { count: 2, position: CommitPosition::Done };
+        let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
+        pool.take(&records(5..12));
+        assert_eq!(pool.turn(at(0), seconds(0), &mut rng), records(5..12));
+        assert_eq!(pool.news(), [(("orders".into(), 0), Offset(12))]);
+        assert_eq!(pool.wake(at(0)), None);
+    }
+}

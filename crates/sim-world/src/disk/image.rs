@@ -1,0 +1,135 @@
+//! All that a crash may leave of a disk, by number: its images.
+//!
+//! Of the saves under way any prefix has happened. If only the process dies, that is all: these
+//! images come first. If the power fails, each log also keeps any prefix of its writes that were
+//! not flushed, and the batch behind that is lost, or torn in its header or in its records.
+
+use std::collections::VecDeque;
+
+use seedlog::time::Instant;
+
+use super::{Disk, DiskFaults, PowerLoss, ProcessEnd};
+use crate::Seed;
+use crate::value::Draw;
+
+/// What may become of the first write that a log does not keep.
+const FATES: u64 = 3;
+
+/// One image, as the numbers that [`Disk::end`] has to draw for it.
+pub(crate) struct Image {
+    pub(crate) end: ProcessEnd,
+    draws: VecDeque<u64>,
+}
+
+impl Draw for Image {
+    fn next(&mut self) -> u64 {
+        self.draws.pop_front().unwrap_or(0)
+    }
+
+    fn under(&mut self, bound: u64) -> u64 {
+        self.next().min(bound - 1)
+    }
+}
+
+impl Disk {
+    /// One image, and how many there are. Of more than [`u64::MAX`], the first one after a power
+    /// loss keeps nothing, the last one everything, and each other number draws one.
+    pub(crate) fn image(&mut self, number: u64, now: Instant, faults: &DiskFaults) -> (Image, u64) {
+        if let Some(age) = faults.writeback {
+            self.logs.values_mut().for_each(|log| log.written_back(now, age));
+        }
+        let logs = || self.logs.values().filter(|log| log.unflushed() > 0);
+        let saves = 1 + u64::try_from(self.saves.len()).expect("a count fits");
+        let of_power =
+            logs().fold(saves, |all, log| all.saturating_mul(FATES * log.unflushed() + 1));
+        let count = of_power.saturating_add(saves);
+        let Some(mut rest) = number.checked_sub(saves) else {
+            return (Image { end: ProcessEnd::Process, draws: [number].into() }, count);
+        };
+        let mut rng = Seed(number).stream("image", 0, 0);
+        let mut digit = |ways: u64| match count {
+            _ if number >= count - 1 => ways - 1,
+            u64::MAX if number > saves => rng.below(ways),
+            _ => {
+                let digit = rest % ways;
+                rest /= ways;
+                digit
+            }
+        };
+        let mut draws = VecDeque::from_iter((saves > 1).then(|| digit(saves)));
+        for log in logs() {
+            let digit = digit(FATES * log.unflushed() + 1);
+            let (kept, fate) = (digit / FATES, digit % FATES);
+            let tears = fate > 0 && log.is_append(kept);
+            draws.extend([kept, u64::from(!tears)]);
+            draws.extend(tears.then_some(if fate == 1 { IN_THE_HEADER } else { u64::MAX }));
+        }
+        (Image { end: ProcessEnd::Power(PowerLoss::Drawn), draws }, count)
+    }
+}
+
+/// Bytes of a batch: behind its length, and before its records.
+const IN_THE_HEADER: u64 = 30;
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::sync::Arc;
+
+    use seedlog::ids::{LogId, Offset};
+    use seedlog::machine::{FileKey, LogName};
+    use seedlog::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_crash_takes_a_trim_back_unless_the_saves_before_it_have_ended_well() {
+        let (now, faults, log) = (Instant::ZERO, DiskFaults::default(), LogId(1));
+        let file = FileKey::Producers(log);
+        for (ends, fails, batches) in [(true, false, 0), (false, false, 1), (true, true, 1)] {
+            let mut disk = Disk::default();
+            disk.create(log, Arc::new(LogName::Metadata));
+            (0..2).for_each(|at| disk.append(now, log, Offset(at), vec![0; 100].into(), &faults));
+            disk.save(now, Duration::ZERO, file, vec![1].into());
+            disk.has_lost_save = fails;
+            disk.trim(now, log, Offset(1));
+            assert_eq!(disk.batches(log).count(), 1);
+            disk.truncate(now, log, Offset(1));
+            if ends {
+                disk.saved(now, file, &faults);
+            }
+            let (mut image, _) = disk.image(0, now, &faults);
+            disk.end(now, image.end, &faults, &mut image);
+            assert_eq!(disk.batches(log).count(), batches);
+        }
+    }
+
+    #[test]
+    fn the_images_are_all_that_a_crash_may_leave() {
+        let (mut disk, now, faults) = (Disk::default(), Instant::ZERO, DiskFaults::default());
+        let logs = [LogId(1), LogId(2)];
+        for (log, batches) in logs.into_iter().zip([3, 1]) {
+            disk.create(log, Arc::new(LogName::Metadata));
+            (0..batches)
+                .for_each(|at| disk.append(now, log, Offset(at), vec![0; 100].into(), &faults));
+        }
+        disk.flushed(LogId(1), 1);
+        disk.save(now, Duration::ZERO, FileKey::QuorumState, vec![1].into());
+        let left = |number| {
+            let mut disk = disk.clone();
+            let (mut image, count) = disk.image(number, now, &faults);
+            assert_eq!(count, 2 + 2 * 7 * 4);
+            disk.end(now, image.end, &faults, &mut image);
+            let bytes = logs.map(|log| disk.batches(log).map(|(_, it)| it.len()).sum::<usize>());
+            (disk.file(FileKey::QuorumState).is_some(), bytes)
+        };
+        assert_eq!([left(0), left(1)], [(false, [300, 100]), (true, [300, 100])]);
+        let mut expected = BTreeSet::new();
+        for one in [100, 131, 199, 200, 231, 299, 300] {
+            for other in [0, 31, 99, 100] {
+                expected.extend([(false, [one, other]), (true, [one, other])]);
+            }
+        }
+        assert_eq!((2..58).map(left).collect::<BTreeSet<_>>(), expected);
+    }
+}
