@@ -17,5 +17,6 @@ mod released;
 mod replay;
 mod scenarios;
 mod shrink;
+mod starters;
 mod tidy;
 mod zoo;

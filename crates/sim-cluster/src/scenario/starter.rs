@@ -99,33 +99,4 @@ mod tests {
             assert!(starter.claim().ends_with('.'), "{}: {:?}", starter.name, starter.claim());
         }
     }
-
-    /// One test per starter, which is run by its name, as a user does.
-    macro_rules! held {
-        ($($name:ident = $starter:literal,)*) => {
-            $(#[test]
-            fn $name() {
-                seedlog_sim_check($starter, 0..4);
-            })*
-
-            #[test]
-            fn every_starter_is_run() {
-                let run = [$($starter),*];
-                assert!(Starter::ALL.iter().all(|starter| run.contains(&starter.name)));
-            }
-        };
-    }
-
-    held! {
-        consumers_crash = "consumer-crash",
-        a_consumer_is_stuck = "stuck-consumer",
-        a_service_works_exactly_once = "exactly-once",
-        brokers_fail_over = "broker-failover",
-        everybody_is_restarted_in_turn = "rolling-restart",
-        leaders_are_elected_as_planned = "planned-election",
-        the_network_is_slow = "slow-network",
-        the_network_is_partitioned = "network-partition",
-        a_disk_is_full = "full-disk",
-        a_disk_is_lost = "lost-disk",
-    }
 }
