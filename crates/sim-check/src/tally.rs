@@ -171,6 +171,83 @@ checks! {
 impl Check {
     pub const ALL: &'static [Check] = Check::VARIANTS;
 
+    /// Returns the user-facing name of the property that this check shares with related checks.
+    #[must_use]
+    pub const fn group(self) -> &'static str {
+        match self {
+            Check::LogMatching
+            | Check::EpochOffsetUnique
+            | Check::QuorumSuperset
+            | Check::ConsistentRead
+            | Check::MetadataSane
+            | Check::Bounds
+            | Check::OneLeaderPerEpoch
+            | Check::EpochsMonotone => "replica consistency",
+            Check::LeaderCompleteness
+            | Check::CandidateCompleteness
+            | Check::AckedDurable
+            | Check::Compaction
+            | Check::AckTruth
+            | Check::LostWrite
+            | Check::Unseen => "no loss of acknowledged records",
+            Check::ElectionSafety
+            | Check::QuorumLeaderCompleteness
+            | Check::QuorumLogMatching
+            | Check::MonotonicHighWatermark
+            | Check::MajorityReachedHighWatermark
+            | Check::VoteOnce
+            | Check::StateMachineAgreement
+            | Check::SnapshotDiscipline
+            | Check::NoUncommittedReply => "metadata quorum safety",
+            Check::SequenceContiguity
+            | Check::NoDuplicate
+            | Check::ProducerEpochMonotone
+            | Check::RetryRecognised
+            | Check::Duplicate => "producer idempotence",
+            Check::ProducerOrder
+            | Check::NonmonotonicSend
+            | Check::NonmonotonicPoll
+            | Check::PerKeyOrder => "ordering per partition",
+            Check::InconsistentOffsets | Check::AbortedRead | Check::PollSkip => "consistent reads",
+            Check::IntermediateRead
+            | Check::PrecommittedRead
+            | Check::CircularRead
+            | Check::AtomicVisibility
+            | Check::NoAbortedRead
+            | Check::LastStableBound
+            | Check::OutcomeTruth
+            | Check::OffsetOutputAtomic => "atomic visibility of transactions",
+            Check::LegalTransition
+            | Check::MarkerAttribution
+            | Check::NoHangingTransaction
+            | Check::SingleDecision
+            | Check::Fencing => "transaction completion and fencing",
+            Check::SingleOwner | Check::NoTwoBelievers => "consumer group ownership",
+            Check::OffsetMonotone
+            | Check::CommitFencing
+            | Check::AckedCommitDurable
+            | Check::ResetPolicy => "consumer offsets",
+            Check::AtLeastOnce | Check::ExactlyOnce => "processing guarantees",
+            Check::StaleRead
+            | Check::Conservation
+            | Check::NoOverdraft
+            | Check::NoDoubleSpend
+            | Check::DeterministicFold => "ledger balances",
+            Check::UserInvariant => "user-defined invariants",
+            Check::AnsweredInTime
+            | Check::NoFlood
+            | Check::TrueAnswer
+            | Check::JustReplica
+            | Check::LogKnowledge
+            | Check::LogKeeping
+            | Check::JustVoter
+            | Check::JustController
+            | Check::JustClient
+            | Check::Calm
+            | Check::JustCoordinator => "protocol conformance",
+        }
+    }
+
     #[expect(clippy::as_conversions, reason = "nothing else gives a variant's place")]
     const fn index(self) -> usize {
         self as usize
