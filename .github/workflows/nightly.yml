@@ -6,11 +6,23 @@ on:
 permissions:
   contents: read
 jobs:
+  mutation:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo mutation check
+  crates:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: cargo package --workspace
   build:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: rustup component add llvm-tools && .ci/tune
+      - run: rustup component add llvm-tools && scripts/build-pgo
       - uses: actions/upload-artifact@v4
         with: { name: sim, path: target/tuned/sim, retention-days: 7 }
   sweep:
@@ -25,11 +37,11 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with: { name: sim, path: bin }
-      # With the number of the run, a night without a commit has new seeds too.
-      # The share of undecided runs is judged by the merge, over all seeds.
+      # The run number gives new seeds even when there was no commit.
+      # The merge job checks the share of undecided runs over all seeds.
       - run: |
           chmod +x bin/sim
-          bin/sim sweep scenarios/*.toml --zoo scenarios/zoo --set conduct=true \
+          bin/sim sweep scenarios/*.toml --zoo scenarios/zoo --set conformance=true \
             --fresh "$GITHUB_SHA $GITHUB_RUN_NUMBER" --seeds 0..1000 --undecided 100 \
             --shard ${{ matrix.part }}/${{ strategy.job-total }} --json > part-${{ matrix.part }}.jsonl
       - uses: actions/upload-artifact@v4
