@@ -1,4 +1,4 @@
-//! Each claim of `scenarios/` can fail: it does once its cause is let in.
+//! Tests that every claim in `scenarios/` can fail, by running it with settings that violate it.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,134 +7,135 @@ use std::sync::Arc;
 use seedlog_sim::command::execute;
 use seedlog_sim::run::Report;
 use seedlog_sim::scenario::Scenario;
-use seedlog_sim::scenario::claims::Harm;
+use seedlog_sim::scenario::claims::ClaimKind;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
 
-/// Settings that let it happen.
+/// Setting overrides that make a claim fail.
 type Cause = &'static [&'static str];
 
-/// Leaders acknowledge alone, and producers number nothing.
-const ALONE: Cause = &["producer.acks=1", "producer.enable.idempotence=false"];
-/// Nobody asks whether a record has arrived.
-const UNASKED: Cause = &["producer.acks=0", "producer.enable.idempotence=false"];
-/// Producers send again what is still under way, and number nothing.
-const HASTY: Cause = &["producer.enable.idempotence=false", "producer.request.timeout.ms=200"];
-/// A group without offsets begins at the end.
+/// Leaders acknowledge before replication, and idempotence is off.
+const ACKS_1: Cause = &["producer.acks=1", "producer.enable.idempotence=false"];
+/// Producers do not wait for acknowledgments.
+const ACKS_0: Cause = &["producer.acks=0", "producer.enable.idempotence=false"];
+/// Producers retry requests that are still in flight, and idempotence is off.
+const EARLY_RETRIES: Cause =
+    &["producer.enable.idempotence=false", "producer.request.timeout.ms=200"];
+/// A group without committed offsets starts at the log end.
 const LATEST: Cause = &["consumer.auto.offset.reset=latest"];
-/// A group commits before it works.
+/// A group commits offsets before processing.
 const COMMITS_FIRST: Cause =
     &["group.commit=sync", "group.delivery=at-most-once", "group.work=10ms..50ms"];
-/// An application commits before it works.
+/// An application commits offsets before processing.
 const APP_COMMITS_FIRST: Cause = &["app.0.delivery=at-most-once"];
-/// An application commits after it has worked.
+/// An application commits offsets after processing.
 const APP_COMMITS_LAST: Cause = &["app.0.delivery=at-least-once"];
-/// The controller notices late that a broker is dead.
+/// The controller takes a long time to fence a dead broker.
 const LATE_FENCING: Cause = &["controller.broker.session.timeout.ms=90000"];
-/// Brokers go without a word, and the controller notices it late.
-const NO_FAREWELL: Cause =
+/// Brokers stop without a controlled shutdown, and the controller takes a long time to fence them.
+const ABRUPT_STOP: Cause =
     &["broker.controlled.shutdown.enable=false", "controller.broker.session.timeout.ms=30000"];
-/// A group notices late that a member is dead.
+/// A group takes a long time to remove a dead member.
 const LATE_EVICTION: Cause = &["consumer.session.timeout.ms=200000"];
-/// There is one copy of each record.
-const ONE_COPY: Cause = &["topics.0.replication-factor=1", "topic.min.insync.replicas=1"];
-/// There is one copy of each record, and its disk is lost.
+/// The topic has one replica.
+const ONE_REPLICA: Cause = &["topics.0.replication-factor=1", "topic.min.insync.replicas=1"];
+/// The topic has one replica, and its disk is wiped.
 const LOST_DISK: Cause = &[
     "topics.0.replication-factor=1",
     "topic.min.insync.replicas=1",
     r#"step=[{do="send p1 orders-0 3"},{when="acked >= 3",do="wipe leader(orders-0)"},{after="5s",do="end"}]"#,
 ];
 
-/// The claims of each scenario, what breaks them, and a seed with which that happens.
-const CLAIMS: [(&str, &[Harm], Cause, u64); 103] = [
-    ("asymmetric_partition", &[Harm::Lost], ALONE, 2),
-    ("asymmetric_partition", &[Harm::Doubled], ALONE, 1),
-    ("asymmetric_partition", &[Harm::Reordered], ALONE, 0),
-    ("at_least_once", &[Harm::Lost], ALONE, 4),
-    ("at_least_once", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("at_least_once", &[Harm::Skipped], APP_COMMITS_FIRST, 0),
-    ("at_most_once", &[Harm::Blocked], LATE_FENCING, 0),
-    ("atomic_visibility", &[Harm::Blocked], LATE_FENCING, 1),
-    ("broken_connections", &[Harm::Lost, Harm::Doubled, Harm::Reordered], ALONE, 0),
-    ("broker_failover", &[Harm::Lost], ALONE, 0),
-    ("broker_failover", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("broker_failover_rf2", &[Harm::Lost], UNASKED, 0),
-    ("broker_failover_rf2", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("clock_skew", &[Harm::Lost], ALONE, 2),
-    ("clock_skew", &[Harm::Doubled], HASTY, 0),
-    ("clock_skew", &[Harm::Reordered], HASTY, 3),
-    ("commit_first", &[Harm::Lost], ALONE, 6),
-    ("commit_first", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("commit_first", &[Harm::Repeated], APP_COMMITS_LAST, 0),
-    ("compacted_then_deleted", &[Harm::Lost], LOST_DISK, 0),
-    ("compaction", &[Harm::Lost], ALONE, 10),
-    ("compaction", &[Harm::Doubled], ALONE, 29),
-    ("compaction", &[Harm::Reordered], ALONE, 1),
-    ("compression", &[Harm::Lost], UNASKED, 0),
-    ("compression", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("compression", &[Harm::Blocked], LATE_FENCING, 0),
-    ("consumer_crash", &[Harm::Lost], ALONE, 20),
-    ("consumer_crash", &[Harm::Doubled], ALONE, 29),
-    ("consumer_crash", &[Harm::Reordered], ALONE, 10),
-    ("consumer_crash", &[Harm::Skipped], COMMITS_FIRST, 1),
-    ("controller_failover", &[Harm::Lost], ALONE, 5),
-    ("controller_failover", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("deletions", &[Harm::Lost], ALONE, 2),
-    ("deletions", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("disk_faults", &[Harm::Lost], ALONE, 1),
-    ("disk_faults", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("eos_pipeline", &[Harm::Skipped], APP_COMMITS_FIRST, 0),
-    ("eos_pipeline", &[Harm::Blocked], LATE_FENCING, 0),
-    ("everything", &[Harm::Repeated], APP_COMMITS_LAST, 0),
-    ("group_changes_protocol", &[Harm::Lost, Harm::Reordered], ALONE, 3),
-    ("group_changes_protocol", &[Harm::Doubled], ALONE, 22),
-    ("group_coordinator_failover", &[Harm::Lost], ALONE, 4),
-    ("group_coordinator_failover", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("group_rebalance", &[Harm::Lost], UNASKED, 3),
-    ("group_rebalance", &[Harm::Doubled, Harm::Reordered], HASTY, 3),
-    ("group_rebalance", &[Harm::Skipped], COMMITS_FIRST, 1),
-    ("group_rebalance_848", &[Harm::Lost], UNASKED, 3),
-    ("group_rebalance_848", &[Harm::Doubled, Harm::Reordered], HASTY, 3),
-    ("group_rebalance_848", &[Harm::Skipped], COMMITS_FIRST, 0),
-    ("grown_internal_topics", &[Harm::Blocked], NO_FAREWELL, 0),
-    ("large_batches", &[Harm::Lost], ALONE, 2),
-    ("large_batches", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("last_epoch", &[Harm::Blocked], &["producer.delivery.timeout.ms=15000"], 0),
-    ("last_leader", &[Harm::Lost], UNASKED, 0),
-    ("late_quorum", &[Harm::Reordered], ALONE, 15),
-    ("late_sync", &[Harm::Repeated], &["group.commit=none"], 0),
-    ("ledger_comes_back", &[Harm::Blocked], LATE_EVICTION, 0),
-    ("ledger_double_spend", &[Harm::Blocked], LATE_EVICTION, 0),
-    ("ledger_transfers", &[Harm::Blocked], LATE_EVICTION, 0),
-    ("message_chaos", &[Harm::Lost], ALONE, 0),
-    ("network_partition", &[Harm::Lost, Harm::Reordered], ALONE, 0),
-    ("network_partition", &[Harm::Doubled], ALONE, 5),
-    ("offset_reset", &[Harm::Lost], ALONE, 37),
-    ("offset_reset", &[Harm::Doubled, Harm::Reordered], HASTY, 3),
-    ("offset_retention", &[Harm::Doubled], HASTY, 0),
-    ("offset_retention", &[Harm::Reordered], HASTY, 1),
-    ("offset_retention", &[Harm::Skipped], LATEST, 0),
-    ("old_leader_changelog", &[Harm::Blocked], LATE_FENCING, 0),
-    ("old_leader_group", &[Harm::Lost], UNASKED, 0),
-    ("old_leader_group", &[Harm::Skipped], COMMITS_FIRST, 0),
-    ("old_leader_pipeline", &[Harm::Skipped], APP_COMMITS_FIRST, 0),
-    ("power_loss", &[Harm::Lost], ALONE, 7),
-    ("power_loss", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("producer_epochs", &[Harm::Blocked], LATE_FENCING, 2),
-    ("reassignment", &[Harm::Lost], ALONE, 6),
-    ("reassignment", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("reborn_topic", &[Harm::Lost], UNASKED, 0),
-    ("retention", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("retry_dead_letter", &[Harm::Blocked], LATE_EVICTION, 0),
-    ("rolling_restart", &[Harm::Lost], ALONE, 5),
-    ("rolling_restart", &[Harm::Doubled], HASTY, 0),
-    ("rolling_restart", &[Harm::Reordered], HASTY, 7),
-    ("rolling_restart", &[Harm::Blocked], ONE_COPY, 0),
-    ("rot_after_shutdown", &[Harm::Lost], LOST_DISK, 0),
-    ("short_retention", &[Harm::Blocked], LATE_FENCING, 1),
+/// Each scenario's claims, the settings that violate them, and a seed that shows the violation.
+const CLAIMS: [(&str, &[ClaimKind], Cause, u64); 103] = [
+    ("asymmetric_partition", &[ClaimKind::Lost], ACKS_1, 2),
+    ("asymmetric_partition", &[ClaimKind::Doubled], ACKS_1, 1),
+    ("asymmetric_partition", &[ClaimKind::Reordered], ACKS_1, 0),
+    ("at_least_once", &[ClaimKind::Lost], ACKS_1, 4),
+    ("at_least_once", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("at_least_once", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
+    ("at_most_once", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("atomic_visibility", &[ClaimKind::Blocked], LATE_FENCING, 1),
+    ("broken_connections", &[ClaimKind::Lost, ClaimKind::Doubled, ClaimKind::Reordered], ACKS_1, 0),
+    ("broker_failover", &[ClaimKind::Lost], ACKS_1, 0),
+    ("broker_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("broker_failover_rf2", &[ClaimKind::Lost], ACKS_0, 0),
+    ("broker_failover_rf2", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("clock_skew", &[ClaimKind::Lost], ACKS_1, 2),
+    ("clock_skew", &[ClaimKind::Doubled], EARLY_RETRIES, 0),
+    ("clock_skew", &[ClaimKind::Reordered], EARLY_RETRIES, 3),
+    ("commit_first", &[ClaimKind::Lost], ACKS_1, 6),
+    ("commit_first", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("commit_first", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
+    ("compacted_then_deleted", &[ClaimKind::Lost], LOST_DISK, 0),
+    ("compaction", &[ClaimKind::Lost], ACKS_1, 10),
+    ("compaction", &[ClaimKind::Doubled], ACKS_1, 29),
+    ("compaction", &[ClaimKind::Reordered], ACKS_1, 1),
+    ("compression", &[ClaimKind::Lost], ACKS_0, 0),
+    ("compression", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("compression", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("consumer_crash", &[ClaimKind::Lost], ACKS_1, 20),
+    ("consumer_crash", &[ClaimKind::Doubled], ACKS_1, 29),
+    ("consumer_crash", &[ClaimKind::Reordered], ACKS_1, 10),
+    ("consumer_crash", &[ClaimKind::Skipped], COMMITS_FIRST, 1),
+    ("controller_failover", &[ClaimKind::Lost], ACKS_1, 5),
+    ("controller_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("deletions", &[ClaimKind::Lost], ACKS_1, 2),
+    ("deletions", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("disk_faults", &[ClaimKind::Lost], ACKS_1, 1),
+    ("disk_faults", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("eos_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
+    ("eos_pipeline", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("everything", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
+    ("group_changes_protocol", &[ClaimKind::Lost, ClaimKind::Reordered], ACKS_1, 3),
+    ("group_changes_protocol", &[ClaimKind::Doubled], ACKS_1, 22),
+    ("group_coordinator_failover", &[ClaimKind::Lost], ACKS_1, 4),
+    ("group_coordinator_failover", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("group_rebalance", &[ClaimKind::Lost], ACKS_0, 3),
+    ("group_rebalance", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 3),
+    ("group_rebalance", &[ClaimKind::Skipped], COMMITS_FIRST, 1),
+    ("group_rebalance_848", &[ClaimKind::Lost], ACKS_0, 3),
+    ("group_rebalance_848", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 3),
+    ("group_rebalance_848", &[ClaimKind::Skipped], COMMITS_FIRST, 0),
+    ("grown_internal_topics", &[ClaimKind::Blocked], ABRUPT_STOP, 0),
+    ("large_batches", &[ClaimKind::Lost], ACKS_1, 2),
+    ("large_batches", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("last_epoch", &[ClaimKind::Blocked], &["producer.delivery.timeout.ms=15000"], 0),
+    ("last_leader", &[ClaimKind::Lost], ACKS_0, 0),
+    ("late_quorum", &[ClaimKind::Reordered], ACKS_1, 15),
+    ("late_sync", &[ClaimKind::Repeated], &["group.commit=none"], 0),
+    ("ledger_comes_back", &[ClaimKind::Blocked], LATE_EVICTION, 0),
+    ("ledger_double_spend", &[ClaimKind::Blocked], LATE_EVICTION, 0),
+    ("ledger_transfers", &[ClaimKind::Blocked], LATE_EVICTION, 0),
+    ("message_chaos", &[ClaimKind::Lost], ACKS_1, 0),
+    ("network_partition", &[ClaimKind::Lost, ClaimKind::Reordered], ACKS_1, 0),
+    ("network_partition", &[ClaimKind::Doubled], ACKS_1, 5),
+    ("offset_reset", &[ClaimKind::Lost], ACKS_1, 37),
+    ("offset_reset", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 3),
+    ("offset_retention", &[ClaimKind::Doubled], EARLY_RETRIES, 0),
+    ("offset_retention", &[ClaimKind::Reordered], EARLY_RETRIES, 1),
+    ("offset_retention", &[ClaimKind::Skipped], LATEST, 0),
+    ("old_leader_changelog", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("old_leader_group", &[ClaimKind::Lost], ACKS_0, 0),
+    ("old_leader_group", &[ClaimKind::Skipped], COMMITS_FIRST, 0),
+    ("old_leader_pipeline", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
+    ("power_loss", &[ClaimKind::Lost], ACKS_1, 7),
+    ("power_loss", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("producer_epochs", &[ClaimKind::Blocked], LATE_FENCING, 2),
+    ("reassignment", &[ClaimKind::Lost], ACKS_1, 6),
+    ("reassignment", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("reborn_topic", &[ClaimKind::Lost], ACKS_0, 0),
+    ("retention", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("retry_dead_letter", &[ClaimKind::Blocked], LATE_EVICTION, 0),
+    ("rolling_restart", &[ClaimKind::Lost], ACKS_1, 5),
+    ("rolling_restart", &[ClaimKind::Doubled], EARLY_RETRIES, 0),
+    ("rolling_restart", &[ClaimKind::Reordered], EARLY_RETRIES, 7),
+    ("rolling_restart", &[ClaimKind::Blocked], ONE_REPLICA, 0),
+    ("rot_after_shutdown", &[ClaimKind::Lost], LOST_DISK, 0),
+    ("short_retention", &[ClaimKind::Blocked], LATE_FENCING, 1),
     (
         "slow_disk",
-        &[Harm::Doubled, Harm::Reordered, Harm::Blocked],
+        &[ClaimKind::Doubled, ClaimKind::Reordered, ClaimKind::Blocked],
         &[
             "producer.enable.idempotence=false",
             "producer.request.timeout.ms=200",
@@ -143,36 +144,36 @@ const CLAIMS: [(&str, &[Harm], Cause, u64); 103] = [
         ],
         0,
     ),
-    ("static_members", &[Harm::Lost], UNASKED, 3),
-    ("static_members", &[Harm::Doubled, Harm::Reordered], HASTY, 3),
-    ("swarm", &[Harm::Reordered], HASTY, 0),
-    ("tickets", &[Harm::Lost], ALONE, 11),
-    ("topic_churn", &[Harm::Lost], UNASKED, 1),
-    ("topic_churn", &[Harm::Doubled, Harm::Reordered], HASTY, 0),
-    ("topic_churn", &[Harm::Blocked], LATE_FENCING, 0),
-    ("transaction_offsets", &[Harm::Blocked], NO_FAREWELL, 0),
+    ("static_members", &[ClaimKind::Lost], ACKS_0, 3),
+    ("static_members", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 3),
+    ("swarm", &[ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("tickets", &[ClaimKind::Lost], ACKS_1, 11),
+    ("topic_churn", &[ClaimKind::Lost], ACKS_0, 1),
+    ("topic_churn", &[ClaimKind::Doubled, ClaimKind::Reordered], EARLY_RETRIES, 0),
+    ("topic_churn", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("transaction_offsets", &[ClaimKind::Blocked], ABRUPT_STOP, 0),
     (
         "transaction_timeout",
-        &[Harm::Blocked],
+        &[ClaimKind::Blocked],
         &["fault.1.for=60s..90s", "producer.transaction.timeout.ms=600000"],
         0,
     ),
-    ("twin_members", &[Harm::Blocked], &["group.instances=[]"], 0),
+    ("twin_members", &[ClaimKind::Blocked], &["group.instances=[]"], 0),
     (
         "txn_coordinator_failover",
-        &[Harm::Blocked],
+        &[ClaimKind::Blocked],
         &["fault.6.for=60s..90s", "producer.transaction.timeout.ms=600000"],
         0,
     ),
-    ("unclean_election", &[Harm::Lost], UNASKED, 0),
-    ("unordered_retries", &[Harm::Lost], UNASKED, 0),
-    ("zombie_consumer", &[Harm::Repeated], APP_COMMITS_LAST, 0),
-    ("zombie_consumer", &[Harm::Skipped], APP_COMMITS_FIRST, 0),
-    ("zombie_consumer", &[Harm::Blocked], LATE_FENCING, 0),
-    ("zombie_producer", &[Harm::Blocked], LATE_FENCING, 9),
+    ("unclean_election", &[ClaimKind::Lost], ACKS_0, 0),
+    ("unordered_retries", &[ClaimKind::Lost], ACKS_0, 0),
+    ("zombie_consumer", &[ClaimKind::Repeated], APP_COMMITS_LAST, 0),
+    ("zombie_consumer", &[ClaimKind::Skipped], APP_COMMITS_FIRST, 0),
+    ("zombie_consumer", &[ClaimKind::Blocked], LATE_FENCING, 0),
+    ("zombie_producer", &[ClaimKind::Blocked], LATE_FENCING, 9),
 ];
 
-/// Seeds tried if the one that is known no longer does it.
+/// How many seeds to try if the listed seed no longer violates the claim.
 const SEEDS: u64 = 40;
 
 fn run(name: &str, cause: Cause, seed: u64) -> Report {
@@ -182,49 +183,49 @@ fn run(name: &str, cause: Cause, seed: u64) -> Report {
     execute(&Arc::new(scenario), seed)
 }
 
-fn breaks(name: &str, harms: &[Harm], cause: Cause, seed: u64) -> bool {
+fn breaks(name: &str, harms: &[ClaimKind], cause: Cause, seed: u64) -> bool {
     let report = run(name, cause, seed);
-    let is_broken = |harm: &Harm| {
-        let claimed = format!("{} = ", harm.name());
+    let is_broken = |harm: &ClaimKind| {
+        let claimed = format!("{} = ", harm.key());
         report.findings.iter().any(|it| it.is_of_claims() && it.claim.contains(&claimed))
     };
     harms.iter().all(is_broken)
 }
 
-/// The scenarios in four parts, of which every run of the tests takes one.
-fn fail_once_their_cause_is_let_in(part: usize) {
+/// Checks one quarter of [`CLAIMS`]. Only the first quarter runs by default.
+fn assert_claims_can_fail(part: usize) {
     for (name, harms, cause, seed) in CLAIMS.iter().skip(part).step_by(4) {
         let found = [*seed].into_iter().chain(0..SEEDS).any(|it| breaks(name, harms, cause, it));
-        assert!(found, "{name}: {harms:?} hold with {cause:?}");
+        assert!(found, "{name}: {harms:?} not violated with {cause:?}");
     }
 }
 
 #[test]
-fn claims_fail_once_their_cause_is_let_in() {
-    fail_once_their_cause_is_let_in(0);
+fn claims_can_fail_part_1() {
+    assert_claims_can_fail(0);
 }
 
 #[test]
-#[ignore = "half a minute: run after changes of scenarios or accounts"]
-fn other_claims_fail_once_their_cause_is_let_in() {
-    fail_once_their_cause_is_let_in(1);
+#[ignore = "takes 30 s; run after changing scenarios or delivery reports"]
+fn claims_can_fail_part_2() {
+    assert_claims_can_fail(1);
 }
 
 #[test]
-#[ignore = "half a minute: run after changes of scenarios or accounts"]
-fn all_other_claims_fail_once_their_cause_is_let_in() {
-    fail_once_their_cause_is_let_in(2);
+#[ignore = "takes 30 s; run after changing scenarios or delivery reports"]
+fn claims_can_fail_part_3() {
+    assert_claims_can_fail(2);
 }
 
 #[test]
-#[ignore = "half a minute: run after changes of scenarios or accounts"]
-fn the_last_claims_fail_once_their_cause_is_let_in() {
-    fail_once_their_cause_is_let_in(3);
+#[ignore = "takes 30 s; run after changing scenarios or delivery reports"]
+fn claims_can_fail_part_4() {
+    assert_claims_can_fail(3);
 }
 
 #[test]
-fn no_claim_is_without_a_cause() {
-    let files = std::fs::read_dir(FOLDER).expect("the scenarios are there");
+fn every_claim_has_settings_that_violate_it() {
+    let files = std::fs::read_dir(FOLDER).expect("the scenarios directory exists");
     let files = files.filter_map(|file| Some(file.ok()?.path()));
     let mut claimed = BTreeSet::new();
     for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "toml")) {

@@ -1,4 +1,4 @@
-//! What a run counts really happened; what it never met, it does not claim.
+//! Tests that a run counts only the faults that took effect, and that coverage points are reached.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 
-/// A scripted run on three brokers: b1 leads orders-0, which b2 follows.
+/// Runs a script on three brokers. b1 is the preferred leader of orders-0, and b2 its follower.
 fn run(steps: &[&str]) -> Report {
     let steps: String = steps.iter().map(|step| format!("[[step]]\n{step}\n")).collect();
     let text = format!(
-        "# What a directed run counts.\n\
+        "# Faults are counted when they take effect.\n\
          [[topics]]\nname = \"orders\"\nassignments = [[1, 2]]\n\
          [phases]\nliveness = \"0s\"\n[workload]\nautomatic = false\n{steps}"
     );
@@ -29,7 +29,7 @@ fn count(fault: &str, steps: &[&str]) -> u64 {
 const END: &str = "after = \"2s\"\ndo = \"end\"";
 
 #[test]
-fn a_reassignment_counts_once_the_replicas_are_others() {
+fn a_reassignment_counts_once_the_replica_set_has_changed() {
     let moved = [
         "do = \"reassign orders-0 to [b2, b3]\"",
         "when = [\"replicas(orders-0) == [b2, b3]\", \"not reassigning(orders-0)\"]",
@@ -58,14 +58,18 @@ fn an_election_counts_if_it_moved_a_leader() {
     assert_eq!(count("elect", &moved), 1);
     let (elect, leads) = ("do = \"elect orders-0\"", "when = \"leader(orders-0) == b1\"");
     let once = count("elect", &[elect, leads, END]);
-    assert_eq!(count("elect", &[elect, leads, elect, END]), once, "the preferred one leads");
+    assert_eq!(
+        count("elect", &[elect, leads, elect, END]),
+        once,
+        "the preferred replica is already the leader"
+    );
     let fenced = "when = [\"fenced(b1)\", \"leader(orders-0) == b2\"]\ndo = \"elect orders-0\"";
-    let nobody = ["do = \"crash b1\"", fenced, END];
-    assert_eq!(count("elect", &nobody), 0, "the preferred one is down");
+    let no_effect = ["do = \"crash b1\"", fenced, END];
+    assert_eq!(count("elect", &no_effect), 0, "the preferred replica is down");
 }
 
 #[test]
-fn churn_counts_a_topic_that_was_deleted_and_made_again() {
+fn churn_counts_a_deleted_and_recreated_topic() {
     let made = "do = \"create t\"";
     let deleted = "when = \"exists(t)\"\ndo = \"delete t\"";
     let again = "when = \"not exists(t)\"\ndo = \"create t\"";
@@ -75,7 +79,7 @@ fn churn_counts_a_topic_that_was_deleted_and_made_again() {
 }
 
 #[test]
-fn growth_and_settings_count_when_the_controller_takes_them() {
+fn partition_and_config_changes_count_when_accepted() {
     assert_eq!(count("grow", &["do = \"grow orders to 3\"", END]), 1);
     assert_eq!(count("grow", &["do = [\"grow orders to 1\", \"grow t to 2\"]", END]), 0);
     let set = "do = \"set orders retention.ms 60000\"";
@@ -95,11 +99,15 @@ fn deletions_count_when_records_are_gone() {
     let trim = "when = \"hw(orders-0, b1) >= 5\"\ndo = \"trim orders-0 to 3\"";
     assert_eq!(count("trim", &[sent, trim, END]), 1);
     assert_eq!(count("trim", &[sent, trim, "after = \"1s\"\ndo = \"trim orders-0 to 2\"", END]), 1);
-    assert_eq!(count("trim", &["do = \"trim orders-0 to 9\"", END]), 0, "beyond the end");
+    assert_eq!(
+        count("trim", &["do = \"trim orders-0 to 9\"", END]),
+        0,
+        "the offset is beyond the log end"
+    );
 }
 
 #[test]
-fn a_shutdown_counts_when_it_is_complete_and_is_no_failure() {
+fn only_a_completed_graceful_shutdown_counts() {
     let complete = run(&["do = \"shutdown b1\"", "when = \"down(b1)\"", END]);
     assert_eq!(complete.count("fault.shutdown"), 1);
     assert_eq!(complete.count("fault.halt"), 0);
@@ -114,7 +122,7 @@ fn a_shutdown_counts_when_it_is_complete_and_is_no_failure() {
 }
 
 #[test]
-fn a_slow_disk_and_a_lagging_link_count_what_took_longer_than_usual() {
+fn slow_disks_and_links_count_only_delayed_operations() {
     let send = "do = \"send p1 orders-0 5\"";
     assert!(count("disk-slow", &["do = \"disk servers slow 100ms..200ms\"", send, END]) > 0);
     assert_eq!(count("disk-slow", &["do = \"disk servers slow 10us..1ms\"", send, END]), 0);
@@ -125,17 +133,17 @@ fn a_slow_disk_and_a_lagging_link_count_what_took_longer_than_usual() {
 }
 
 #[test]
-fn a_stalled_disk_counts_what_waited_in_it() {
+fn a_stalled_disk_counts_only_blocked_operations() {
     let send = "do = \"send p1 orders-0 5\"";
     assert!(count("disk-stall", &["do = \"disk servers stall 1s\"", send, END]) > 0);
-    let nobody = ["do = [\"crash b3\", \"disk b3 stall 1s\"]", send, END];
-    assert_eq!(count("disk-stall", &nobody), 0);
+    let no_effect = ["do = [\"crash b3\", \"disk b3 stall 1s\"]", send, END];
+    assert_eq!(count("disk-stall", &no_effect), 0);
 }
 
 fn files(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
-    let entries = std::fs::read_dir(folder).expect("the folder is there");
-    let paths = entries.map(|entry| entry.expect("it can be read").path());
+    let entries = std::fs::read_dir(folder).expect("the directory exists");
+    let paths = entries.map(|entry| entry.expect("the entry is readable").path());
     let mut files: Vec<PathBuf> =
         paths.filter(|path| path.extension().is_some_and(|ending| ending == "toml")).collect();
     files.sort();
@@ -147,7 +155,7 @@ fn load(path: &Path, set: &[String]) -> Arc<Scenario> {
 }
 
 #[test]
-fn a_run_that_met_none_of_a_fault_it_asked_for_is_undecided() {
+fn a_run_is_undecided_if_a_configured_fault_never_occurs() {
     let report = |every: &str, exists: &str| {
         let text = format!(
             "# Reassignments lose nothing.\n[phases]\nsafety = \"5s\"\nliveness = \"30s\"\n\
@@ -163,18 +171,18 @@ fn a_run_that_met_none_of_a_fault_it_asked_for_is_undecided() {
     let never = report("100s", "1/1");
     assert_eq!(never.verdict, Verdict::Undecided);
     assert_eq!(never.why, "asked for reassign, and none was delivered");
-    assert_eq!(report("100s", "0/1").verdict, Verdict::Held, "no source, nothing asked");
+    assert_eq!(report("100s", "0/1").verdict, Verdict::Held, "a disabled fault is not required");
 }
 
-/// Marks that no shipped scenario reaches, and why that is so.
+/// Coverage points that no scenario reaches, with the reason.
 const UNREACHED: &[(Mark, &str)] = &[(
     Mark::NotEnoughReplicasAfterAppend,
-    "below min.insync.replicas the high watermark stands still (KIP-966), so who waits for it \
-     waits until its time is up",
+    "below min.insync.replicas the high watermark does not advance (KIP-966), so a waiting \
+     request times out instead",
 )];
 
 #[test]
-fn every_rare_branch_is_reached_by_a_shipped_scenario() {
+fn every_coverage_point_is_reached_by_a_scenario() {
     let mut left: Vec<Mark> = Mark::ALL.to_vec();
     let zoo = files("scenarios/zoo").into_iter().map(|path| load(&path, &["defects=none".into()]));
     let all = zoo.chain(files("scenarios").into_iter().map(|path| load(&path, &[])));
@@ -184,7 +192,7 @@ fn every_rare_branch_is_reached_by_a_shipped_scenario() {
             left.retain(|mark| report.reached(*mark) == 0);
         }
     }
-    let excused: Vec<Mark> = UNREACHED.iter().map(|(mark, _)| *mark).collect();
+    let expected: Vec<Mark> = UNREACHED.iter().map(|(mark, _)| *mark).collect();
     let names = |marks: &[Mark]| marks.iter().map(|mark| mark.name()).collect::<Vec<_>>();
-    assert_eq!(names(&left), names(&excused), "left: never reached; right: those with a reason");
+    assert_eq!(names(&left), names(&expected), "left: not reached; right: listed in UNREACHED");
 }

@@ -1,4 +1,4 @@
-//! Each application in each delivery mode.
+//! Tests each kind of application with each delivery guarantee.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use seedlog_sim::scenario::{Error, Scenario};
 
 const MODES: [&str; 3] = ["at-most-once", "at-least-once", "exactly-once"];
 
-/// A scenario with one application of a kind, and what a short run of it must have met.
+/// One scenario per kind of application, with the `require` conditions for a short run.
 const KINDS: [(&str, &[&str]); 3] = [
     ("eos_pipeline", &["processed >= 30", "check.A2 >= 30"]),
     ("tickets", &["processed >= 300", "check.U1 >= 600"]),
@@ -22,7 +22,7 @@ fn load(name: &str, set: &[String]) -> Result<Scenario, Error> {
 }
 
 #[test]
-fn every_kind_keeps_what_its_mode_promises() {
+fn every_application_meets_each_delivery_guarantee() {
     for (name, require) in KINDS {
         for mode in MODES {
             let set = [
@@ -31,7 +31,7 @@ fn every_kind_keeps_what_its_mode_promises() {
                 format!("require={require:?}"),
             ];
             let mut scenario = load(name, &set).unwrap_or_else(|error| panic!("{name}: {error}"));
-            // They are about the scenario's own mode.
+            // The claims apply only to the scenario's original delivery guarantee.
             scenario.claims.clear();
             let scenario = Arc::new(scenario);
             for seed in 0..20 {
@@ -43,7 +43,7 @@ fn every_kind_keeps_what_its_mode_promises() {
 }
 
 #[test]
-fn what_a_mode_cannot_have_is_refused() {
+fn settings_incompatible_with_the_guarantee_are_rejected() {
     let table = [
         (
             ["app.0.delivery=exactly-once", "app.0.workers=4"],

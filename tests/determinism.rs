@@ -1,5 +1,7 @@
-//! One seed is one run: twice, in two processes, and from a fork in its middle. That debug and
-//! release agree shows in `reports/`: one writes them, and the gate reproduces them with the other.
+//! Tests that a seed determines a run: when repeated, in another process, and after a fork.
+//!
+//! The files in `reports/` show that debug and release builds agree: one build writes them, and CI
+//! reproduces them with the other.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,22 +20,26 @@ fn scenario(overrides: &[&str]) -> Arc<Scenario> {
     Arc::new(Scenario::load(&file, &all).unwrap_or_else(|error| panic!("{error}")))
 }
 
-/// The digest of a whole run.
+/// Finishes the run and returns its digest.
 fn digest(run: &mut Run) -> u128 {
     while run.step() {}
     run.world.digest().value()
 }
 
 #[test]
-fn the_same_seed_twice_is_the_same_run() {
+fn the_same_seed_gives_the_same_digest() {
     let scenario = scenario(&[]);
     let first = digest(&mut Run::new(&scenario, 7, true));
     assert_eq!(first, digest(&mut Run::new(&scenario, 7, true)));
-    assert_eq!(first, digest(&mut Run::new(&scenario, 7, false)), "checkers only look");
+    assert_eq!(
+        first,
+        digest(&mut Run::new(&scenario, 7, false)),
+        "checkers must not affect the run"
+    );
 }
 
 #[test]
-fn another_seed_or_another_setting_is_another_run() {
+fn a_different_seed_or_setting_changes_the_digest() {
     let first = digest(&mut Run::new(&scenario(&[]), 7, false));
     assert_ne!(first, digest(&mut Run::new(&scenario(&[]), 8, false)));
     let other = scenario(&["broker.replica.fetch.wait.max.ms=499"]);
@@ -41,33 +47,33 @@ fn another_seed_or_another_setting_is_another_run() {
 }
 
 #[test]
-fn a_fork_in_the_middle_ends_as_its_origin_does() {
+fn a_fork_has_the_same_digest_as_the_original() {
     let scenario = scenario(&[]);
     let mut origin = Run::new(&scenario, 7, true);
     for _ in 0..5_000 {
-        assert!(origin.step(), "the middle of a run is not its end");
+        assert!(origin.step(), "the run ended before the fork");
     }
     let mut fork = origin.clone();
     let end = digest(&mut origin);
-    assert_eq!(end, digest(&mut fork), "what the origin did after the fork is not seen by it");
+    assert_eq!(end, digest(&mut fork), "stepping the original must not affect the fork");
 }
 
 #[test]
-fn a_fork_that_is_disturbed_ends_elsewhere() {
+fn a_fault_in_a_fork_changes_its_digest() {
     let scenario = scenario(&[]);
     let mut origin = Run::new(&scenario, 7, true);
     for _ in 0..5_000 {
         origin.step();
     }
     let mut fork = origin.clone();
-    let broker = fork.world.find("b1").expect("there is a first broker");
+    let broker = fork.world.find("b1").expect("broker b1 exists");
     fork.world.pause(broker, &mut ());
     assert_ne!(digest(&mut origin), digest(&mut fork));
 }
 
 const SHORT: [&str; 2] = ["phases.safety=5s", "phases.liveness=5s"];
 
-/// The digest that another process prints.
+/// Returns the digest of the run in a child process.
 fn digest_of_process(seed: u64) -> String {
     let line = "run scenarios/broker_failover.toml --json";
     let line = format!("{line} --seed {seed} --set {} --set {}", SHORT[0], SHORT[1]);
@@ -76,7 +82,7 @@ fn digest_of_process(seed: u64) -> String {
     rest.split('"').nth(1).expect("the digest is a string").to_owned()
 }
 
-/// The digest of the same run here.
+/// Returns the digest of the same run in this process.
 fn digest_here(seed: u64) -> String {
     let mut run = Run::new(&scenario(&SHORT), seed, true);
     run.finish_all();
@@ -84,7 +90,7 @@ fn digest_here(seed: u64) -> String {
 }
 
 #[test]
-fn two_processes_make_the_same_run() {
+fn two_processes_give_the_same_digest() {
     let own = digest_here(7);
     assert_eq!(own, digest_of_process(7));
     assert_ne!(own, digest_of_process(8));

@@ -1,4 +1,4 @@
-//! A broken promise explains itself: in a short story, by its futures, and in a trace.
+//! Tests the tools that explain a violation: failure timelines, branches and traces.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,7 +20,7 @@ fn sim(line: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn no_story_of_the_zoo_has_an_id_or_debug_output_in_it() {
+fn zoo_timelines_contain_no_ids_or_debug_output() {
     for defect in Defect::ALL {
         let path = Path::new(ROOT).join(format!("scenarios/zoo/{}.toml", defect.id()));
         let scenario = Arc::new(Scenario::load(&path, &[]).unwrap());
@@ -29,7 +29,8 @@ fn no_story_of_the_zoo_has_an_id_or_debug_output_in_it() {
         let story = around(Run::new(&scenario, scenario.seed, true), &report);
         assert!((1..=20).contains(&story.len()), "{defect}: {story:#?}");
         for line in story.iter().chain([&report.findings[0].detail.replace(ROOT, "")]) {
-            // Checksums, members and topics. What an application makes up, of 16 digits, stays.
+            // Matches checksums, member IDs and topic IDs. The 16-digit IDs that applications
+            // generate are allowed.
             let has_id = line
                 .split(|c: char| !c.is_ascii_hexdigit())
                 .any(|word| [8, 32].contains(&word.len()));
@@ -40,7 +41,7 @@ fn no_story_of_the_zoo_has_an_id_or_debug_output_in_it() {
 }
 
 #[test]
-fn a_story_has_the_faults_that_it_takes_the_point_of_no_return_and_the_rule() {
+fn explain_shows_required_faults_point_of_no_return_and_rule() {
     for name in ["truncate-to-hw", "delayed-endtxn"] {
         let (code, text) = sim(&format!("explain scenarios/zoo/{name}.toml --as-it-is"));
         assert_eq!(code, Some(1));
@@ -50,7 +51,7 @@ fn a_story_has_the_faults_that_it_takes_the_point_of_no_return_and_the_rule() {
 }
 
 #[test]
-fn futures_hold_without_the_crash_and_fail_after_it() {
+fn branches_hold_without_the_crash_and_fail_after_it() {
     let fork = |more: &str| sim(&format!("fork scenarios/zoo/truncate-to-hw.toml {more}"));
     let table = [
         ("--at 1 --futures 4", 1, "4 violated  R4"),
@@ -59,14 +60,14 @@ fn futures_hold_without_the_crash_and_fail_after_it() {
         ("--at 1 --futures 2..3", 1, "truncates its log"),
         ("--at 1000000", 2, ""),
     ];
-    for (more, expected, told) in table {
+    for (more, expected, output) in table {
         let (code, text) = fork(more);
-        assert!(code == Some(expected) && text.contains(told), "{more}: {code:?} {text}");
+        assert!(code == Some(expected) && text.contains(output), "{more}: {code:?} {text}");
     }
 }
 
 #[test]
-fn every_arrow_of_a_trace_for_perfetto_joins_two_events_on_named_tracks() {
+fn perfetto_flows_connect_two_events_on_named_tracks() {
     let (_, text) = sim("trace scenarios/zoo/truncate-to-hw.toml --format perfetto");
     let trace: Value = serde_json::from_str(&text).unwrap();
     let all = trace["traceEvents"].as_array().unwrap();

@@ -1,5 +1,5 @@
-//! An application that is shut down finishes what it has begun, commits it and leaves its group:
-//! nobody does any of it again. One that crashes leaves that to others.
+//! Tests graceful shutdown of applications. An instance finishes its records, commits them and
+//! leaves its group, so nothing is reprocessed. After a crash, other instances reprocess them.
 
 use std::sync::Arc;
 
@@ -7,8 +7,8 @@ use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 
-/// Three processes of a kind that stop again and again, each for as long as two others take over,
-/// and nothing else goes wrong.
+/// Runs three instances of `app` under repeated faults of one `kind`. Each fault lasts long enough
+/// for the other two instances to take over.
 fn run(app: &str, kind: &str, seed: u64) -> Report {
     let text = format!(
         "# What is done once, as long as nobody crashes.\n\
@@ -31,30 +31,34 @@ fn run(app: &str, kind: &str, seed: u64) -> Report {
 }
 
 #[test]
-fn what_was_processed_before_a_graceful_shutdown_is_not_processed_again() {
+fn a_graceful_shutdown_causes_no_reprocessing() {
     for app in ["copy", "tickets"] {
         for seed in 0..4 {
             let report = run(app, "shutdown", seed);
             let stops = ["fault.shutdown", "fault.crash", "fault.halt"];
             let [graceful, crashes, halts] = stops.map(|stop| report.count(stop));
             assert!(graceful >= 3, "{app} {seed}: {graceful} shutdowns");
-            assert_eq!((crashes, halts), (0, 0), "{app} {seed}: each ends in its time");
+            assert_eq!(
+                (crashes, halts),
+                (0, 0),
+                "{app} {seed}: every shutdown must finish in time"
+            );
             assert_eq!(report.count("reprocessed"), 0, "{app} {seed}");
             let [published, processed] = ["published", "processed"].map(|key| report.count(key));
-            assert_eq!(published, processed, "{app} {seed}: each is sent on, and once");
+            assert_eq!(published, processed, "{app} {seed}: every record must be published once");
         }
     }
 }
 
 #[test]
-fn what_was_processed_before_a_crash_is_processed_again() {
+fn a_crash_causes_reprocessing() {
     for app in ["copy", "tickets"] {
         let again: u64 = (0..4).map(|seed| run(app, "crash", seed).count("reprocessed")).sum();
         assert!(again > 0, "{app}");
     }
 }
 
-/// A retry pipeline in which nothing goes wrong but what fails, short of room.
+/// Runs a retry pipeline with a small buffer, failing messages, and no faults.
 fn retry(seed: u64) -> Report {
     let topics = ["mail", "mail-retry-1", "mail-retry-2", "mail-retry-3", "mail-dlt", "handled"];
     let topics = topics.map(|name| format!("[[topics]]\nname = {name:?}\npartitions = 2\n"));
@@ -78,17 +82,28 @@ fn retry(seed: u64) -> Report {
 }
 
 #[test]
-fn with_nobody_stopped_a_retry_pipeline_counts_each_message_once_on_each_of_its_ways() {
+fn retry_pipeline_counters_add_up_without_faults() {
     for seed in 0..2 {
         let report = retry(seed);
         let keys = ["published", "received", "processed", "failed", "retries", "deadletters"];
         let [published, received, processed, failed, retries, dead] =
             keys.map(|key| report.count(key));
         let [applied, duplicates] = ["applied", "duplicates"].map(|key| report.count(key));
-        assert!(dead >= 100 && duplicates >= 20, "{seed}: {dead} dead, {duplicates} twice");
-        assert_eq!((published, received), (processed, processed), "{seed}: one comes of each");
-        assert_eq!(failed, retries + dead, "{seed}: what fails goes on");
-        // Each one that came in is handled in the end, or given up.
+        assert!(
+            dead >= 100 && duplicates >= 20,
+            "{seed}: {dead} dead letters, {duplicates} duplicates"
+        );
+        assert_eq!(
+            (published, received),
+            (processed, processed),
+            "{seed}: every input must give one output"
+        );
+        assert_eq!(
+            failed,
+            retries + dead,
+            "{seed}: every failure must be retried or dead-lettered"
+        );
+        // Every message is eventually handled or dead-lettered.
         assert_eq!(applied + duplicates, processed - retries - dead, "{seed}");
     }
 }

@@ -1,4 +1,4 @@
-//! Whatever interval or back-off may be set to 0, time goes on.
+//! Tests that simulated time advances when intervals and backoffs are set to 0.
 
 use std::sync::Arc;
 
@@ -10,21 +10,21 @@ use seedlog_sim::command::execute;
 use seedlog_sim::run::Verdict;
 use seedlog_sim::scenario::Scenario;
 
-/// All settings of a section that may be no time at all.
-macro_rules! none_of {
+/// For each section, returns overrides that set every `.ms` setting to 0 if it accepts 0.
+macro_rules! zero_durations {
     ($($section:literal: $config:ident,)*) => {
         [$(zeros($section, $config::NAMES, |name| $config::default().set(name, "0").is_ok()),)*]
     };
 }
 
-fn zeros(section: &str, names: &[&str], may_be: impl Fn(&str) -> bool) -> Vec<String> {
-    let names = names.iter().filter(|name| name.ends_with(".ms") && may_be(name));
+fn zeros(section: &str, names: &[&str], accepts_zero: impl Fn(&str) -> bool) -> Vec<String> {
+    let names = names.iter().filter(|name| name.ends_with(".ms") && accepts_zero(name));
     names.map(|name| format!("{section}.{name}=0")).collect()
 }
 
 #[test]
-fn time_goes_on_without_any_interval() {
-    let sections = none_of! {
+fn time_advances_with_all_intervals_zero() {
+    let sections = zero_durations! {
         "app.0": AppConfig,
         "admin": AdminConfig,
         "broker": BrokerConfig,
@@ -35,7 +35,8 @@ fn time_goes_on_without_any_interval() {
     };
     let mut together: Vec<String> = sections.concat();
     assert!(together.len() >= 15, "{together:?}");
-    // A call that may not wait for metadata is refused: there would be nothing to see.
+    // With `max.block.ms=0`, sends fail instead of waiting for metadata, so the run would test
+    // nothing.
     together.retain(|setting| !setting.ends_with("max.block.ms=0"));
     let text = include_str!("../scenarios/eos_pipeline.toml");
     for sets in [&together[..], &["app.0.commit.interval.ms=0".to_string()]] {

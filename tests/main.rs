@@ -1,5 +1,5 @@
-//! What must stay true, one file a promise. They are one program: it is linked once, and its tests
-//! share all cores.
+//! Workspace tests, one file per property. They form one binary, so that it is linked once and its
+//! tests run in parallel on all cores.
 
 mod claims;
 mod counts;
@@ -8,9 +8,9 @@ mod determinism;
 mod explain;
 mod graceful;
 mod guide;
-mod holes;
 mod incidents;
 mod intervals;
+mod known_issues;
 mod memory;
 mod page;
 mod released;

@@ -1,4 +1,4 @@
-//! What a run remembers does not grow with simulated time once retention bites.
+//! Tests that a run's memory use stops growing once retention starts to delete records.
 
 use std::path::Path;
 
@@ -7,15 +7,15 @@ use seedlog_sim::bench::Footprint;
 use seedlog_sim::run::Run;
 use seedlog_sim::scenario::Scenario;
 
-/// From here on topics lose records as fast as they get them, and the crashes of the first minutes
-/// have shown how much is kept for replicas that are away.
+/// The start of the steady state. By then, retention deletes records as fast as they arrive, and
+/// the first crashes have shown how much is kept for offline replicas.
 const SETTLED: Duration = Duration::from_secs(180);
 
-/// The most that a run holds of each thing before and after [`SETTLED`].
+/// Returns the peak footprint before and after [`SETTLED`].
 fn peaks(overrides: &[&str]) -> (Footprint, Footprint) {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/broker_failover.toml");
     let overrides: Vec<String> = overrides.iter().copied().map(String::from).collect();
-    let scenario = Scenario::load(Path::new(file), &overrides).expect("a good scenario");
+    let scenario = Scenario::load(Path::new(file), &overrides).expect("the scenario is valid");
     let mut run = Run::new(&scenario.into(), 42, true);
     let (mut early, mut late) = (Footprint::default(), Footprint::default());
     let mut next = Instant::ZERO;
@@ -27,7 +27,7 @@ fn peaks(overrides: &[&str]) -> (Footprint, Footprint) {
             *peak = peak.max(Footprint::of(&run));
         }
     }
-    assert!(run.world.now() > Instant::ZERO + Duration::from_secs(600), "it ran to its end");
+    assert!(run.world.now() > Instant::ZERO + Duration::from_secs(600), "the run ended early");
     (early, late)
 }
 
@@ -38,15 +38,16 @@ fn grown(early: Footprint, late: Footprint) -> Vec<String> {
 }
 
 #[test]
-fn a_run_of_ten_minutes_remembers_no_more_than_one_of_three() {
+fn footprint_is_stable_from_three_to_ten_minutes() {
     let short = ["topic.retention.bytes=4096", "topic.segment.bytes=4096"];
     let (early, late) = peaks(&[&["phases.safety=600s"], &short[..]].concat());
     assert_eq!(grown(early, late), Vec::<String>::new(), "{early:?} {late:?}");
 }
 
-/// The test can fail: without retention and without snapshots everything but connections grows.
+/// Shows that the test above can fail: without retention and snapshots, everything except
+/// connections grows.
 #[test]
-fn a_run_that_keeps_everything_grows() {
+fn footprint_grows_without_retention() {
     let (early, late) = peaks(&[
         "phases.safety=600s",
         "topic.retention.bytes=-1",

@@ -1,5 +1,5 @@
-//! A recorded run is carried out again: event for event under its seed, fault for fault under
-//! another one.
+//! Tests replay of recorded runs. The same seed gives the same events; another seed gives the same
+//! faults.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,31 +12,31 @@ const SEED: u64 = 5;
 
 fn scenarios() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let entries = std::fs::read_dir(folder).expect("the scenarios are there");
+    let entries = std::fs::read_dir(folder).expect("the scenarios directory exists");
     let mut files: Vec<PathBuf> =
-        entries.map(|entry| entry.expect("an entry reads").path()).collect();
+        entries.map(|entry| entry.expect("the entry is readable").path()).collect();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
     assert!(files.len() > 10, "{files:?}");
     files
 }
 
-/// A short run of a scenario, read back from what `sim run --record` would write.
+/// Records a short run of a scenario, and checks that the recording survives printing and parsing.
 fn recorded(file: &Path) -> (Report, Recording) {
     let overrides = ["phases.safety=8s".to_owned(), "phases.liveness=30s".to_owned()];
     let scenario = Scenario::load(file, &overrides).unwrap_or_else(|error| panic!("{error}"));
-    let text = std::fs::read_to_string(file).expect("it was just read");
+    let text = std::fs::read_to_string(file).expect("the scenario was just loaded");
     let (report, recording) = record(&Arc::new(scenario), text, SEED);
     let read = Recording::parse("recording.toml", &recording.print());
     assert_eq!(read.as_ref(), Ok(&recording), "{}", file.display());
     (report, recording)
 }
 
-/// The recording of a scenario as it is.
+/// Records a full run of a scenario without overrides.
 fn whole(name: &str, seed: u64) -> Recording {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("scenarios/{name}.toml"));
     let scenario = Scenario::load(&file, &[]).unwrap_or_else(|error| panic!("{error}"));
-    let text = std::fs::read_to_string(&file).expect("it was just read");
+    let text = std::fs::read_to_string(&file).expect("the scenario was just loaded");
     record(&Arc::new(scenario), text, seed).1
 }
 
@@ -45,7 +45,7 @@ fn run(recording: &Recording, delays: Option<u64>) -> Run {
 }
 
 #[test]
-fn every_scenario_goes_as_recorded_and_has_the_recorded_faults_under_another_seed() {
+fn every_scenario_replays_exactly_and_keeps_its_faults_with_another_seed() {
     for file in scenarios() {
         let name = file.display();
         let (report, mut recording) = recorded(&file);
@@ -59,8 +59,8 @@ fn every_scenario_goes_as_recorded_and_has_the_recorded_faults_under_another_see
         recording.seed = SEED + 1;
         let other_seed = replay(run(&recording, None), &recording);
         for other in [other_delays, other_seed] {
-            assert!(other.parted.is_some(), "{name}: it is another run");
-            // A few messages that had trouble are not sent at all.
+            assert!(other.parted.is_some(), "{name}: the replay must diverge");
+            // Some messages that had faults in the recording are never sent in this run.
             let (carried_out, recorded) = (other.carried_out, recording.len());
             assert!(carried_out * 10 >= recorded * 8, "{name}: {carried_out} of {recorded}");
             for kind in ["fault.loss", "fault.duplicate", "fault.corrupt", "fault.power-loss"] {
@@ -71,10 +71,10 @@ fn every_scenario_goes_as_recorded_and_has_the_recorded_faults_under_another_see
     }
 }
 
-/// So it is with the recording of a bug that has been mended since.
+/// A replay runs past the end of its recording when the recorded bug has been fixed.
 #[test]
-fn a_replay_that_outlives_its_recording_is_not_blamed_for_what_the_clients_had_begun() {
-    // An open transaction; a record that its feed has to send again.
+fn unfinished_client_work_at_the_end_of_a_recording_is_not_a_violation() {
+    // The recordings end with an open transaction, or with a record that the feed must resend.
     for name in ["swarm_transactions", "swarm_store"] {
         let whole = whole(name, 2);
         for quarters in 1..4 {
@@ -88,8 +88,9 @@ fn a_replay_that_outlives_its_recording_is_not_blamed_for_what_the_clients_had_b
 }
 
 #[test]
-fn decisions_keep_their_places_among_the_events_of_one_instant() {
-    // A send beside a consumer's timer; two producers that are started again at once.
+fn decisions_keep_their_order_among_simultaneous_events() {
+    // Covers a send at the same instant as a consumer's timer, and two simultaneous producer
+    // restarts.
     for (name, seed) in [("consumer_crash", 3), ("swarm_zombies", 8)] {
         let recording = whole(name, seed);
         assert_eq!(replay(run(&recording, None), &recording).parted, None, "{name}");
@@ -97,13 +98,13 @@ fn decisions_keep_their_places_among_the_events_of_one_instant() {
 }
 
 #[test]
-fn other_delays_leave_nobody_down_or_waiting_for_ever() {
+fn different_delays_leave_no_process_down_or_blocked() {
     for (name, seed) in [
-        // Producers stop themselves at other times.
+        // Producers stop themselves at different times.
         ("swarm_transactions", 11),
-        // The cluster boots later: a feed has sent before it is started.
+        // The cluster boots later, so a feed's send is replayed before the feed has started.
         ("swarm_store", 13),
-        // The cluster boots sooner: a broker is paused when the time for faults is over.
+        // The cluster boots earlier, so a broker is paused when the fault phase ends.
         ("swarm_applications", 20),
     ] {
         let recording = whole(name, seed);
@@ -113,9 +114,12 @@ fn other_delays_leave_nobody_down_or_waiting_for_ever() {
 }
 
 #[test]
-fn with_other_delays_a_recorded_deletion_spares_what_an_application_has_not_read() {
+fn with_different_delays_a_replayed_deletion_keeps_unread_records() {
     let recording = whole("ledger_transfers", 901);
-    assert!(recording.print().contains(" trim requests-"), "this seed deletes requests");
+    assert!(
+        recording.print().contains(" trim requests-"),
+        "this seed must delete records from `requests`"
+    );
     let again = replay(run(&recording, Some(2)), &recording);
     assert_eq!(again.exit_code(), 3, "{:?}", again.report.findings);
 }

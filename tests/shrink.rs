@@ -1,4 +1,4 @@
-//! A failing run shrinks to what its failure needs, and the small run fails by itself.
+//! Tests that a failing run shrinks to a minimal one that still fails.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,27 +11,28 @@ use seedlog_sim::scenario::Scenario;
 
 use crate::released::sim_in;
 
-/// A new folder from which the scenarios are seen.
+/// Creates an empty working directory with a symlink to `scenarios/`.
 pub fn folder(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a folder");
-    std::os::unix::fs::symlink(SCENARIOS, folder.join("scenarios")).expect("a link");
+    fs::create_dir_all(&folder).expect("the directory is created");
+    std::os::unix::fs::symlink(SCENARIOS, folder.join("scenarios"))
+        .expect("the symlink is created");
     folder
 }
 
 const SCENARIOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios");
-/// It needs one of the many messages that the network loses.
+/// A run whose failure depends on just one of its many lost messages.
 const RUN: &str = "scenarios/message_chaos.toml --seed 0 --set defects=dedupe-returns-oos";
 
 #[test]
-fn a_random_run_becomes_the_same_short_script_however_many_threads_look_for_it() {
+fn shrinking_gives_the_same_short_script_with_any_thread_count() {
     let folder = folder("shrunk");
     let shrink = |run: &str, more: &str| {
         let (code, text) =
             sim_in(&folder, &format!("shrink {run} --budget 10m --script s.toml {more}"));
         assert_eq!(code, Some(1), "{text}");
-        fs::read_to_string(folder.join("s.toml")).expect("it was written")
+        fs::read_to_string(folder.join("s.toml")).expect("the script was written")
     };
     let script = shrink(RUN, "--jobs 1 --record small.toml");
     let scenario = Arc::new(Scenario::parse("s.toml", &script, &[]).unwrap());
@@ -46,7 +47,7 @@ fn a_random_run_becomes_the_same_short_script_however_many_threads_look_for_it()
 }
 
 #[test]
-fn without_time_the_recording_is_written_and_a_run_that_holds_writes_nothing() {
+fn zero_budget_writes_the_recording_and_a_passing_run_writes_nothing() {
     let folder = folder("unshrunk");
     let (code, text) = sim_in(&folder, &format!("shrink {RUN} --budget 0s --script s.toml"));
     assert_eq!(code, Some(1));
@@ -57,33 +58,49 @@ fn without_time_the_recording_is_written_and_a_run_that_holds_writes_nothing() {
     assert!(!folder.join("new.toml").exists());
 }
 
-/// The run of a file in `repros/`, and the promises that the file says it breaks.
+/// Runs a file from `repros/`. Returns the report and the invariants that the file expects to
+/// violate.
 fn repro(path: &Path, set: &[String]) -> (Report, Vec<String>) {
-    let (file, text) = (path.display().to_string(), fs::read_to_string(path).expect("it reads"));
+    let (file, text) =
+        (path.display().to_string(), fs::read_to_string(path).expect("the file is readable"));
     if Recording::is_one(&text) {
-        let mut recording = Recording::parse(&file, &text).expect("it is a recording");
+        let mut recording = Recording::parse(&file, &text).expect("the recording parses");
         recording.overrides.extend_from_slice(set);
-        let said = recording.broken.clone();
-        return (finish(Run::replaying(recording, None).expect("its scenario reads")), said);
+        let expected = recording.broken.clone();
+        return (
+            finish(Run::replaying(recording, None).expect("the recording's scenario parses")),
+            expected,
+        );
     }
-    let scenario = Arc::new(Scenario::parse(&file, &text, set).expect("it is a scenario"));
+    let scenario = Arc::new(Scenario::parse(&file, &text, set).expect("the scenario parses"));
     (execute(&scenario, scenario.seed), scenario.violates.iter().map(ToString::to_string).collect())
 }
 
 #[test]
-fn every_repro_breaks_its_promise_with_its_switch_and_none_without() {
+fn every_repro_fails_with_its_defect_and_not_without() {
     let folder = Path::new(SCENARIOS).join("repros");
-    let lacks = Defect::ALL.iter().filter(|it| !folder.join(format!("{}.toml", it.id())).exists());
-    let mut wrong: Vec<String> = lacks.map(|defect| format!("{defect}: has no repro")).collect();
+    let missing =
+        Defect::ALL.iter().filter(|it| !folder.join(format!("{}.toml", it.id())).exists());
+    let mut wrong: Vec<String> = missing.map(|defect| format!("{defect}: has no repro")).collect();
     for path in fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()) {
-        let (on, said) = repro(&path, &[]);
-        if !on.findings.first().is_some_and(|first| said.contains(&first.code)) {
-            wrong.push(format!("{}: breaks {:?}, not {said:?}", path.display(), on.broken()));
+        let (on, expected) = repro(&path, &[]);
+        if !on.findings.first().is_some_and(|first| expected.contains(&first.code)) {
+            wrong.push(format!(
+                "{}: violates {:?}, expected {expected:?}",
+                path.display(),
+                on.broken()
+            ));
         }
         let (off, _) = repro(&path, &["defects=none".to_owned()]);
-        // What is left of a recording does less than its scenario requires of a whole run.
+        // A shrunk recording may be undecided: it is too short to meet its scenario's `require`
+        // conditions.
         if off.is_red() || (off.is_scripted && off.verdict != Verdict::Held) {
-            wrong.push(format!("{}: without: {} {:?}", path.display(), off.why, off.findings));
+            wrong.push(format!(
+                "{}: without the defect: {} {:?}",
+                path.display(),
+                off.why,
+                off.findings
+            ));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));

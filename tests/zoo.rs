@@ -1,4 +1,4 @@
-//! Every switch of the zoo is killable, and its scenario is quiet without it.
+//! Tests that every zoo scenario detects its defect, and holds when the defect is disabled.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,34 +24,38 @@ fn run(defect: Defect, overrides: &[String]) -> Report {
 }
 
 #[test]
-fn every_switch_is_found_by_its_scenario_and_nothing_is_found_without_it() {
+fn every_zoo_scenario_fails_with_its_defect_and_holds_without() {
     let mut wrong = Vec::new();
     for defect in Defect::ALL.iter().copied() {
         let on = run(defect, &[]);
         if on.verdict != Verdict::Violated {
-            wrong.push(format!("{defect}: {:?} with the switch on: {}", on.verdict, on.why));
+            wrong.push(format!("{defect}: {:?} with the defect enabled: {}", on.verdict, on.why));
         }
         let expected = scenario(defect, &[]).violates.clone();
         let first = on.findings.first().map(|finding| &*finding.code);
         if !expected.iter().any(|code| Some(&**code) == first) {
-            wrong.push(format!("{defect}: {first:?} is broken first, said is {expected:?}"));
+            wrong
+                .push(format!("{defect}: the first violation is {first:?}, expected {expected:?}"));
         }
         let none = ["defects=none".to_owned()];
         let off = run(defect, &none);
         if off.verdict != Verdict::Held {
             wrong.push(format!(
-                "{defect}: {:?} with the switch off: {} {:?}",
+                "{defect}: {:?} with the defect disabled: {} {:?}",
                 off.verdict,
                 off.why,
                 off.findings.first()
             ));
         }
         let others = scenario(defect, &none);
-        // Of another seed the schedule may not come about.
+        // With other seeds the script may not complete, so only a violation is an error.
         for seed in (0..8).filter(|seed| *seed != others.seed) {
             let off = execute(&others, seed);
             if off.verdict == Verdict::Violated {
-                wrong.push(format!("{defect}: seed {seed}, off: {:?}", off.findings.first()));
+                wrong.push(format!(
+                    "{defect}: seed {seed} with the defect disabled: {:?}",
+                    off.findings.first()
+                ));
             }
         }
     }
@@ -59,12 +63,12 @@ fn every_switch_is_found_by_its_scenario_and_nothing_is_found_without_it() {
 }
 
 #[test]
-fn no_scenario_of_the_zoo_is_without_a_switch() {
+fn every_zoo_scenario_has_a_defect() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/zoo");
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         let stem = path.file_stem().unwrap().to_str().unwrap();
         let known = Defect::ALL.iter().any(|defect| defect.id() == stem);
-        assert!(known, "{}: no switch of that name", path.display());
+        assert!(known, "{}: no defect has this name", path.display());
     }
 }

@@ -1,7 +1,7 @@
 /**
- * Clicks through a finished page and leaves "ok", or the first thing that was wrong, in
- * `document.body.dataset.outcome`. `window.troubles` has what went wrong since before the page's
- * own script ran.
+ * Tests a generated page by clicking through it. Writes "ok" or the first failure to
+ * `document.body.dataset.outcome`. `window.troubles` collects script errors, including those from
+ * the page's own startup.
  */
 (() => {
   const data = JSON.parse(document.getElementById("data").textContent);
@@ -12,58 +12,58 @@
     (document.activeElement ?? document.body).dispatchEvent(
       new KeyboardEvent("keydown", { key, bubbles: true, cancelable: true }));
   const pause = ms => new Promise(done => setTimeout(done, ms));
-  const chosen = () => one(".row[aria-selected=true]");
+  const selected = () => one(".row[aria-selected=true]");
   const heading = () => textOf("#event h3");
   const place = () => `${textOf("#event .soft")} ${heading()}`;
 
   const endOf = run => run.end ?? run.events.length - 1;
 
-  function check(isTrue, wrong) {
-    if (!isTrue) throw new Error(wrong);
+  function check(isTrue, message) {
+    if (!isTrue) throw new Error(message);
   }
 
-  function describes(run, at) {
+  function showsEvent(run, at) {
     const { what, n } = run.events[at];
     return heading().endsWith(what.trim()) && textOf("#event .soft").endsWith(`event ${n}`);
   }
 
-  function theHeading() {
+  function checkHeading() {
     const [{ verdict, broken }] = data.runs;
     check(textOf("h1").includes(data.scenario.trim()), "the heading lacks the scenario");
     check(textOf("h1").endsWith(verdict), "the heading lacks the verdict");
-    check(!broken || textOf("#heading").includes(broken.detail.trim()), "it lacks what was seen");
-    check(all("img, script[src], link[rel=stylesheet]").length === 0, "the page loads something");
+    check(!broken || textOf("#heading").includes(broken.detail.trim()), "the violation is missing");
+    check(all("img, script[src], link[rel=stylesheet]").length === 0, "external resource used");
   }
 
-  function theEnd() {
+  function checkEndKey() {
     const [run] = data.runs;
     press("e");
-    check(describes(run, endOf(run)), "e does not lead to the end");
-    check(chosen() !== null, "the chosen event is not drawn");
-    check(run.end === null || chosen().classList.contains("broken"), "the end is not marked");
+    check(showsEvent(run, endOf(run)), "e does not select the last event");
+    check(selected() !== null, "the selected event is not rendered");
+    check(run.end === null || selected().classList.contains("broken"), "the end is not marked");
   }
 
-  async function aStoryLine() {
+  async function checkTimelineLink() {
     const link = one("#story a");
     if (link === null) return;
     link.click();
     await pause(50);
-    check(link.getAttribute("aria-current") === "true", "a story line does not mark itself");
-    check(describes(data.runs[0], Number(link.dataset.event)), "a story line leads elsewhere");
-    check(location.hash === link.hash, "a story line leaves no address");
+    check(link.getAttribute("aria-current") === "true", "the timeline link is not current");
+    check(showsEvent(data.runs[0], Number(link.dataset.event)), "the link opens a wrong event");
+    check(location.hash === link.hash, "the timeline link does not update the URL");
     press("e");
     history.back();
     await pause(200);
-    check(describes(data.runs[0], Number(link.dataset.event)), "the way back leads elsewhere");
+    check(showsEvent(data.runs[0], Number(link.dataset.event)), "back opens a wrong event");
   }
 
-  function theNeighbours() {
+  function checkNavigationKeys() {
     one("[data-all=true]").click();
     press("e");
     const end = place();
     press("k");
     const before = place();
-    check(before !== end, "k stays");
+    check(before !== end, "k does not move the selection");
     press("j");
     check(place() === end, "j does not undo k");
     const [{ events, processes }] = data.runs;
@@ -76,38 +76,38 @@
     check(place() === end, "n does not undo p");
   }
 
-  function aMessage() {
+  function checkMessageKeys() {
     const [run] = data.runs;
     const message = run.messages.find(([, to]) => to !== null);
     if (message === undefined) return;
     const [from, to] = message;
     goTo(run, to);
     press("m");
-    check(describes(run, from), "m does not lead to the sender");
+    check(showsEvent(run, from), "m does not select the sender");
     press("b");
     const ends = [from, to].map(at => run.processes[run.events[at].p].name);
-    check(!describes(run, from) && ends.every(name => heading().includes(name)),
-      "b leads to no message between the two");
+    check(!showsEvent(run, from) && ends.every(name => heading().includes(name)),
+      "b does not select a message between the two processes");
   }
 
   function goTo(run, event) {
     location.hash = `#e=${run.events[event].n}`;
     window.dispatchEvent(new HashChangeEvent("hashchange"));
-    check(describes(run, event), "an address leads elsewhere");
+    check(showsEvent(run, event), "the URL selects the wrong event");
   }
 
-  function aFault() {
+  function checkFaultKey() {
     const [run] = data.runs;
     const faults = [...run.events.keys()].filter(at => run.events[at].kind === "fault");
     if (faults.length === 0) return;
     press("e");
     press("f");
     const next = faults.find(at => at > endOf(run)) ?? faults[0];
-    check(describes(run, next), "f leads to no fault, or not to the next one");
+    check(showsEvent(run, next), "f does not select the next fault");
     check(one(".graph .fault") !== null, "the fault is not drawn");
   }
 
-  function theFolds() {
+  function checkFolds() {
     one("[data-all=false]").click();
     const fold = one(".row.fold");
     if (fold === null) return;
@@ -115,33 +115,33 @@
     const events = Number.parseInt(fold.textContent.replace(/\D/g, ""), 10);
     fold.click();
     check(Number(one(".row").getAttribute("aria-setsize")) === rows + events - 1,
-      "a fold does not open into its events");
+      "a fold does not expand to its events");
     one("[data-all=true]").click();
-    check(one(".row.fold") === null, "all events are shown, and some are folded");
+    check(one(".row.fold") === null, "folds remain when all events are shown");
     check(Number(one(".row").getAttribute("aria-setsize")) === data.runs[0].events.length,
-      "not all events are there");
+      "some events are missing");
     one("[data-all=false]").click();
-    check(Number(one(".row").getAttribute("aria-setsize")) === rows, "they do not fold again");
+    check(Number(one(".row").getAttribute("aria-setsize")) === rows, "folds are not restored");
   }
 
-  async function theFaultSwitches() {
+  async function checkFaultToggles() {
     for (const toggle of all("#faults button:enabled")) {
       const run = data.runs[Number(toggle.dataset.run)];
       toggle.click();
       const off = all("#faults [aria-checked=false]");
       check(off.length === 1 && off[0] === toggle, "not exactly one fault is off");
-      check(location.hash.endsWith(`&off=${toggle.dataset.run}`), "the address lacks the fault");
-      check(all("#story li").length === run.story.length, "the story is that of another run");
+      check(location.hash.endsWith(`&off=${toggle.dataset.run}`), "the URL lacks the fault");
+      check(all("#story li").length === run.story.length, "the timeline is from another run");
       check(one("#curve").hidden, "the curve of another run is shown");
       press("e");
-      check(describes(run, endOf(run)), "the events are of another run");
+      check(showsEvent(run, endOf(run)), "the events are from another run");
     }
     one("#faults [aria-checked=false]")?.click();
-    check(one("#faults [aria-checked=false]") === null, "a fault does not come back");
-    check(!location.hash.includes("off"), "the address keeps the fault");
+    check(one("#faults [aria-checked=false]") === null, "the fault cannot be re-enabled");
+    check(!location.hash.includes("off"), "the URL still has the fault");
   }
 
-  function theHelp() {
+  function checkHelp() {
     press("?");
     check(one("#help").open, "? does not open the help");
     press("?");
@@ -149,8 +149,8 @@
   }
 
   async function run() {
-    const steps = [theHeading, theEnd, aStoryLine, theNeighbours, aMessage, aFault, theFolds,
-      theFaultSwitches, theHelp];
+    const steps = [checkHeading, checkEndKey, checkTimelineLink, checkNavigationKeys,
+      checkMessageKeys, checkFaultKey, checkFolds, checkFaultToggles, checkHelp];
     for (const step of steps) {
       await step();
       await pause(20);

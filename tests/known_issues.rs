@@ -1,5 +1,5 @@
-//! Promises that Apache Kafka breaks itself: scenarios show how, and no random run takes one for
-//! something else.
+//! Tests the known Kafka issues: invariants that Apache Kafka itself violates. Each has a scenario
+//! that reproduces it, and other runs count it instead of reporting a violation.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 
-/// The names of the scenarios, each with the hole that it shows.
+/// Returns each scenario's name and the known issue that it reproduces.
 fn scenarios() -> impl Iterator<Item = (&'static str, Hole)> {
-    let named = Hole::ALL.iter().map(|hole| (hole.name(), *hole));
+    let named = Hole::ALL.iter().map(|issue| (issue.name(), *issue));
     named.chain([("late-commit-of-transaction", Hole::LateCommit)])
 }
 
@@ -27,47 +27,47 @@ fn run(text: &str, overrides: &[String]) -> Report {
 }
 
 #[test]
-fn each_hole_is_shown_by_its_scenario() {
+fn each_known_issue_is_reproduced_by_its_scenario() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/holes");
     assert_eq!(std::fs::read_dir(folder).map(Iterator::count).ok(), Some(scenarios().count()));
-    for (name, hole) in scenarios() {
+    for (name, issue) in scenarios() {
         let text = text(name);
         let report = run(&text, &[]);
         assert_eq!(report.verdict, Verdict::Violated, "{name}: {}", report.why);
-        assert_eq!(report.holes.first().map(|(met, _)| *met), Some(hole));
+        assert_eq!(report.holes.first().map(|(met, _)| *met), Some(issue));
         let first = &report.findings[0].code;
         assert!(text.contains(&format!("violates = [\"{first}\"]")), "{name}: {first}");
     }
 }
 
 #[test]
-fn where_nothing_is_to_break_a_hole_is_counted_and_no_violation() {
-    for (name, hole) in scenarios() {
+fn without_violates_a_known_issue_is_counted_and_the_run_holds() {
+    for (name, issue) in scenarios() {
         let text = text(name);
         let expects = |line: &&str| line.starts_with("violates");
         let text: Vec<&str> = text.lines().filter(|line| !expects(line)).collect();
         let report = run(&text.join("\n"), &[]);
         assert_eq!(report.verdict, Verdict::Held, "{name}: {:?}", report.findings.first());
-        assert_eq!(report.holes, [(hole, 1)]);
-        assert_eq!(report.json()["holes"][hole.name()], 1);
+        assert_eq!(report.holes, [(issue, 1)]);
+        assert_eq!(report.json()["holes"][issue.name()], 1);
     }
 }
 
-/// Settings that are not Kafka's keep what Kafka breaks.
+/// Seedlog has settings, not present in Apache Kafka, that prevent these two issues.
 #[test]
-fn two_holes_are_closed_by_a_setting_each() {
-    for (hole, setting) in [
+fn two_known_issues_are_prevented_by_a_setting() {
+    for (issue, setting) in [
         (Hole::RaisedMinimum, "broker.replica.commit.awaits.metadata.enable=true"),
         (Hole::ForgottenProducer, "broker.replica.fetch.producer.state.enable=true"),
     ] {
-        let report = run(&text(hole.name()), &[setting.into(), "violates=[]".into()]);
-        assert_eq!(report.verdict, Verdict::Held, "{hole:?}: {:?}", report.findings.first());
+        let report = run(&text(issue.name()), &[setting.into(), "violates=[]".into()]);
+        assert_eq!(report.verdict, Verdict::Held, "{issue:?}: {:?}", report.findings.first());
         assert_eq!(report.holes, []);
     }
 }
 
 #[test]
-fn an_epoch_for_each_transaction_keeps_late_offsets_out() {
+fn transaction_protocol_2_rejects_late_offset_commits() {
     let overrides = ["transaction.protocol=2".into(), "violates=[]".into()];
     let report = run(&text("late-commit-of-transaction"), &overrides);
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings.first());
