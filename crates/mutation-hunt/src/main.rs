@@ -1,4 +1,5 @@
-//! The hunt: the simulator on a core with mistakes in it. `cargo mutation` builds and starts it.
+//! The mutation test runner: the simulator, linked against a core that contains every mutant.
+//! `cargo mutation` builds and starts it.
 
 mod page;
 mod row;
@@ -11,56 +12,57 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Parser};
-use seedlog_mutation_switch::{self as switch, CATALOGUE, Mistake, ROOMS, hash};
+use seedlog_mutation_switch::{self as switch, CATALOG, MODULES, Mutant, hash};
 use seedlog_sim::command::{self, print_out};
 
 use crate::row::{Method, Row, Table};
-use crate::suite::Trial;
+use crate::suite::TestCase;
 
-/// As in `sim`.
+/// The same allocator as in `sim`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const ROWS: &str = "reports/mutation.jsonl";
 const PAGE: &str = "reports/mutation.md";
-const READINGS: &str = "tests/mutation/survivors.toml";
+const SURVIVORS: &str = "tests/mutation/survivors.toml";
 
-/// Puts small mistakes into the core, one at a time, and counts how many the scenarios find.
+/// Mutation testing: applies small changes (mutants) to the core, one at a time, and counts how
+/// many the scenarios detect (kill).
 ///
-/// Paths are relative to the top of the repository. docs/mutation.md has the method.
+/// Paths are relative to the repository root. See docs/internals/mutation-testing.md.
 #[derive(Parser)]
 #[command(bin_name = "cargo mutation")]
 enum Command {
-    /// Lists the mistakes.
+    /// List the mutants
     List {
-        /// Only those whose file has this in its name: `raft/vote`.
+        /// Only list mutants whose file path contains this text, for example `raft/vote`
         file: Option<String>,
     },
-    /// Lists the mistakes that no run comes to: what the scenarios lack. It tries none of them.
+    /// List the mutants that no run reaches, without testing them. They show gaps in the scenarios
     Unreached {
-        /// Only those whose file has this in its name: `raft/vote`.
+        /// Only list mutants whose file path contains this text, for example `raft/vote`
         file: Option<String>,
-        /// Of the standing scenarios.
+        /// How many simulation events to run
         #[arg(long, default_value_t = 2_000_000)]
         events: u64,
     },
-    /// Looks for a random sample of mistakes, and writes reports/mutation.md: half a CPU hour.
+    /// Test a random sample of mutants and write reports/mutation.md (about 30 CPU minutes)
     Sweep(Sweep),
-    /// Writes the page again, after survivors were read.
+    /// Regenerate reports/mutation.md, for example after labeling survivors
     Page,
-    /// Repeats some rows of the page. Exit code 1 if a mistake is not found any more.
+    /// Retest some killed mutants from the report. Exits with 1 if one now survives
     Check {
-        /// How many of each room.
+        /// Number of mutants per module
         #[arg(long, default_value_t = 2)]
         each: usize,
-        /// Draws the rows.
+        /// Seed for choosing the mutants
         #[arg(long, default_value_t = 0)]
         seed: u64,
     },
-    /// `sim run` or `sim trace` with one mistake: `sim 1f2e3d4c run scenarios/swarm.toml`.
+    /// Run `sim run` or `sim trace` with one mutant: `sim 1f2e3d4c run scenarios/swarm.toml`
     Sim {
-        /// With `none`, any command of `sim` runs on the correct core of this build.
-        mistake: String,
+        /// Name of the mutant, or `none` to run any `sim` command on the unmutated core
+        mutant: String,
         command: String,
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<OsString>,
@@ -69,21 +71,21 @@ enum Command {
 
 #[derive(Args)]
 struct Sweep {
-    /// Instead of a sample: these mistakes, or all of these files. The page is not written then.
+    /// Test these mutants, or all mutants in these files, instead of a sample. Writes no report
     only: Vec<String>,
-    /// How many mistakes of each room.
+    /// Number of mutants per module
     #[arg(long, default_value_t = 72)]
     each: usize,
-    /// Draws the sample.
+    /// Seed for choosing the sample
     #[arg(long, default_value_t = 5)]
     seed: u64,
-    /// The budget of each mistake.
+    /// Budget of simulation events per mutant
     #[arg(long, default_value_t = 3_500_000)]
     events: u64,
-    /// Writes the rows to this file, and no page.
+    /// Write the results to this file instead of writing the report
     #[arg(long, value_name = "FILE")]
     rows: Option<PathBuf>,
-    /// Threads; otherwise one per core.
+    /// Number of threads [default: one per core]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     jobs: Option<u16>,
 }
@@ -96,8 +98,8 @@ fn main() -> ExitCode {
 }
 
 fn run(command: Command) -> Result<u8, String> {
-    let catalogue = format!("{}/../../../{CATALOGUE}", env!("CARGO_MANIFEST_DIR"));
-    let all: Vec<Mistake> = read(&catalogue, |text| serde_json::from_str(text))
+    let catalog = format!("{}/../../../{CATALOG}", env!("CARGO_MANIFEST_DIR"));
+    let all: Vec<Mutant> = read(&catalog, |text| serde_json::from_str(text))
         .map_err(|error| format!("{error}; start this with `cargo mutation`"))?;
     match command {
         Command::List { file } => list(&named(&all, &[file.unwrap_or_default()])?),
@@ -107,24 +109,23 @@ fn run(command: Command) -> Result<u8, String> {
         Command::Sweep(args) => sweep(&all, &args)?,
         Command::Page => write_page()?,
         Command::Check { each, seed } => return check(&all, each, seed),
-        Command::Sim { mistake, command, words } => {
+        Command::Sim { mutant, command, words } => {
             let has_one_thread = ["run", "trace"].contains(&&*command);
             let words = ["sim".into(), command.into()].into_iter().chain(words);
-            if mistake == "none" {
+            if mutant == "none" {
                 return command::run(words);
             } else if !has_one_thread {
-                return Err("only `run` and `trace` take a mistake".into());
+                return Err("only `run` and `trace` can be used with a mutant".into());
             }
-            let known =
-                all.iter().find(|it| it.name == mistake).ok_or_else(|| unknown(&mistake))?;
+            let known = all.iter().find(|it| it.name == mutant).ok_or_else(|| unknown(&mutant))?;
             return switch::with(&[known.number], || command::run(words)).0;
         }
     }
     Ok(0)
 }
 
-fn list(mistakes: &[Mistake]) {
-    mistakes.iter().for_each(|mistake| print_out(&format!("{}\n", row::told(mistake))));
+fn list(mutants: &[Mutant]) {
+    mutants.iter().for_each(|mutant| print_out(&format!("{}\n", row::describe(mutant))));
 }
 
 fn read<T, E: Display>(file: &str, parse: impl Fn(&str) -> Result<T, E>) -> Result<T, String> {
@@ -133,13 +134,12 @@ fn read<T, E: Display>(file: &str, parse: impl Fn(&str) -> Result<T, E>) -> Resu
 }
 
 fn unknown(name: &str) -> String {
-    format!("{name:?} names no mistake: see `cargo mutation list`")
+    format!("{name:?} matches no mutant; see `cargo mutation list`")
 }
 
-/// The mistakes of these names or files.
-fn named(all: &[Mistake], names: &[String]) -> Result<Vec<Mistake>, String> {
-    let is =
-        |it: &Mistake, name: &str| it.name == name || format!("src/{}", it.file).contains(name);
+/// Returns the mutants whose name or file path matches one of `names`.
+fn named(all: &[Mutant], names: &[String]) -> Result<Vec<Mutant>, String> {
+    let is = |it: &Mutant, name: &str| it.name == name || format!("src/{}", it.file).contains(name);
     match names.iter().find(|name| !all.iter().any(|it| is(it, name))) {
         Some(name) => Err(unknown(name)),
         None => {
@@ -148,28 +148,34 @@ fn named(all: &[Mistake], names: &[String]) -> Result<Vec<Mistake>, String> {
     }
 }
 
-/// So many of each room. It goes by their names, so a change of the core keeps most of a sample.
-fn sample(all: &[Mistake], each: usize, seed: u64) -> Vec<Mistake> {
-    let of_room = |room: &&str| {
-        let mut some: Vec<Mistake> = all.iter().filter(|it| it.room() == *room).cloned().collect();
-        some.sort_by_cached_key(|mistake| hash(&format!("{seed} {}", mistake.name)));
+/// Picks `each` mutants per module. The choice depends only on the seed and the mutants' names, so
+/// most of a sample stays the same when the core changes.
+fn sample(all: &[Mutant], each: usize, seed: u64) -> Vec<Mutant> {
+    let of_room = |module: &&str| {
+        let mut some: Vec<Mutant> =
+            all.iter().filter(|it| it.module() == *module).cloned().collect();
+        some.sort_by_cached_key(|mutant| hash(&format!("{seed} {}", mutant.name)));
         some.truncate(each);
-        some.sort_by_cached_key(|mistake| (mistake.file.clone(), mistake.line));
+        some.sort_by_cached_key(|mutant| (mutant.file.clone(), mutant.line));
         some
     };
-    ROOMS.iter().flat_map(of_room).collect()
+    MODULES.iter().flat_map(of_room).collect()
 }
 
-fn sweep(all: &[Mistake], args: &Sweep) -> Result<(), String> {
+fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
     let Sweep { each, seed, events, .. } = *args;
-    let mistakes =
+    let mutants =
         if args.only.is_empty() { sample(all, each, seed) } else { named(all, &args.only)? };
     let rows =
-        search::search(&mistakes, events, args.jobs.map_or_else(command::cores, usize::from))?;
+        search::search(&mutants, events, args.jobs.map_or_else(command::cores, usize::from))?;
     rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
-    print_out(&format!("found {} of {}\n", rows.iter().filter_map(Row::found).count(), rows.len()));
-    let rooms = ROOMS.map(|room| all.iter().filter(|it| it.room() == room).count());
-    let table = Table { method: Method { mistakes: all.len(), rooms, seed, events }, rows };
+    print_out(&format!(
+        "killed {} of {}\n",
+        rows.iter().filter_map(Row::killed).count(),
+        rows.len()
+    ));
+    let modules = MODULES.map(|module| all.iter().filter(|it| it.module() == module).count());
+    let table = Table { method: Method { mutants: all.len(), modules, seed, events }, rows };
     match &args.rows {
         Some(file) => table.write(file),
         None if args.only.is_empty() => table.write(Path::new(ROWS)).and_then(|()| write_page()),
@@ -178,39 +184,48 @@ fn sweep(all: &[Mistake], args: &Sweep) -> Result<(), String> {
 }
 
 fn page() -> Result<String, String> {
-    Ok(page::page(&read(ROWS, Table::parse)?, &read(READINGS, |text| toml::from_str(text))?))
+    let parse = |text: &str| Table::parse(text).map(|table| (table, hash(text)));
+    let (table, results_hash) = read(ROWS, parse)?;
+    let review = read(SURVIVORS, |text| toml::from_str(text))?;
+    Ok(page::page(&table, &format!("{results_hash:016x}"), &review))
 }
 
 fn write_page() -> Result<(), String> {
     std::fs::write(PAGE, page()?).map_err(|error| format!("{PAGE}: {error}"))
 }
 
-/// Makes the runs again that found some mistakes. Where the core or a scenario has changed since,
-/// another run may find one, within the same budget.
-fn check(all: &[Mistake], each: usize, seed: u64) -> Result<u8, String> {
+/// Repeats the runs that killed a sample of mutants, and returns the exit code.
+///
+/// A run may no longer kill its mutant after the core or a scenario has changed. Such a mutant gets
+/// a new search with the original budget.
+fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
     if std::fs::read_to_string(PAGE).ok() != Some(page()?) {
-        print_out(&format!("{PAGE} does not tell its rows: run `cargo mutation page`\n"));
+        print_out(&format!("{PAGE} is out of date; run `cargo mutation page`\n"));
         return Ok(1);
     }
     let table = read(ROWS, Table::parse)?;
-    let found = |it: &Mistake| table.rows.iter().find(|row| row.mistake.name == it.name)?.found();
-    let known: Vec<Mistake> = all.iter().filter(|it| found(it).is_some()).cloned().collect();
+    let killed = |it: &Mutant| table.rows.iter().find(|row| row.mutant.name == it.name)?.killed();
+    let known: Vec<Mutant> = all.iter().filter(|it| killed(it).is_some()).cloned().collect();
     if known.is_empty() {
-        return Err(format!("the core has no mistake of {ROWS}: run `cargo mutation sweep`"));
+        return Err(format!(
+            "no killed mutant in {ROWS} exists in the core; run `cargo mutation sweep`"
+        ));
     }
     let mut moved = Vec::new();
-    for mistake in sample(&known, each, seed) {
-        let then = found(&mistake).expect("it is known");
-        let trial = Trial { scenario: suite::load(Path::new(&then.scenario))?, seed: then.seed };
-        let correct = trial.correct();
-        let tried = trial.with(&[mistake.number], &correct);
-        let broken = search::broken_rule(&trial, mistake.number, &tried);
-        match broken.filter(|_| !correct.report.is_red()) {
-            Some(rule) => print_out(&format!("{}\n    {rule} again\n", row::told(&mistake))),
-            None => moved.push(mistake),
+    for mutant in sample(&known, each, seed) {
+        let then = killed(&mutant).expect("the sample contains only killed mutants");
+        let case = TestCase { scenario: suite::load(Path::new(&then.scenario))?, seed: then.seed };
+        let baseline = case.baseline();
+        let result = case.with(&[mutant.number], &baseline);
+        let broken = search::failed_check(&case, mutant.number, &result);
+        match broken.filter(|_| !baseline.report.is_red()) {
+            Some(rule) => {
+                print_out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)))
+            }
+            None => moved.push(mutant),
         }
     }
     let rows = search::search(&moved, table.method.events, command::cores())?;
     rows.iter().for_each(|row| print_out(&format!("{}\n", row.line())));
-    Ok(u8::from(rows.iter().any(|row| row.found().is_none())))
+    Ok(u8::from(rows.iter().any(|row| row.killed().is_none())))
 }

@@ -1,25 +1,30 @@
-//! What became of each mistake of a sample, and the file that keeps it.
+//! The result for each mutant of a sample, and the format of `reports/mutation.jsonl`.
 
 use std::path::Path;
 
-use seedlog_mutation_switch::{Mistake, ROOMS};
+use seedlog_mutation_switch::{MODULES, Mutant};
 use serde::{Deserialize, Serialize};
 
-/// From the least that a search can learn of a mistake to the most.
+/// The result of testing a mutant, ordered from the weakest evidence to the strongest.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Fate {
-    /// No run came to where it does something else than the correct code.
-    NeverReached,
-    /// Runs did, and had the same digests.
-    SameBehaviour,
-    /// Runs went otherwise, and no rule was broken.
-    Unseen,
-    Found(Found),
+pub enum Outcome {
+    /// No run reached a point where the mutant differs from the original code.
+    #[serde(rename = "NeverReached")]
+    NotReached,
+    /// Runs reached the mutant, but their digests did not change.
+    #[serde(rename = "SameBehaviour")]
+    NoEffect,
+    /// The mutant changed at least one run, but no check failed.
+    #[serde(rename = "Unseen")]
+    Undetected,
+    #[serde(rename = "Found")]
+    Killed(Kill),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Found {
-    /// Of all runs before, as the correct core has them, and of the one that found it.
+pub struct Kill {
+    /// Events until the kill: those of all earlier runs on the unmutated core, plus those of the
+    /// killing run.
     pub events: u64,
     pub rule: String,
     pub scenario: String,
@@ -28,60 +33,66 @@ pub struct Found {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Row {
-    pub mistake: Mistake,
-    pub fate: Fate,
-    /// Runs that took too long with it.
-    pub given_up: u32,
+    #[serde(rename = "mistake")]
+    pub mutant: Mutant,
+    #[serde(rename = "fate")]
+    pub outcome: Outcome,
+    /// Number of runs with this mutant that were aborted for taking too long.
+    #[serde(rename = "given_up")]
+    pub aborted: u32,
 }
 
 impl Row {
-    pub fn found(&self) -> Option<&Found> {
-        if let Fate::Found(found) = &self.fate { Some(found) } else { None }
+    pub fn killed(&self) -> Option<&Kill> {
+        if let Outcome::Killed(killed) = &self.outcome { Some(killed) } else { None }
     }
 
-    /// For a terminal.
+    /// Formats the row for the terminal.
     pub fn line(&self) -> String {
-        let fate = match &self.fate {
-            Fate::Found(Found { events, rule, scenario, seed }) => {
-                format!("{rule} after {events} events, by {scenario} --seed {seed}")
+        let outcome = match &self.outcome {
+            Outcome::Killed(Kill { events, rule, scenario, seed }) => {
+                format!("killed by {rule} after {events} events: {scenario} --seed {seed}")
             }
-            other @ (Fate::NeverReached | Fate::SameBehaviour | Fate::Unseen) => {
-                other.words().into()
+            other @ (Outcome::NotReached | Outcome::NoEffect | Outcome::Undetected) => {
+                other.description().into()
             }
         };
-        format!("{}\n    {fate}", told(&self.mistake))
+        format!("{}\n    {outcome}", describe(&self.mutant))
     }
 }
 
-pub fn told(Mistake { name, file, line, kind, code, .. }: &Mistake) -> String {
-    format!("{name} src/{file}:{line} {}: {code:.100}", kind.words())
+pub fn describe(Mutant { name, file, line, kind, code, .. }: &Mutant) -> String {
+    format!("{name} src/{file}:{line} {}: {code:.100}", kind.description())
 }
 
-impl Fate {
-    pub const SURVIVED: [Fate; 3] = [Fate::SameBehaviour, Fate::NeverReached, Fate::Unseen];
+impl Outcome {
+    pub const SURVIVED: [Outcome; 3] =
+        [Outcome::NoEffect, Outcome::NotReached, Outcome::Undetected];
 
-    pub const fn words(&self) -> &'static str {
+    pub const fn description(&self) -> &'static str {
         match self {
-            Fate::NeverReached => "never reached",
-            Fate::SameBehaviour => "same behaviour",
-            Fate::Unseen => "reached and unseen",
-            Fate::Found(_) => "found",
+            Outcome::NotReached => "not reached",
+            Outcome::NoEffect => "no effect",
+            Outcome::Undetected => "undetected",
+            Outcome::Killed(_) => "killed",
         }
     }
 }
 
-/// How a sample was drawn and searched.
+/// The parameters of a sample and its search.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Method {
-    /// In the build.
-    pub mistakes: usize,
-    /// Of these, in each of [`ROOMS`].
-    pub rooms: [usize; ROOMS.len()],
+    /// Total number of mutants in the build.
+    #[serde(rename = "mistakes")]
+    pub mutants: usize,
+    /// Number of mutants in each of [`MODULES`].
+    #[serde(rename = "rooms")]
+    pub modules: [usize; MODULES.len()],
     pub seed: u64,
     pub events: u64,
 }
 
-/// In a file, one JSON object a line: the method, and then the rows.
+/// The results of a sweep. Stored as JSON Lines: the method first, then one row per line.
 pub struct Table {
     pub method: Method,
     pub rows: Vec<Row>,
@@ -97,7 +108,7 @@ impl Table {
     pub fn write(&self, file: &Path) -> Result<(), String> {
         let rows = self.rows.iter().map(serde_json::to_string);
         let lines = std::iter::once(serde_json::to_string(&self.method)).chain(rows);
-        let text: String = lines.map(|line| line.expect("plain data") + "\n").collect();
+        let text: String = lines.map(|line| line.expect("plain data serializes") + "\n").collect();
         std::fs::write(file, text).map_err(|error| format!("{}: {error}", file.display()))
     }
 }

@@ -1,157 +1,167 @@
-//! Tries mistakes on one run after the other, until each is found or the budget ends.
+//! Tests mutants against a sequence of runs until each is killed or the budget is used up.
 //!
-//! Two things save most of the work. A mistake is not tried on a run that never reaches it. And
-//! those that have changed no digest so far are tried together, and apart only if that changes one.
+//! Two optimizations save most of the work. A mutant is not tested on a run that never reaches it.
+//! Mutants that have not yet changed a digest are enabled together, and bisected only if the digest
+//! changes.
 
 use std::sync::{Mutex, MutexGuard};
 
-use seedlog_mutation_switch::Mistake;
+use seedlog_mutation_switch::Mutant;
 use seedlog_sim::run::Verdict;
 
-use crate::row::{Fate, Found, Row};
-use crate::suite::{Suite, Trial, Tried};
+use crate::row::{Kill, Outcome, Row};
+use crate::suite::{CaseResult, Suite, TestCase};
 
-/// For mistakes that make a function call itself until the switches end that.
-const STACK: usize = 1 << 30;
+/// Thread stack size. A mutant can cause unbounded recursion, and the stack must last until the
+/// iteration limit stops it.
+const STACK_SIZE: usize = 1 << 30;
 
-/// After so many runs that were given up, a mistake has used up its budget.
-const PATIENCE: u32 = 4;
+/// A mutant is no longer tested after this many aborted runs.
+const MAX_ABORTED_RUNS: u32 = 4;
 
-/// What becomes of each mistake within so many events.
-pub fn search(mistakes: &[Mistake], events: u64, threads: usize) -> Result<Vec<Row>, String> {
+/// Tests each mutant with a budget of `events` and returns the results.
+pub fn search(mutants: &[Mutant], events: u64, threads: usize) -> Result<Vec<Row>, String> {
     let row =
-        |mistake: &Mistake| Row { mistake: mistake.clone(), fate: Fate::NeverReached, given_up: 0 };
-    let rows = Mutex::new(mistakes.iter().map(row).collect::<Vec<Row>>());
-    let suite = Mutex::new(Suite::standing()?);
+        |mutant: &Mutant| Row { mutant: mutant.clone(), outcome: Outcome::NotReached, aborted: 0 };
+    let rows = Mutex::new(mutants.iter().map(row).collect::<Vec<Row>>());
+    let suite = Mutex::new(Suite::load()?);
     let work = || {
-        while let Some(turn) = Turn::next(&suite, &rows, events) {
-            turn.take();
+        while let Some(round) = Round::next(&suite, &rows, events) {
+            round.take();
         }
     };
     std::thread::scope(|scope| {
-        let start = |_| std::thread::Builder::new().stack_size(STACK).spawn_scoped(scope, work);
+        let start =
+            |_| std::thread::Builder::new().stack_size(STACK_SIZE).spawn_scoped(scope, work);
         (0..threads).try_for_each(|thread| start(thread).map(drop))
     })
-    .map_err(|error| format!("no thread: {error}; try fewer --jobs"))?;
+    .map_err(|error| format!("cannot start a thread: {error}; try fewer --jobs"))?;
     Ok(locked(&rows).clone())
 }
 
-/// Those that no run comes to within so many events.
-pub fn unreached(mut mistakes: Vec<Mistake>, events: u64) -> Result<Vec<Mistake>, String> {
-    let mut suite = Suite::standing()?;
-    while suite.events() < events && !mistakes.is_empty() {
-        let (_, correct) = suite.advance();
-        mistakes.retain(|mistake| correct.reached.binary_search(&mistake.number).is_err());
+/// Returns the mutants that no run reaches within `events`.
+pub fn unreached(mut mutants: Vec<Mutant>, events: u64) -> Result<Vec<Mutant>, String> {
+    let mut suite = Suite::load()?;
+    while suite.events() < events && !mutants.is_empty() {
+        let (_, baseline) = suite.advance();
+        mutants.retain(|mutant| baseline.reached.binary_search(&mutant.number).is_err());
     }
-    Ok(mistakes)
+    Ok(mutants)
 }
 
 fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().expect("a run's panic is caught")
+    shared.lock().expect("panics in runs are caught, so the lock is not poisoned")
 }
 
-/// One trial, for all mistakes that are left.
-struct Turn<'a> {
-    trial: Trial,
-    correct: Tried,
-    /// The events of the trials before it.
+/// One test case, applied to all mutants that are still alive.
+struct Round<'a> {
+    case: TestCase,
+    baseline: CaseResult,
+    /// Total events of all earlier test cases.
     before: u64,
     rows: &'a Mutex<Vec<Row>>,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> Round<'a> {
     fn next(suite: &Mutex<Suite>, rows: &'a Mutex<Vec<Row>>, budget: u64) -> Option<Self> {
         let mut suite = locked(suite);
         let before = suite.events();
-        let left = locked(rows).iter().filter(|row| row.found().is_none()).count();
+        let left = locked(rows).iter().filter(|row| row.killed().is_none()).count();
         if before >= budget || left == 0 {
             return None;
         }
-        let (trial, correct) = suite.advance();
+        let (case, baseline) = suite.advance();
         if before * 20 / budget != suite.events() * 20 / budget {
-            eprintln!("mutation: {before} of {budget} events, {left} mistakes are not found yet");
+            eprintln!("mutation: {before} of {budget} events, {left} mutants still alive");
         }
-        Some(Turn { trial, correct, before, rows })
+        Some(Round { case, baseline, before, rows })
     }
 
     fn take(&self) {
-        if self.correct.report.is_red() {
+        if self.baseline.report.is_red() {
             eprintln!(
-                "mutation: left out, as it fails without mistakes: {}",
-                self.correct.report.repro
+                "mutation: skipping a run that fails without mutants: {}",
+                self.baseline.report.repro
             );
             return;
         }
-        let (mut loud, mut quiet) = (Vec::new(), Vec::new());
-        for Row { mistake, fate, given_up } in locked(self.rows).iter() {
-            match fate {
-                _ if self.correct.reached.binary_search(&mistake.number).is_err() => {}
-                _ if *given_up >= PATIENCE => {}
-                Fate::Found(found) if found.events <= self.before => {}
-                Fate::SameBehaviour => quiet.push(mistake.number),
-                Fate::NeverReached | Fate::Unseen | Fate::Found(_) => loud.push(mistake.number),
+        let (mut separate, mut batched) = (Vec::new(), Vec::new());
+        for Row { mutant, outcome, aborted } in locked(self.rows).iter() {
+            match outcome {
+                _ if self.baseline.reached.binary_search(&mutant.number).is_err() => {}
+                _ if *aborted >= MAX_ABORTED_RUNS => {}
+                Outcome::Killed(killed) if killed.events <= self.before => {}
+                Outcome::NoEffect => batched.push(mutant.number),
+                Outcome::NotReached | Outcome::Undetected | Outcome::Killed(_) => {
+                    separate.push(mutant.number);
+                }
             }
         }
-        loud.chunks(1).for_each(|one| self.try_together(one));
-        self.try_together(&quiet);
+        separate.chunks(1).for_each(|one| self.try_together(one));
+        self.try_together(&batched);
     }
 
-    fn try_together(&self, mistakes: &[u16]) {
-        if mistakes.is_empty() {
+    fn try_together(&self, mutants: &[u16]) {
+        if mutants.is_empty() {
             return;
         }
-        let correct = &self.correct.report;
-        let tried = self.trial.with(mistakes, &self.correct);
-        if (&tried.report.digest, tried.report.verdict) == (&correct.digest, correct.verdict) {
-            mistakes.iter().for_each(|number| self.learn(*number, Fate::SameBehaviour, &tried));
-        } else if let [number] = *mistakes {
-            let found = broken_rule(&self.trial, number, &tried).map(|rule| Found {
-                events: self.before + tried.report.events.min(correct.events),
+        let baseline = &self.baseline.report;
+        let result = self.case.with(mutants, &self.baseline);
+        if (&result.report.digest, result.report.verdict) == (&baseline.digest, baseline.verdict) {
+            mutants.iter().for_each(|number| self.record(*number, Outcome::NoEffect, &result));
+        } else if let [number] = *mutants {
+            let killed = failed_check(&self.case, number, &result).map(|rule| Kill {
+                events: self.before + result.report.events.min(baseline.events),
                 rule,
-                scenario: self.trial.scenario.file.to_string(),
-                seed: self.trial.seed,
+                scenario: self.case.scenario.file.to_string(),
+                seed: self.case.seed,
             });
-            self.learn(number, found.map_or(Fate::Unseen, Fate::Found), &tried);
+            self.record(number, killed.map_or(Outcome::Undetected, Outcome::Killed), &result);
         } else {
-            let (some, others) = mistakes.split_at(mistakes.len() / 2);
+            let (some, others) = mutants.split_at(mutants.len() / 2);
             self.try_together(some);
             self.try_together(others);
         }
     }
 
-    /// Of two runs that find a mistake the earlier one counts, whichever thread is first.
-    fn learn(&self, number: u16, fate: Fate, tried: &Tried) {
+    /// Records an outcome. If two runs kill a mutant, the one earlier in the suite counts,
+    /// regardless of which thread finishes first.
+    fn record(&self, number: u16, outcome: Outcome, result: &CaseResult) {
         let mut rows = locked(self.rows);
-        let row = rows.iter_mut().find(|row| row.mistake.number == number).expect("it was tried");
-        row.given_up += u32::from(!tried.has_ended);
-        let are_found = row.found().is_some() && matches!(fate, Fate::Found(_));
-        if are_found == (fate < row.fate) {
-            row.fate = fate;
+        let row = rows
+            .iter_mut()
+            .find(|row| row.mutant.number == number)
+            .expect("every tested mutant has a row");
+        row.aborted += u32::from(!result.has_ended);
+        let both_killed = row.killed().is_some() && matches!(outcome, Outcome::Killed(_));
+        if both_killed == (outcome < row.outcome) {
+            row.outcome = outcome;
         }
     }
 }
 
-/// The rule by which a run has found a mistake.
+/// Returns the code of the check that killed the mutant in this run, or `None` if it survived.
 ///
-/// A scenario that is undecided fails a sweep too, but one seed may just have had no luck. So that
-/// counts if it is so with three seeds in a row that the correct core holds, and not of the zoo.
-pub fn broken_rule(trial: &Trial, mistake: u16, tried: &Tried) -> Option<String> {
-    if !tried.has_ended {
+/// An undecided run also fails a sweep, but one seed can be undecided by chance. It counts as a
+/// kill only outside the zoo, and only if three consecutive seeds hold without the mutant and do
+/// not hold with it.
+pub fn failed_check(case: &TestCase, mutant: u16, result: &CaseResult) -> Option<String> {
+    if !result.has_ended {
         return None;
     }
     let is_undecided = |seed| {
-        let trial = Trial { seed, ..trial.clone() };
-        let correct = trial.correct();
-        let wrong = trial.with(&[mistake], &correct);
-        let is_held = |tried: &Tried| tried.report.verdict == Verdict::Held;
-        is_held(&correct) && wrong.has_ended && !is_held(&wrong)
+        let case = TestCase { seed, ..case.clone() };
+        let baseline = case.baseline();
+        let mutated = case.with(&[mutant], &baseline);
+        let is_held = |result: &CaseResult| result.report.verdict == Verdict::Held;
+        is_held(&baseline) && mutated.has_ended && !is_held(&mutated)
     };
-    match tried.report.verdict {
+    match result.report.verdict {
         Verdict::Held => None,
-        Verdict::Violated | Verdict::Panicked => Some(tried.report.findings[0].code.clone()),
+        Verdict::Violated | Verdict::Panicked => Some(result.report.findings[0].code.clone()),
         Verdict::Undecided => {
-            let is_of_zoo = !trial.scenario.violates.is_empty();
-            (!is_of_zoo && (trial.seed..trial.seed + 3).rev().all(is_undecided))
+            let is_zoo = !case.scenario.violates.is_empty();
+            (!is_zoo && (case.seed..case.seed + 3).rev().all(is_undecided))
                 .then(|| "undecided".into())
         }
     }

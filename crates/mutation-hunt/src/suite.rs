@@ -1,4 +1,4 @@
-//! The runs that every mistake is tried on, in their order.
+//! The ordered sequence of runs that every mutant is tested against.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,70 +9,77 @@ use seedlog_sim::command::advance;
 use seedlog_sim::run::{Report, Run};
 use seedlog_sim::scenario::Scenario;
 
-/// So many times as long as with the correct core an event may take, on a busy machine too.
-const DEAREST: u64 = 8;
+/// How many times slower an event may be with a mutant than without. Allows for a busy machine.
+const MAX_SLOWDOWN: u64 = 8;
 
-/// A scenario with a seed.
+/// A scenario and a seed.
 #[derive(Clone)]
-pub struct Trial {
+pub struct TestCase {
     pub scenario: Arc<Scenario>,
     pub seed: u64,
 }
 
-/// How a trial went.
-pub struct Tried {
+/// The result of running a test case.
+pub struct CaseResult {
     pub report: Report,
-    /// False if it was given up.
+    /// False if the run was aborted for taking too long.
     pub has_ended: bool,
-    /// The switches of the other mistakes that would have made a difference, in order.
+    /// Sorted switch numbers of the disabled mutants that would have changed the run.
     pub reached: Vec<u16>,
-    /// By the clock.
+    /// Wall-clock duration.
     took: Duration,
 }
 
-impl Trial {
-    /// With the correct core.
-    pub fn correct(&self) -> Tried {
+impl TestCase {
+    /// Runs the test case on the unmutated core.
+    pub fn baseline(&self) -> CaseResult {
         self.run(&[], Duration::MAX, |_| true)
     }
 
-    /// With mistakes. A run that takes many times as long as the `correct` one is given up: by its
-    /// events, or by the clock where a mistake makes each event dearer than the one before.
-    pub fn with(&self, mistakes: &[u16], correct: &Tried) -> Tried {
-        let events = correct.report.events;
+    /// Runs the test case with `mutants` enabled.
+    ///
+    /// Aborts a run that takes much longer than the `baseline`. The limit is in events, and also in
+    /// wall-clock time, because a mutant can make each event slower than the last.
+    pub fn with(&self, mutants: &[u16], baseline: &CaseResult) -> CaseResult {
+        let events = baseline.report.events;
         let mut left = 5 * events + 50_000;
-        let times = u32::try_from(DEAREST * left / events.max(1)).unwrap_or(u32::MAX);
+        let times = u32::try_from(MAX_SLOWDOWN * left / events.max(1)).unwrap_or(u32::MAX);
         let mut last = None;
-        self.run(mistakes, correct.took.saturating_mul(times), |run| {
-            // Where time stands still, the world itself ends the run.
+        self.run(mutants, baseline.took.saturating_mul(times), |run| {
+            // Count only events that advance time. The world itself ends a run in which time has
+            // stopped.
             left -= u64::from(last.replace(run.world.now()) != last);
             left > 0
         })
     }
 
-    #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "no run sees it")]
+    #[expect(
+        clippy::disallowed_types,
+        clippy::disallowed_methods,
+        reason = "the simulation never sees the wall clock"
+    )]
     fn run(
         &self,
-        mistakes: &[u16],
+        mutants: &[u16],
         limit: Duration,
-        mut goes_on: impl FnMut(&Run) -> bool,
-    ) -> Tried {
+        mut should_continue: impl FnMut(&Run) -> bool,
+    ) -> CaseResult {
         let (mut has_ended, began) = (true, std::time::Instant::now());
-        let (report, reached) = switch::with(mistakes, || {
+        let (report, reached) = switch::with(mutants, || {
             advance(&mut Run::new(&self.scenario, self.seed, true), |run| {
                 switch::next_event();
                 let is_late = run.world.events().is_multiple_of(256) && began.elapsed() > limit;
-                has_ended = goes_on(run) && !is_late;
+                has_ended = should_continue(run) && !is_late;
                 has_ended
             })
         });
-        Tried { report, has_ended, reached, took: began.elapsed() }
+        CaseResult { report, has_ended, reached, took: began.elapsed() }
     }
 }
 
-/// Reads a scenario, with no switch of the zoo and with the rules of conduct.
+/// Loads a scenario with defects disabled and conformance checks enabled.
 pub fn load(file: &Path) -> Result<Arc<Scenario>, String> {
-    let scenario = Scenario::load(file, &["defects=none".into(), "conduct=true".into()]);
+    let scenario = Scenario::load(file, &["defects=none".into(), "conformance=true".into()]);
     scenario.map(Arc::new).map_err(|error| error.to_string())
 }
 
@@ -84,13 +91,13 @@ fn folder(name: &str) -> Result<Vec<Arc<Scenario>>, String> {
     files.iter().map(|file| load(file)).collect()
 }
 
-/// The standing scenarios in three lanes: the zoo's, the small swarms, and the others. Each lane
-/// goes round with one seed after the other, and has its share of the events.
+/// The project's scenarios in three pools: the zoo, the small swarms, and the rest. Each pool
+/// cycles through its scenarios with increasing seeds and gets a fixed share of the events.
 pub struct Suite {
-    lanes: Vec<Lane>,
+    pools: Vec<Pool>,
 }
 
-struct Lane {
+struct Pool {
     scenarios: Vec<Arc<Scenario>>,
     share: u64,
     runs: usize,
@@ -98,29 +105,29 @@ struct Lane {
 }
 
 impl Suite {
-    pub fn standing() -> Result<Suite, String> {
+    pub fn load() -> Result<Suite, String> {
         let (swarms, others) =
             folder("scenarios")?.into_iter().partition(|it| it.name.starts_with("swarm_"));
-        let lane = |(scenarios, share)| Lane { scenarios, share, runs: 0, events: 0 };
-        let lanes = [(folder("scenarios/zoo")?, 1), (swarms, 12), (others, 7)];
-        Ok(Suite { lanes: lanes.map(lane).into() })
+        let pool = |(scenarios, share)| Pool { scenarios, share, runs: 0, events: 0 };
+        let pools = [(folder("scenarios/zoo")?, 1), (swarms, 12), (others, 7)];
+        Ok(Suite { pools: pools.map(pool).into() })
     }
 
-    /// The events of all trials so far.
+    /// Returns the total events of all test cases so far.
     pub fn events(&self) -> u64 {
-        self.lanes.iter().map(|lane| lane.events).sum()
+        self.pools.iter().map(|pool| pool.events).sum()
     }
 
-    /// The next trial, and how it goes with the correct core.
-    pub fn advance(&mut self) -> (Trial, Tried) {
-        let behind = self.lanes.iter_mut().min_by_key(|lane| lane.events / lane.share);
-        let lane = behind.expect("there are lanes");
-        let count = lane.scenarios.len();
-        let seed = u64::try_from(lane.runs / count).expect("a count fits");
-        let trial = Trial { scenario: Arc::clone(&lane.scenarios[lane.runs % count]), seed };
-        let correct = trial.correct();
-        lane.runs += 1;
-        lane.events += correct.report.events;
-        (trial, correct)
+    /// Returns the next test case and its result on the unmutated core.
+    pub fn advance(&mut self) -> (TestCase, CaseResult) {
+        let behind = self.pools.iter_mut().min_by_key(|pool| pool.events / pool.share);
+        let pool = behind.expect("the suite has three pools");
+        let count = pool.scenarios.len();
+        let seed = u64::try_from(pool.runs / count).expect("a count fits in u64");
+        let case = TestCase { scenario: Arc::clone(&pool.scenarios[pool.runs % count]), seed };
+        let baseline = case.baseline();
+        pool.runs += 1;
+        pool.events += baseline.report.events;
+        (case, baseline)
     }
 }

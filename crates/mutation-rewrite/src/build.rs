@@ -1,41 +1,44 @@
-//! Builds the hunt from the copy, and takes out the mistakes that the compiler refuses.
+//! Builds the runner from the rewritten workspace, dropping mutants that do not compile.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use seedlog_mutation_switch::Mistake;
+use seedlog_mutation_switch::Mutant;
 use serde_json::Value;
 
 use crate::tree;
 
-/// Gives the program.
-pub fn hunt(root: &Path, profile: &str) -> Result<PathBuf, String> {
+/// Builds the runner and returns the path of its executable.
+pub fn runner(root: &Path, profile: &str) -> Result<PathBuf, String> {
     let tree = root.join("target/mutation");
     let remembered = tree.join("refused.txt");
     let before = std::fs::read_to_string(&remembered).unwrap_or_default();
-    let mut refused: BTreeSet<String> = before.lines().map(String::from).collect();
+    let mut rejected: BTreeSet<String> = before.lines().map(String::from).collect();
     loop {
-        let mistakes = tree::write(root, &tree, &refused)?;
-        eprintln!("mutation: building the simulator with {} mistakes in its core", mistakes.len());
-        let said = cargo(&tree, profile)?;
-        if let Some(program) = said.iter().find_map(|line| line["executable"].as_str()) {
-            let names: Vec<String> = refused.into_iter().collect();
+        let mutants = tree::write(root, &tree, &rejected)?;
+        eprintln!("mutation: building the simulator with {} mutants", mutants.len());
+        let messages = cargo(&tree, profile)?;
+        if let Some(program) = messages.iter().find_map(|line| line["executable"].as_str()) {
+            let names: Vec<String> = rejected.into_iter().collect();
             tree::update(&remembered, names.join("\n").as_bytes())?;
             return Ok(program.into());
         }
-        let errors = said.iter().map(|line| &line["message"]).filter(|it| it["level"] == "error");
-        let blamed: Vec<&Mistake> = errors.clone().flat_map(|it| blamed(it, &mistakes)).collect();
+        let errors =
+            messages.iter().map(|line| &line["message"]).filter(|it| it["level"] == "error");
+        let blamed: Vec<&Mutant> = errors.clone().flat_map(|it| blamed(it, &mutants)).collect();
         if blamed.is_empty() {
             let errors: String = errors.filter_map(|error| error["rendered"].as_str()).collect();
-            return Err(format!("the copy does not build; does the workspace?\n{errors}"));
+            return Err(format!(
+                "the rewritten workspace does not build; check that the original does\n{errors}"
+            ));
         }
-        eprintln!("mutation: taking out the mistakes in lines that the compiler has refused");
-        refused.extend(blamed.into_iter().map(|mistake| mistake.name.clone()));
+        eprintln!("mutation: dropping the mutants on lines that do not compile");
+        rejected.extend(blamed.into_iter().map(|mutant| mutant.name.clone()));
     }
 }
 
-/// What cargo says while it builds.
+/// Runs `cargo build` and returns its JSON messages.
 fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, String> {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--package", "seedlog-mutation-hunt", "--profile", profile]);
@@ -45,15 +48,15 @@ fn cargo(tree: &Path, profile: &str) -> Result<Vec<Value>, String> {
     Ok(output.stdout.split(|byte| *byte == b'\n').flat_map(serde_json::from_slice).collect())
 }
 
-/// The mistakes in the lines that an error points at.
-fn blamed<'a>(error: &Value, mistakes: &'a [Mistake]) -> Vec<&'a Mistake> {
+/// Returns the mutants on the lines that a compiler error points to.
+fn blamed<'a>(error: &Value, mutants: &'a [Mutant]) -> Vec<&'a Mutant> {
     let spans = error["spans"].as_array().map_or(&[][..], Vec::as_slice);
-    let is_blamed = |mistake: &&Mistake| {
+    let is_blamed = |mutant: &&Mutant| {
         spans.iter().any(|span| {
             let file = Path::new(span["file_name"].as_str().unwrap_or_default());
             let lines = span["line_start"].as_u64()..=span["line_end"].as_u64();
-            lines.contains(&u64::try_from(mistake.line).ok()) && file.ends_with(&mistake.file)
+            lines.contains(&u64::try_from(mutant.line).ok()) && file.ends_with(&mutant.file)
         })
     };
-    mistakes.iter().filter(is_blamed).collect()
+    mutants.iter().filter(is_blamed).collect()
 }

@@ -1,5 +1,5 @@
-//! `cargo mutation`: writes the workspace again under `target/mutation/`, with mistakes in the
-//! core, builds the hunt from it, and passes its command line on to that.
+//! `cargo mutation`: copies the workspace to `target/mutation/`, inserts mutants into the core,
+//! builds the runner (`seedlog-mutation-runner`) from the copy, and passes the command line to it.
 
 mod build;
 mod scope;
@@ -17,15 +17,18 @@ fn main() -> ExitCode {
     })
 }
 
-#[expect(clippy::disallowed_methods, reason = "this is where the command line comes in")]
+#[expect(clippy::disallowed_methods, reason = "the entry point reads the command line")]
 fn run() -> Result<ExitCode, String> {
-    let words: Vec<_> = std::env::args_os().skip(1).collect();
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("in the workspace");
-    // The check runs so little that the compiler would take longer to optimise it.
-    let is_long = words.first().is_some_and(|word| word != "check");
-    let hunt = build::hunt(root, if is_long { tree::OPTIMISED } else { tree::PLAIN })?;
-    let status = Command::new(&hunt).args(words).current_dir(root).status();
-    let status = status.map_err(|error| format!("{}: {error}", hunt.display()))?;
+    let args: Vec<_> = std::env::args_os().skip(1).collect();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .ancestors()
+        .nth(2)
+        .expect("the crate is two levels below the workspace root");
+    // `check` runs so few events that optimizing would take longer than it saves.
+    let is_long = args.first().is_some_and(|word| word != "check");
+    let runner = build::runner(root, if is_long { tree::OPTIMIZED } else { tree::PLAIN })?;
+    let status = Command::new(&runner).args(args).current_dir(root).status();
+    let status = status.map_err(|error| format!("{}: {error}", runner.display()))?;
     let code = status.code().and_then(|code| u8::try_from(code).ok());
-    code.map(ExitCode::from).ok_or_else(|| format!("the hunt ended with {status}"))
+    code.map(ExitCode::from).ok_or_else(|| format!("the mutation runner ended with {status}"))
 }

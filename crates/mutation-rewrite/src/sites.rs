@@ -1,11 +1,11 @@
-//! Finds the places for mistakes in a file, and puts a switch at each. It goes by syntax alone:
-//! what the compiler then refuses is taken out again.
+//! Finds the mutation sites in a file and inserts a switch at each. The analysis is purely
+//! syntactic; mutants that do not compile are dropped later.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use quote::ToTokens;
-use seedlog_mutation_switch::{Kind, Mistake, hash};
+use seedlog_mutation_switch::{Kind, Mutant, hash};
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{Attribute, BinOp, Block, Expr, ReturnType, Signature, Stmt};
@@ -15,65 +15,66 @@ use crate::text::Edits;
 
 const SWITCH: &str = "::seedlog_mutation_switch";
 
-/// The mistakes of a tree.
+/// All mutants of a source tree.
 #[derive(Default)]
-pub struct Catalogue {
-    pub mistakes: Vec<Mistake>,
-    /// Names of those that do not compile.
-    refused: BTreeSet<String>,
+pub struct Catalog {
+    pub mutants: Vec<Mutant>,
+    /// Names of the mutants that do not compile.
+    rejected: BTreeSet<String>,
     names: BTreeSet<String>,
     numbers: BTreeSet<u16>,
 }
 
-impl Catalogue {
-    pub fn without(refused: BTreeSet<String>) -> Self {
-        Catalogue { refused, ..Catalogue::default() }
+impl Catalog {
+    pub fn without(rejected: BTreeSet<String>) -> Self {
+        Catalog { rejected, ..Catalog::default() }
     }
 
-    /// The source with its mistakes in it.
+    /// Returns `source` with its mutants inserted, and adds them to the catalog.
     pub fn rewrite(&mut self, file: &str, source: &str) -> syn::Result<String> {
         let edits = Edits::default();
-        let mut sites = Sites { catalogue: self, file, source, function: None, edits };
+        let mut sites = Sites { catalog: self, file, source, function: None, edits };
         sites.visit_file(&syn::parse_file(source)?);
         Ok(sites.edits.apply(source))
     }
 }
 
 struct Sites<'a> {
-    catalogue: &'a mut Catalogue,
+    catalog: &'a mut Catalog,
     file: &'a str,
     source: &'a str,
     function: Option<String>,
     edits: Edits,
 }
 
-fn place(code: &impl Spanned) -> Range<usize> {
+fn range_of(code: &impl Spanned) -> Range<usize> {
     code.span().byte_range()
 }
 
 impl Sites<'_> {
-    /// On one line.
+    /// Returns the source text of `code` on one line.
     fn text(&self, code: &impl Spanned) -> String {
-        let words: Vec<&str> = self.source[place(code)].split_whitespace().collect();
+        let words: Vec<&str> = self.source[range_of(code)].split_whitespace().collect();
         words.join(" ").replace(" .", ".")
     }
 
-    /// Enters a mistake in the catalogue, and gives the number of its switch.
+    /// Adds a mutant to the catalog and returns its switch number. Returns `None` outside a mutated
+    /// function, or if the mutant does not compile.
     fn add(&mut self, kind: Kind, at: &impl Spanned) -> Option<u16> {
         let (file, function, code) = (self.file.to_owned(), self.function.clone()?, self.text(at));
-        let Catalogue { mistakes, refused, names, numbers } = &mut *self.catalogue;
+        let Catalog { mutants, rejected, names, numbers } = &mut *self.catalog;
         let named = |nth| {
             format!("{:08x}", hash(&format!("{file} {function} {kind:?} {code} {nth}")) >> 32)
         };
         let name = (0_u32..).map(named).find(|name| names.insert(name.clone()))?;
-        if refused.contains(&name) {
+        if rejected.contains(&name) {
             return None;
         }
-        // By its name, so that a change of one file has few others compiled again.
-        let first = u16::try_from(hash(&name) >> 48).expect("16 bits are left");
+        // Derive the number from the name, so that editing one file recompiles few others.
+        let first = u16::try_from(hash(&name) >> 48).expect("the shift leaves 16 bits");
         let number = (first..=u16::MAX).chain(0..first).find(|number| numbers.insert(*number))?;
         let line = at.span().start().line;
-        mistakes.push(Mistake { name, number, file, line, function, kind, code });
+        mutants.push(Mutant { name, number, file, line, function, kind, code });
         Some(number)
     }
 
@@ -86,25 +87,30 @@ impl Sites<'_> {
             let middle = &body.stmts[body.stmts.len() / 2];
             if let Some(number) = self.add(Kind::EarlyReturn, middle) {
                 let before = format!("if {SWITCH}::on({number}) {{ return; }} ");
-                self.edits.wrap(place(middle), before, "");
+                self.edits.wrap(range_of(middle), before, "");
             }
         }
         self.visit_block(body);
         self.function = outer;
     }
 
-    /// A condition is dropped.
+    /// Adds a mutant that replaces a condition with `value`.
     fn force(&mut self, condition: &Expr, value: bool) {
         let kind = if value { Kind::AlwaysTrue } else { Kind::AlwaysFalse };
         if !binds(condition)
-            && !scope::is_of_zoo(&self.text(condition))
+            && !scope::is_zoo(&self.text(condition))
             && let Some(number) = self.add(kind, condition)
         {
-            self.edits.wrap(place(condition), format!("{SWITCH}::force({number}, {value}, "), ")");
+            self.edits.wrap(
+                range_of(condition),
+                format!("{SWITCH}::force({number}, {value}, "),
+                ")",
+            );
         }
     }
 
-    /// Each part of `a && b && c`, or of `a || b || c`, is dropped.
+    /// Adds a mutant for each operand of `a && b && c` or `a || b || c` that replaces it with
+    /// `value`.
     fn force_parts(&mut self, all: &syn::ExprBinary, value: bool) {
         for part in [&*all.left, &*all.right] {
             let is_chain =
@@ -115,33 +121,34 @@ impl Sites<'_> {
         }
     }
 
-    fn turn(&mut self, comparison: &syn::ExprBinary) {
+    fn negate(&mut self, comparison: &syn::ExprBinary) {
         if let Some(number) = self.add(Kind::Turned, comparison) {
-            self.edits.wrap(place(comparison), format!("{SWITCH}::turn({number}, "), ")");
+            self.edits.wrap(range_of(comparison), format!("{SWITCH}::negate({number}, "), ")");
         }
     }
 
     fn order(&mut self, comparison: &syn::ExprBinary, holds: &str) {
-        self.turn(comparison);
+        self.negate(comparison);
         if let Some(number) = self.add(Kind::OffByOne, comparison) {
             let before = format!("{SWITCH}::compare({number}, ::core::cmp::Ordering::{holds}, &(");
-            self.edits.wrap(place(comparison), before, "))");
-            self.edits.replace(place(&comparison.op), "), &(");
+            self.edits.wrap(range_of(comparison), before, "))");
+            self.edits.replace(range_of(&comparison.op), "), &(");
         }
     }
 
-    /// What it means to leave a statement out; None if it has to stay.
-    fn left_out(&self, statement: &Stmt) -> Option<Kind> {
+    /// Returns the kind of mutant that removes the statement, or `None` if it cannot be removed.
+    fn removal_kind(&self, statement: &Stmt) -> Option<Kind> {
         let Stmt::Expr(expression, Some(_)) = statement else { return None };
-        self.deed(expression)
+        self.classify_removal(expression)
     }
 
-    fn deed(&self, expression: &Expr) -> Option<Kind> {
+    fn classify_removal(&self, expression: &Expr) -> Option<Kind> {
         let code = self.text(expression);
-        let is_deed = matches!(expression, Expr::MethodCall(_) | Expr::Call(_) | Expr::Assign(_))
-            || matches!(expression, Expr::Binary(_) | Expr::Try(_));
+        let has_side_effect =
+            matches!(expression, Expr::MethodCall(_) | Expr::Call(_) | Expr::Assign(_))
+                || matches!(expression, Expr::Binary(_) | Expr::Try(_));
         let has = |parts: &[&str]| parts.iter().any(|part| code.contains(part));
-        (is_deed && !scope::is_note(&code)).then(|| {
+        (has_side_effect && !scope::is_note(&code)).then(|| {
             if code.starts_with("out.") || has(&[" out)", "(out)", " out,", ".out)"]) {
                 Kind::EffectLeftOut
             } else if has(&[".clear(", ".remove(", ".retain(", ".cancel(", "= None", "= false"]) {
@@ -155,25 +162,29 @@ impl Sites<'_> {
     }
 
     fn swap(&mut self, first: &Stmt, second: &Stmt) {
-        let is_effect = |statement| self.left_out(statement) == Some(Kind::EffectLeftOut);
+        let is_effect = |statement| self.removal_kind(statement) == Some(Kind::EffectLeftOut);
         let early = second.to_token_stream().to_string();
         if is_effect(first)
             && is_effect(second)
             && !early.contains('\n')
             && let Some(number) = self.add(Kind::EffectsSwapped, first)
         {
-            self.edits.wrap(place(first), format!("if {SWITCH}::on({number}) {{ {early} }} "), "");
-            self.edits.wrap(place(second), format!("if !{SWITCH}::on({number}) {{ "), " }");
+            self.edits.wrap(
+                range_of(first),
+                format!("if {SWITCH}::on({number}) {{ {early} }} "),
+                "",
+            );
+            self.edits.wrap(range_of(second), format!("if !{SWITCH}::on({number}) {{ "), " }");
         }
     }
 
-    /// A mistake may keep a loop from ending.
-    fn count_turns(&mut self, body: &Block) {
-        self.edits.wrap(place(body), format!("{{ {SWITCH}::again(); "), " }");
+    /// Counts the iterations of a loop, because a mutant can make it infinite.
+    fn count_iterations(&mut self, body: &Block) {
+        self.edits.wrap(range_of(body), format!("{{ {SWITCH}::count_iteration(); "), " }");
     }
 }
 
-/// Whether a condition has a `let`, and so is no value.
+/// Returns whether a condition contains a `let`, and so cannot be used as a value.
 fn binds(condition: &Expr) -> bool {
     matches!(condition, Expr::Let(_))
         || matches!(condition, Expr::Binary(both) if binds(&both.left) || binds(&both.right))
@@ -181,7 +192,7 @@ fn binds(condition: &Expr) -> bool {
 
 impl Visit<'_> for Sites<'_> {
     fn visit_item_mod(&mut self, module: &syn::ItemMod) {
-        if !scope::is_of_tests(&module.attrs) {
+        if !scope::is_test_only(&module.attrs) {
             visit::visit_item_mod(self, module);
         }
     }
@@ -203,8 +214,14 @@ impl Visit<'_> for Sites<'_> {
             self.swap(&pair[0], &pair[1]);
         }
         for statement in &block.stmts {
-            if let Some(number) = self.left_out(statement).and_then(|it| self.add(it, statement)) {
-                self.edits.wrap(place(statement), format!("if !{SWITCH}::on({number}) {{ "), " }");
+            if let Some(number) =
+                self.removal_kind(statement).and_then(|it| self.add(it, statement))
+            {
+                self.edits.wrap(
+                    range_of(statement),
+                    format!("if !{SWITCH}::on({number}) {{ "),
+                    " }",
+                );
             }
             if !scope::is_note(&self.text(statement)) {
                 self.visit_stmt(statement);
@@ -214,7 +231,7 @@ impl Visit<'_> for Sites<'_> {
 
     fn visit_expr_if(&mut self, choice: &syn::ExprIf) {
         let condition = self.text(&choice.cond);
-        let is_bug = scope::is_of_zoo(&condition) && !condition.contains(['!', '|']);
+        let is_bug = scope::is_zoo(&condition) && !condition.contains(['!', '|']);
         let is_note = choice.then_branch.stmts.iter().all(|it| scope::is_note(&self.text(it)));
         if is_bug || is_note {
             choice.else_branch.iter().for_each(|(_, other)| self.visit_expr(other));
@@ -236,7 +253,7 @@ impl Visit<'_> for Sites<'_> {
     fn visit_expr_binary(&mut self, both: &syn::ExprBinary) {
         match self.text(&both.op).as_str() {
             "&&" | "||" => self.force_parts(both, matches!(both.op, BinOp::And(_))),
-            "==" | "!=" => self.turn(both),
+            "==" | "!=" => self.negate(both),
             "<" => self.order(both, "is_lt"),
             "<=" => self.order(both, "is_le"),
             ">" => self.order(both, "is_gt"),
@@ -244,7 +261,7 @@ impl Visit<'_> for Sites<'_> {
             "+" | "-" if self.text(&both.right) == "1" => {
                 if let Some(number) = self.add(Kind::OffByOne, both) {
                     let before = format!("(if {SWITCH}::on({number}) {{ 0 }} else {{ ");
-                    self.edits.wrap(place(&both.right), before, " })");
+                    self.edits.wrap(range_of(&both.right), before, " })");
                 }
             }
             _ => {}
@@ -257,8 +274,9 @@ impl Visit<'_> for Sites<'_> {
             (name @ ("min" | "max"), Some(other)) => {
                 if let Some(number) = self.add(Kind::Turned, call) {
                     let before = format!("{SWITCH}::extreme({number}, {}, ", name == "max");
-                    self.edits.wrap(place(call), before, "");
-                    self.edits.replace(place(&call.dot_token).start..place(other).start, ", ");
+                    self.edits.wrap(range_of(call), before, "");
+                    self.edits
+                        .replace(range_of(&call.dot_token).start..range_of(other).start, ", ");
                 }
             }
             ("filter", Some(Expr::Closure(keeps))) => self.force(&keeps.body, true),
@@ -267,14 +285,14 @@ impl Visit<'_> for Sites<'_> {
         visit::visit_expr_method_call(self, call);
     }
 
-    fn visit_expr_while(&mut self, turns: &syn::ExprWhile) {
-        self.count_turns(&turns.body);
-        visit::visit_expr_while(self, turns);
+    fn visit_expr_while(&mut self, repetition: &syn::ExprWhile) {
+        self.count_iterations(&repetition.body);
+        visit::visit_expr_while(self, repetition);
     }
 
-    fn visit_expr_loop(&mut self, turns: &syn::ExprLoop) {
-        self.count_turns(&turns.body);
-        visit::visit_expr_loop(self, turns);
+    fn visit_expr_loop(&mut self, repetition: &syn::ExprLoop) {
+        self.count_iterations(&repetition.body);
+        visit::visit_expr_loop(self, repetition);
     }
 }
 
@@ -295,38 +313,38 @@ mod tests {
         fn check(&self) { if self.a < self.b { panic!() } }
     }";
 
-    fn mistakes(source: &str) -> Vec<Mistake> {
-        let mut catalogue = Catalogue::default();
-        let new = catalogue.rewrite("replica/leader.rs", source).unwrap();
+    fn mutants(source: &str) -> Vec<Mutant> {
+        let mut catalog = Catalog::default();
+        let new = catalog.rewrite("replica/leader.rs", source).unwrap();
         assert!(syn::parse_file(&new).is_ok(), "{new}");
         assert_eq!(new.lines().count(), source.lines().count());
-        catalogue.mistakes
+        catalog.mutants
     }
 
     #[test]
-    fn the_protocol_gets_every_kind_and_notes_bugs_and_self_checks_none() {
-        let told = |it: &Mistake| format!("{} {}: {}", it.line, it.kind.words(), it.code);
+    fn mutates_protocol_code_but_not_notes_defects_or_self_checks() {
+        let describe = |it: &Mutant| format!("{} {}: {}", it.line, it.kind.description(), it.code);
         let expected = [
-            "7 returns before: self.answer(out);",
-            "6 after the next effect: self.flush(out);",
+            "7 early return: self.answer(out);",
+            "6 effects swapped: self.flush(out);",
             "3 always true: self.end < end.min(limit + 1)",
             "3 always false: self.end < end.min(limit + 1)",
-            "3 turned: self.end < end.min(limit + 1)",
+            "3 inverted: self.end < end.min(limit + 1)",
             "3 off by one: self.end < end.min(limit + 1)",
-            "4 turned: end.min(limit + 1)",
+            "4 inverted: end.min(limit + 1)",
             "4 off by one: limit + 1",
-            "4 state kept: self.asked = None;",
+            "4 state not cleared: self.asked = None;",
             "5 timer not set: self.retry_at = now;",
-            "6 effect left out: self.flush(out);",
-            "7 effect left out: self.answer(out);",
+            "6 effect removed: self.flush(out);",
+            "7 effect removed: self.answer(out);",
         ];
-        assert_eq!(mistakes(SOURCE).iter().map(told).collect::<Vec<_>>(), expected);
+        assert_eq!(mutants(SOURCE).iter().map(describe).collect::<Vec<_>>(), expected);
     }
 
     #[test]
-    fn a_mistake_keeps_its_name_when_other_code_changes() {
+    fn mutant_names_are_stable_when_other_code_changes() {
         let names =
-            |source: &str| mistakes(source).into_iter().map(|it| it.name).collect::<Vec<_>>();
+            |source: &str| mutants(source).into_iter().map(|it| it.name).collect::<Vec<_>>();
         assert_eq!(names(&format!("fn new() {{ go(); }}\n{SOURCE}"))[1..], names(SOURCE));
     }
 }

@@ -1,5 +1,5 @@
-//! Changes to a source file that leave every line where it is: a panic or a compiler's error in
-//! the new file names the line of the old one.
+//! Source edits that preserve line numbers, so that a panic or compiler error in the rewritten file
+//! points to the right line of the original.
 
 use std::ops::Range;
 
@@ -8,20 +8,21 @@ pub struct Edits(Vec<Edit>);
 
 struct Edit {
     range: Range<usize>,
-    /// Among edits at one place: what closes comes first, the inner one before the outer.
+    /// Orders edits at the same position: closing text comes first, inner before outer.
     rank: isize,
     text: String,
 }
 
 impl Edits {
-    /// Puts text around some code. Of two calls for the same code the first is the outer one.
+    /// Inserts text before and after `code`. If the same code is wrapped twice, the first call is
+    /// the outer one.
     pub fn wrap(&mut self, code: Range<usize>, before: String, after: &str) {
         let rank = self.0.len().cast_signed() + 1;
         self.0.push(Edit { range: code.start..code.start, rank, text: before });
         self.0.push(Edit { range: code.end..code.end, rank: -rank, text: after.into() });
     }
 
-    /// Puts text in the place of code that no other edit touches.
+    /// Replaces `code`, which must not overlap any other edit.
     pub fn replace(&mut self, code: Range<usize>, text: &str) {
         self.0.push(Edit { range: code, rank: isize::MAX, text: text.into() });
     }

@@ -1,24 +1,24 @@
-//! The copy of the workspace that has the mistakes.
+//! Writes the copy of the workspace that contains the mutants.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use seedlog_mutation_switch::{CATALOGUE, Mistake};
+use seedlog_mutation_switch::{CATALOG, Mutant};
 
 use crate::scope;
-use crate::sites::Catalogue;
+use crate::sites::Catalog;
 
-/// The profiles that the copy has.
-pub const OPTIMISED: &str = "optimised";
+/// The Cargo profiles added to the copy.
+pub const OPTIMIZED: &str = "optimised";
 pub const PLAIN: &str = "plain";
 
-/// What the workspace is built from.
+/// The directories needed to build the workspace.
 const FOLDERS: [&str; 5] = ["src", "sim", "runtime", "crates", "scenarios"];
 
-/// Writes the copy, without the mistakes that are `refused`, and gives all the others.
-pub fn write(root: &Path, tree: &Path, refused: &BTreeSet<String>) -> Result<Vec<Mistake>, String> {
-    let mut catalogue = Catalogue::without(refused.clone());
+/// Writes the copy without the `rejected` mutants, and returns the mutants that it contains.
+pub fn write(root: &Path, tree: &Path, rejected: &BTreeSet<String>) -> Result<Vec<Mutant>, String> {
+    let mut catalog = Catalog::without(rejected.clone());
     let mut names = vec!["Cargo.toml".to_owned(), "Cargo.lock".to_owned()];
     let mut old = Vec::new();
     for folder in FOLDERS {
@@ -33,7 +33,7 @@ pub fn write(root: &Path, tree: &Path, refused: &BTreeSet<String>) -> Result<Vec
         let text = || String::from_utf8_lossy(&bytes);
         let new = match name.strip_prefix("src/") {
             Some(file) if scope::has_file(file) => {
-                let new = catalogue.rewrite(file, &text());
+                let new = catalog.rewrite(file, &text());
                 Some(new.map_err(|error| format!("{name}:{}: {error}", error.span().start().line))?)
             }
             Some("lib.rs") => {
@@ -44,15 +44,15 @@ pub fn write(root: &Path, tree: &Path, refused: &BTreeSet<String>) -> Result<Vec
         };
         update(&tree.join(name), new.as_ref().map_or(&bytes, |new| new.as_bytes()))?;
     }
-    let all = serde_json::to_vec(&catalogue.mistakes).expect("plain data");
-    update(&tree.join(CATALOGUE), &all)?;
-    Ok(catalogue.mistakes)
+    let all = serde_json::to_vec(&catalog.mutants).expect("plain data serializes");
+    update(&tree.join(CATALOG), &all)?;
+    Ok(catalog.mutants)
 }
 
 fn manifest(text: &str) -> String {
     let with_switch = "\n[dependencies]\nseedlog-mutation-switch.workspace = true";
     let mut text = text.replace("\n[dependencies]", with_switch);
-    for (profile, level) in [(OPTIMISED, 2), (PLAIN, 0)] {
+    for (profile, level) in [(OPTIMIZED, 2), (PLAIN, 0)] {
         text += &format!(
             "\n[profile.{profile}]\ninherits = \"release\"\nopt-level = {level}\nlto = false\n\
              debug = false\nincremental = true\ncodegen-units = 256\n"
@@ -61,7 +61,7 @@ fn manifest(text: &str) -> String {
     text
 }
 
-/// Adds the files below a folder, in order.
+/// Appends the files under a directory to `files`, in sorted order.
 fn list(root: &Path, name: &str, files: &mut Vec<String>) {
     let path = root.join(name);
     if path.is_file() {
@@ -74,11 +74,11 @@ fn list(root: &Path, name: &str, files: &mut Vec<String>) {
     }
 }
 
-/// Writes a file unless it is like that already: cargo builds again what was written.
+/// Writes a file only if its content has changed, so that Cargo does not rebuild it needlessly.
 pub fn update(path: &Path, bytes: &[u8]) -> Result<(), String> {
     if fs::read(path).is_ok_and(|old| old == bytes) {
         return Ok(());
     }
-    let folder = fs::create_dir_all(path.parent().expect("it is in the tree"));
+    let folder = fs::create_dir_all(path.parent().expect("the path has a parent directory"));
     folder.and_then(|()| fs::write(path, bytes)).map_err(|it| format!("{}: {it}", path.display()))
 }

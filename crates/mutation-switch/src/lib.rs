@@ -1,50 +1,51 @@
-//! The switches behind which a rewritten core keeps its mistakes. Each thread has its own.
+//! Thread-local switches that enable the mutants in a rewritten core.
 //!
-//! A switch is asked only where its mistake would do something else than the correct code. So one
-//! run without mistakes tells which of them can change that run at all: see [`with`].
+//! A switch is read only where its mutant would behave differently from the original code. One run
+//! without mutants therefore shows which mutants can change that run: see [`with`].
 
-mod mistake;
+mod mutant;
 
 use std::cell::Cell;
 use std::cmp::Ordering;
 
-pub use mistake::{CATALOGUE, Kind, Mistake, ROOMS, hash};
+pub use mutant::{CATALOG, Kind, MODULES, Mutant, hash};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Switch {
-    /// Off, and it has been asked.
+    /// Off, and read at least once.
     Reached,
     Off,
     On,
 }
 
-/// So many turns of loops in one event are taken for a loop that never ends.
-const TURNS: u32 = 2_000_000;
-/// What a mistake that is made counts for among them: it may be a call that never returns, and
-/// the stack has to last.
-const TURNS_OF_A_MISTAKE: u32 = 20;
+/// A single event with this many loop iterations is treated as an infinite loop.
+const MAX_ITERATIONS: u32 = 2_000_000;
+/// How many iterations one execution of a mutant counts as. It may be part of an unbounded
+/// recursion, which must reach the limit before the stack overflows.
+const ITERATIONS_PER_MUTANT: u32 = 20;
 
 thread_local! {
     static SWITCHES: [Cell<Switch>; 1 << 16] =
         const { [const { Cell::new(Switch::Reached) }; 1 << 16] };
-    /// Those of this event. Not counted until [`next_event`] was called.
-    static TURNED: Cell<Option<u32>> = const { Cell::new(None) };
+    /// Iterations in the current event. `None` until [`next_event`] is called.
+    static ITERATIONS: Cell<Option<u32>> = const { Cell::new(None) };
 }
 
-/// Does `work` with these mistakes. Also tells which others would have made a difference, in order.
-pub fn with<R>(mistakes: &[u16], work: impl FnOnce() -> R) -> (R, Vec<u16>) {
+/// Runs `work` with `mutants` enabled. Returns its result and the sorted numbers of the other
+/// mutants that it reached.
+pub fn with<R>(mutants: &[u16], work: impl FnOnce() -> R) -> (R, Vec<u16>) {
     SWITCHES.with(|all| {
         all.iter().for_each(|switch| switch.set(Switch::Off));
-        mistakes.iter().for_each(|number| all[usize::from(*number)].set(Switch::On));
+        mutants.iter().for_each(|number| all[usize::from(*number)].set(Switch::On));
         let result = work();
-        TURNED.set(None);
+        ITERATIONS.set(None);
         let was_reached =
             |number: &u16| all[usize::from(*number)].replace(Switch::Reached) == Switch::Reached;
         (result, (0..=u16::MAX).filter(was_reached).collect())
     })
 }
 
-/// Whether that mistake is made.
+/// Returns whether the mutant is enabled.
 #[inline]
 #[must_use]
 pub fn on(number: u16) -> bool {
@@ -56,28 +57,29 @@ fn reach(number: u16) -> bool {
     SWITCHES.with(|all| {
         let switch = &all[usize::from(number)];
         match switch.get() {
-            Switch::On => count(TURNS_OF_A_MISTAKE),
+            Switch::On => count(ITERATIONS_PER_MUTANT),
             Switch::Off | Switch::Reached => switch.set(Switch::Reached),
         }
         switch.get() == Switch::On
     })
 }
 
-/// A condition, or by mistake always `value`.
+/// Returns `condition`, or `value` if the mutant is enabled.
 #[inline]
 #[must_use]
 pub fn force(number: u16, value: bool, condition: bool) -> bool {
     if condition != value && on(number) { value } else { condition }
 }
 
-/// A condition, or by mistake its opposite.
+/// Returns `condition`, negated if the mutant is enabled.
 #[inline]
 #[must_use]
-pub fn turn(number: u16, condition: bool) -> bool {
+pub fn negate(number: u16, condition: bool) -> bool {
     condition != on(number)
 }
 
-/// Whether the order of two values `holds`; by mistake the opposite if they are equal.
+/// Returns whether the ordering of two values satisfies `holds`. The mutant negates the result for
+/// equal values.
 #[inline]
 pub fn compare<A: PartialOrd<B> + ?Sized, B: ?Sized>(
     number: u16,
@@ -88,27 +90,27 @@ pub fn compare<A: PartialOrd<B> + ?Sized, B: ?Sized>(
     left.partial_cmp(right).is_some_and(|order| holds(order) != (order.is_eq() && on(number)))
 }
 
-/// The greater or the lesser of two values; by mistake the other one.
+/// Returns the greater or the lesser of two values. The mutant returns the other one.
 #[inline]
 pub fn extreme<T: Ord>(number: u16, greater: bool, one: T, other: T) -> T {
     if greater != (one != other && on(number)) { one.max(other) } else { one.min(other) }
 }
 
-/// A loop goes round once more.
-pub fn again() {
+/// Counts one loop iteration.
+pub fn count_iteration() {
     count(1);
 }
 
-/// Loops are counted anew.
+/// Resets the iteration count at the start of an event.
 pub fn next_event() {
-    TURNED.set(Some(0));
+    ITERATIONS.set(Some(0));
 }
 
-fn count(turns: u32) {
-    // Taken, so that nothing is counted after the panic.
-    if let Some(before) = TURNED.take() {
-        assert!(before < TURNS, "a step never ends");
-        TURNED.set(Some(before + turns));
+fn count(iterations: u32) {
+    // Take the count, so that nothing is counted while the panic unwinds.
+    if let Some(before) = ITERATIONS.take() {
+        assert!(before < MAX_ITERATIONS, "a step does not terminate");
+        ITERATIONS.set(Some(before + iterations));
     }
 }
 
@@ -117,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_is_reached_only_where_it_would_make_a_difference() {
+    fn mutant_is_reached_only_where_it_changes_the_result() {
         let code = || {
             let below = [compare(1, Ordering::is_lt, &3, &4), compare(2, Ordering::is_lt, &4, &4)];
             let forced = [force(3, true, true), force(4, true, false)];
@@ -129,11 +131,11 @@ mod tests {
     }
 
     #[test]
-    #[should_panic = "a step never ends"]
-    fn a_loop_without_end_panics() {
+    #[should_panic = "a step does not terminate"]
+    fn infinite_loop_panics() {
         next_event();
         loop {
-            again();
+            count_iteration();
         }
     }
 }

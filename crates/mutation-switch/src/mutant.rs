@@ -1,32 +1,32 @@
-//! What the rewriter tells the hunt of each mistake.
+//! The description of a mutant, which the rewriter passes to the runner.
 
 use serde::{Deserialize, Serialize};
 
-/// The file with all mistakes of a rewritten tree, at its top.
-pub const CATALOGUE: &str = "mistakes.json";
+/// The file that lists all mutants, in the root of the rewritten workspace.
+pub const CATALOG: &str = "mutants.json";
 
-/// The rooms of the core that get mistakes.
-pub const ROOMS: [&str; 7] =
+/// The core modules that are mutated.
+pub const MODULES: [&str; 7] =
     ["replica", "log", "raft", "controller", "coordinator", "broker", "client"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mistake {
-    /// A hash of its file, its function and its change: it stays when other code changes.
+pub struct Mutant {
+    /// A hash of the file, the function and the change. It is stable when other code changes.
     pub name: String,
-    /// Of its switch, in this build.
+    /// The mutant's switch number in this build.
     pub number: u16,
-    /// Below `src/`.
+    /// Path relative to `src/`.
     pub file: String,
     pub line: usize,
     pub function: String,
     pub kind: Kind,
-    /// The correct code.
+    /// The original code.
     pub code: String,
 }
 
-impl Mistake {
+impl Mutant {
     #[must_use]
-    pub fn room(&self) -> &str {
+    pub fn module(&self) -> &str {
         self.file.split('/').next().unwrap_or_default()
     }
 }
@@ -46,25 +46,26 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// What is done to the code.
+    /// Returns a short description of the change.
     #[must_use]
-    pub const fn words(self) -> &'static str {
+    pub const fn description(self) -> &'static str {
         match self {
-            Kind::Turned => "turned",
+            Kind::Turned => "inverted",
             Kind::OffByOne => "off by one",
             Kind::AlwaysTrue => "always true",
             Kind::AlwaysFalse => "always false",
-            Kind::EarlyReturn => "returns before",
-            Kind::NotUpdated => "not updated",
-            Kind::StateKept => "state kept",
+            Kind::EarlyReturn => "early return",
+            Kind::NotUpdated => "update removed",
+            Kind::StateKept => "state not cleared",
             Kind::TimerNotSet => "timer not set",
-            Kind::EffectLeftOut => "effect left out",
-            Kind::EffectsSwapped => "after the next effect",
+            Kind::EffectLeftOut => "effect removed",
+            Kind::EffectsSwapped => "effects swapped",
         }
     }
 }
 
-/// FNV-1a, mixed at the end: the same on every machine and with every compiler.
+/// Hashes text with FNV-1a and a final mixing step. The result is the same on every platform and
+/// compiler version.
 #[must_use]
 pub fn hash(text: &str) -> u64 {
     let take = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
