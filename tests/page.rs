@@ -1,4 +1,5 @@
-//! The page of a run works in a real browser: `page/click_through.js` uses all of it.
+//! Tests the page that `sim explain --html` writes in a real browser. `page/click_through.js`
+//! exercises all of its controls.
 
 use std::fs;
 use std::io::Write as _;
@@ -9,7 +10,7 @@ use std::process::Command;
 use crate::released::sim_in;
 use crate::shrink::folder;
 
-/// Goes before the page's own script, and keeps what would go to the console.
+/// A script that runs before the page's own script and collects errors and console warnings.
 const LISTENER: &str = "<head><script>window.troubles = [];
 addEventListener('error', event => troubles.push(event.message ?? 'a file is missing'), true);
 addEventListener('unhandledrejection', event => troubles.push(String(event.reason)));
@@ -22,13 +23,13 @@ fn browser() -> Option<&'static str> {
     ["chromium", "chromium-browser", "google-chrome"].into_iter().find(runs)
 }
 
-/// "ok", or the first thing that was wrong.
+/// Runs `click_through.js` on the page. Returns "ok" or the first failure.
 fn click_through(browser: &str, page: &str, folder: &Path) -> String {
     let clicks = format!("<script>{}</script></body>", include_str!("page/click_through.js"));
     let file = folder.join("clicked.html");
     let page = page.replacen("<head>", LISTENER, 1).replacen("</body>", &clicks, 1);
-    fs::write(&file, page).expect("it is written");
-    // Chromium has no sandbox for root.
+    fs::write(&file, page).expect("the page is written");
+    // Chromium's sandbox does not work as root.
     let is_root = fs::metadata(&file).is_ok_and(|file| file.uid() == 0);
     let output = Command::new(browser)
         .args(["--headless", "--disable-gpu", "--no-first-run", "--disable-background-networking"])
@@ -38,7 +39,7 @@ fn click_through(browser: &str, page: &str, folder: &Path) -> String {
         .args(["--virtual-time-budget=20000", "--dump-dom"])
         .arg(&file)
         .output()
-        .expect("it starts");
+        .expect("the browser starts");
     let dom = String::from_utf8_lossy(&output.stdout);
     let outcome = dom.split("<body data-outcome=\"").nth(1).and_then(|it| it.split('"').next());
     outcome.map_or_else(|| String::from_utf8_lossy(&output.stderr).into_owned(), str::to_owned)
@@ -56,11 +57,14 @@ fn a_page_is_small_and_everything_on_it_works() {
         assert_eq!(code, Some(verdict), "{text}");
         let page = fs::read_to_string(folder.join("page.html")).unwrap();
         assert!(page.len() < 5_000_000, "{run}: {} bytes", page.len());
-        assert!(page.contains("\"without\":\"held\""), "{run}: no fault has a switch");
-        match browser {
-            Some(browser) => assert_eq!(click_through(browser, &page, &folder), "ok", "{run}"),
-            // The harness keeps what a passing test prints with the macros.
-            None => writeln!(std::io::stderr(), "skipped: no chromium opens {run}").unwrap(),
+        assert!(page.contains("\"without\":\"held\""), "{run}: no fault has a toggle");
+        if let Some(browser) = browser {
+            assert_eq!(click_through(browser, &page, &folder), "ok", "{run}");
         }
+    }
+    if browser.is_none() {
+        // Write directly to stderr, because the test harness captures the output of `eprintln!`.
+        let line = b"skipped: chromium is missing; run scripts/install-test-tools\n";
+        std::io::stderr().write_all(line).unwrap();
     }
 }

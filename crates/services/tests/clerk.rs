@@ -1,4 +1,4 @@
-//! `src/main.rs` of `docs/processors.md`.
+//! The example `src/main.rs` from the guide to processors. `tests/guide.rs` checks that they match.
 
 use std::collections::BTreeSet;
 

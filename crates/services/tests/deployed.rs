@@ -1,4 +1,4 @@
-//! A processor in a program of one's own, with brokers that stop and start.
+//! Runs a processor as a real service while brokers stop and restart.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use seedlog::config::Delivery;
 use seedlog::op::{ConsumedRecord, SeekTo, SendRecord};
 use seedlog_runtime::{Brokers, Config, Consumer, Producer, Service, Topics};
 
-/// Sells each seat to whoever asks first, and keeps that in the state of its partition.
+/// Sells each seat to the first buyer, and records the sale in the partition's state.
 #[derive(Clone)]
 struct Clerk;
 
@@ -41,38 +41,42 @@ fn request(seat: usize, buyer: &str) -> SendRecord {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_seat_is_sold_once_while_brokers_come_and_go() {
-    let mut brokers = Brokers::start(3).await.expect("they start");
+async fn each_seat_is_sold_once_while_brokers_restart() {
+    let mut brokers = Brokers::start(3).await.expect("the brokers start");
     let config = Config::new()
         .set("bootstrap.servers", &brokers.bootstrap())
         .set("isolation.level", "read_committed")
         .set("reconnect.backoff.ms", "50")
         .set("reconnect.backoff.max.ms", "1000");
-    let topics = Topics::of(&config).expect("it is right");
+    let topics = Topics::of(&config).expect("the config is valid");
     for topic in ["requests", "sales"] {
-        topics.create(topic, Some(3), None).await.expect("it is new");
+        topics.create(topic, Some(3), None).await.expect("the topic is created");
     }
     let service = Service::new("clerk", Clerk).input("requests").changelog("sold");
     let service = service.delivery(Delivery::ExactlyOnce).members(2).config(config.clone());
-    let running = service.start().expect("it is right");
-    let producer = Producer::start(&config).expect("it is right");
-    let mut sales = Consumer::of_topic(&config, "sales", SeekTo::Earliest).await.expect("it reads");
+    let running = service.start().expect("the config is valid");
+    let producer = Producer::start(&config).expect("the config is valid");
+    let mut sales =
+        Consumer::of_topic(&config, "sales", SeekTo::Earliest).await.expect("the consumer starts");
     for broker in 1..=3 {
         for seat in 0..SEATS {
-            producer.send(request(seat, &format!("buyer {broker}"))).await.expect("it is sent");
+            producer
+                .send(request(seat, &format!("buyer {broker}")))
+                .await
+                .expect("the send succeeds");
         }
         brokers.stop(broker).await;
-        brokers.restart(broker).await.expect("its port is free");
+        brokers.restart(broker).await.expect("the broker restarts");
     }
     let mut sold = BTreeSet::new();
     while sold.len() < SEATS {
-        for sale in &*sales.poll().await.expect("it reads on") {
+        for sale in &*sales.poll().await.expect("the poll succeeds") {
             let seat = sale.key.clone().expect("a sale has a seat");
-            assert!(sold.insert(seat.clone()), "{seat:?} is sold twice");
+            assert!(sold.insert(seat.clone()), "{seat:?} was sold twice");
         }
     }
-    let changelog = topics.find("sold").await.expect("the service has made it");
-    assert_eq!(changelog.partitions, 3, "as many as its input has");
+    let changelog = topics.find("sold").await.expect("the service created the changelog");
+    assert_eq!(changelog.partitions, 3, "the changelog has as many partitions as the input");
     running.stop().await;
     brokers.end().await;
 }

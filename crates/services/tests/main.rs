@@ -1,6 +1,6 @@
-//! What the services stand on, and the services as they are deployed.
+//! Integration tests of the example services and the runtime features that they use.
 
-#[expect(dead_code, reason = "it is a program of its own; here it is compiled")]
+#[expect(dead_code, reason = "a standalone program that is only compiled here")]
 mod clerk;
 mod deployed;
 mod gateway;
@@ -8,3 +8,13 @@ mod programs;
 #[path = "../../../tests/guide/seats.rs"]
 mod seats;
 mod store;
+
+use std::io::Write as _;
+
+/// Reports that a test is skipped because a tool is missing.
+///
+/// Writes directly to stderr, because the test harness captures the output of `eprintln!`.
+fn skip(tool: &str) {
+    let line = format!("skipped: {tool} is missing; run scripts/install-test-tools\n");
+    std::io::stderr().write_all(line.as_bytes()).expect("stderr is writable");
+}

@@ -1,4 +1,4 @@
-//! One contract for every store: Redis answers as the store of the simulator does.
+//! Checks that the Redis store responds like the simulator's in-memory store.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,41 +11,42 @@ use proptest::prelude::*;
 use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse};
 use seedlog_runtime::{Memory, Redis, Store};
 
-/// Debian's redis-server, with nothing on disk.
+/// A `redis-server` process with persistence disabled.
 struct Server {
     process: Child,
     url: String,
-    room: PathBuf,
+    dir: PathBuf,
 }
 
 impl Server {
     fn start() -> Option<Self> {
         let free = TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr());
         let port = free.expect("a port is free").port().to_string();
-        let room = std::env::temp_dir().join(format!("seedlog-redis-{port}"));
-        std::fs::create_dir_all(&room).expect("there is room");
+        let dir = std::env::temp_dir().join(format!("seedlog-redis-{port}"));
+        std::fs::create_dir_all(&dir).expect("the directory is created");
         let mut command = Command::new("redis-server");
-        command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(&room);
+        command.args(["--port", &port, "--bind", "127.0.0.1", "--save", "", "--dir"]).arg(&dir);
         let Ok(process) = command.stdout(Stdio::null()).spawn() else {
-            println!("skipped: there is no redis-server (Debian's package of that name)");
+            let _ = std::fs::remove_dir(&dir);
+            crate::skip("redis-server");
             return None;
         };
         let url = format!("redis://127.0.0.1:{port}");
-        let (server, patience) = (Server { process, url, room }, Instant::now());
+        let (server, started) = (Server { process, url, dir }, Instant::now());
         while TcpStream::connect(format!("127.0.0.1:{port}")).is_err() {
-            assert!(patience.elapsed() < Duration::from_secs(20), "it listens");
+            assert!(started.elapsed() < Duration::from_secs(20), "Redis is listening");
             std::thread::sleep(Duration::from_millis(10));
         }
         Some(server)
     }
 
-    fn forget(&self) {
-        let at = self.url.strip_prefix("redis://").expect("it begins so");
-        let mut stream = TcpStream::connect(at).expect("it listens");
-        stream.write_all(b"FLUSHALL\r\n").expect("it reads");
-        let mut answer = [0; 5];
-        stream.read_exact(&mut answer).expect("it answers");
-        assert_eq!(&answer, b"+OK\r\n");
+    fn flush_all(&self) {
+        let at = self.url.strip_prefix("redis://").expect("the URL has a scheme");
+        let mut stream = TcpStream::connect(at).expect("Redis is listening");
+        stream.write_all(b"FLUSHALL\r\n").expect("the command is sent");
+        let mut response = [0; 5];
+        stream.read_exact(&mut response).expect("Redis responds");
+        assert_eq!(&response, b"+OK\r\n");
     }
 }
 
@@ -53,7 +54,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
-        let _ = std::fs::remove_dir_all(&self.room);
+        let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
@@ -95,14 +96,15 @@ fn request() -> impl Strategy<Value = StoreRequest> {
 }
 
 #[test]
-fn redis_does_what_the_simulated_store_does() {
+fn redis_matches_the_simulated_store() {
     let Some(server) = Server::start() else { return };
-    let runtime = tokio::runtime::Runtime::new().expect("the system gives threads");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let _inside = runtime.enter();
     let config = ProptestConfig { cases: 100, failure_persistence: None, ..Default::default() };
     proptest!(config, |(requests in prop::collection::vec(request(), 1..60))| {
-        server.forget();
-        let (memory, redis) = (Memory::default(), Redis::open(&server.url).expect("an address"));
+        server.flush_all();
+        let memory = Memory::default();
+        let redis = Redis::open(&server.url).expect("the URL is valid");
         for request in requests {
             let (one, other) = runtime.block_on(async {
                 tokio::join!(memory.ask(request.clone()), redis.ask(request.clone()))
@@ -113,14 +115,14 @@ fn redis_does_what_the_simulated_store_does() {
 }
 
 #[test]
-fn a_number_that_a_script_would_round_is_refused() {
+fn a_number_that_lua_would_round_is_rejected() {
     let Some(server) = Server::start() else { return };
-    let runtime = tokio::runtime::Runtime::new().expect("the system gives threads");
+    let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     let _inside = runtime.enter();
-    let redis = Redis::open(&server.url).expect("an address");
+    let redis = Redis::open(&server.url).expect("the URL is valid");
     let change = Change { key: "balance:ann".into(), delta: i64::MAX, floor: None };
     let (request, by, changes) = ("r".into(), "x1".into(), vec![change]);
     let apply = Apply { request, by, once: None, changes, fence: None };
-    let answer = runtime.block_on(redis.ask(StoreRequest::Apply(apply)));
-    assert_eq!(answer, Ok(StoreResponse::Refused));
+    let response = runtime.block_on(redis.ask(StoreRequest::Apply(apply)));
+    assert_eq!(response, Ok(StoreResponse::Refused));
 }

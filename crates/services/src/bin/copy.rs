@@ -1,7 +1,7 @@
-//! Copies each record of `orders` to `copies` exactly once.
+//! Copies each record from `orders` to `copies` exactly once.
 //!
-//! `cargo run --release -p seedlog-services --bin copy` starts it with brokers of its own;
-//! `KAFKA_BROKERS` names others.
+//! `cargo run --release -p seedlog-services --bin copy` starts the service with embedded brokers.
+//! Set `KAFKA_BROKERS` to use an existing cluster.
 
 use seedlog::client::app::{Context, Processor};
 use seedlog::config::Delivery;
@@ -54,9 +54,9 @@ mod tests {
     struct Orders(u64);
 
     impl Feed for Orders {
-        fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
+        fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
             self.0 += 1;
-            Some(keyed(format!("customer {}", dice.under(20)), format!("order {}", self.0)))
+            Some(keyed(format!("customer {}", rng.under(20)), format!("order {}", self.0)))
         }
     }
 
@@ -69,7 +69,7 @@ mod tests {
             .processor("copier", move |setup| copier(Copier { output: setup.output() }))
             .promise("copier", |record| {
                 let (key, value) = (record.key.clone(), record.value.clone());
-                vec![keyed(key.expect("it has one"), value.expect("it has one"))]
+                vec![keyed(key.expect("the feed sets it"), value.expect("the feed sets it"))]
             })
             .feed("orders", Orders::default())
     }
@@ -79,15 +79,15 @@ mod tests {
         simulation(|copier| copier).check(0..20);
     }
 
-    /// Copies nothing twice that it remembers: the bug. If the transaction is taken back, the
-    /// record comes again.
+    /// A deliberately buggy copier that skips offsets that it has already seen. After an aborted
+    /// transaction, it drops the redelivered records.
     #[derive(Clone)]
-    struct Proud {
+    struct Deduplicating {
         copier: Copier,
         copied: BTreeSet<(i32, Offset)>,
     }
 
-    impl Processor for Proud {
+    impl Processor for Deduplicating {
         fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
             if self.copied.insert((record.partition, record.offset)) {
                 self.copier.process(record, context);
@@ -96,9 +96,9 @@ mod tests {
     }
 
     #[test]
-    fn a_copier_that_trusts_its_memory_loses_records() {
-        let proud = simulation(|copier| Proud { copier, copied: BTreeSet::new() });
-        let report = proud.first_failure(0..200).expect("within 200 seeds");
+    fn in_memory_deduplication_loses_records() {
+        let buggy = simulation(|copier| Deduplicating { copier, copied: BTreeSet::new() });
+        let report = buggy.first_failure(0..200).expect("within 200 seeds");
         assert_eq!(report.broken(), ["A1"]);
     }
 }

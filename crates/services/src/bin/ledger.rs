@@ -1,6 +1,8 @@
-//! Accounts over HTTP: a request goes through Kafka to the store, which does it once and whole.
+//! An HTTP ledger. Each request goes through Kafka to a store, which applies it atomically and
+//! exactly once.
 //!
-//! `cargo run --release -p seedlog-services --bin ledger` starts all of it. Then:
+//! `cargo run --release -p seedlog-services --bin ledger` starts the service with embedded brokers
+//! and an in-memory store. Then:
 //!
 //! ```text
 //! curl -d '{"id": "1", "kind": "fund", "account": "ann", "amount": 9}' 127.0.0.1:8080/transaction
@@ -8,10 +10,10 @@
 //! curl 127.0.0.1:8080/balance/ann
 //! ```
 //!
-//! With `?wait=10` the answer says within ten seconds whether the request was done. An id stands
-//! for one request: whoever sends another one with it is told what became of the first.
+//! With `?wait=10`, the response waits up to ten seconds for the outcome. The `id` is an
+//! idempotency key: a later request with the same id gets the outcome of the first.
 //!
-//! `KAFKA_BROKERS` names other brokers, and `REDIS_URL` a store that outlives this process.
+//! Set `KAFKA_BROKERS` to use an existing cluster, and `REDIS_URL` to keep the balances in Redis.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -34,15 +36,15 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-/// Where the service listens, unless `LISTEN` says otherwise.
+/// The default listen address. The `LISTEN` environment variable overrides it.
 const LISTEN: &str = "127.0.0.1:8080";
 const PARTITIONS: i32 = 6;
-/// Of money: every balance stays a number that any store keeps exactly.
-const MOST: i64 = 1_000_000_000_000;
-/// Bytes of a name.
-const LONGEST: usize = 200;
+/// The largest amount per request. Keeps balances in the range that every store represents exactly.
+const MAX_AMOUNT: i64 = 1_000_000_000_000;
+/// The maximum length of a request id or account name, in bytes.
+const MAX_NAME_BYTES: usize = 200;
 
-/// What is simulated, and what is deployed.
+/// Returns the processor that both the simulation and the deployed service run.
 fn ledger(design: Design) -> Ledger {
     Ledger::new(LedgerSetup {
         design,
@@ -55,11 +57,11 @@ fn ledger(design: Design) -> Ledger {
     })
 }
 
-/// Those who wait for the receipt of a request: one that is sent twice has two.
+/// HTTP handlers that wait for a receipt, by request id. A request that is sent twice has two.
 type Waiting = Arc<Mutex<BTreeMap<String, Vec<oneshot::Sender<bool>>>>>;
 
 #[derive(Clone)]
-struct Desk {
+struct AppState {
     producer: Producer,
     store: Arc<dyn Store>,
     waiting: Waiting,
@@ -71,37 +73,38 @@ async fn main() -> Result<(), String> {
     let (_brokers, config) = Brokers::at_hand().await?;
     let topics = Topics::of(&config)?;
     for topic in ["requests", "receipts"] {
-        // Whoever has made it before has said how many partitions it has.
+        // If the topic already exists, it keeps its partition count.
         let _ = topics.create(topic, Some(PARTITIONS), None).await;
     }
     let store = Redis::at_hand()?;
     let waiting = Waiting::default();
     let receipts = Consumer::of_topic(&config, "receipts", SeekTo::Latest).await?;
-    tokio::spawn(hand_out(receipts, Arc::clone(&waiting)));
-    let desk = Desk { producer: Producer::start(&config)?, store: Arc::clone(&store), waiting };
+    tokio::spawn(dispatch_receipts(receipts, Arc::clone(&waiting)));
+    let state =
+        AppState { producer: Producer::start(&config)?, store: Arc::clone(&store), waiting };
     let service = Service::new("ledger", ledger(Design::AtomicApply)).input("requests");
     let running = service.config(config).store(store).start()?;
-    let pages = Router::new()
+    let router = Router::new()
         .route("/transaction", post(transact))
         .route("/balance/{account}", get(balance))
-        .with_state(desk);
+        .with_state(state);
     let listen = std::env::var("LISTEN").unwrap_or_else(|_| LISTEN.to_owned());
     println!("ledger: http://{listen}");
-    running.serve(&listen, pages).await
+    running.serve(&listen, router).await
 }
 
-/// Gives each receipt to whoever waits for it.
-async fn hand_out(mut receipts: Consumer, waiting: Waiting) {
+/// Delivers each receipt to the HTTP handlers that wait for it.
+async fn dispatch_receipts(mut receipts: Consumer, waiting: Waiting) {
     let format = Format::<Receipt>::json();
     loop {
         let Ok(records) = receipts.poll().await else {
-            // The next poll may fail as soon.
+            // Back off, because the next poll may also fail immediately.
             tokio::time::sleep(Duration::from_secs(1)).await;
             continue;
         };
         for record in &*records {
             let Ok(receipt) = format.decode(record.value.as_ref()) else { continue };
-            let waits = waiting.lock().expect("no panic while held").remove(&receipt.request);
+            let waits = waiting.lock().expect("the lock is not poisoned").remove(&receipt.request);
             for waits in waits.into_iter().flatten() {
                 let _ = waits.send(receipt.accepted);
             }
@@ -109,58 +112,58 @@ async fn hand_out(mut receipts: Consumer, waiting: Waiting) {
     }
 }
 
-type Answer = (StatusCode, Json<Value>);
+type JsonResponse = (StatusCode, Json<Value>);
 
-fn refuse(status: StatusCode, why: impl ToString) -> Answer {
+fn error_response(status: StatusCode, why: impl ToString) -> JsonResponse {
     (status, Json(json!({ "error": why.to_string() })))
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Patience {
+struct WaitParams {
     /// Seconds to wait for the outcome.
     #[serde(default)]
     wait: u64,
 }
 
-/// What is wrong with a request, if anything.
-fn fault(request: &LedgerRequest) -> Option<String> {
+/// Returns the reason that a request is invalid, or `None` if it is valid.
+fn validation_error(request: &LedgerRequest) -> Option<String> {
     let (names, amount) = match &request.action {
         Action::Fund { account, amount } | Action::Spend { account, amount, .. } => {
             (vec![account], *amount)
         }
         Action::Transfer { from, to, .. } if from == to => {
-            return Some("a transfer needs two accounts".into());
+            return Some("a transfer needs two different accounts".into());
         }
         Action::Transfer { from, to, amount } => (vec![from, to], *amount),
-        Action::Credit { .. } => return Some("kind is one of: fund, spend, transfer".into()),
+        Action::Credit { .. } => return Some("kind must be one of: fund, spend, transfer".into()),
     };
-    let is_wrong = |name: &&String| name.is_empty() || name.len() > LONGEST;
-    if !(1..=MOST).contains(&amount) {
-        return Some(format!("amount is a number from 1 to {MOST}"));
+    let is_invalid = |name: &&String| name.is_empty() || name.len() > MAX_NAME_BYTES;
+    if !(1..=MAX_AMOUNT).contains(&amount) {
+        return Some(format!("amount must be between 1 and {MAX_AMOUNT}"));
     }
-    if names.iter().chain([&&request.id]).any(is_wrong) {
-        return Some(format!("id and account have 1 to {LONGEST} bytes"));
+    if names.iter().chain([&&request.id]).any(is_invalid) {
+        return Some(format!("id and account must be 1 to {MAX_NAME_BYTES} bytes long"));
     }
     let taken = names.into_iter().find(|name| [EXTERNAL, TRANSIT].contains(&name.as_str()));
-    taken.map(|name| format!("{name:?} is no account"))
+    taken.map(|name| format!("{name:?} is a reserved account name"))
 }
 
 async fn transact(
-    State(desk): State<Desk>,
-    Query(Patience { wait }): Query<Patience>,
+    State(state): State<AppState>,
+    Query(WaitParams { wait }): Query<WaitParams>,
     body: Bytes,
-) -> Answer {
+) -> JsonResponse {
     let request: LedgerRequest = match serde_json::from_slice(&body) {
         Ok(request) => request,
-        Err(why) => return refuse(StatusCode::BAD_REQUEST, why),
+        Err(why) => return error_response(StatusCode::BAD_REQUEST, why),
     };
-    if let Some(fault) = fault(&request) {
-        return refuse(StatusCode::BAD_REQUEST, fault);
+    if let Some(why) = validation_error(&request) {
+        return error_response(StatusCode::BAD_REQUEST, why);
     }
     let (waits, outcome) = oneshot::channel();
     if wait > 0 {
-        let mut waiting = desk.waiting.lock().expect("no panic while held");
+        let mut waiting = state.waiting.lock().expect("the lock is not poisoned");
         waiting.entry(request.id.clone()).or_default().push(waits);
     }
     let record = SendRecord {
@@ -171,14 +174,17 @@ async fn transact(
         headers: Vec::new(),
         timestamp: None,
     };
-    if let Err(unsent) = desk.producer.send(record).await {
-        // With the same id it is done once, however often it is sent.
-        return refuse(StatusCode::SERVICE_UNAVAILABLE, format!("{unsent}; send it again"));
+    if let Err(unsent) = state.producer.send(record).await {
+        // A retry is safe, because each id is applied at most once.
+        return error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("{unsent}; retry with the same id"),
+        );
     }
     let outcome = tokio::time::timeout(Duration::from_secs(wait.min(60)), outcome).await;
     if outcome.is_err() {
-        // Others may still wait.
-        let mut waiting = desk.waiting.lock().expect("no panic while held");
+        // Other handlers may still be waiting for the same id.
+        let mut waiting = state.waiting.lock().expect("the lock is not poisoned");
         let others = waiting.get_mut(&request.id);
         if others.is_some_and(|others| {
             others.retain(|waits| !waits.is_closed());
@@ -189,18 +195,18 @@ async fn transact(
     }
     match outcome {
         Ok(Ok(true)) => (StatusCode::OK, Json(json!({ "id": request.id, "accepted": true }))),
-        Ok(Ok(false)) => refuse(StatusCode::CONFLICT, "the account has not enough money"),
+        Ok(Ok(false)) => error_response(StatusCode::CONFLICT, "insufficient funds"),
         Ok(Err(_)) | Err(_) => (StatusCode::ACCEPTED, Json(json!({ "id": request.id }))),
     }
 }
 
-async fn balance(State(desk): State<Desk>, Path(account): Path<String>) -> Answer {
-    match desk.store.ask(StoreRequest::Get { key: balance_key(&account) }).await {
+async fn balance(State(state): State<AppState>, Path(account): Path<String>) -> JsonResponse {
+    match state.store.ask(StoreRequest::Get { key: balance_key(&account) }).await {
         Ok(StoreResponse::Value(Some(balance))) => {
             (StatusCode::OK, Json(json!({ "account": account, "balance": balance })))
         }
-        Ok(_) => refuse(StatusCode::NOT_FOUND, format!("{account:?} has had no money yet")),
-        Err(why) => refuse(StatusCode::SERVICE_UNAVAILABLE, why),
+        Ok(_) => error_response(StatusCode::NOT_FOUND, format!("account {account:?} not found")),
+        Err(why) => error_response(StatusCode::SERVICE_UNAVAILABLE, why),
     }
 }
 
@@ -213,7 +219,7 @@ mod tests {
 
     const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/ledger.toml");
 
-    /// What was accepted has been paid for.
+    /// Checks that the accepted requests leave no account with a negative balance.
     #[derive(Clone, Default)]
     struct PaidFor {
         requests: BTreeMap<String, Action>,
@@ -228,12 +234,17 @@ mod tests {
         fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
             let value = visible.record.value.as_ref();
             if **visible.topic == *"requests" {
-                let request = Formats::json().requests.decode(value).map_err(|_| "no request")?;
+                let request =
+                    Formats::json().requests.decode(value).map_err(|_| "malformed request")?;
                 self.requests.insert(request.id, request.action);
             } else if **visible.topic == *"receipts" {
-                let receipt = Formats::json().receipts.decode(value).map_err(|_| "no receipt")?;
+                let receipt =
+                    Formats::json().receipts.decode(value).map_err(|_| "malformed receipt")?;
                 if receipt.accepted {
-                    let action = self.requests.get(&receipt.request).ok_or("nobody asked")?;
+                    let action = self
+                        .requests
+                        .get(&receipt.request)
+                        .ok_or("receipt for an unknown request")?;
                     self.accepted.insert(receipt.request, action.clone());
                 }
             }
@@ -257,7 +268,9 @@ mod tests {
                 }
             }
             match balances.iter().find(|(_, balance)| **balance < 0) {
-                Some((account, balance)) => Err(format!("{account} was left with {balance}")),
+                Some((account, balance)) => {
+                    Err(format!("{account} has a final balance of {balance}"))
+                }
                 None if balances.is_empty() => Err("nothing was accepted".into()),
                 None => Ok(()),
             }
@@ -275,31 +288,31 @@ mod tests {
     }
 
     #[test]
-    fn whatever_was_accepted_was_paid_for() {
+    fn accepted_requests_never_overdraw_an_account() {
         simulation(Design::AtomicApply).check(0..20);
     }
 
     #[test]
-    fn a_ledger_that_reads_before_it_writes_is_found_out() {
+    fn a_check_then_act_ledger_violates_the_invariant() {
         let report = simulation(Design::CheckThenAct).first_failure(0..200);
         assert_eq!(report.expect("within 200 seeds").broken(), ["U1"]);
     }
 
     #[test]
-    fn a_wrong_request_is_refused_with_the_reason() {
+    fn an_invalid_request_is_rejected_with_a_reason() {
         for (request, why) in [
-            (r#"{"id": "1", "kind": "spend", "account": "ann", "amount": 0}"#, "amount is"),
+            (r#"{"id": "1", "kind": "spend", "account": "ann", "amount": 0}"#, "amount must"),
             (r#"{"id": "", "kind": "spend", "account": "ann", "amount": 1}"#, "id and account"),
-            (r#"{"id": "1", "kind": "fund", "account": "transit", "amount": 1}"#, "is no account"),
-            (r#"{"id": "1", "kind": "credit", "account": "ann", "amount": 1}"#, "kind is one of"),
+            (r#"{"id": "1", "kind": "fund", "account": "transit", "amount": 1}"#, "is a reserved"),
+            (r#"{"id": "1", "kind": "credit", "account": "ann", "amount": 1}"#, "kind must be"),
             (
                 r#"{"id": "1", "kind": "transfer", "from": "a", "to": "a", "amount": 1}"#,
                 "needs two",
             ),
         ] {
-            let request = serde_json::from_str(request).expect("it is a request");
-            let fault = fault(&request).expect("it is wrong");
-            assert!(fault.contains(why), "{fault}");
+            let request = serde_json::from_str(request).expect("the request parses");
+            let error = validation_error(&request).expect("the request is invalid");
+            assert!(error.contains(why), "{error}");
         }
     }
 }

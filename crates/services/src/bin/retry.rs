@@ -1,8 +1,8 @@
-//! Handles the messages of `mail`. One that fails goes round again, with a longer pause each time:
-//! by `mail-retry-1`, `-2` and `-3`, and then to the dead letters in `mail-dlt`.
+//! Handles the messages in `mail`. A failed message is retried with increasing delays through
+//! `mail-retry-1`, `-2` and `-3`, and then goes to the dead letter topic `mail-dlt`.
 //!
-//! `cargo run --release -p seedlog-services --bin retry` starts it with brokers of its own, and
-//! prints where they are: that is `BOOTSTRAP` here. A message says itself how many attempts fail:
+//! `cargo run --release -p seedlog-services --bin retry` starts the service with embedded brokers
+//! and prints their address (`BOOTSTRAP` below). The `fails` field sets how many attempts fail:
 //!
 //! ```text
 //! echo '{"id": "1", "body": "hello", "fails": 2}' |
@@ -25,10 +25,10 @@ async fn main() -> Result<(), String> {
         println!("bootstrap: {}", brokers.bootstrap());
     }
     let topics = Topics::of(&config)?;
-    // It knows by the store what it has handled.
+    // The store records which messages have been handled.
     let mut service = Service::new("mail", pipeline()).config(config).store(Redis::at_hand()?);
     for topic in pipeline().inputs() {
-        // Whoever has made it before has said how many partitions it has.
+        // If the topic already exists, it keeps its partition count.
         let _ = topics.create(&topic, None, None).await;
         service = service.input(&topic);
     }
@@ -47,7 +47,8 @@ mod tests {
 
     const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/retry.toml");
 
-    /// Every message is handled or given up in the end, and given up only after all its attempts.
+    /// Checks that every message is eventually handled or dead-lettered, and that it is
+    /// dead-lettered only after all of its retries.
     #[derive(Clone, Default)]
     struct Settled {
         sent: BTreeMap<String, u32>,
@@ -62,11 +63,11 @@ mod tests {
         fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
             let value = visible.record.value.as_ref();
             let Message { id, fails, .. } =
-                Format::json().decode(value).map_err(|_| "no message")?;
+                Format::json().decode(value).map_err(|_| "malformed message")?;
             match &**visible.topic {
                 "mail" => drop(self.sent.insert(id, fails)),
                 "mail-dlt" if fails <= Schedule::default().retries => {
-                    return Err(format!("{id} was given up after fewer than {fails} attempts"));
+                    return Err(format!("{id} was dead-lettered before {fails} attempts"));
                 }
                 "mail-dlt" | "handled" => drop(self.settled.insert(id)),
                 _ => {}
@@ -76,7 +77,7 @@ mod tests {
 
         fn ended(&mut self) -> Result<(), String> {
             let lost = self.sent.keys().find(|id| !self.settled.contains(*id));
-            lost.map_or(Ok(()), |id| Err(format!("nobody knows what became of {id}")))
+            lost.map_or(Ok(()), |id| Err(format!("{id} was neither handled nor dead-lettered")))
         }
 
         fn clone_box(&self) -> Box<dyn Invariant> {
@@ -92,12 +93,12 @@ mod tests {
     }
 
     #[test]
-    fn no_message_is_lost_or_given_up_too_early() {
+    fn no_message_is_lost_or_dead_lettered_too_early() {
         simulation(Schedule::default().retries).check(0..20);
     }
 
     #[test]
-    fn a_pipeline_that_counts_its_attempts_wrongly_is_found_out() {
+    fn too_few_retries_violate_the_invariant() {
         let report = simulation(Schedule::default().retries - 1).first_failure(0..200);
         assert_eq!(report.expect("within 200 seeds").broken(), ["U1"]);
     }

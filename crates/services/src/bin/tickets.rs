@@ -1,8 +1,8 @@
-//! Handles the tickets of each customer in their order: one that fails is tried again, and only
-//! those of its customer wait.
+//! Handles each customer's tickets in order. A failed ticket is retried, and blocks only the later
+//! tickets of the same customer.
 //!
-//! `cargo run --release -p seedlog-services --bin tickets` starts it with brokers of its own, and
-//! prints where they are: that is `BOOTSTRAP` here.
+//! `cargo run --release -p seedlog-services --bin tickets` starts the service with embedded brokers
+//! and prints their address (`BOOTSTRAP` below).
 //!
 //! ```text
 //! echo 'ann:{"id": "1", "order_id": 1, "data": "seat 7"}' |
@@ -23,7 +23,7 @@ async fn main() -> Result<(), String> {
     if let Some(brokers) = &brokers {
         println!("bootstrap: {}", brokers.bootstrap());
     }
-    // Whoever has made it before has said how many partitions it has.
+    // If the topic already exists, it keeps its partition count.
     let _ = Topics::of(&config)?.create("tickets", Some(6), None).await;
     Service::new("tickets", tickets()).input("tickets").config(config).run().await
 }
@@ -43,7 +43,8 @@ mod tests {
 
     const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/tickets.toml");
 
-    /// What each customer's handled tickets are; one that is new there is the newest.
+    /// The handled tickets of each customer. Checks that each newly handled ticket has the highest
+    /// `order_id` so far.
     #[derive(Clone, Default)]
     struct InOrder(BTreeMap<Bytes, BTreeSet<i64>>);
 
@@ -56,13 +57,14 @@ mod tests {
             if **visible.topic != *"handled" {
                 return Ok(());
             }
-            let customer = visible.record.key.clone().ok_or("nobody's ticket")?;
+            let customer = visible.record.key.clone().ok_or("ticket without a key")?;
             let format = Format::<Ticket>::json();
-            let ticket = format.decode(visible.record.value.as_ref()).map_err(|_| "no ticket")?;
+            let ticket =
+                format.decode(visible.record.value.as_ref()).map_err(|_| "malformed ticket")?;
             let handled = self.0.entry(customer).or_default();
             let newest = handled.last().copied().unwrap_or(0);
             if handled.insert(ticket.order_id) && ticket.order_id < newest {
-                return Err(format!("ticket {} came after {newest}", ticket.order_id));
+                return Err(format!("ticket {} was handled after {newest}", ticket.order_id));
             }
             Ok(())
         }
@@ -72,11 +74,12 @@ mod tests {
         }
     }
 
-    /// Puts a ticket that fails back to the end of its topic, so that nobody waits for it: the bug.
+    /// A deliberately buggy handler that requeues a failed ticket at the end of its topic, so later
+    /// tickets of the same customer overtake it.
     #[derive(Clone)]
-    struct Impatient(Tickets);
+    struct Requeuing(Tickets);
 
-    impl Processor for Impatient {
+    impl Processor for Requeuing {
         fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
             let format = Format::<Ticket>::json();
             match context.read(record, &format) {
@@ -94,14 +97,14 @@ mod tests {
     }
 
     #[test]
-    fn a_handler_that_lets_others_pass_breaks_their_order() {
-        let simulation = Simulation::of(SCENARIO).processor("handler", |_| Impatient(tickets()));
+    fn requeuing_a_failed_ticket_breaks_the_order() {
+        let simulation = Simulation::of(SCENARIO).processor("handler", |_| Requeuing(tickets()));
         let report = simulation.invariant(InOrder::default()).first_failure(0..200);
         assert_eq!(report.expect("within 200 seeds").broken(), ["U1"]);
     }
 
     #[test]
-    fn tickets_are_handled_in_the_order_of_their_customer() {
+    fn tickets_are_handled_in_order_per_customer() {
         let simulation = Simulation::of(SCENARIO).processor("handler", |_| tickets());
         simulation.invariant(InOrder::default()).check(0..20);
     }

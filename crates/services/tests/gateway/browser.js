@@ -1,4 +1,4 @@
-// A person opens the page, subscribes to a topic, and sees what is sent to it.
+// Opens the gateway's page, subscribes to a topic, and checks that a new message appears.
 const assert = require("node:assert");
 const { execSync } = require("node:child_process");
 const { chromium } = require("playwright-core");

@@ -1,28 +1,28 @@
-// What the gateway writes, kafkajs reads, and the other way round.
+// Checks that kafkajs reads what the gateway writes, and vice versa.
 const assert = require("node:assert");
 const { Kafka, Partitioners, logLevel } = require("kafkajs");
 const WebSocket = require("ws");
 
 const [gateway, bootstrap] = process.argv.slice(2);
 const kafka = new Kafka({ brokers: bootstrap.split(","), logLevel: logLevel.NOTHING });
-const late = setTimeout(() => assert.fail("nothing comes any more"), 60_000);
+const timeout = setTimeout(() => assert.fail("timed out waiting for messages"), 60_000);
 
 async function post(path, body) {
-  const answer = await fetch(`http://${gateway}/api/v1/${path}`, { method: "POST", body: JSON.stringify(body) });
-  assert.equal(answer.status, 201);
-  return answer.json();
+  const response = await fetch(`http://${gateway}/api/v1/${path}`, { method: "POST", body: JSON.stringify(body) });
+  assert.equal(response.status, 201);
+  return response.json();
 }
 
-/// Subscribes, answers so many messages, and returns all once there are `count`.
-async function subscribe(query, count, answers = 0) {
+// Subscribes and acknowledges the first `acks` messages. `all` resolves after `count` messages.
+async function subscribe(query, count, acks = 0) {
   const socket = new WebSocket(`ws://${gateway}/api/v1/subscribe?${query}`);
   const messages = [];
   const all = new Promise(resolve => socket.on("message", text => {
     messages.push(JSON.parse(text));
-    if (messages.length <= answers) socket.send("done");
+    if (messages.length <= acks) socket.send("done");
     if (messages.length === count) resolve(messages);
   }));
-  // Only now: a message that arrives with the handshake is handed out before an `await` returns.
+  // Register the handler first: a message that arrives with the handshake is emitted before this resumes.
   await new Promise(opened => socket.on("open", opened));
   return { socket, all };
 }
@@ -41,7 +41,7 @@ async function main() {
   assert.deepEqual(JSON.parse(message.value), value);
   await consumer.disconnect();
 
-  // Who has subscribed gets all that is sent from then on, and only what he wants.
+  // A subscriber receives every later message that matches its filter.
   const [anns, rest] = [await subscribe("topic=chat&key=ann", 1), await subscribe("topic=chat&from=earliest", 4)];
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
   await producer.connect();
@@ -53,7 +53,7 @@ async function main() {
   const values = (await rest.all).map(message => JSON.stringify(message.value));
   assert.deepEqual(values.sort(), ['"no JSON"', JSON.stringify(value), "null", '{"n":1}'].sort());
 
-  // In a group, what was not answered comes again, to another one.
+  // In a group, unacknowledged messages are redelivered to another member.
   await post("topics", { name: "jobs", partitions: 1 });
   await post("messages/batch", { topic: "jobs", messages: [1, 2, 3, 4, 5].map(value => ({ value })) });
   const first = await subscribe("topic=jobs&group=workers", 5, 2);
@@ -61,7 +61,7 @@ async function main() {
   first.socket.close();
   const second = await subscribe("topic=jobs&group=workers", 3);
   assert.deepEqual((await second.all).map(job => job.value), [3, 4, 5]);
-  clearTimeout(late);
+  clearTimeout(timeout);
   [anns, rest, second].forEach(({ socket }) => socket.close());
 }
 

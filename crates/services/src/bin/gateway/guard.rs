@@ -1,4 +1,4 @@
-//! Who may use the gateway, how much, and what values its topics take.
+//! Authentication, rate limiting and schema validation.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -16,29 +16,29 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::Gateway;
-use crate::refusal::{Refusal, read};
+use crate::error::{ApiError, read};
 
-pub type Known = Arc<Caller>;
+pub type SharedCaller = Arc<Caller>;
 
 pub struct Caller {
-    /// None: it is anybody.
+    /// The bearer token, or `None` if authentication is disabled.
     token: Option<String>,
-    /// Messages a second.
+    /// The rate limit, in messages per second.
     rate: usize,
-    /// What it has sent in the second that began then.
+    /// The start of the current one-second window, and the number of messages sent in it.
     sent: Mutex<(Instant, usize)>,
 }
 
 pub struct Guard {
-    callers: Vec<Known>,
+    callers: Vec<SharedCaller>,
     schemas: BTreeMap<String, Validator>,
 }
 
 impl Guard {
-    pub fn of_environment() -> Result<Self, String> {
+    pub fn from_env() -> Result<Self, String> {
         let given = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let rate = given("RATE").unwrap_or_else(|| "10000".to_owned());
-        let rate = rate.parse().map_err(|_| "RATE is a number of messages a second")?;
+        let rate = rate.parse().map_err(|_| "RATE must be a number of messages per second")?;
         let caller =
             |token| Arc::new(Caller { token, rate, sent: Mutex::new((Instant::now(), 0)) });
         let callers = match given("TOKENS") {
@@ -55,8 +55,8 @@ impl Guard {
         Ok(Guard { callers, schemas })
     }
 
-    /// Refuses what a topic does not take.
-    pub fn fits(&self, topic: &str, value: &RawValue) -> Result<(), Refusal> {
+    /// Validates a value against the topic's schema, if the topic has one.
+    pub fn validate(&self, topic: &str, value: &RawValue) -> Result<(), ApiError> {
         let Some(schema) = self.schemas.get(topic) else { return Ok(()) };
         schema.validate(&read(value.get().as_bytes())?).map_err(|wrong| {
             let why = format!("value{}: {wrong}", wrong.instance_path());
@@ -65,13 +65,13 @@ impl Guard {
     }
 }
 
-/// The schemas of a directory, by their topics.
+/// Loads the schemas in a directory, keyed by topic.
 fn schemas(dir: &Path) -> Result<BTreeMap<String, Validator>, Box<dyn Error>> {
     let mut schemas = BTreeMap::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "json") {
-            let topic = path.file_stem().expect("it has an extension").to_string_lossy();
+            let topic = path.file_stem().expect("the path has an extension").to_string_lossy();
             let schema = schema(&path).map_err(|why| format!("{topic}.json: {why}"))?;
             schemas.insert(topic.into_owned(), schema);
         }
@@ -87,21 +87,21 @@ impl Caller {
     fn is(&self, given: Option<&str>) -> bool {
         let Some(token) = &self.token else { return true };
         given.is_some_and(|given| {
-            // Takes as long wherever they differ.
+            // Compare every byte, so that timing does not reveal where the tokens differ.
             let pairs = token.bytes().zip(given.bytes());
             let differs = pairs.fold(0, |sum, (one, other)| sum | (one ^ other));
             token.len() == given.len() && differs == 0
         })
     }
 
-    /// Lets it send so many more, or not.
-    pub fn take(&self, count: usize) -> Result<(), Refusal> {
-        let mut sent = self.sent.lock().expect("no panic while held");
+    /// Charges `count` messages to the rate limit, or returns 429 if they would exceed it.
+    pub fn take(&self, count: usize) -> Result<(), ApiError> {
+        let mut sent = self.sent.lock().expect("the lock is not poisoned");
         if sent.0.elapsed() >= Duration::from_secs(1) {
             *sent = (Instant::now(), 0);
         }
         if sent.1 + count > self.rate {
-            let why = format!("{} messages a second are allowed", self.rate);
+            let why = format!("rate limit exceeded: {} messages per second", self.rate);
             return Err((StatusCode::TOO_MANY_REQUESTS, why));
         }
         sent.1 += count;
@@ -109,8 +109,9 @@ impl Caller {
     }
 }
 
-/// Whether it comes from a page of another site, which the browser's user may not even know of.
-fn is_foreign(headers: &HeaderMap) -> bool {
+/// Returns whether the `Origin` header differs from `Host`. Another site could send such a request
+/// without the user's knowledge.
+fn is_cross_origin(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let own = text(header::HOST).unwrap_or_default();
     let site = |origin: &str| origin.split_once("://").map(|(_, site)| site.to_owned());
@@ -122,15 +123,15 @@ struct Token {
     token: Option<String>,
 }
 
-/// Lets those pass who have a token. A page cannot add a header to a WebSocket: it has the token in
-/// the query.
+/// Rejects cross-origin and unauthenticated requests. The token may also be in the query string,
+/// because browsers cannot set headers on a WebSocket.
 pub async fn check(
     State(gateway): State<Arc<Gateway>>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    if is_foreign(request.headers()) {
-        return (StatusCode::FORBIDDEN, "this page is of another site").into_response();
+    if is_cross_origin(request.headers()) {
+        return (StatusCode::FORBIDDEN, "cross-origin requests are not allowed").into_response();
     }
     let header = request.headers().get(header::AUTHORIZATION);
     let header = header.and_then(|value| value.to_str().ok()?.split_once(' '));
@@ -138,7 +139,7 @@ pub async fn check(
     let query = Query::<Token>::try_from_uri(request.uri()).ok().and_then(|query| query.0.token);
     let given = header.map(|(_, token)| token).or(query.as_deref());
     let Some(caller) = gateway.guard.callers.iter().find(|caller| caller.is(given)) else {
-        let why = "say who you are: Authorization: Bearer TOKEN";
+        let why = "missing or invalid token; send Authorization: Bearer TOKEN";
         let challenge = [(header::WWW_AUTHENTICATE, "Bearer")];
         return (StatusCode::UNAUTHORIZED, challenge, why).into_response();
     };
@@ -151,8 +152,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_of_another_site_is_foreign() {
-        for (origin, is_foreign_there) in [
+    fn cross_origin_requests_are_detected() {
+        for (origin, expected) in [
             (None, false),
             (Some("http://127.0.0.1:8080"), false),
             (Some("https://127.0.0.1:8080"), false),
@@ -163,7 +164,7 @@ mod tests {
             let mut headers = HeaderMap::new();
             headers.insert(header::HOST, HeaderValue::from_static("127.0.0.1:8080"));
             origin.map(|origin| headers.insert(header::ORIGIN, HeaderValue::from_static(origin)));
-            assert_eq!(is_foreign(&headers), is_foreign_there, "{origin:?}");
+            assert_eq!(is_cross_origin(&headers), expected, "{origin:?}");
         }
     }
 }

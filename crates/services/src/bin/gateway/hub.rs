@@ -1,4 +1,4 @@
-//! One reader for all who want the new messages of a topic.
+//! Shares one consumer per topic among all subscribers that start at the latest offset.
 
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -13,44 +13,44 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, mpsc};
 
 use crate::message::text;
 
-/// Bytes that may wait for a subscriber.
-const ROOM: usize = 4 << 20;
+/// The maximum number of bytes queued for one subscriber.
+const BUFFER_BYTES: usize = 4 << 20;
 
-/// A message, and the room that it takes until it is sent.
-type Waiting = (Utf8Bytes, OwnedSemaphorePermit);
+/// A queued message, and the buffer capacity that it holds until it is sent.
+type Queued = (Utf8Bytes, OwnedSemaphorePermit);
 
 struct Subscriber {
-    queue: mpsc::UnboundedSender<Waiting>,
-    room: Arc<Semaphore>,
+    queue: mpsc::UnboundedSender<Queued>,
+    capacity: Arc<Semaphore>,
 }
 
 impl Subscriber {
-    /// False: it has left, or is too slow.
-    fn takes(&self, text: &Utf8Bytes) -> bool {
-        let size = u32::try_from(text.len().min(ROOM)).expect("4 MiB");
-        let room = Arc::clone(&self.room).try_acquire_many_owned(size);
-        room.is_ok_and(|room| self.queue.send((text.clone(), room)).is_ok())
+    /// Queues a message. Returns `false` if the subscriber has disconnected or its buffer is full.
+    fn try_send(&self, text: &Utf8Bytes) -> bool {
+        let size = u32::try_from(text.len().min(BUFFER_BYTES)).expect("4 MiB");
+        let capacity = Arc::clone(&self.capacity).try_acquire_many_owned(size);
+        capacity.is_ok_and(|capacity| self.queue.send((text.clone(), capacity)).is_ok())
     }
 }
 
 #[derive(Default)]
 struct Hub {
-    /// Set once it reads.
+    /// Set once the consumer has started.
     reader: Arc<OnceCell<()>>,
-    /// By the key of the messages that they want, or none for all.
+    /// Subscribers by key filter. `None` matches all messages.
     subscribers: BTreeMap<Option<Bytes>, Vec<Subscriber>>,
 }
 
-/// By topic.
+/// The hubs, by topic.
 #[derive(Clone, Default)]
 pub struct Hubs(Arc<Mutex<BTreeMap<String, Hub>>>);
 
 impl Hubs {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Hub>> {
-        self.0.lock().expect("no panic while held")
+        self.0.lock().expect("the lock is not poisoned")
     }
 
-    /// Subscribes to what is sent from now on.
+    /// Subscribes to messages that are produced from now on.
     pub async fn join(
         &self,
         config: &Config,
@@ -58,11 +58,11 @@ impl Hubs {
         key: Option<Bytes>,
     ) -> Result<Subscription, String> {
         let (queue, messages) = mpsc::unbounded_channel();
-        let room = Arc::new(Semaphore::new(ROOM));
+        let capacity = Arc::new(Semaphore::new(BUFFER_BYTES));
         let reader = {
             let mut hubs = self.lock();
             let hub = hubs.entry(topic.clone()).or_default();
-            hub.subscribers.entry(key.clone()).or_default().push(Subscriber { queue, room });
+            hub.subscribers.entry(key.clone()).or_default().push(Subscriber { queue, capacity });
             Arc::clone(&hub.reader)
         };
         let subscription = Subscription { hubs: self.clone(), topic, key, messages };
@@ -76,7 +76,8 @@ impl Hubs {
         Ok(subscription)
     }
 
-    /// Reads on until there is something new, and nobody who wants any of it.
+    /// Forwards records to the subscribers. Stops when a poll fails, or returns while there are no
+    /// subscribers.
     async fn read(self, topic: String, mut consumer: Consumer) {
         loop {
             let records = consumer.poll().await;
@@ -90,7 +91,7 @@ impl Hubs {
                 let text = LazyCell::new(|| text(record));
                 for key in iter::once(None).chain(record.key.clone().map(Some)) {
                     if let Some(subscribers) = hub.subscribers.get_mut(&key) {
-                        subscribers.retain(|subscriber| subscriber.takes(&text));
+                        subscribers.retain(|subscriber| subscriber.try_send(&text));
                     }
                 }
             }
@@ -98,12 +99,13 @@ impl Hubs {
     }
 }
 
-/// What comes for one subscriber. It ends if he is too slow, or if the topic cannot be read on.
+/// The messages for one subscriber. The channel closes if the subscriber is too slow or the
+/// consumer fails.
 pub struct Subscription {
     hubs: Hubs,
     topic: String,
     key: Option<Bytes>,
-    pub messages: mpsc::UnboundedReceiver<Waiting>,
+    pub messages: mpsc::UnboundedReceiver<Queued>,
 }
 
 impl Drop for Subscription {

@@ -1,6 +1,6 @@
-//! Kafka for programs and pages that speak HTTP and WebSocket.
+//! An HTTP and WebSocket gateway to Kafka.
 //!
-//! `cargo run --release -p seedlog-services --bin gateway` starts it with brokers of its own. Then:
+//! `cargo run --release -p seedlog-services --bin gateway` starts it with embedded brokers. Then:
 //!
 //! ```text
 //! api=127.0.0.1:8080/api/v1
@@ -8,22 +8,23 @@
 //! curl -d '{"topic": "chat", "key": "ann", "value": {"text": "hello"}}' $api/messages
 //! ```
 //!
-//! <http://127.0.0.1:8080> shows messages as they come, by a WebSocket to
-//! `/api/v1/subscribe?topic=chat`. That takes `from` (`earliest`, or an offset), `key` and `group`,
-//! too. A member of a group answers each message with any text: the others come again.
+//! <http://127.0.0.1:8080> shows messages as they arrive, using a WebSocket to
+//! `/api/v1/subscribe?topic=chat`. That endpoint also accepts `from` (`earliest` or an offset),
+//! `key` and `group`. A group member acknowledges each message by sending any text frame.
+//! Unacknowledged messages are redelivered.
 //!
-//! | variable | |
+//! | Variable | Meaning |
 //! |---|---|
-//! | `KAFKA_BROKERS` | other brokers; all that Kafka's clients can be set to has such a name |
-//! | `LISTEN` | where it listens |
-//! | `TOKENS` | who may use it: `Authorization: Bearer TOKEN`, with commas between them |
-//! | `RATE` | messages a second from one caller, 10000 unless it says otherwise |
-//! | `SCHEMAS` | a directory: `TOPIC.json` is the JSON Schema of the topic's values |
+//! | `KAFKA_BROKERS` | An existing cluster. Other client settings have `KAFKA_*` variables too. |
+//! | `LISTEN` | The listen address. Default: `127.0.0.1:8080`. |
+//! | `TOKENS` | Comma-separated tokens to accept in `Authorization: Bearer TOKEN`. |
+//! | `RATE` | The rate limit per token, in messages per second. Default: 10000. |
+//! | `SCHEMAS` | A directory in which `TOPIC.json` is the JSON Schema for that topic's values. |
 
+mod error;
 mod guard;
 mod hub;
 mod message;
-mod refusal;
 mod send;
 mod subscribe;
 
@@ -44,26 +45,26 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use self::error::{ApiError, JsonResponse, kafka_error};
 use self::guard::Guard;
 use self::hub::Hubs;
-use self::refusal::{Answer, Refusal, refused};
 
-/// Bytes of a request, as many as a broker takes at once.
-const LARGEST: usize = 1 << 20;
+/// The maximum size of a request body. Roughly the broker's default batch size limit.
+const MAX_BODY_BYTES: usize = 1 << 20;
 
-/// For subscribers, when the gateway has to end.
-const FAREWELL: Duration = Duration::from_secs(2);
+/// How long shutdown waits for subscriptions to close.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 struct Gateway {
     config: Config,
     producer: Producer,
     topics: Topics,
-    /// Topics that are there.
+    /// A cache of topics that are known to exist.
     known: Mutex<BTreeSet<String>>,
     hubs: Hubs,
     guard: Guard,
     published: AtomicU64,
-    /// Each subscriber listens for the end.
+    /// Signals shutdown. Each subscription holds a receiver.
     end: watch::Sender<()>,
 }
 
@@ -76,39 +77,39 @@ async fn main() -> Result<(), String> {
         topics: Topics::of(&config)?,
         known: Mutex::default(),
         hubs: Hubs::default(),
-        guard: Guard::of_environment()?,
+        guard: Guard::from_env()?,
         published: AtomicU64::new(0),
         end: watch::Sender::new(()),
         config,
     });
     let listen = std::env::var("LISTEN").unwrap_or_else(|_| "127.0.0.1:8080".to_owned());
     println!("gateway: http://{listen}");
-    seedlog_runtime::serve(&listen, pages(Arc::clone(&gateway))).await?;
+    seedlog_runtime::serve(&listen, router(Arc::clone(&gateway))).await?;
     gateway.end.send_replace(());
-    let _ = timeout(FAREWELL, gateway.end.closed()).await;
+    let _ = timeout(SHUTDOWN_TIMEOUT, gateway.end.closed()).await;
     Ok(())
 }
 
-fn pages(gateway: Arc<Gateway>) -> Router {
+fn router(gateway: Arc<Gateway>) -> Router {
     let api = Router::new()
         .route("/messages", post(send::one))
         .route("/messages/batch", post(send::batch))
         .route("/topics", get(topics).post(create))
         .route("/subscribe", get(subscribe::subscribe))
         .layer(middleware::from_fn_with_state(Arc::clone(&gateway), guard::check))
-        .layer(DefaultBodyLimit::max(LARGEST));
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES));
     Router::new()
         .nest("/api/v1", api)
         .route("/", get(async || Html(include_str!("page.html"))))
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(async |state| topics(state).await.map(|_| "serving\n")))
         .route("/metrics", get(metrics))
-        .layer(middleware::map_response(refusal::explain))
+        .layer(middleware::map_response(error::errors_as_json))
         .with_state(gateway)
 }
 
-async fn topics(State(gateway): State<Arc<Gateway>>) -> Result<Json<Value>, Refusal> {
-    let topics = gateway.topics.all().await.map_err(|error| refused(error, error))?;
+async fn topics(State(gateway): State<Arc<Gateway>>) -> Result<Json<Value>, ApiError> {
+    let topics = gateway.topics.all().await.map_err(|error| kafka_error(error, error))?;
     let topics =
         topics.iter().map(|topic| json!({ "name": &*topic.name, "partitions": topic.partitions }));
     Ok(Json(json!({ "topics": topics.collect::<Vec<_>>() })))
@@ -122,27 +123,30 @@ struct NewTopic {
     replication_factor: Option<i16>,
 }
 
-async fn create(State(gateway): State<Arc<Gateway>>, body: Bytes) -> Result<Answer, Refusal> {
-    let NewTopic { name, partitions, replication_factor } = refusal::read(&body)?;
-    let made = gateway.topics.create(&name, partitions, replication_factor).await;
-    made.map_err(|error| refused(error, format!("topic {name:?}: {error}")))?;
+async fn create(
+    State(gateway): State<Arc<Gateway>>,
+    body: Bytes,
+) -> Result<JsonResponse, ApiError> {
+    let NewTopic { name, partitions, replication_factor } = error::read(&body)?;
+    let created = gateway.topics.create(&name, partitions, replication_factor).await;
+    created.map_err(|error| kafka_error(error, format!("topic {name:?}: {error}")))?;
     Ok((StatusCode::CREATED, Json(json!({ "name": name }))))
 }
 
 impl Gateway {
-    /// Refuses a topic that is not there.
-    async fn find(&self, topic: &str) -> Result<(), Refusal> {
-        let known = || self.known.lock().expect("no panic while held");
+    /// Returns an error if the topic does not exist.
+    async fn find(&self, topic: &str) -> Result<(), ApiError> {
+        let known = || self.known.lock().expect("the lock is not poisoned");
         if !known().contains(topic) {
             let found = self.topics.find(topic).await;
-            found.map_err(|error| refused(error, format!("topic {topic:?}: {error}")))?;
+            found.map_err(|error| kafka_error(error, format!("topic {topic:?}: {error}")))?;
             known().insert(topic.to_owned());
         }
         Ok(())
     }
 }
 
-/// In Prometheus's format.
+/// Returns the metrics in the Prometheus text format.
 async fn metrics(State(gateway): State<Arc<Gateway>>) -> String {
     let published = gateway.published.load(Ordering::Relaxed);
     let subscribers = gateway.end.receiver_count();

@@ -1,4 +1,4 @@
-//! Messages as JSON: as callers send them, and as subscribers get them.
+//! The JSON formats of produced and delivered messages.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,10 +11,10 @@ use serde_json::value::{RawValue, to_raw_value};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Message {
-    /// In a batch, where that of the batch will not do.
+    /// In a batch, overrides the batch's topic.
     pub topic: Option<String>,
     key: Option<String>,
-    /// It is kept as it was written.
+    /// Stored verbatim.
     pub value: Box<RawValue>,
     #[serde(default)]
     headers: BTreeMap<String, String>,
@@ -35,7 +35,7 @@ impl Message {
 }
 
 #[derive(Serialize)]
-struct Told<'a> {
+struct Delivered<'a> {
     topic: &'a str,
     partition: i32,
     offset: i64,
@@ -47,20 +47,21 @@ struct Told<'a> {
 
 pub fn text(record: &ConsumedRecord) -> Utf8Bytes {
     let headers = record.headers.iter();
-    let told = Told {
+    let delivered = Delivered {
         topic: &record.topic,
         partition: record.partition,
         offset: record.offset.0,
         timestamp: record.timestamp.0,
         key: record.key.as_deref().map(String::from_utf8_lossy),
         value: record.value.as_deref().map(|value| {
-            // Not everybody writes JSON.
-            let text = || to_raw_value(&String::from_utf8_lossy(value)).expect("text is JSON");
+            // A value that is not JSON is delivered as a string.
+            let text =
+                || to_raw_value(&String::from_utf8_lossy(value)).expect("a string serializes");
             serde_json::from_slice(value).unwrap_or_else(|_| text())
         }),
         headers: headers
             .map(|(name, value)| (&**name, value.as_deref().map(String::from_utf8_lossy)))
             .collect(),
     };
-    serde_json::to_string(&told).expect("its keys are text").into()
+    serde_json::to_string(&delivered).expect("all map keys are strings").into()
 }

@@ -1,4 +1,4 @@
-//! Messages from callers: each is answered once all replicas in sync have it.
+//! The produce endpoints. A request completes once all in-sync replicas have its messages.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,9 +13,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::Gateway;
-use crate::guard::Known;
+use crate::error::{ApiError, JsonResponse, kafka_error, read};
+use crate::guard::SharedCaller;
 use crate::message::Message;
-use crate::refusal::{Answer, Refusal, read, refused};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -26,55 +26,60 @@ struct Batch {
 
 pub async fn one(
     State(gateway): State<Arc<Gateway>>,
-    Extension(caller): Extension<Known>,
+    Extension(caller): Extension<SharedCaller>,
     body: Bytes,
-) -> Result<Answer, Refusal> {
+) -> Result<JsonResponse, ApiError> {
     let batch = Batch { topic: None, messages: vec![read(&body)?] };
     Ok(gateway.send(&caller, batch).await?.remove(0))
 }
 
-/// Each message has a result of its own, in their order. The status is the worst of them.
+/// Produces a batch and returns one result per message, in order. The response has the highest of
+/// their statuses.
 pub async fn batch(
     State(gateway): State<Arc<Gateway>>,
-    Extension(caller): Extension<Known>,
+    Extension(caller): Extension<SharedCaller>,
     body: Bytes,
-) -> Result<Answer, Refusal> {
-    let answers = gateway.send(&caller, read(&body)?).await?;
-    let worst = answers.iter().map(|(status, _)| *status).max().unwrap_or(StatusCode::CREATED);
-    let results: Vec<Value> = answers.into_iter().map(|(_, Json(result))| result).collect();
+) -> Result<JsonResponse, ApiError> {
+    let responses = gateway.send(&caller, read(&body)?).await?;
+    let worst = responses.iter().map(|(status, _)| *status).max().unwrap_or(StatusCode::CREATED);
+    let results: Vec<Value> = responses.into_iter().map(|(_, Json(result))| result).collect();
     Ok((worst, Json(json!({ "results": results }))))
 }
 
 impl Gateway {
-    /// Sends the messages in their order, or none if one of them is wrong.
-    async fn send(&self, caller: &Known, batch: Batch) -> Result<Vec<Answer>, Refusal> {
+    /// Sends the messages in order. Sends nothing if any message is invalid.
+    async fn send(
+        &self,
+        caller: &SharedCaller,
+        batch: Batch,
+    ) -> Result<Vec<JsonResponse>, ApiError> {
         caller.take(batch.messages.len())?;
         let mut records = Vec::new();
         for message in batch.messages {
             let topic = message.topic.clone().or_else(|| batch.topic.clone());
-            let topic = topic.ok_or((StatusCode::BAD_REQUEST, "name a topic".to_owned()))?;
+            let topic = topic.ok_or((StatusCode::BAD_REQUEST, "topic is required".to_owned()))?;
             self.find(&topic).await?;
-            self.guard.fits(&topic, &message.value)?;
+            self.guard.validate(&topic, &message.value)?;
             records.push(message.record(&topic));
         }
         let send = |record: SendRecord| (record.topic.clone(), self.producer.send(record));
         let sends: Vec<_> = records.into_iter().map(send).collect();
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for (topic, sent) in sends {
-            answers.push(match sent.await {
+            responses.push(match sent.await {
                 Ok(Sent { partition, offset }) => {
                     self.published.fetch_add(1, Ordering::Relaxed);
-                    let place = json!({
+                    let position = json!({
                         "topic": &*topic, "partition": partition, "offset": offset.0
                     });
-                    (StatusCode::CREATED, Json(place))
+                    (StatusCode::CREATED, Json(position))
                 }
                 Err(unsent) => {
-                    let (status, why) = refused(unsent.error, unsent);
+                    let (status, why) = kafka_error(unsent.error, unsent);
                     (status, Json(json!({ "error": why })))
                 }
             });
         }
-        Ok(answers)
+        Ok(responses)
     }
 }

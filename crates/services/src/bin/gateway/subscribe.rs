@@ -1,4 +1,4 @@
-//! Subscriptions by WebSocket: each message of a topic as a JSON object.
+//! WebSocket subscriptions. Each message of a topic is delivered as a JSON object.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -14,35 +14,39 @@ use seedlog_runtime::Consumer;
 use serde::Deserialize;
 
 use crate::Gateway;
+use crate::error::ApiError;
 use crate::hub::Subscription;
 use crate::message::text;
-use crate::refusal::Refusal;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Wanted {
+pub struct SubscribeParams {
     topic: String,
-    /// `latest` unless it says `earliest`, or an offset for every partition.
+    /// `latest` (the default), `earliest`, or an offset that applies to every partition.
     from: Option<String>,
-    /// Shares the topic with the others of that group, and goes on where they were.
+    /// Joins this consumer group and resumes from its committed offsets.
     group: Option<String>,
-    /// Only messages with this key. In a group, all want the same one.
+    /// Delivers only messages with this key. All members of a group must use the same key.
     key: Option<String>,
-    /// That has been looked at.
+    /// Already checked by the authentication middleware.
     #[serde(rename = "token")]
     _token: Option<String>,
 }
 
-/// Where the messages come from.
+/// The source of a subscription's messages.
 enum Source {
-    /// What is new, for all who want that.
+    /// The topic's shared consumer, which starts at the latest offset.
     Hub(Subscription),
     Own(Consumer),
     Group(Consumer),
 }
 
 impl Source {
-    async fn open(gateway: &Gateway, wanted: Wanted, from: Option<Offset>) -> Result<Self, String> {
+    async fn open(
+        gateway: &Gateway,
+        wanted: SubscribeParams,
+        from: Option<Offset>,
+    ) -> Result<Self, String> {
         let (config, topic) = (&gateway.config, wanted.topic);
         if let Some(group) = wanted.group {
             return Consumer::in_group(config, &group, &[topic.into()]).map(Source::Group);
@@ -61,42 +65,43 @@ impl Source {
 
 pub async fn subscribe(
     State(gateway): State<Arc<Gateway>>,
-    Query(wanted): Query<Wanted>,
+    Query(wanted): Query<SubscribeParams>,
     upgrade: WebSocketUpgrade,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     let wrong = |why: &str| Err((StatusCode::BAD_REQUEST, why.to_owned()));
     let from = match wanted.from.as_deref() {
         None | Some("latest") => None,
         Some("earliest") => Some(Offset::ZERO),
         Some(offset) => match offset.parse() {
             Ok(offset @ 0..) => Some(Offset(offset)),
-            Ok(_) | Err(_) => return wrong("from is latest, earliest or an offset"),
+            Ok(_) | Err(_) => return wrong("from must be latest, earliest or an offset"),
         },
     };
     if wanted.group.is_some() && from.is_some() {
-        return wrong("a group goes on where it was, not from elsewhere");
+        return wrong("from cannot be used with group: a group resumes from its offsets");
     }
     gateway.find(&wanted.topic).await?;
     let key = wanted.key.clone().map(Bytes::from);
-    // A partition that is shorter than that begins anew: what is before is not wanted.
+    // If `from` is past the end of a partition, the consumer resets its position. Skip the earlier
+    // records.
     let is_wanted = move |record: &ConsumedRecord| {
         from.is_none_or(|from| record.offset >= from) && (key.is_none() || record.key == key)
     };
     let source = Source::open(&gateway, wanted, from).await;
     let mut source = source.map_err(|why| (StatusCode::SERVICE_UNAVAILABLE, why))?;
-    // Subscribers say little, and a buffer is cleared with each look at what they say.
+    // Subscribers send little data, and the read buffer is zeroed on every read, so keep it small.
     Ok(upgrade.read_buffer_size(1 << 10).on_upgrade(async move |mut socket| {
         let mut end = gateway.end.subscribe();
-        let talk = async {
+        let deliver = async {
             match &mut source {
-                Source::Hub(subscription) => pass_on(subscription, &mut socket).await,
+                Source::Hub(subscription) => forward(subscription, &mut socket).await,
                 Source::Own(consumer) => read(consumer, false, is_wanted, &mut socket).await,
                 Source::Group(consumer) => read(consumer, true, is_wanted, &mut socket).await,
             }
         };
         let why = tokio::select! {
-            why = talk => why,
-            _ = end.changed() => Some("the gateway ends: come again".to_owned()),
+            why = deliver => why,
+            _ = end.changed() => Some("the gateway is shutting down; reconnect".to_owned()),
         };
         if let Source::Group(consumer) = source {
             consumer.close().await;
@@ -108,27 +113,29 @@ pub async fn subscribe(
     }))
 }
 
-/// Waits for something, unless the subscriber leaves before.
-async fn next<T>(socket: &mut WebSocket, comes: impl Future<Output = T>) -> Option<T> {
-    let mut comes = pin!(comes);
+/// Awaits a future. Returns `None` if the subscriber disconnects first.
+async fn next<T>(socket: &mut WebSocket, future: impl Future<Output = T>) -> Option<T> {
+    let mut future = pin!(future);
     loop {
         tokio::select! {
-            next = &mut comes => return Some(next),
-            said = socket.recv() => drop(said?.ok()?),
+            next = &mut future => return Some(next),
+            frame = socket.recv() => drop(frame?.ok()?),
         }
     }
 }
 
-/// Ends with a reason, or when the subscriber leaves.
-async fn pass_on(subscription: &mut Subscription, socket: &mut WebSocket) -> Option<String> {
-    while let Some((text, _room)) = next(socket, subscription.messages.recv()).await? {
+/// Forwards messages from the hub. Returns the close reason, or `None` if the subscriber
+/// disconnected.
+async fn forward(subscription: &mut Subscription, socket: &mut WebSocket) -> Option<String> {
+    while let Some((text, _permit)) = next(socket, subscription.messages.recv()).await? {
         socket.send(Message::Text(text)).await.ok()?;
     }
-    Some("too slow, or the topic cannot be read: come again, from the next offset".into())
+    Some("subscriber too slow, or topic unreadable; reconnect from the next offset".into())
 }
 
-/// In a group the subscriber answers each message, with any text. What is answered is committed;
-/// the rest comes again, to him or to another one.
+/// Forwards messages from a dedicated consumer. In a group, the subscriber acknowledges each
+/// message with any text frame. Acknowledged messages are committed. The others are redelivered,
+/// possibly to another member.
 async fn read(
     consumer: &mut Consumer,
     in_group: bool,
@@ -138,28 +145,28 @@ async fn read(
     loop {
         let records = match next(socket, consumer.poll()).await? {
             Ok(records) => records,
-            Err(error) => return Some(format!("the topic cannot be read: {error}")),
+            Err(error) => return Some(format!("cannot read the topic: {error}")),
         };
         let wanted = records.iter().enumerate().filter(|(_, record)| is_wanted(record));
-        let wanted: Vec<usize> = wanted.map(|(place, _)| place).collect();
-        for place in &wanted {
-            socket.send(Message::Text(text(&records[*place]))).await.ok()?;
+        let wanted: Vec<usize> = wanted.map(|(index, _)| index).collect();
+        for index in &wanted {
+            socket.send(Message::Text(text(&records[*index]))).await.ok()?;
         }
         if !in_group {
             continue;
         }
-        let mut answered = 0;
+        let mut acknowledged = 0;
         let is_gone = loop {
-            if answered == wanted.len() {
+            if acknowledged == wanted.len() {
                 break false;
             }
             match socket.recv().await {
-                Some(Ok(said)) => answered += usize::from(matches!(said, Message::Text(_))),
+                Some(Ok(frame)) => acknowledged += usize::from(matches!(frame, Message::Text(_))),
                 Some(Err(_)) | None => break true,
             }
         };
-        let done = wanted.get(answered).copied().unwrap_or(records.len());
-        // If others have the partitions now, they get the messages again.
+        let done = wanted.get(acknowledged).copied().unwrap_or(records.len());
+        // If the commit fails after a rebalance, the new owners receive the messages again.
         let _ = consumer.commit(&records[..done]).await;
         if is_gone {
             return None;

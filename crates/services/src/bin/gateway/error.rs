@@ -1,4 +1,4 @@
-//! Why a request is refused: a status, and a reason as JSON.
+//! Error responses: an HTTP status and a JSON body with the reason.
 
 use axum::body::to_bytes;
 use axum::http::{StatusCode, header};
@@ -7,13 +7,13 @@ use seedlog::error::ErrorCode;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-pub type Answer = (StatusCode, Json<Value>);
+pub type JsonResponse = (StatusCode, Json<Value>);
 
-/// Its text becomes JSON in [`explain`].
-pub type Refusal = (StatusCode, String);
+/// A status and a reason. [`errors_as_json`] converts the reason to JSON.
+pub type ApiError = (StatusCode, String);
 
-/// What is the caller's fault. All else is that of brokers, who may be asked again.
-const FAULTS: [(ErrorCode, StatusCode); 7] = [
+/// The Kafka errors that the caller causes. All others map to 503 and can be retried.
+const CLIENT_ERRORS: [(ErrorCode, StatusCode); 7] = [
     (ErrorCode::InvalidPartitions, StatusCode::BAD_REQUEST),
     (ErrorCode::InvalidReplicationFactor, StatusCode::BAD_REQUEST),
     (ErrorCode::InvalidTopicException, StatusCode::BAD_REQUEST),
@@ -23,22 +23,22 @@ const FAULTS: [(ErrorCode, StatusCode); 7] = [
     (ErrorCode::UnknownTopicOrPartition, StatusCode::NOT_FOUND),
 ];
 
-/// What brokers have refused.
-pub fn refused(error: ErrorCode, why: impl ToString) -> Refusal {
-    let fault = FAULTS.iter().find(|(fault, _)| *fault == error);
-    (fault.map_or(StatusCode::SERVICE_UNAVAILABLE, |(_, status)| *status), why.to_string())
+/// Maps a Kafka error to an HTTP error.
+pub fn kafka_error(error: ErrorCode, why: impl ToString) -> ApiError {
+    let known = CLIENT_ERRORS.iter().find(|(known, _)| *known == error);
+    (known.map_or(StatusCode::SERVICE_UNAVAILABLE, |(_, status)| *status), why.to_string())
 }
 
-pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
-    let wrong = |why| (StatusCode::BAD_REQUEST, format!("this is not the JSON expected: {why}"));
+pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    let wrong = |why| (StatusCode::BAD_REQUEST, format!("invalid JSON body: {why}"));
     serde_json::from_slice(body).map_err(wrong)
 }
 
-/// Gives every refusal its form, also those that come from below.
-pub async fn explain(response: Response) -> Response {
+/// Converts the body of every error response to JSON, including those that axum generates.
+pub async fn errors_as_json(response: Response) -> Response {
     let (status, kind) = (response.status(), response.headers().get(header::CONTENT_TYPE));
-    let is_explained = kind.is_some_and(|kind| kind == "application/json");
-    if is_explained || !(status.is_client_error() || status.is_server_error()) {
+    let is_json = kind.is_some_and(|kind| kind == "application/json");
+    if is_json || !(status.is_client_error() || status.is_server_error()) {
         return response;
     }
     let (mut parts, body) = response.into_parts();
