@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""How many records a second the `copy` service copies, beside the same with the crate rdkafka.
+"""Compares the throughput of the `copy` service with an equivalent program built on rdkafka.
 
     cargo build --release --workspace && benchmarks/copies.py
 
-Both take turns, and which is first alternates. Each turn starts one broker on loopback, with its
-records in memory, writes records with keys to `orders`, starts one of the two, and looks at how
-`copies` grows from its first record to its last. A ratio above 1 says that the service was the
-faster one.
+The two programs run in pairs, in alternating order. Each run starts one in-memory broker on
+loopback, writes keyed records to `orders`, starts the program, and measures how fast `copies` grows
+from its first record to its last. A ratio above 1 means that the service is faster.
 
-Needs confluent-kafka (`pip install confluent-kafka`), and what the crate rdkafka needs: it is built
-on the way. The defaults take three minutes.
+Requires confluent-kafka (`pip install confluent-kafka`) and the build dependencies of the rdkafka
+crate, because this script builds benchmarks/rdkafka. The defaults take three minutes.
 """
 import argparse
 import os
@@ -26,7 +25,7 @@ from throughput import Cluster
 
 HERE = pathlib.Path(__file__).parent
 PARTITIONS = 6
-PATIENCE = 120.0
+TIMEOUT = 120.0
 
 
 def arguments():
@@ -34,16 +33,16 @@ def arguments():
     parser = argparse.ArgumentParser(
         description=about, epilog=usage, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--binaries", default="target/release", help="where `seedlog` and `copy` are")
-    parser.add_argument("--pairs", type=int, default=3, help="turns of both (default 3)")
-    parser.add_argument("--records", type=int, default=600_000, help="default 600000")
-    parser.add_argument("--size", type=int, default=100, help="bytes of a value (default 100)")
-    parser.add_argument("--port", type=int, default=21_900, help="of the broker")
+    parser.add_argument("--binaries", default="target/release", help="directory of `seedlog` and `copy`")
+    parser.add_argument("--pairs", type=int, default=3, help="pairs of runs (default 3)")
+    parser.add_argument("--records", type=int, default=600_000, help="per run (default 600000)")
+    parser.add_argument("--size", type=int, default=100, help="value size in bytes (default 100)")
+    parser.add_argument("--port", type=int, default=21_900, help="broker port (default 21900)")
     return parser.parse_args()
 
 
-def built():
-    """The copier with rdkafka."""
+def build_rdkafka_copier():
+    """Builds benchmarks/rdkafka and returns the path of the binary."""
     manifest, target = HERE / "rdkafka" / "Cargo.toml", pathlib.Path("target/rdkafka").absolute()
     command = ["cargo", "build", "--release", "--quiet", "--manifest-path", str(manifest)]
     subprocess.run([*command, "--target-dir", str(target)], check=True)
@@ -53,8 +52,8 @@ def built():
 def fill(bootstrap, records, size):
     admin = AdminClient({"bootstrap.servers": bootstrap})
     topics = [NewTopic(name, PARTITIONS, 1) for name in ("orders", "copies")]
-    for made in admin.create_topics(topics).values():
-        made.result()
+    for created in admin.create_topics(topics).values():
+        created.result()
     settings = {"linger.ms": 5, "queue.buffering.max.messages": 1_000_000}
     producer = Producer({"bootstrap.servers": bootstrap, **settings})
     for number in range(records):
@@ -68,23 +67,23 @@ def fill(bootstrap, records, size):
 
 
 def rate(bootstrap, records):
-    """Copies a second. Markers of transactions take offsets too: a few in a thousand."""
+    """Returns records copied per second. Transaction markers inflate this by a few per thousand."""
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "watcher"})
     partitions = [TopicPartition("copies", number) for number in range(PARTITIONS)]
-    begun, deadline = None, time.monotonic() + PATIENCE
+    begun, deadline = None, time.monotonic() + TIMEOUT
     while time.monotonic() < deadline:
-        there = sum(consumer.get_watermark_offsets(one, timeout=5)[1] for one in partitions)
+        copied = sum(consumer.get_watermark_offsets(one, timeout=5)[1] for one in partitions)
         now = time.monotonic()
-        if there and begun is None:
-            begun = (now, there)
-        if there >= records:
+        if copied and begun is None:
+            begun = (now, copied)
+        if copied >= records:
             consumer.close()
-            return (there - begun[1]) / (now - begun[0])
+            return (copied - begun[1]) / (now - begun[0])
         time.sleep(0.02)
-    sys.exit(f"there are {there} of {records} copies after {PATIENCE:.0f} s")
+    sys.exit(f"only {copied} of {records} records were copied in {TIMEOUT:.0f} s")
 
 
-def turn(options, command, environment):
+def measure(options, command, environment):
     with Cluster(f"{options.binaries}/seedlog", 1, options.port) as cluster:
         fill(cluster.bootstrap, options.records, options.size)
         command = [word.format(cluster.bootstrap) for word in command]
@@ -99,7 +98,7 @@ def turn(options, command, environment):
 
 def main():
     options = arguments()
-    other = built()
+    other = build_rdkafka_copier()
     for delivery in ("at-least-once", "exactly-once"):
         both = {
             "service": ([f"{options.binaries}/copy"], {"KAFKA_DELIVERY": delivery}),
@@ -108,7 +107,7 @@ def main():
         found = {name: [] for name in both}
         for pair in range(options.pairs):
             for name in sorted(both, reverse=pair % 2 == 0):
-                found[name].append(turn(options, *both[name]))
+                found[name].append(measure(options, *both[name]))
             service, rdkafka = found["service"][-1], found["rdkafka"][-1]
             print(f"{delivery:14} service {service:9,.0f}/s  rdkafka {rdkafka:9,.0f}/s"
                   f"  ratio {service / rdkafka:.2f}", flush=True)

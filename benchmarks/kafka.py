@@ -1,22 +1,20 @@
 #!/usr/bin/env python3
-"""How `seedlog` serves librdkafka beside Apache Kafka, both on disk.
+"""Compares `seedlog` with Apache Kafka, using librdkafka clients. Both store their data on disk.
 
-    benchmarks/kafka.py KAFKA [SEEDLOG]        the folder with the jars of an Apache Kafka (`libs`
-                                                  of a release), and a `seedlog` binary, which
-                                                  defaults to target/release/seedlog
+    benchmarks/kafka.py KAFKA [SEEDLOG]
 
-Both take turns on the same machine, and which is first alternates. Each turn starts a new cluster on
-loopback with a process for each broker, and a topic whose every partition is on all of them (on three
-at most). The table at the end has the medians, and their ratio.
+The two systems run on the same machine, in alternating order. Each run starts a new cluster on
+loopback with one process per broker. The replication factor is the number of brokers, up to 3. The
+final table shows the medians and their ratio.
 
-    records     records a second with acks=all, by one producer
-    read        records a second that one consumer reads back
-    commit      transactions a second of 100 records of 100 bytes, and the median time of a commit
-    end to end  from the producer's call to the consumer, of records of 100 bytes that are sent one by
-                one, so many a second
-    memory      of all server processes at the end, without shared pages counted twice (Linux only)
+    produce       records per second from one producer with acks=all
+    consume       records per second read back by one consumer
+    transactions  transactions per second, each with 100 records of 100 bytes
+    commit        median duration of a commit
+    end to end    latency from send to receipt, for 100-byte records sent singly at a fixed rate
+    memory        proportional set size of all server processes at the end (Linux only)
 
-Needs confluent-kafka (`pip install confluent-kafka`) and a JDK. Three turns take five minutes.
+Requires confluent-kafka (`pip install confluent-kafka`) and a JDK. The defaults take five minutes.
 """
 import argparse
 import contextlib
@@ -33,13 +31,13 @@ import time
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 PARTITIONS = 3
-# Bytes of a record, and how many.
+# Record size in bytes, and number of records.
 SIZES = [(100, 1_000_000), (1_000, 200_000)]
 RECORDS_IN_TRANSACTION = 100
-TRANSACTIONS_FOR = 5.0
-PACES, PACED_FOR = [200, 1_000], 5
+TRANSACTION_SECONDS = 5.0
+PACES, PACED_SECONDS = [200, 1_000], 5
 CLUSTER_ID = "c2VlZGxvZy1iZW5jaC0tMQ"
 
 
@@ -48,19 +46,19 @@ def arguments():
     parser = argparse.ArgumentParser(
         description=about, epilog=usage, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("kafka", help="the folder with Kafka's jars")
-    parser.add_argument("seedlog", nargs="?", default="target/release/seedlog")
+    parser.add_argument("kafka", help="directory of Kafka's jars (`libs` in a release)")
+    parser.add_argument("seedlog", nargs="?", default="target/release/seedlog", help="the binary")
     parser.add_argument("--brokers", type=int, default=3, help="default 3")
-    parser.add_argument("--turns", type=int, default=3, help="of both (default 3)")
-    parser.add_argument("--port", type=int, default=21_900, help="of the first broker")
-    parser.add_argument("--in-process", action="store_true", help="seedlog in one process")
+    parser.add_argument("--turns", type=int, default=3, help="runs of each system (default 3)")
+    parser.add_argument("--port", type=int, default=21_900, help="first broker port (default 21900)")
+    parser.add_argument("--in-process", action="store_true", help="run seedlog in one process")
     return parser.parse_args()
 
 
 @contextlib.contextmanager
-def seedlog(options, room):
-    """Starts a cluster: its addresses, and the process that the others are children of."""
-    command = [options.seedlog, "up", "--data", room, "--port", str(options.port)]
+def seedlog(options, directory):
+    """Starts a seedlog cluster. Yields its bootstrap servers and process ids."""
+    command = [options.seedlog, "up", "--data", directory, "--port", str(options.port)]
     command += ["--brokers", str(options.brokers)]
     command += [] if options.in_process else ["--processes"]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
@@ -70,7 +68,7 @@ def seedlog(options, room):
             sys.exit(f"{options.seedlog} up did not start")
         yield line.removeprefix("bootstrap: ").strip(), [process.pid, *children(process.pid)]
     finally:
-        # The end of its input stops it, and it stops the others.
+        # Closing stdin stops `seedlog up`, which stops its child processes.
         process.stdin.close()
         process.wait()
 
@@ -81,15 +79,15 @@ def children(parent):
 
 
 @contextlib.contextmanager
-def apache_kafka(options, room):
-    """Starts brokers that are controllers, too, with Kafka's defaults but for the replicas."""
+def apache_kafka(options, directory):
+    """Starts Kafka in combined mode, with default settings except for internal topic replication."""
     jars, nodes = f"{options.kafka}/*", range(1, options.brokers + 1)
     replicas = min(options.brokers, 3)
     voters = ",".join(f"{node}@127.0.0.1:{options.port + 100 + node}" for node in nodes)
     processes = []
     try:
         for node in nodes:
-            at = pathlib.Path(room, str(node))
+            at = pathlib.Path(directory, str(node))
             at.mkdir()
             settings = at / "server.properties"
             port, controller = options.port + node - 1, options.port + 100 + node
@@ -106,7 +104,7 @@ def apache_kafka(options, room):
             tool = ["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(settings)]
             quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
             subprocess.run([*java, *tool], check=True, **quiet)
-            # As much heap as Kafka's own start script gives a broker.
+            # The same heap size as in kafka-server-start.sh.
             heap = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC"]
             started = [java[0], *heap, *java[1:], "kafka.Kafka", str(settings)]
             processes.append(subprocess.Popen(started, stdin=subprocess.DEVNULL, **quiet))
@@ -120,31 +118,31 @@ def apache_kafka(options, room):
 
 
 def topic(bootstrap, name, brokers):
-    """Makes a topic, and waits until all of its replicas are in sync."""
+    """Creates a topic and waits until all of its replicas are in sync."""
     admin, until = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0}), deadline()
-    while len(admin.list_topics(timeout=PATIENCE).brokers) < brokers:
+    while len(admin.list_topics(timeout=TIMEOUT).brokers) < brokers:
         if time.monotonic() > until:
-            sys.exit("the brokers do not come up")
+            sys.exit("timed out waiting for the brokers to start")
         time.sleep(0.1)
     new = NewTopic(name, num_partitions=PARTITIONS, replication_factor=min(brokers, 3))
     try:
-        admin.create_topics([new])[name].result(PATIENCE)
+        admin.create_topics([new])[name].result(TIMEOUT)
     except KafkaException as failure:
-        # The client asks again when the disk holds up the answer.
+        # The client retries if a slow disk delays the response.
         if failure.args[0].code() != KafkaError.TOPIC_ALREADY_EXISTS:
             raise
     while True:
-        partitions = admin.list_topics(name, PATIENCE).topics[name].partitions.values()
+        partitions = admin.list_topics(name, TIMEOUT).topics[name].partitions.values()
         led = [len(partition.isrs) == min(brokers, 3) for partition in partitions]
         if len(led) == PARTITIONS and all(led):
             return
         if time.monotonic() > until:
-            sys.exit(f"{name} has no leaders")
+            sys.exit(f"{name}: timed out waiting for the replicas to be in sync")
         time.sleep(0.1)
 
 
 def deadline():
-    return time.monotonic() + PATIENCE
+    return time.monotonic() + TIMEOUT
 
 
 def producer(bootstrap, **settings):
@@ -156,28 +154,27 @@ def producer(bootstrap, **settings):
     })
 
 
-class Told:
-    """Takes delivery reports; the first failure ends the program."""
-
-    def __call__(self, error, _message):
-        if error is not None:
-            sys.exit(f"a record was not acknowledged: {error}")
+def check_delivery(error, _message):
+    """Exits on the first failed delivery."""
+    if error is not None:
+        sys.exit(f"a record was not acknowledged: {error}")
 
 
 def produce(bootstrap, name, size, count):
-    sender, value, told = producer(bootstrap, linger_ms=5), b"x" * size, Told()
+    sender, value = producer(bootstrap, linger_ms=5), b"x" * size
     began = time.monotonic()
     for number in range(count):
         while True:
             try:
-                sender.produce(name, value, partition=number % PARTITIONS, on_delivery=told)
+                partition = number % PARTITIONS
+                sender.produce(name, value, partition=partition, on_delivery=check_delivery)
                 break
             except BufferError:
                 sender.poll(0.05)
         if number % 1_000 == 0:
             sender.poll(0)
-    if sender.flush(PATIENCE):
-        sys.exit(f"{name}: not all records were acknowledged in {PATIENCE:.0f} s")
+    if sender.flush(TIMEOUT):
+        sys.exit(f"{name}: not all records were acknowledged in {TIMEOUT:.0f} s")
     return count / (time.monotonic() - began)
 
 
@@ -186,7 +183,7 @@ def reader(bootstrap, name, offset, **settings):
         "bootstrap.servers": bootstrap,
         "group.id": "bench",
         "enable.auto.commit": False,
-        # It would pause for a second whenever it has read ahead far enough.
+        # By default, librdkafka pauses for a second whenever its prefetch queue is full.
         "queued.min.messages": 10_000_000,
         "queued.max.messages.kbytes": 1_000_000,
         **{name.replace("_", "."): value for name, value in settings.items()},
@@ -203,27 +200,27 @@ def consume(bootstrap, name, count):
     took = time.monotonic() - began
     consumer.close()
     if seen < count:
-        sys.exit(f"{name}: {seen} of {count} records were read in {PATIENCE:.0f} s")
+        sys.exit(f"{name}: {seen} of {count} records were read in {TIMEOUT:.0f} s")
     return count / took
 
 
 def transactions(bootstrap, name):
-    sender, value, told = producer(bootstrap, transactional_id="bench"), b"x" * 100, Told()
-    sender.init_transactions(PATIENCE)
+    sender, value = producer(bootstrap, transactional_id="bench"), b"x" * 100
+    sender.init_transactions(TIMEOUT)
     commits, began = [], time.monotonic()
-    while time.monotonic() < began + TRANSACTIONS_FOR:
+    while time.monotonic() < began + TRANSACTION_SECONDS:
         sender.begin_transaction()
         for number in range(RECORDS_IN_TRANSACTION):
-            sender.produce(name, value, partition=number % PARTITIONS, on_delivery=told)
-        asked = time.monotonic()
-        sender.commit_transaction(PATIENCE)
-        commits.append(time.monotonic() - asked)
+            sender.produce(name, value, partition=number % PARTITIONS, on_delivery=check_delivery)
+        commit_began = time.monotonic()
+        sender.commit_transaction(TIMEOUT)
+        commits.append(time.monotonic() - commit_began)
     return len(commits) / (time.monotonic() - began), statistics.median(commits) * 1_000
 
 
-def end_to_end(bootstrap, name, a_second):
-    """Milliseconds at the median and at the 99th percentile."""
-    count, times = a_second * PACED_FOR, []
+def end_to_end(bootstrap, name, per_second):
+    """Returns the median and 99th percentile latency, in milliseconds."""
+    count, times = per_second * PACED_SECONDS, []
     ready = threading.Semaphore(0)
 
     def read():
@@ -241,18 +238,18 @@ def end_to_end(bootstrap, name, a_second):
     reading = threading.Thread(target=read)
     reading.start()
     sender = producer(bootstrap, linger_ms=0)
-    # Both clients know all leaders then.
+    # Warm up, so that both clients have connected to every leader.
     for partition in range(PARTITIONS):
         sender.produce(name, b"first", partition=partition)
-    sender.flush(PATIENCE)
-    if not all(ready.acquire(timeout=PATIENCE) for _ in range(PARTITIONS)):
-        sys.exit(f"{name}: nothing arrives")
+    sender.flush(TIMEOUT)
+    if not all(ready.acquire(timeout=TIMEOUT) for _ in range(PARTITIONS)):
+        sys.exit(f"{name}: timed out waiting for the first records")
     began = time.monotonic()
     for number in range(count):
-        time.sleep(max(0.0, began + number / a_second - time.monotonic()))
+        time.sleep(max(0.0, began + number / per_second - time.monotonic()))
         sender.produce(name, f"{time.monotonic():<100}".encode(), partition=number % PARTITIONS)
         sender.poll(0)
-    sender.flush(PATIENCE)
+    sender.flush(TIMEOUT)
     reading.join()
     if len(times) < count:
         sys.exit(f"{name}: {len(times)} of {count} records arrived")
@@ -261,7 +258,7 @@ def end_to_end(bootstrap, name, a_second):
 
 
 def memory(processes):
-    """Megabytes."""
+    """Returns the total proportional set size of the processes, in megabytes."""
     kilobytes = 0
     for process in processes:
         lines = pathlib.Path(f"/proc/{process}/smaps_rollup").read_text().splitlines()
@@ -269,60 +266,60 @@ def memory(processes):
     return kilobytes / 1_000
 
 
-def turn(cluster, options):
-    """What one cluster did: rows of the table and their figures."""
-    room = tempfile.mkdtemp(prefix="seedlog-bench-")
+def measure(cluster, options):
+    """Runs all measurements on one cluster. Returns the results by table row."""
+    directory = tempfile.mkdtemp(prefix="seedlog-bench-")
     try:
-        with cluster(options, room) as (bootstrap, processes):
+        with cluster(options, directory) as (bootstrap, processes):
             measured = {}
             for size, count in SIZES:
                 name = f"bench-{size}"
                 topic(bootstrap, name, options.brokers)
-                # Connections and code are warm then.
+                # Warm up the connections and the JIT compiler.
                 produce(bootstrap, name, size, count // 10)
                 rate = produce(bootstrap, name, size, count)
-                measured[f"records of {size} B a second"] = rate
-                measured[f"read, {size} B, a second"] = consume(bootstrap, name, count)
+                measured[f"produce, {size} B, records/s"] = rate
+                measured[f"consume, {size} B, records/s"] = consume(bootstrap, name, count)
             topic(bootstrap, "bench-transactions", options.brokers)
             transactions(bootstrap, "bench-transactions")
             rate, commit = transactions(bootstrap, "bench-transactions")
-            measured["transactions a second"], measured["commit, ms"] = rate, commit
-            # The first is to warm up, too.
+            measured["transactions/s"], measured["commit, ms"] = rate, commit
+            # The first rate runs twice. Its first run is a warm-up.
             for number, pace in enumerate([*PACES[:1], *PACES]):
                 name = f"bench-paced-{number}"
                 topic(bootstrap, name, options.brokers)
-                what = f"end to end at {pace:,} a second"
-                median, late = end_to_end(bootstrap, name, pace)
-                measured[f"{what}, median, ms"], measured[f"{what}, p99, ms"] = median, late
+                what = f"end to end at {pace:,} records/s"
+                median, p99 = end_to_end(bootstrap, name, pace)
+                measured[f"{what}, median, ms"], measured[f"{what}, p99, ms"] = median, p99
             measured["memory, MB"] = memory(processes)
             return measured
     finally:
-        shutil.rmtree(room, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
 
 
-def shown(figure):
+def format_figure(figure):
     return f"{figure:,.0f}" if figure >= 100 else f"{figure:.1f}"
 
 
 def main():
     options = arguments()
     if not glob.glob(f"{options.kafka}/kafka-clients-*.jar"):
-        sys.exit(f"{options.kafka}: no jars of Apache Kafka there")
+        sys.exit(f"{options.kafka}: no Apache Kafka jars found")
     kinds = {"seedlog": seedlog, "Apache Kafka": apache_kafka}
     all_turns = {kind: [] for kind in kinds}
     for number in range(options.turns):
         order = list(kinds) if number % 2 == 0 else list(reversed(kinds))
         for kind in order:
-            measured = turn(kinds[kind], options)
+            measured = measure(kinds[kind], options)
             all_turns[kind].append(measured)
             figures = ", ".join(f"{what}: {figure:,.1f}" for what, figure in measured.items())
-            print(f"turn {number + 1}, {kind}: {figures}", file=sys.stderr, flush=True)
+            print(f"run {number + 1}, {kind}: {figures}", file=sys.stderr, flush=True)
     print("| | seedlog | Apache Kafka | ratio |\n|---|---:|---:|---:|")
     for what in all_turns["seedlog"][0]:
         ours, theirs = (
             statistics.median(measured[what] for measured in all_turns[kind]) for kind in kinds
         )
-        print(f"| {what} | {shown(ours)} | {shown(theirs)} | {ours / theirs:.2g} |")
+        print(f"| {what} | {format_figure(ours)} | {format_figure(theirs)} | {ours / theirs:.2g} |")
 
 
 if __name__ == "__main__":

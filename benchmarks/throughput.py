@@ -1,16 +1,17 @@
 #!/usr/bin/env python3
-"""How fast `seedlog up` serves librdkafka, beside another build of it.
+"""Compares the throughput of two `seedlog` builds, using librdkafka clients.
 
-    benchmarks/throughput.py OTHER [THIS]      two `seedlog` binaries; THIS defaults to
-                                                  target/release/seedlog
+    benchmarks/throughput.py OTHER [THIS]
 
-Both builds take turns, and which is first alternates. Each turn starts one cluster on loopback, and
-for each case produces with acks=all and reads everything back. A line is one pair: what THIS did,
-and its ratio to OTHER. `time` is what a client sees; `cpu` is what the cluster's process used for
-it, which other work on the machine disturbs far less (Linux only). The last lines are the medians:
-above 1, THIS is the faster one. The same binary twice shows the noise.
+THIS defaults to target/release/seedlog. The two builds run in pairs, in alternating order. Each run
+starts a cluster on loopback. For each case, it produces with acks=all and reads everything back.
 
-Needs confluent-kafka (`pip install confluent-kafka`). The defaults take two or three minutes.
+Each line shows the throughput of THIS and its speedup over OTHER: above 1, THIS is faster. `time`
+compares the elapsed time at the client. `cpu` compares the CPU time of the cluster's process, which
+is much less sensitive to other load (Linux only). The last lines show the medians. To measure the
+noise, pass the same binary twice.
+
+Requires confluent-kafka (`pip install confluent-kafka`). The defaults take two or three minutes.
 """
 import argparse
 import random
@@ -23,7 +24,7 @@ import typing
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
-# Size of a record in bytes, codec, megabytes.
+# Record size in bytes, compression codec, total megabytes.
 CASES = [
     (100, "none", 10),
     (100, "lz4", 10),
@@ -31,7 +32,7 @@ CASES = [
     (1_000, "zstd", 40),
     (10_000, "none", 80),
 ]
-PATIENCE = 60.0
+TIMEOUT = 60.0
 
 
 def arguments():
@@ -41,24 +42,24 @@ def arguments():
     )
     parser.add_argument("other", help="the binary to compare with")
     parser.add_argument("this", nargs="?", default="target/release/seedlog")
-    parser.add_argument("--pairs", type=int, default=5, help="turns of both (default 5)")
-    parser.add_argument("--times", type=int, default=1, help="as much data (default 1)")
+    parser.add_argument("--pairs", type=int, default=5, help="pairs of runs (default 5)")
+    parser.add_argument("--times", type=int, default=1, help="data size multiplier (default 1)")
     parser.add_argument("--brokers", type=int, default=1, help="default 1")
-    parser.add_argument("--port", type=int, default=21_900, help="of the first broker")
+    parser.add_argument("--port", type=int, default=21_900, help="first broker port (default 21900)")
     return parser.parse_args()
 
 
 def values(size):
-    """Some of half-random text, so that a codec has something to do and something left."""
-    draw = random.Random(size)
+    """Returns record values of partly random text, which compress moderately well."""
+    rng = random.Random(size)
     words = ["account", "amount", "currency", "created", "order", "status", "transfer"]
-    made = []
+    samples = []
     for _ in range(200):
         text = ""
         while len(text) < size:
-            text += f'"{draw.choice(words)}":"{draw.getrandbits(48):x}",'
-        made.append(text[:size].encode())
-    return made
+            text += f'"{rng.choice(words)}":"{rng.getrandbits(48):x}",'
+        samples.append(text[:size].encode())
+    return samples
 
 
 class Cluster:
@@ -66,7 +67,7 @@ class Cluster:
         for broker in range(brokers):
             with socket.socket() as probe:
                 if probe.connect_ex(("127.0.0.1", port + broker)) == 0:
-                    sys.exit(f"port {port + broker} is taken: choose another with --port")
+                    sys.exit(f"port {port + broker} is in use: choose another with --port")
         command = [binary, "up", "--brokers", str(brokers), "--port", str(port)]
         self.process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
@@ -81,7 +82,7 @@ class Cluster:
         return self
 
     def __exit__(self, *_):
-        # The end of its input stops it.
+        # Closing stdin stops `seedlog up`.
         self.process.stdin.close()
         try:
             self.process.wait(10)
@@ -90,17 +91,17 @@ class Cluster:
             self.process.wait()
 
     def cpu(self):
-        """Seconds of the processor that it has used: Linux has a clock for each process."""
+        """Returns the cluster's CPU time in seconds, from Linux's per-process CPU clock."""
         try:
             return time.clock_gettime(~self.process.pid << 3 | 2)
         except OSError:
             return float("nan")
 
 
-def produce(bootstrap, topic, codec, made, count):
+def produce(bootstrap, topic, codec, samples, count):
     failures = []
 
-    def told(error, _message):
+    def report(error, _message):
         if error is not None:
             failures.append(error)
 
@@ -114,15 +115,15 @@ def produce(bootstrap, topic, codec, made, count):
     for number in range(count):
         while True:
             try:
-                producer.produce(topic, made[number % len(made)], on_delivery=told, partition=0)
+                producer.produce(topic, samples[number % len(samples)], on_delivery=report, partition=0)
                 break
             except BufferError:
                 producer.poll(0.05)
         if number % 1_000 == 0:
             producer.poll(0)
-    left = producer.flush(PATIENCE)
+    left = producer.flush(TIMEOUT)
     if left or failures:
-        sys.exit(f"{topic}: {left} records unanswered, {len(failures)} failed: {failures[:1]}")
+        sys.exit(f"{topic}: {left} records unacknowledged, {len(failures)} failed: {failures[:1]}")
 
 
 def consume(bootstrap, topic, count):
@@ -133,22 +134,22 @@ def consume(bootstrap, topic, count):
         "fetch.wait.max.ms": 50,
     })
     consumer.assign([TopicPartition(topic, 0, 0)])
-    seen, until = 0, time.monotonic() + PATIENCE
+    seen, until = 0, time.monotonic() + TIMEOUT
     while seen < count and time.monotonic() < until:
-        # It waits until it has as many as are asked for.
+        # consume() blocks until it has the requested count, so request no more than remain.
         for message in consumer.consume(min(10_000, count - seen), 1.0):
             if message.error() is not None:
                 sys.exit(f"{topic}: {message.error()}")
             seen += 1
     consumer.close()
     if seen < count:
-        sys.exit(f"{topic}: {seen} of {count} records were read in {PATIENCE:.0f} s")
+        sys.exit(f"{topic}: {seen} of {count} records were read in {TIMEOUT:.0f} s")
 
 
 def ready(bootstrap, topic):
-    """Makes the topic, which is no part of what is measured."""
+    """Creates the topic and waits for its leader, before the measurement starts."""
     producer = Producer({"bootstrap.servers": bootstrap, "acks": "all"})
-    until = time.monotonic() + PATIENCE
+    until = time.monotonic() + TIMEOUT
     while time.monotonic() < until:
         try:
             metadata = producer.list_topics(topic, 5).topics[topic]
@@ -161,30 +162,30 @@ def ready(bootstrap, topic):
     sys.exit(f"{topic} has no leader")
 
 
-class Turn(typing.NamedTuple):
-    """What one case took: megabytes a second, and seconds of time and of the processor."""
+class Measurement(typing.NamedTuple):
+    """The result of one case: megabytes per second, elapsed seconds and CPU seconds."""
 
     rate: float
     time: float
     cpu: float
 
 
-def turn(binary, options):
+def measure(binary, options):
     measured = {}
     with Cluster(binary, options.brokers, options.port) as cluster:
         for size, codec, megabytes in CASES:
-            topic, made = f"bench-{size}-{codec}", values(size)
+            topic, samples = f"bench-{size}-{codec}", values(size)
             megabytes *= options.times
             count = megabytes * 1_000_000 // size
             ready(cluster.bootstrap, topic)
             for what, work in (
-                ("produce", lambda: produce(cluster.bootstrap, topic, codec, made, count)),
+                ("produce", lambda: produce(cluster.bootstrap, topic, codec, samples, count)),
                 ("consume", lambda: consume(cluster.bootstrap, topic, count)),
             ):
                 began, used = time.monotonic(), cluster.cpu()
                 work()
                 took, used = time.monotonic() - began, cluster.cpu() - used
-                measured[what, size, codec] = Turn(megabytes / took, took, used)
+                measured[what, size, codec] = Measurement(megabytes / took, took, used)
     return measured
 
 
@@ -201,7 +202,7 @@ def main():
     for pair in range(options.pairs):
         this_first = pair % 2 == 0
         order = [options.this, options.other] if this_first else [options.other, options.this]
-        first, second = (turn(binary, options) for binary in order)
+        first, second = (measure(binary, options) for binary in order)
         this, other = (first, second) if this_first else (second, first)
         print(f"pair {pair + 1:2}   {heading}")
         for case, ours in this.items():

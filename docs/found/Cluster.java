@@ -11,7 +11,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.requests.*;
 import org.apache.kafka.common.serialization.*;
 
-/** What the programs share: their story, their orders to who started them, and questions to one broker. */
+/** Shared helpers for the reproductions: timeline output, fault injection commands, and direct broker requests. */
 class Cluster {
     static int port;
     static final long start = System.currentTimeMillis();
@@ -22,14 +22,14 @@ class Cluster {
         System.out.flush();
     }
 
-    /** cut|hold|free NODE CLIENT, kill|start NODE: see kafka.py. */
-    static synchronized void order(String words) throws IOException {
+    /** Sends a command to kafka.py and waits for it to complete: cut|hold|free NODE CLIENT, or kill|start NODE. */
+    static synchronized void command(String words) throws IOException {
         System.out.println("> " + words);
         System.out.flush();
         if (!"done".equals(input.readLine())) throw new IOException("not done: " + words);
     }
 
-    /** Where a broker serves clients; through the proxy, as it advertises itself. */
+    /** Returns the advertised client addresses of the brokers, which are proxy ports. */
     static String at(int... brokers) {
         var all = new StringJoiner(",");
         for (int broker : brokers) all.add("127.0.0.1:" + (port + 10 * broker + 6));
@@ -47,7 +47,7 @@ class Cluster {
         return new KafkaProducer<>(settings(bootstrap, more), new StringSerializer(), new StringSerializer());
     }
 
-    /** Whether it is acknowledged. */
+    /** Sends a record and returns whether it was acknowledged. */
     static boolean send(KafkaProducer<String, String> producer, TopicPartition to, String value) throws Exception {
         try {
             long offset = producer.send(new ProducerRecord<>(to.topic(), to.partition(), null, value)).get(60, TimeUnit.SECONDS).offset();
@@ -59,7 +59,7 @@ class Cluster {
         }
     }
 
-    /** All that a consumer is given, from the beginning to the end of now. */
+    /** Returns the values in a partition, from the beginning to the current end offset. */
     static List<String> read(String bootstrap, TopicPartition from, String isolation) {
         var got = new ArrayList<String>();
         var settings = settings(bootstrap, "isolation.level", isolation);
@@ -73,8 +73,8 @@ class Cluster {
         return got;
     }
 
-    /** One request to one broker, with no client library that chooses another. */
-    static AbstractResponse ask(int broker, AbstractRequest request) throws IOException {
+    /** Sends a request directly to one broker. A client library might choose a different broker. */
+    static AbstractResponse sendTo(int broker, AbstractRequest request) throws IOException {
         var header = new RequestHeader(request.apiKey(), request.version(), "observer", 1);
         var bytes = request.serializeWithHeader(header);
         try (var socket = new Socket("127.0.0.1", port + 10 * broker + 1)) {
@@ -91,10 +91,10 @@ class Cluster {
         public String toString() { return "leader " + leader + ", ISR " + isr + ", ELR " + elr; }
     }
 
-    /** How one broker sees a topic's only partition. */
+    /** Returns one broker's view of a single-partition topic. */
     static View view(int broker, String topic) throws IOException {
         var request = new DescribeTopicPartitionsRequest.Builder(List.of(topic)).build((short) 0);
-        var partitions = ((DescribeTopicPartitionsResponse) ask(broker, request)).data().topics().iterator().next().partitions();
+        var partitions = ((DescribeTopicPartitionsResponse) sendTo(broker, request)).data().topics().iterator().next().partitions();
         if (partitions.isEmpty()) return new View(-1, List.of(), List.of());
         var one = partitions.get(0);
         return new View(one.leaderId(), one.isrNodes(), one.eligibleLeaderReplicas());
@@ -102,7 +102,7 @@ class Cluster {
 
     interface Condition { boolean holds(View view) throws Exception; }
 
-    /** Waits until a broker sees it so; the schedule has not come about if it never does. */
+    /** Waits until a broker's view meets the condition. Exits as undecided after 90 s. */
     static View await(String what, int broker, String topic, Condition condition) throws Exception {
         View view = null;
         for (long until = System.currentTimeMillis() + 90_000; System.currentTimeMillis() < until; Thread.sleep(50)) {
@@ -115,7 +115,7 @@ class Cluster {
         return undecided("%s: not within 90 s: %s", what, view);
     }
 
-    /** The same of anything else. */
+    /** Waits until a condition holds. Exits as undecided after 60 s. */
     static void until(String what, Callable<Boolean> holds) throws Exception {
         for (int i = 0; i < 6_000 && !holds.call(); i++) Thread.sleep(10);
         if (holds.call()) say(what);
@@ -128,7 +128,7 @@ class Cluster {
         return null;
     }
 
-    /** Makes a topic of one partition whose replicas are all in sync. */
+    /** Creates a single-partition topic and waits until all replicas are in sync. */
     static void create(Admin admin, String topic, List<Integer> replicas, Map<String, String> settings) throws Exception {
         for (int i = 0; i < 300 && admin.describeCluster().nodes().get().size() < replicas.size(); i++) Thread.sleep(200);
         admin.createTopics(List.of(new NewTopic(topic, Map.of(0, replicas)).configs(settings))).all().get();
@@ -136,7 +136,7 @@ class Cluster {
             view -> view.leader() == replicas.get(0) && view.isr().size() == replicas.size());
     }
 
-    /** Ends the program with what was seen. */
+    /** Prints the outcome and exits with 0 if the failure was reproduced, or 1 if not. */
     static void end(boolean reproduced, String format, Object... args) {
         say("seen: " + format, args);
         System.exit(reproduced ? 0 : 1);

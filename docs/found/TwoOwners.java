@@ -9,16 +9,16 @@ import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.serialization.*;
 
 /**
- * A member starts with the old protocol and again with the new one, before another one has given up what it has to.
- * Control: it starts with the new one.
+ * A member joins with the classic protocol, then restarts with the consumer protocol (KIP-848) before the other member
+ * has revoked its partition. Control: the member uses the consumer protocol from the start.
  */
 class TwoOwners extends Cluster {
     static final String TOPIC = "orders", GROUP = "application";
     static final int ORDERS = 10;
-    /** Who has worked on an order. */
+    /** The instances that have processed each order. */
     static final Map<Integer, Set<String>> workers = new ConcurrentSkipListMap<>();
 
-    /** An instance of the application. It needs 3 s for an order, and commits what it has done. */
+    /** An instance of the application. It takes 3 s per order and commits after each batch. */
     static class Instance extends Thread implements ConsumerRebalanceListener {
         final KafkaConsumer<Integer, String> consumer;
         final Set<Integer> partitions = new ConcurrentSkipListSet<>();
@@ -27,7 +27,7 @@ class TwoOwners extends Cluster {
         Instance(String name, Object... more) {
             super(name);
             var settings = settings(at(1), more);
-            // It gets two orders at a time, one of each partition.
+            // Each poll returns two orders, one from each partition.
             settings.putAll(Map.of("group.id", GROUP, "max.partition.fetch.bytes", 1_000, "enable.auto.commit", false, "auto.offset.reset", "earliest"));
             consumer = new KafkaConsumer<>(settings, new IntegerDeserializer(), new StringDeserializer());
             setDaemon(true);
@@ -58,7 +58,7 @@ class TwoOwners extends Cluster {
             try {
                 consumer.commitSync();
             } catch (RebalanceInProgressException error) {
-                // Its next polls bring the round to an end, and the next commit has this one in it.
+                // Later polls complete the rebalance, and the next commit covers these offsets.
             }
         }
 
@@ -74,7 +74,7 @@ class TwoOwners extends Cluster {
         }
     }
 
-    /** Waits until the group has so many members and is in that state. */
+    /** Waits until the group has the given number of members and, unless it is null, the given state. */
     static void until(String what, Admin admin, int members, GroupState state) throws Exception {
         until(what, () -> {
             var group = admin.describeConsumerGroups(List.of(GROUP)).all().get().get(GROUP);

@@ -1,4 +1,4 @@
-"""A released Apache Kafka on loopback: one controller and some brokers, each behind the proxy."""
+"""Runs an Apache Kafka release on loopback: one controller and several brokers, behind the proxy."""
 import os
 import pathlib
 import shutil
@@ -10,7 +10,7 @@ import time
 from proxy import Proxy
 
 HERE = pathlib.Path(__file__).resolve().parent
-# Its logs are read by people who look into a run that was kept.
+# The log4j configuration. The logs are for inspecting a run that was kept with --keep.
 LOGGING = """<Configuration status="ERROR"><Appenders><Console name="c">
 <PatternLayout pattern="%d{HH:mm:ss.SSS} %p %m (%c)%n"/></Console></Appenders>
 <Loggers><Root level="LEVEL"><AppenderRef ref="c"/></Root></Loggers></Configuration>"""
@@ -25,25 +25,25 @@ log.cleaner.dedupe.buffer.size=4000000
 """
 
 
-class Trouble(Exception):
-    """Why nothing can be said about Kafka."""
+class SetupError(Exception):
+    """The cluster could not be set up or controlled, so the run has no result."""
 
 
 class Kafka:
-    def __init__(self, room, version, port):
+    def __init__(self, directory, version, port):
         self.port, self.processes, self.proxy = port, {}, None
-        self.jars = room / f"kafka-{version}"
-        self.run = room / f"run-{os.getpid()}"
+        self.jars = directory / f"kafka-{version}"
+        self.run = directory / f"run-{os.getpid()}"
         self.version = version
 
     def prepare(self):
-        """Fetches the jars once, and compiles the programs."""
+        """Downloads the jars unless they are cached, and compiles the programs."""
         if not (self.jars / "done").exists():
             print(f"fetching Apache Kafka {self.version} with Maven", flush=True)
             fetch = ["mvn", "-q", "-B", "-f", HERE / "pom.xml", f"-Dkafka.version={self.version}"]
             fetch += ["dependency:copy-dependencies", f"-DoutputDirectory={self.jars}"]
             if subprocess.run(fetch, check=False).returncode != 0:
-                raise Trouble("Maven could not fetch it")
+                raise SetupError("Maven could not download Apache Kafka")
             (self.jars / "done").touch()
         self.run.mkdir(parents=True)
         for level in ["INFO", "ERROR"]:
@@ -51,7 +51,7 @@ class Kafka:
         sources = [str(source) for source in HERE.glob("*.java")]
         compiler = ["javac", "-d", self.run, "-cp", f"{self.jars}/*", *sources]
         if subprocess.run(compiler, check=False).returncode != 0:
-            raise Trouble("the programs do not compile")
+            raise SetupError("the Java programs failed to compile")
 
     def java(self, level, megabytes, *args):
         options = [f"-Xmx{megabytes}m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
@@ -59,41 +59,45 @@ class Kafka:
         return ["java", *options, "-cp", f"{self.run}:{self.jars}/*", *map(str, args)]
 
     def start(self, brokers, settings):
-        """Node 0 is the controller. A node has ten ports: two listeners, and the proxy's before them."""
+        """Starts the cluster. Node 0 is the controller.
+
+        Each node has a block of ten ports. It listens on the first one or two, and the matching
+        proxy ports are five higher.
+        """
         ports = {}
         for node in range(brokers + 1):
             first = self.port + 10 * node
             for listener in range(2 if node else 1):
                 ports[first + 5 + listener] = (str(node), first + listener)
-                self.free(first + listener)
+                self.check_free(first + listener)
         try:
             self.proxy = Proxy(ports)
         except OSError as error:
-            raise Trouble(f"{error}: choose other ports with --port") from error
+            raise SetupError(f"{error}: choose other ports with --port") from error
         formats = [self.format(node, settings) for node in range(brokers + 1)]
         if any(process.wait() != 0 for process in formats):
-            raise Trouble("its disks cannot be formatted")
+            raise SetupError("could not format the log directories")
         for node in range(brokers + 1):
             self.boot(node)
         for node in range(brokers + 1):
             self.up(node)
 
-    def free(self, port):
+    def check_free(self, port):
         with socket.socket() as probe:
             if probe.connect_ex(("127.0.0.1", port)) == 0:
-                raise Trouble(f"port {port} is taken: choose other ports with --port")
+                raise SetupError(f"port {port} is in use: choose other ports with --port")
 
     def format(self, node, settings):
         first, at = self.port + 10 * node, "127.0.0.1:"
         listeners = ["REPLICATION", "CLIENT"] if node else ["CONTROLLER"]
         own = [f"{name}://{at}{first + index}" for index, name in enumerate(listeners)]
-        told = [f"{name}://{at}{first + 5 + index}" for index, name in enumerate(listeners)]
+        advertised = [f"{name}://{at}{first + 5 + index}" for index, name in enumerate(listeners)]
         lines = [
             f"node.id={node}",
             f"process.roles={'broker' if node else 'controller'}",
             f"controller.quorum.voters=0@{at}{self.port + 5}",
             f"listeners={','.join(own)}",
-            f"advertised.listeners={','.join(told)}",
+            f"advertised.listeners={','.join(advertised)}",
             f"log.dirs={self.run / str(node)}",
         ]
         file = self.run / f"{node}.properties"
@@ -104,7 +108,7 @@ class Kafka:
             return self.spawn(f"format {node}", self.java("ERROR", 100, *command), stdout=log)
 
     def spawn(self, name, command, **pipes):
-        # Sessions of their own: Ctrl-C is for this process, which ends them in order.
+        # Use a new session, so that Ctrl-C reaches only this process, which then stops the children.
         process = subprocess.Popen(command, start_new_session=True, cwd=self.run, **pipes)
         self.processes[name] = process
         return process
@@ -123,7 +127,7 @@ class Kafka:
                     return
             time.sleep(0.1)
         log = (self.run / f"{node}.log").read_text(errors="replace").splitlines()
-        raise Trouble("\n".join([f"node {node} did not start:", *log[-5:]]))
+        raise SetupError("\n".join([f"node {node} did not start:", *log[-5:]]))
 
     def kill(self, name):
         process = self.processes[name]
@@ -131,8 +135,8 @@ class Kafka:
             os.killpg(process.pid, signal.SIGKILL)
         process.wait()
 
-    def obey(self, words):
-        """Does what a program orders: cut|hold|free NODE CLIENT, kill|start NODE."""
+    def execute(self, words):
+        """Executes a command from a Java program: cut|hold|free NODE CLIENT, kill|start NODE."""
         match words:
             case ["cut" | "hold" | "free" as word, node, *prefix]:
                 getattr(self.proxy, word)(node, "".join(prefix))
@@ -142,7 +146,7 @@ class Kafka:
                 self.boot(int(node))
                 self.up(int(node))
             case _:
-                raise Trouble(f"unknown order: {words}")
+                raise SetupError(f"unknown command: {words}")
 
     def close(self, keep):
         for name in self.processes:

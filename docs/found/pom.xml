@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The jars of a released Apache Kafka. -->
+<!-- Lists the jars of an Apache Kafka release, for Maven to download. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>seedlog</groupId><artifactId>found</artifactId><version>1</version><packaging>pom</packaging>

@@ -1,7 +1,7 @@
-"""A proxy on loopback before every listener of a cluster, which loses or holds back what it is told to.
+"""A loopback proxy in front of every listener of a cluster. It drops or delays selected traffic.
 
-Kafka's requests name the client that sends them, and the first of a connection names whose connection
-it is: `broker-2-fetcher-0`, `raft-client-1`, the `client.id` of an application.
+A connection is identified by the client id in its first request, such as `broker-2-fetcher-0`,
+`raft-client-1`, or an application's `client.id`.
 """
 import asyncio
 import struct
@@ -9,7 +9,7 @@ import threading
 
 
 class Rule:
-    """What happens to connections to one node whose client id begins with a prefix."""
+    """A fault on the connections to one node whose client id starts with a given prefix."""
 
     def __init__(self, word):
         self.word = word
@@ -17,7 +17,7 @@ class Rule:
 
 
 class Proxy:
-    """`ports` maps each port to listen on to the node and the port behind it."""
+    """`ports` maps each proxy port to its node and target port."""
 
     def __init__(self, ports):
         self.rules = {}
@@ -36,15 +36,15 @@ class Proxy:
         await asyncio.start_server(connected, "127.0.0.1", port)
 
     def cut(self, node, prefix):
-        """Nothing passes in either direction; what is sent is lost."""
+        """Drops all traffic in both directions."""
         self.wait(self.rule(node, prefix, "cut"))
 
     def hold(self, node, prefix):
-        """Requests pass and answers wait. They are lost if the node closes the connection."""
+        """Forwards requests but holds responses, which are lost if the node closes the connection."""
         self.wait(self.rule(node, prefix, "hold"))
 
     def free(self, node, prefix):
-        """Answers that wait are delivered; connections that were cut break, and new ones pass."""
+        """Removes a rule. Delivers held responses, closes cut connections, and allows new ones."""
         self.wait(self.rule(node, prefix, None))
 
     async def rule(self, node, prefix, word):
@@ -53,9 +53,9 @@ class Proxy:
         else:
             self.rules.pop((node, prefix)).over.set()
 
-    def ruled(self, node, who):
-        for (ruled, prefix), rule in self.rules.items():
-            if ruled == node and who.startswith(prefix):
+    def find_rule(self, node, client_id):
+        for (rule_node, prefix), rule in self.rules.items():
+            if rule_node == node and client_id.startswith(prefix):
                 return rule
         return None
 
@@ -65,32 +65,35 @@ class Proxy:
             size = await reader.readexactly(4)
             first = await reader.readexactly(struct.unpack(">i", size)[0])
             length = max(0, struct.unpack(">h", first[8:10])[0])
-            who = first[10 : 10 + length].decode()
-            rule = self.ruled(node, who)
+            client_id = first[10 : 10 + length].decode()
+            rule = self.find_rule(node, client_id)
             if rule is not None and rule.word == "cut":
                 await rule.over.wait()
                 return
-            answers, out = await asyncio.open_connection("127.0.0.1", target)
+            responses, out = await asyncio.open_connection("127.0.0.1", target)
             out.write(size + first)
-            ways = [self.pump(node, who, reader, out, False), self.pump(node, who, answers, writer, True)]
-            tasks = [asyncio.create_task(way) for way in ways]
+            pumps = [
+                self.pump(node, client_id, reader, out, False),
+                self.pump(node, client_id, responses, writer, True),
+            ]
+            tasks = [asyncio.create_task(pump) for pump in pumps]
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
         except (OSError, asyncio.IncompleteReadError):
-            pass  # One side is gone, and so is the connection.
+            pass  # One side disconnected, so close the other.
         finally:
             writer.close()
             if out is not None:
                 out.close()
 
-    async def pump(self, node, who, reader, writer, is_answer):
+    async def pump(self, node, client_id, reader, writer, is_response):
         held = None
         while True:
             read = asyncio.ensure_future(reader.read(65536))
             if held is not None:
-                # While answers wait, the end of the connection must still be seen.
+                # Keep reading while responses are held, to detect a closed connection.
                 over = asyncio.ensure_future(held[0].over.wait())
                 await asyncio.wait([read, over], return_when=asyncio.FIRST_COMPLETED)
                 if over.done():
@@ -101,11 +104,11 @@ class Proxy:
             data = await read
             if not data:
                 return
-            rule = self.ruled(node, who)
+            rule = self.find_rule(node, client_id)
             if rule is not None and rule.word == "cut":
                 await rule.over.wait()
                 return
-            if rule is not None and is_answer:
+            if rule is not None and is_response:
                 held = (rule, (held[1] if held else b"") + data)
                 continue
             writer.write(data)

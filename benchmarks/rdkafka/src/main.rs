@@ -1,6 +1,6 @@
-//! Copies each record of `orders` to `copies`, like the `copy` service, by the crate `rdkafka`.
+//! Copies each record from `orders` to `copies` like the `copy` service, using the `rdkafka` crate.
 //!
-//! `copy-rdkafka 127.0.0.1:9092 exactly-once`, or `at-least-once`
+//! Usage: `copy-rdkafka BOOTSTRAP exactly-once|at-least-once`
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -12,14 +12,14 @@ use rdkafka::message::{BorrowedMessage, Message};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 
-/// As long as that of the service (`commit.interval.ms`).
+/// Matches the service's `commit.interval.ms`.
 const COMMIT_INTERVAL: Duration = Duration::from_millis(100);
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut arguments = std::env::args().skip(1);
     let (Some(bootstrap), Some(delivery)) = (arguments.next(), arguments.next()) else {
-        return Err("copy-rdkafka BOOTSTRAP exactly-once|at-least-once".into());
+        return Err("usage: copy-rdkafka BOOTSTRAP exactly-once|at-least-once".into());
     };
     let is_exactly_once = delivery == "exactly-once";
     let mut client = ClientConfig::new();
@@ -36,10 +36,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     let consumer: BaseConsumer = consumer.set("isolation.level", "read_committed").create()?;
     consumer.subscribe(&["orders"])?;
     if is_exactly_once {
-        producer.init_transactions(PATIENCE)?;
+        producer.init_transactions(TIMEOUT)?;
     }
     loop {
-        let Some(first) = consumer.poll(PATIENCE) else { continue };
+        let Some(first) = consumer.poll(TIMEOUT) else { continue };
         let begun = Instant::now();
         if is_exactly_once {
             producer.begin_transaction()?;
@@ -58,17 +58,17 @@ fn main() -> Result<(), Box<dyn Error>> {
             next = if left.is_zero() { None } else { consumer.poll(left) };
         }
         if is_exactly_once {
-            let group = consumer.group_metadata().ok_or("it is in no group")?;
-            producer.send_offsets_to_transaction(&done, &group, PATIENCE)?;
-            producer.commit_transaction(PATIENCE)?;
+            let group = consumer.group_metadata().ok_or("the consumer has no group metadata")?;
+            producer.send_offsets_to_transaction(&done, &group, TIMEOUT)?;
+            producer.commit_transaction(TIMEOUT)?;
         } else {
-            producer.flush(PATIENCE)?;
+            producer.flush(TIMEOUT)?;
             consumer.commit(&done, CommitMode::Async)?;
         }
     }
 }
 
-/// Waits for room when too many records are on their way.
+/// Produces a copy of a record. Blocks while the producer's queue is full.
 fn copy(producer: &BaseProducer, record: &BorrowedMessage<'_>) -> Result<(), KafkaError> {
     let mut copy = BaseRecord::<[u8], [u8]>::to("copies");
     copy.key = record.key();
