@@ -1,4 +1,4 @@
-//! D9: a client answers each call of its application once and in time, and keeps to its settings.
+//! D9: a client completes each application call once and in time, and follows its settings.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use seedlog_sim_cluster::cluster::Process;
 
 use super::court::{Court, Step};
 
-/// The calls that a process has not answered yet.
+/// The calls that a process has not completed yet.
 #[derive(Clone, Default)]
 pub struct Calls(BTreeMap<CallId, Call>);
 
@@ -25,7 +25,7 @@ pub struct Call {
 }
 
 impl Calls {
-    /// Takes the step's input, if that is a call.
+    /// Records the step's input if it is a call.
     pub fn take(&mut self, step: &Step<'_>) {
         if let Input::Call { call, op } = step.input {
             self.0.insert(*call, Call { id: *call, op: Arc::clone(op), since: step.now.mono });
@@ -40,7 +40,7 @@ impl Calls {
         for effect in step.effects {
             let Effect::Return { call, outcome } = effect else { continue };
             let known = self.0.remove(call);
-            rule!(court, JustClient, known.is_some(), "answers a call twice");
+            rule!(court, JustClient, known.is_some(), "completed a call twice");
             let Some(Call { op, since, .. }) = known else { continue };
             if !matches!((&*op, outcome), (Op::Poll { .. }, Outcome::Polled(_))) {
                 step.longest_call = step.longest_call.max(step.now.mono.since(since));
@@ -49,20 +49,20 @@ impl Calls {
         if let Process::Producer(_) = machine {
             step.sent().for_each(|request| batches(request, step, court));
         }
-        // The oldest ones are enough.
+        // Checking the oldest calls is enough.
         for (call, Call { op, .. }) in self.0.iter().take(if step.is_audit { 4 } else { 0 }) {
             let Some((what, limit)) = limit(op, step) else { continue };
             rule!(
                 court,
                 JustClient,
                 court.may_owe(call, limit),
-                "has not answered {what} within {limit:?}"
+                "did not complete {what} within {limit:?}"
             );
         }
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "no single setting limits the others")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "no single setting limits the other calls")]
 fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
     let (producer, consumer, admin) =
         (&step.scenario.producer, &step.scenario.consumer, &step.scenario.admin);
@@ -72,10 +72,10 @@ fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
         Op::Send(_) => ("a send", send),
         Op::Flush => ("a flush", send),
         Op::InitTransactions | Op::CommitTransaction | Op::AbortTransaction => {
-            ("a call about a transaction", send)
+            ("a transaction call", send)
         }
         Op::Commit(_) => ("a commit", consumer.api_timeout + consumer.request_timeout),
-        Op::Admin(_) => ("an operator", admin.api_timeout + admin.request_timeout),
+        Op::Admin(_) => ("an admin call", admin.api_timeout + admin.request_timeout),
         _ => return None,
     })
 }
@@ -92,7 +92,7 @@ fn batches(request: &Request, step: &Step<'_>, court: &mut Court<'_>) {
             court,
             JustClient,
             may,
-            "sends a batch of {} bytes, with batch.size={limit}",
+            "sent a batch of {} bytes, but batch.size={limit}",
             batch.len()
         );
     }

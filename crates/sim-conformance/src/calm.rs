@@ -1,4 +1,4 @@
-//! D10: once all faults are over, the cluster comes to work as if there had been none.
+//! D10: after the last fault ends, the cluster stabilizes and works as if there had been no faults.
 
 use seedlog::error::ErrorCode;
 use seedlog::event::Event;
@@ -9,7 +9,7 @@ use seedlog_sim_cluster::cluster::View;
 
 use super::court::Step;
 
-/// What is only asked after something has changed or failed.
+/// Requests that are sent only after a change or a failure.
 const RESTLESS: [Api; 11] = [
     Api::FindCoordinator,
     Api::JoinGroup,
@@ -24,53 +24,53 @@ const RESTLESS: [Api; 11] = [
     Api::EndQuorumEpoch,
 ];
 
-/// What a step does that no process of a calm cluster does.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are everyday work")]
+/// Describes what the step did that no process does in a stable cluster, if anything.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects occur in a stable cluster")]
 pub fn unrest(step: &Step<'_>) -> Option<String> {
     if step.longest_call > step.scenario.phases.calm / 2 {
-        return Some(format!("takes {:?} for a call", step.longest_call));
+        return Some(format!("took {:?} to complete a call", step.longest_call));
     }
     step.effects.iter().find_map(|effect| match effect {
         Effect::Send { request, .. } if RESTLESS.contains(&request.api()) => {
-            Some(format!("sends {}", request.api().name()))
+            Some(format!("sent {}", request.api().name()))
         }
         Effect::Respond { response, .. } => {
-            // The last transaction's markers are still under way, or a new producer id is. And
-            // a short retention may overtake a reader.
+            // These errors occur without faults: the previous transaction's markers or a producer
+            // id allocation may be in progress, and a short retention may overtake a consumer.
             let usual = [
                 ErrorCode::ConcurrentTransactions,
                 ErrorCode::CoordinatorLoadInProgress,
                 ErrorCode::OffsetOutOfRange,
             ];
             let error = error_of(response).filter(|it| !usual.contains(it))?;
-            Some(format!("refuses {} with {error:?}", response.api().name()))
+            Some(format!("rejected {} with {error:?}", response.api().name()))
         }
         Effect::Return { outcome: Outcome::Failed(error) | Outcome::Unknown(error), .. }
             if *error != ErrorCode::TransactionAbortable =>
         {
-            Some(format!("tells its application {error:?}"))
+            Some(format!("returned {error:?} to its application"))
         }
-        Effect::Close { .. } => Some("gives a connection up".into()),
-        Effect::Truncate { .. } => Some("truncates a log".into()),
+        Effect::Close { .. } => Some("closed a connection".into()),
+        Effect::Truncate { .. } => Some("truncated a log".into()),
         Effect::Note(Event::LeaderStarted { .. } | Event::RoleChanged { .. }) => {
-            Some("takes another role".into())
+            Some("changed its role".into())
         }
-        Effect::Note(Event::Group(note)) => Some(format!("changes group {}", note.group)),
+        Effect::Note(Event::Group(note)) => Some(format!("changed group {}", note.group)),
         _ => None,
     })
 }
 
-/// What the metadata still shows of the faults.
+/// Describes a partition whose metadata has not recovered from the faults, if there is one.
 #[must_use]
 pub fn unsettled(view: View<'_>) -> Option<String> {
     let config = &view.scenario.controller;
     let prefers = config.auto_leader_rebalance
         && config.leader_imbalance_check_interval <= view.scenario.phases.calm;
-    // One without a leader may wait for an operator, which L0 is about.
+    // A leaderless partition may need an operator. Check L0 covers that case.
     let mut led = view.image.partitions().filter(|(_, state)| view.process(state.leader).is_some());
     led.find_map(|(id, state)| {
         let flaws = [
-            (state.isr.len() < state.replicas.len(), "lacks a part of its ISR"),
+            (state.isr.len() < state.replicas.len(), "has replicas outside its ISR"),
             (state.is_reassigning(), "is still being reassigned"),
             (prefers && state.leader != state.replicas[0], "is not led by its preferred leader"),
         ];
@@ -78,8 +78,8 @@ pub fn unsettled(view: View<'_>) -> Option<String> {
     })
 }
 
-/// The first error in a response.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no rule asks for the errors of the others")]
+/// Returns the first error in a response.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no check needs the errors of other responses")]
 pub fn error_of(response: &Response) -> Option<ErrorCode> {
     fn first<T>(own: ErrorCode, parts: &[T], error: impl Fn(&T) -> ErrorCode) -> ErrorCode {
         [own].into_iter().chain(parts.iter().map(error)).find(|it| !it.is_ok()).unwrap_or_default()

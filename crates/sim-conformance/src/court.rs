@@ -1,4 +1,5 @@
-//! What every rule of conduct works with: the step, and the place for its verdict.
+//! The types that all conformance checks share: the step to check, and the context that records
+//! violations.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, Hash};
@@ -12,31 +13,31 @@ use seedlog::time::{Duration, Instant, Now};
 use seedlog_sim_check::{Check, Checkers};
 use seedlog_sim_cluster::scenario::Scenario;
 
-/// One step of one process. Rules see the process as it is after it.
+/// One step of one process. Checks see the state of the process after the step.
 pub struct Step<'a> {
     pub scenario: &'a Scenario,
-    /// By the process's own clocks.
+    /// The time on the process's own clocks.
     pub now: Now,
     pub input: &'a Input,
     pub effects: &'a [Effect],
-    /// Whether to look at the whole state, and not only at what the step has done.
+    /// Whether to check the whole state, and not only the effects of the step.
     pub is_audit: bool,
-    /// The requests whose turn has come in it.
+    /// The requests that the process began to serve in this step.
     pub begun: Vec<Arc<Request>>,
     pub answers: Vec<Answer<'a>>,
-    /// If the input is a response: to which request of this process.
+    /// If the input is a response, the request that it belongs to.
     pub asked: Option<Arc<Request>>,
-    /// The longest time that a call has taken which ends in it, polls aside.
+    /// The longest duration among the calls that complete in this step, excluding polls.
     pub longest_call: Duration,
-    /// At an audit.
+    /// The number of logs on disk. Set only in an audit.
     pub logs_on_disk: usize,
 }
 
-/// An answer that a step gives.
+/// A response sent in a step, with its request.
 pub struct Answer<'a> {
     pub request: Arc<Request>,
     pub response: &'a Response,
-    /// Since the request's turn came; none if that was in this step.
+    /// The time since the process began to serve the request, or `None` if it began in this step.
     pub waited: Option<Duration>,
 }
 
@@ -69,7 +70,7 @@ impl<'a> Step<'a> {
             .filter_map(|it| if let Effect::Note(event) = it { Some(event) } else { None })
     }
 
-    /// Whether a broker may open logs or change roles in it.
+    /// Returns whether the step applies metadata, so that a broker may open logs or change roles.
     pub fn applies_metadata(&self) -> bool {
         self.notes()
             .any(|note| matches!(note, Event::MetadataApplied { .. } | Event::Registered { .. }))
@@ -81,18 +82,18 @@ impl<'a> Step<'a> {
         })
     }
 
-    /// A request of this process, and the response that it gets in this step.
+    /// Returns the response received in this step, with its request.
     pub fn heard(&self) -> Option<(&Request, &'a Response)> {
         let Input::Response { response, .. } = self.input else { return None };
         Some((self.asked.as_ref()?, response))
     }
 
-    /// Whether that very request is its input.
+    /// Returns whether `request` is the step's input, compared by identity.
     pub fn brings(&self, request: &Arc<Request>) -> bool {
         matches!(self.input, Input::Request { request: it, .. } if Arc::ptr_eq(it, request))
     }
 
-    /// The answer to a request whose turn has come in this step, unless it waits.
+    /// Returns the response to a request that began in this step, or `None` if it is delayed.
     pub fn answer_to(&self, request: &Arc<Request>) -> Option<&'a Response> {
         let mut at_once = self.answers.iter().filter(|answer| answer.waited.is_none());
         at_once.find(|answer| Arc::ptr_eq(&answer.request, request)).map(|answer| answer.response)
@@ -110,22 +111,24 @@ impl Court<'_> {
         self.checkers.expect(check, holds, || format!("{} {}", self.name, words()));
     }
 
-    /// At an audit: the process owes something. False once it has owed the same at all audits for
-    /// longer than it may.
+    /// Records, in an audit, that obligation `what` is pending. Returns `false` once it has been
+    /// pending in consecutive audits for longer than `limit` plus a tolerance.
     pub fn may_owe(&mut self, what: impl Hash, limit: Duration) -> bool {
         let (debts, key) = (&mut *self.debts, FxBuildHasher.hash_one(what));
         let owed = debts.before.get(&key).map_or(Duration::ZERO, |owed| *owed + debts.passed);
         debts.now.insert(key, owed);
-        owed <= limit + 2 * LONGEST
+        owed <= limit + 2 * MAX_COUNTED_INTERVAL
     }
 }
 
-/// Between two audits at least.
-const SHORTEST: Duration = Duration::from_millis(200);
-/// What the time between two audits counts for at most: the process may have been paused.
-const LONGEST: Duration = Duration::from_millis(500);
+/// The minimum time between two audits.
+const MIN_AUDIT_INTERVAL: Duration = Duration::from_millis(200);
+/// The most that one audit interval counts toward a limit, because the process may have been
+/// paused.
+const MAX_COUNTED_INTERVAL: Duration = Duration::from_millis(500);
 
-/// For how long a process has owed what, at the last audit and at this one.
+/// How long each obligation of a process has been pending, as of the previous and the current
+/// audit.
 #[derive(Clone, Default)]
 pub struct Debts {
     before: BTreeMap<u64, Duration>,
@@ -135,13 +138,13 @@ pub struct Debts {
 }
 
 impl Debts {
-    /// Begins an audit, if it is time for one.
+    /// Starts an audit if one is due, and returns whether it did.
     pub fn is_audit(&mut self, now: Instant) -> bool {
         let passed = now.since(self.audited);
-        if passed >= SHORTEST {
+        if passed >= MIN_AUDIT_INTERVAL {
             self.before = std::mem::take(&mut self.now);
-            (self.audited, self.passed) = (now, passed.min(LONGEST));
+            (self.audited, self.passed) = (now, passed.min(MAX_COUNTED_INTERVAL));
         }
-        passed >= SHORTEST
+        passed >= MIN_AUDIT_INTERVAL
     }
 }

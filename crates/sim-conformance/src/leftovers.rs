@@ -1,4 +1,5 @@
-//! D1, D2: nothing outlives its cause: no deadline its wake-up, and no request its client.
+//! D1, D2: a process clears expired deadlines when it wakes, and drops the requests of closed
+//! connections.
 
 use seedlog::machine::{Effect, Input, Machine as _};
 use seedlog::message::Response;
@@ -6,14 +7,14 @@ use seedlog_sim_cluster::cluster::Process;
 
 use super::court::{Court, Step};
 
-/// So many idle wake-ups are a loop in which time stands still. A few are none: one may give up on
-/// a peer, and leave the answer to the next.
-const SPINS: u32 = 16;
+/// This many consecutive idle wake-ups count as a busy loop. A few are normal: one wake-up may time
+/// out a peer and leave the response to the next.
+const MAX_IDLE_WAKES: u32 = 16;
 
-/// A process of any kind does what is due when it is woken.
+/// Checks that a process of any kind does its due work when it is woken.
 #[derive(Clone, Default)]
 pub struct Wakes {
-    /// In a row: those that had no effects, and left something due.
+    /// The number of consecutive wake-ups that had no effects and left a deadline expired.
     idle: u32,
 }
 
@@ -23,13 +24,13 @@ impl Wakes {
             && step.effects.is_empty()
             && process.deadline().is_some_and(|due| due <= step.now.mono);
         self.idle = if is_idle { self.idle + 1 } else { 0 };
-        let does = self.idle < SPINS;
-        rule!(court, NoFlood, does, "has something due, and does nothing when it is woken");
+        let does = self.idle < MAX_IDLE_WAKES;
+        rule!(court, NoFlood, does, "has an expired deadline, but did nothing when woken");
     }
 }
 
-/// A server forgets the requests of a connection that has ended. But a member stays in a round of
-/// its group, and is answered with all others.
+/// Checks that a server does not respond on a closed connection. JoinGroup and SyncGroup are
+/// exempt: a member stays in the rebalance and gets its response with the other members.
 pub fn answers_nobody_in_vain(step: &Step<'_>, court: &mut Court<'_>) {
     let counts = |it: &Response| !matches!(it, Response::JoinGroup(_) | Response::SyncGroup(_));
     let given = step
@@ -37,6 +38,6 @@ pub fn answers_nobody_in_vain(step: &Step<'_>, court: &mut Court<'_>) {
         .iter()
         .filter(|effect| matches!(effect, Effect::Respond { response, .. } if counts(response)));
     if given.count() != step.answers.iter().filter(|it| counts(it.response)).count() {
-        rule!(court, AnsweredInTime, false, "answers a client that has hung up");
+        rule!(court, AnsweredInTime, false, "sent a response on a closed connection");
     }
 }

@@ -1,11 +1,31 @@
-//! Rules of conduct, D1 to D11: each process keeps to the protocol, step by step.
+//! Conformance checks (D1 to D11) for the seedlog simulator.
 //!
-//! The promises in [`seedlog_sim_check`] break when harm is done, and that may take three faults after a
-//! mistake. These rules break at the mistake. They hold what a process does against what it was
-//! told, what it has, and its own clock, so no fault elsewhere excuses it. They are for whoever
-//! changes the core, and a scenario asks for them with `conduct = true`.
+//! A conformance check compares one step of one simulated process with a reference model of the
+//! Kafka protocol. From the inputs that the process received, its state and its own clock, the
+//! model computes what the process must send, write or return. A fault elsewhere in the cluster
+//! therefore never justifies a violation.
+//!
+//! The invariants in [`seedlog_sim_check`] fail only when a bug causes harm, which may take several
+//! more faults. A conformance check fails at the step that contains the bug. The checks are meant
+//! for contributors who change the core. A scenario enables them with `conformance = true`.
+//!
+//! The models implement the protocol rules separately from the core, because a model that shared
+//! the core's logic would also share its bugs. If you change the core's behavior on purpose, update
+//! the reference model to match.
+//!
+//! This crate is internal to the simulator and has no stable API.
+//!
+//! # Terms
+//!
+//! - A *step* is one input to a process, together with the effects that it causes.
+//! - An *audit* is a periodic step in which the checks inspect the whole state of the process.
+//! - A *probe* clones a process or a log and sends inputs to the clone that the run would not
+//!   produce. The clone is then discarded, so the run is not affected.
+//! - A *model test* applies random operations to a component and to its reference model, and
+//!   compares the results.
 
-/// Judges a step by a rule. The words follow the name of the process.
+/// Reports a violation of `$check` unless `$holds` is true. The message is prefixed with the name
+/// of the process, so it starts with a verb.
 macro_rules! rule {
     ($court:expr, $check:ident, $holds:expr, $($words:tt)+) => {{
         let holds = $holds;
@@ -53,18 +73,19 @@ use self::writes::Writes;
 
 pub use self::calm::unsettled;
 
-/// The rules of conduct of one run.
+/// The conformance checks of one run, with the reference models of every process.
 #[derive(Clone)]
 pub struct Conduct {
     scenario: Arc<Scenario>,
     processes: Vec<Seen>,
-    /// Of the step under way; none if that is a start.
+    /// The input of the current step, or `None` if the process is starting.
     input: Option<Input>,
-    /// The last thing that a calm cluster does not do, once the run waits for one.
+    /// The time and description of the latest sign of instability. `None` until the stabilization
+    /// phase begins.
     pub unrest: Option<(Instant, String)>,
 }
 
-/// What was seen of one life of a process.
+/// The reference models of one incarnation of a process.
 #[derive(Clone, Default)]
 struct Seen {
     debts: Debts,
@@ -88,7 +109,7 @@ impl Conduct {
         Conduct { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
     }
 
-    /// The settings that the models expect. Tests change them to make a check fail.
+    /// Returns the settings that the models expect. Tests change them to make a check fail.
     pub fn scenario_mut(&mut self) -> &mut Scenario {
         Arc::make_mut(&mut self.scenario)
     }
@@ -98,7 +119,7 @@ impl Conduct {
         self.input = Some(input.clone());
     }
 
-    /// A process has made a step, or has started.
+    /// Runs the checks after a process has started or has taken a step.
     #[inline(never)]
     pub fn stepped(
         &mut self,
@@ -107,7 +128,8 @@ impl Conduct {
         effects: &[Effect],
         checkers: &mut Checkers,
     ) {
-        let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
+        let seen =
+            &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];
         let is_start = self.input.is_none();
         let input = self.input.take().unwrap_or_else(|| {
             *seen = Seen::default();

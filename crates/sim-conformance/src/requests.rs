@@ -1,4 +1,5 @@
-//! D1, D2: each request is answered once and in time, and nobody floods another with requests.
+//! D1, D2: each request gets exactly one response in time, and no process floods another with
+//! requests.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,67 +14,70 @@ use seedlog::time::{Duration, Instant};
 use super::calm::error_of;
 use super::court::{Answer, Court, Step};
 
-/// The requests that a process has taken and sent, until they are answered.
+/// The requests that a process has received or sent and that have no response yet.
 #[derive(Clone, Default)]
 pub struct Requests {
-    /// A connection's requests are served one after the other.
-    lines: BTreeMap<ConnId, Line>,
+    /// The request queue of each connection. Its requests are served in order.
+    queues: BTreeMap<ConnId, RequestQueue>,
     sent: BTreeMap<(ConnId, CorrelationId), Arc<Request>>,
-    /// Connections that it has asked for, and that are not open yet.
-    dialled: Vec<ConnId>,
-    /// How many it has asked for in all.
+    /// Outbound connections that are not open yet.
+    connecting: Vec<ConnId>,
+    /// The total number of connection attempts.
     pub dials: u64,
-    /// Since the last audit: requests that should be rare, refusals, and attempts to connect.
+    /// Counts since the last audit: requests that should be rare, error responses, and connection
+    /// attempts (key `None`).
     rare: BTreeMap<Option<Api>, usize>,
-    /// The open calls of an admin client. Each tries by itself, with a back-off of its own.
-    errands: BTreeSet<CallId>,
-    /// Of the step's `begun`, and of its `answers`.
+    /// The open calls of an admin client. Each call retries with its own backoff.
+    admin_calls: BTreeSet<CallId>,
+    /// The ids of the requests in the step's `begun` and `answers`.
     begun: Vec<Turn>,
     answered: Vec<Turn>,
     turns: u64,
-    /// A broker that flushes its logs for its end serves nobody, however long its disk takes.
+    /// Whether the broker is flushing its logs to shut down. It then serves no requests, however
+    /// long the flush takes.
     pub has_left: bool,
 }
 
-/// One turn of a request. The very same request may have several, as when it is sent again.
+/// Identifies one attempt to serve a request. A request that is sent again gets a new id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Turn(u64);
 
 #[derive(Clone, Default)]
-struct Line {
+struct RequestQueue {
     requests: VecDeque<(CorrelationId, Arc<Request>)>,
-    /// When the first one's turn came.
+    /// When the process began to serve the first request.
     since: Instant,
     turn: Turn,
-    /// The first one needs no answer.
+    /// Whether the first request needs no response.
     is_dropped: bool,
-    /// A log was created since its turn came, which it does not wait for.
+    /// Whether a log was created after the first request began. The request does not wait on that
+    /// log.
     has_new_log: bool,
 }
 
-/// Between two audits: so many are a loop without a back-off.
+/// This many attempts between two audits indicate a retry loop without backoff.
 const FLOOD: usize = 64;
-/// Between two audits: how often one call of an admin client may try with its back-off.
+/// The attempts that one admin call may make between two audits, given its backoff.
 const TRIES: usize = 3;
 /// How long a broker waits for a coordinator to add a partition to a transaction.
-const ENROLMENT: Duration = Duration::from_secs(5);
-/// What a process may have in flight.
+const ADD_PARTITIONS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of in-flight requests of a process.
 const IN_FLIGHT: usize = 2_000;
 
 impl Requests {
-    /// Those whose turn it is.
+    /// Returns the requests that are being served.
     pub fn waiting(&self) -> impl Iterator<Item = (ConnId, &Arc<Request>)> {
-        self.lines
+        self.queues
             .iter()
-            .filter(|(_, line)| !line.is_dropped)
-            .filter_map(|(conn, line)| Some((*conn, &line.requests.front()?.1)))
+            .filter(|(_, queue)| !queue.is_dropped)
+            .filter_map(|(conn, queue)| Some((*conn, &queue.requests.front()?.1)))
     }
 
     pub fn is_waiting(&self, turn: Turn) -> bool {
-        self.lines.values().any(|line| line.turn == turn && !line.requests.is_empty())
+        self.queues.values().any(|queue| queue.turn == turn && !queue.requests.is_empty())
     }
 
-    /// The requests whose turn has come in this step.
+    /// Returns the requests that the process began to serve in this step.
     pub fn begun<'a>(&self, step: &'a Step<'_>) -> impl Iterator<Item = (Turn, &'a Arc<Request>)> {
         self.begun.iter().copied().zip(&step.begun)
     }
@@ -85,18 +89,19 @@ impl Requests {
         self.answered.iter().copied().zip(&step.answers)
     }
 
-    /// Forgets the requests whose turn has not come.
+    /// Drops the queued requests that are not being served yet.
     pub fn forget_queued(&mut self) {
-        self.lines.values_mut().for_each(|line| line.requests.truncate(1));
+        self.queues.values_mut().for_each(|queue| queue.requests.truncate(1));
     }
 
     pub fn has_new_log(&self, conn: ConnId) -> bool {
-        self.lines.get(&conn).is_some_and(|line| line.has_new_log)
+        self.queues.get(&conn).is_some_and(|queue| queue.has_new_log)
     }
 
-    /// Whether it waits for such a response, or for a connection on which it might ask.
+    /// Returns whether the process is waiting for a response of `api`, or for a connection on which
+    /// it might send the request.
     pub fn awaits(&self, api: Api) -> bool {
-        !self.dialled.is_empty() || self.sent.values().any(|request| request.api() == api)
+        !self.connecting.is_empty() || self.sent.values().any(|request| request.api() == api)
     }
 
     pub fn step(&mut self, step: &mut Step<'_>, court: &mut Court<'_>) {
@@ -111,28 +116,29 @@ impl Requests {
             } else if let Effect::Send { conn, correlation, request } = effect {
                 self.sends((*conn, *correlation), request);
             } else if let Effect::Connect { conn, .. } = effect {
-                self.dialled.push(*conn);
+                self.connecting.push(*conn);
                 self.dials += 1;
                 *self.rare.entry(None).or_default() += 1;
             } else if let Effect::Create { .. } = effect {
-                self.lines
+                self.queues
                     .values_mut()
-                    .for_each(|line| line.has_new_log = !line.requests.is_empty());
+                    .for_each(|queue| queue.has_new_log = !queue.requests.is_empty());
             } else if let Effect::Close { conn } = effect {
                 self.closed(*conn);
             } else if let Effect::Return { call, .. } = effect {
-                self.errands.remove(call);
+                self.admin_calls.remove(call);
             }
         }
-        // A replica of the metadata log has one fetch at a time: the leader drops an earlier one.
+        // A replica of the metadata log has one fetch at a time, so the leader drops an earlier
+        // one.
         let begun = self.begun.iter().zip(&step.begun);
         for (turn, new) in begun.filter(|(_, it)| it.api() == Api::QuorumFetch) {
             let fetcher = |it: &Request| {
                 if let Request::QuorumFetch(it) = it { Some(it.replica) } else { None }
             };
-            for line in self.lines.values_mut().filter(|line| line.turn < *turn) {
-                line.is_dropped |=
-                    line.requests.front().is_some_and(|(_, old)| fetcher(old) == fetcher(new));
+            for queue in self.queues.values_mut().filter(|queue| queue.turn < *turn) {
+                queue.is_dropped |=
+                    queue.requests.front().is_some_and(|(_, old)| fetcher(old) == fetcher(new));
             }
         }
         if self.sent.len() > IN_FLIGHT {
@@ -145,9 +151,9 @@ impl Requests {
 
     fn take(&mut self, step: &mut Step<'_>) {
         if let Input::Request { from, correlation, request } = step.input {
-            let line = self.lines.entry(*from).or_default();
-            line.requests.push_back((*correlation, Arc::clone(request)));
-            if line.requests.len() == 1 {
+            let queue = self.queues.entry(*from).or_default();
+            queue.requests.push_back((*correlation, Arc::clone(request)));
+            if queue.requests.len() == 1 {
                 self.begin(*from, step);
             }
         } else if let Input::Response { conn, correlation, response } = step.input {
@@ -158,21 +164,21 @@ impl Requests {
         } else if let Input::Call { call, op } = step.input
             && matches!(**op, Op::Admin(_))
         {
-            self.errands.insert(*call);
+            self.admin_calls.insert(*call);
         } else if let Input::Opened { conn } = step.input {
-            self.dialled.retain(|other| other != conn);
+            self.connecting.retain(|other| other != conn);
         } else if let Input::Closed { conn } = step.input {
             self.closed(*conn);
         }
     }
 
-    /// It is the turn of the first request of a connection, if it has one.
+    /// Begins serving the first request of a connection, if there is one.
     fn begin(&mut self, conn: ConnId, step: &mut Step<'_>) {
-        let Some(line) = self.lines.get_mut(&conn) else { return };
-        let Some((_, request)) = line.requests.front() else { return };
+        let Some(queue) = self.queues.get_mut(&conn) else { return };
+        let Some((_, request)) = queue.requests.front() else { return };
         self.turns += 1;
-        (line.since, line.turn) = (step.now.mono, Turn(self.turns));
-        self.begun.push(line.turn);
+        (queue.since, queue.turn) = (step.now.mono, Turn(self.turns));
+        self.begun.push(queue.turn);
         step.begun.push(Arc::clone(request));
     }
 
@@ -186,9 +192,9 @@ impl Requests {
     }
 
     fn closed(&mut self, conn: ConnId) {
-        self.lines.remove(&conn);
+        self.queues.remove(&conn);
         self.sent.retain(|(other, _), _| *other != conn);
-        self.dialled.retain(|other| *other != conn);
+        self.connecting.retain(|other| *other != conn);
     }
 
     fn answered<'a>(
@@ -198,44 +204,49 @@ impl Requests {
         step: &mut Step<'a>,
         court: &mut Court<'_>,
     ) {
-        // Its client has hung up.
-        let Some(line) = self.lines.get_mut(&conn) else { return };
-        let first = line.requests.pop_front_if(|(first, _)| *first == correlation);
-        rule!(court, AnsweredInTime, first.is_some(), "answers a request twice, or out of turn");
+        // The client has disconnected.
+        let Some(queue) = self.queues.get_mut(&conn) else { return };
+        let first = queue.requests.pop_front_if(|(first, _)| *first == correlation);
+        rule!(
+            court,
+            AnsweredInTime,
+            first.is_some(),
+            "responded to a request twice or out of order"
+        );
         let Some((_, request)) = first else { return };
         if let Effect::Respond { response, .. } = effect {
-            let is_new = self.begun.contains(&line.turn);
-            let waited = (!is_new).then(|| step.now.mono.since(line.since));
-            self.answered.push(line.turn);
+            let is_new = self.begun.contains(&queue.turn);
+            let waited = (!is_new).then(|| step.now.mono.since(queue.since));
+            self.answered.push(queue.turn);
             step.answers.push(Answer { request, response, waited });
         }
-        (line.is_dropped, line.has_new_log) = (false, false);
+        (queue.is_dropped, queue.has_new_log) = (false, false);
         self.begin(conn, step);
     }
 
     fn audit(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
-        for (conn, line) in self.lines.iter().filter(|it| !it.1.is_dropped && !self.has_left) {
-            let Some((correlation, request)) = line.requests.front() else { continue };
+        for (conn, queue) in self.queues.iter().filter(|it| !it.1.is_dropped && !self.has_left) {
+            let Some((correlation, request)) = queue.requests.front() else { continue };
             let Some(limit) = longest_wait(request, step) else { continue };
-            let may = court.may_owe((conn, correlation, line.since), limit);
+            let may = court.may_owe((conn, correlation, queue.since), limit);
             rule!(
                 court,
                 AnsweredInTime,
                 may,
-                "has not answered {} within {limit:?}",
+                "did not respond to {} within {limit:?}",
                 request.api().name()
             );
         }
-        let flood = FLOOD + TRIES * self.errands.len();
+        let flood = FLOOD + TRIES * self.admin_calls.len();
         for (api, count) in std::mem::take(&mut self.rare) {
             let may = count < flood || court.may_owe(("flood", api), Duration::ZERO);
             let what = api.map_or("to connect", Api::name);
-            rule!(court, NoFlood, may, "tries {what} again and again, without a pause");
+            rule!(court, NoFlood, may, "kept retrying {what} without backoff");
         }
     }
 }
 
-/// Whether a member sends it to change its place in its group, to keep it, or to commit.
+/// Returns whether a group member sends `request` to change or keep its membership, or to commit.
 pub fn is_of_member(request: &Request) -> bool {
     matches!(
         request,
@@ -248,7 +259,7 @@ pub fn is_of_member(request: &Request) -> bool {
     )
 }
 
-/// Whether a process sends it by the clock or after a change, and not for each record.
+/// Returns whether `api` is sent periodically or after a change, and not per record.
 fn is_rare(api: Api) -> bool {
     const RARE: [Api; 15] = [
         Api::Metadata,
@@ -270,17 +281,20 @@ fn is_rare(api: Api) -> bool {
     RARE.contains(&api)
 }
 
-/// How long a request may wait for its answer, whatever others do.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others wait for disks or other processes")]
+/// Returns the longest time that a response may take, regardless of other processes.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other requests wait for disks or other processes"
+)]
 fn longest_wait(request: &Request, step: &Step<'_>) -> Option<Duration> {
     match request {
         Request::Fetch(fetch) => Some(fetch.max_wait),
         Request::QuorumFetch(fetch) => Some(fetch.max_wait),
         Request::Produce(produce) if produce.transactional_id.is_none() => Some(produce.timeout),
         // Its partitions may have to be added to the transaction first.
-        Request::Produce(produce) => Some(produce.timeout + ENROLMENT),
+        Request::Produce(produce) => Some(produce.timeout + ADD_PARTITIONS_TIMEOUT),
         Request::TxnOffsetCommit(_) => {
-            Some(ENROLMENT + step.scenario.broker.offsets_commit_timeout)
+            Some(ADD_PARTITIONS_TIMEOUT + step.scenario.broker.offsets_commit_timeout)
         }
         Request::DeleteRecords(delete) => Some(delete.timeout),
         Request::InitProducerId(init) if init.transactional_id.is_none() => None,

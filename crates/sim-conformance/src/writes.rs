@@ -1,4 +1,4 @@
-//! D5, D6: what a broker appends can be read again, and is rolled and flushed when it has to be.
+//! D5, D6: batches that a broker appends can be read back, and logs are rolled and flushed on time.
 
 use std::collections::BTreeMap;
 
@@ -18,20 +18,23 @@ use seedlog::time::millis;
 use super::answers::{is_valid, min_isr, replica, replica_of};
 use super::court::{Court, Step};
 
-/// The ends of a broker's logs.
+/// The state of the tail of each of a broker's logs.
 #[derive(Clone, Default)]
 pub struct Writes(BTreeMap<LogId, End>);
 
 #[derive(Clone, Default)]
 struct End {
-    /// The first offset that it has appended since it asked for a flush.
+    /// The first offset appended since the last flush request.
     unflushed: Option<Offset>,
-    /// The first batch of the active segment, or a later one, and the bytes from there on.
+    /// The earliest known batch of the active segment, and the bytes appended from that batch on.
     segment: Option<(BatchHeader, usize)>,
 }
 
 impl Writes {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log's end")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other effects do not change a log's end"
+    )]
     pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         for effect in step.effects {
             match effect {
@@ -66,7 +69,7 @@ impl Writes {
                 let log = own.log();
                 let may = *from >= first.base_offset
                     && log.end_offset() - *from < log.config().topic.flush_messages;
-                rule!(court, LogKeeping, may, "has not flushed {} from offset {from} on", own.id());
+                rule!(court, LogKeeping, may, "did not flush {} from offset {from} on", own.id());
             }
         }
     }
@@ -84,11 +87,11 @@ impl End {
         let fits = u32::try_from(*bytes).is_ok_and(|bytes| bytes <= segment_bytes)
             && header.last_offset() - first.base_offset < i64::from(segment_records)
             && (!begins || header.max_timestamp.0 - first.max_timestamp.0 <= millis(segment_age));
-        rule!(court, LogKeeping, is_first || fits, "appends to a full segment of {}", own.id());
+        rule!(court, LogKeeping, is_first || fits, "appended to a full segment of {}", own.id());
     }
 }
 
-/// A leader takes what a client may send, and stores it as its topic says.
+/// Checks that a leader appends only valid batches, and stores them as the topic config requires.
 fn stores(
     request: &ProduceRequest,
     batch: &Bytes,
@@ -110,7 +113,7 @@ fn stores(
     let may = has_isr
         && is_valid(ask.records.chunks(), own)
         && header.max_timestamp.0 - step.now.wall.0 <= topic.message_timestamp_after_max_ms;
-    rule!(court, TrueAnswer, may, "appends a batch to {id} that it has to refuse");
+    rule!(court, TrueAnswer, may, "appended a batch to {id} that it should have rejected");
     let is_stamped = topic.message_timestamp_type == TimestampType::LogAppendTime;
     let is_plain = header.compression() == Compression::None;
     let is_stored = header.is_log_append_time() == is_stamped
@@ -121,13 +124,13 @@ fn stores(
         court,
         LogKeeping,
         is_stored,
-        "stores a batch of {id} with another time or compression than its topic says"
+        "stored a batch of {id} with a timestamp or compression that contradicts the topic config"
     );
 }
 
 fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'_>) {
     let header = record::verify(batch);
-    rule!(court, LogKnowledge, header.is_ok(), "appends a damaged batch to {}", own.id());
+    rule!(court, LogKnowledge, header.is_ok(), "appended a corrupt batch to {}", own.id());
     let is_of_groups =
         own.leads() && kind_of(broker.image(), own.id()) == Some(CoordinatorKind::Group);
     if is_of_groups && header.is_ok_and(|header| !header.is_control()) {
@@ -138,7 +141,8 @@ fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'
                 court,
                 LogKnowledge,
                 is_read,
-                "writes {} offset {} so that the next coordinator reads something else",
+                "wrote a record at {} offset {} that the next coordinator would read back \
+                 differently",
                 own.id(),
                 record.offset
             );

@@ -1,4 +1,4 @@
-//! D1, D3: the answer to a fetch.
+//! D1, D3: checks Fetch responses.
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
@@ -26,7 +26,7 @@ pub fn has_records(replica: &Replica, fetch: &FetchRequest, ask: &FetchPartition
         && log.read(ask.fetch_offset, end, u32::MAX, true).is_some()
 }
 
-/// What a reader of committed data has to skip of the records in a range.
+/// Returns the aborted transactions that a `read_committed` consumer must skip in a range.
 pub fn aborted(
     replica: &Replica,
     fetch: &FetchRequest,
@@ -60,47 +60,54 @@ pub fn judge(
             court,
             TrueAnswer,
             is_true,
-            "answers a fetch of {id} from offset {from} wrongly: {:?}, diverging at {:?}",
+            "sent a wrong response to a fetch of {id} from offset {from}: {:?}, diverging at {:?}",
             told.error,
             told.diverging
         );
         if let Records::Stored(range) = told.records {
             let room = ask.max_bytes.min(asked.max_bytes.saturating_sub(bytes));
-            // KIP-74: only the first batch of an answer may be larger.
+            // KIP-74: only the first batch of a response may exceed the limit.
             let is_first = || bytes == 0 && own.log().read(from, range.to, 0, true) == Some(range);
             let may = range.to <= fetchable_end(own, asked) && (range.bytes <= room || is_first());
             rule!(
                 court,
                 TrueAnswer,
                 may,
-                "gives more of {id} than it may: {} bytes up to offset {}",
+                "returned more of {id} than allowed: {} bytes up to offset {}",
                 range.bytes,
                 range.to
             );
             bytes += range.bytes;
             let is_whole = told.aborted == aborted(own, asked, from, range.to);
-            rule!(court, TrueAnswer, is_whole, "names the wrong aborted transactions of {id}");
+            rule!(court, TrueAnswer, is_whole, "listed the wrong aborted transactions of {id}");
         } else if let [producers] = told.records.chunks() {
-            // They come with OFFSET_OUT_OF_RANGE, and take room, too.
-            bytes += u32::try_from(producers.len()).expect("a file is small");
+            // The producer state sent with OFFSET_OUT_OF_RANGE also counts toward the size limit.
+            bytes +=
+                u32::try_from(producers.len()).expect("a producer snapshot is smaller than 4 GiB");
         } else if bytes == 0 && told.error.is_ok() && told.diverging.is_none() {
             rule!(
                 court,
                 TrueAnswer,
                 !has_records(own, asked, ask),
-                "keeps {id} offset {from} from a fetch"
+                "omitted {id} offset {from} from a fetch response"
             );
         }
     }
-    // Several partitions may have enough together, and more than the answer has room for.
+    // Several partitions together may have enough bytes, but more than the response can hold.
     let is_sure = waited.is_none() || asked.partitions.len() == 1;
     let least = if is_sure { asked.min_bytes } else { asked.min_bytes.min(1) };
     let is_due = has_news || bytes >= least || waited.unwrap_or_default() >= asked.max_wait;
-    rule!(court, AnsweredInTime, is_due, "answers a fetch before its time, with too little");
+    rule!(
+        court,
+        AnsweredInTime,
+        is_due,
+        "responded to a fetch before its maximum wait with too few bytes"
+    );
 }
 
-/// Whether the leader has deleted the fetcher's next record. Or, for a follower outside the ISR,
-/// its last one with that whole epoch, so that nothing shows whether their logs diverge.
+/// Returns whether the leader has deleted the fetcher's next record. Also returns `true` for a
+/// follower outside the ISR whose whole last epoch was deleted, because divergence cannot be
+/// detected then.
 pub fn is_left_behind(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
     let (start, last) = (own.log().start_offset(), ask.last_fetched_epoch);
     let is_outside = |(node, _)| own.isr_view().is_some_and(|isr| !isr.committed.contains(&node));
@@ -113,7 +120,7 @@ pub fn is_left_behind(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition)
     ask.fetch_offset < start || (ask.fetch_offset == start && is_in_doubt())
 }
 
-/// Whether a fetch is refused, or told that its log diverges (KIP-595), exactly if it has to be.
+/// Returns whether the response reports an error or a divergence (KIP-595) exactly when it must.
 fn is_position_judged(
     own: &Replica,
     fetch: &FetchRequest,
@@ -130,7 +137,7 @@ fn is_position_judged(
         Some((node, _)) if !own.replicas().contains(&node) => {
             return told.error == ErrorCode::UnknownLeaderEpoch;
         }
-        // D4 knows the follower's incarnations.
+        // D4 checks the follower's broker epoch.
         Some(_) if told.error == ErrorCode::NotLeaderOrFollower => return true,
         Some(_) | None => {}
     }

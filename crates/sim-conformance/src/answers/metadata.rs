@@ -1,4 +1,4 @@
-//! D3: clients are told the metadata that the broker has.
+//! D3: metadata responses match the broker's metadata image.
 
 use seedlog::broker::Broker;
 use seedlog::coordinator::shard_of;
@@ -18,13 +18,23 @@ pub fn judge(
 ) {
     let image = broker.image();
     let is_true = is_cluster(told.controller, &told.brokers, false, image);
-    rule!(court, TrueAnswer, is_true, "names other brokers than those that are not fenced");
+    rule!(court, TrueAnswer, is_true, "listed brokers that differ from the unfenced brokers");
     let own = broker.setup().server.node;
     let forwards = told.controller == own || !is_alive(own, image);
-    rule!(court, TrueAnswer, forwards, "sends operators to another broker, though it is alive");
+    rule!(
+        court,
+        TrueAnswer,
+        forwards,
+        "named another broker as the controller although it is not fenced itself"
+    );
     let all = || image.topics.keys().copied().map(TopicRef::Id).collect();
     let topics: Vec<TopicRef> = asked.topics.clone().unwrap_or_else(all);
-    rule!(court, TrueAnswer, topics.len() == told.topics.len(), "leaves out a topic's metadata");
+    rule!(
+        court,
+        TrueAnswer,
+        topics.len() == told.topics.len(),
+        "omitted a topic from a metadata response"
+    );
     for (topic, told) in topics.iter().zip(&told.topics) {
         let own = image.resolve(topic).and_then(|id| image.topics.get(&id));
         let error = match topic {
@@ -43,11 +53,16 @@ pub fn judge(
             && both.all(|((index, state), told)| {
                 told.partition == index && is_told(state, told, image)
             });
-        rule!(court, TrueAnswer, is_true, "tells of {topic:?} what its metadata does not have");
+        rule!(
+            court,
+            TrueAnswer,
+            is_true,
+            "returned metadata for {topic:?} that differs from its metadata image"
+        );
     }
 }
 
-/// The coordinator of a key is the leader of its partition.
+/// Checks that the coordinator returned for each key is the leader of the key's partition.
 pub fn found(
     asked: &FindCoordinatorRequest,
     told: &FindCoordinatorResponse,
@@ -67,14 +82,15 @@ pub fn found(
     });
     let named = told.coordinators.iter();
     let named = named.map(|it| (&it.key, it.error, it.endpoint.as_ref().map(|at| (it.node, at))));
-    rule!(court, TrueAnswer, due.eq(named), "answers {asked:?} with {told:?}");
+    rule!(court, TrueAnswer, due.eq(named), "responded to {asked:?} with {told:?}");
 }
 
 fn is_alive(node: NodeId, image: &Image) -> bool {
     image.brokers.get(&node).is_some_and(|broker| !broker.fenced)
 }
 
-/// Any live broker stands in for the controller.
+/// Returns whether the broker list matches the image. Any live broker may be named as the
+/// controller.
 pub fn is_cluster(
     controller: NodeId,
     told: &[BrokerInfo],

@@ -1,5 +1,5 @@
-//! D1, D3: what a broker answers is true of its replicas, it refuses only with cause, and lets
-//! nobody wait whom it could answer.
+//! D1, D3: a broker's responses match the state of its replicas, each error has a cause, and no
+//! response is delayed needlessly.
 
 mod fetch;
 mod metadata;
@@ -26,7 +26,7 @@ use super::requests::Requests;
 pub use self::produce::is_valid;
 
 pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
-    // Otherwise an answer may be of a state that the broker has left since.
+    // Otherwise a response may reflect a state that changed later in the same step.
     let mut after = step.effects.iter().skip_while(|it| !matches!(it, Effect::Respond { .. }));
     let is_steady = is_single(step)
         && !step.applies_metadata()
@@ -49,13 +49,13 @@ pub fn step(step: &Step<'_>, broker: &Broker, requests: &Requests, court: &mut C
                 court,
                 AnsweredInTime,
                 has_to_wait(request, broker),
-                "lets {what} wait, which it could answer"
+                "delayed its response to {what} although it could respond"
             );
         }
     }
 }
 
-/// Whether no request has had its turn in a step but the one that the step brings.
+/// Returns whether no request began in the step other than the step's input.
 pub fn is_single(step: &Step<'_>) -> bool {
     step.begun.len() <= usize::from(matches!(step.input, Input::Request { .. }))
 }
@@ -68,13 +68,13 @@ pub fn replica_of(broker: &Broker, log: LogId) -> Option<&Replica> {
     broker.replicas().map(|(_, own)| own).find(|own| own.log().id() == log)
 }
 
-/// The smallest ISR that takes records with acks=all.
+/// Returns the smallest ISR size that accepts writes with `acks=all`.
 pub fn min_isr(replica: &Replica) -> usize {
     let wanted = usize::try_from(replica.log().config().topic.min_insync_replicas);
     wanted.unwrap_or(usize::MAX).min(replica.replicas().len())
 }
 
-/// Why a broker serves no request about a partition of which it has no replica.
+/// Returns the error for a partition of which the broker has no replica.
 fn absence(broker: &Broker, topic: &TopicRef, partition: i32) -> ErrorCode {
     let image = broker.image();
     let known = image.resolve(topic).filter(|topic| image.topics.contains_key(topic));
@@ -85,14 +85,14 @@ fn absence(broker: &Broker, topic: &TopicRef, partition: i32) -> ErrorCode {
     }
 }
 
-/// KIP-951: who leads a partition, for a client that has asked the wrong broker.
+/// Returns the leader hint for a client that sent its request to the wrong broker (KIP-951).
 fn leader_of(broker: &Broker, topic: &TopicRef, partition: i32) -> Option<(NodeId, LeaderEpoch)> {
     let topic = broker.image().resolve(topic)?;
     let state = broker.image().partition(PartitionId { topic, partition })?;
     (state.leader != NodeId::NONE).then_some((state.leader, state.leader_epoch))
 }
 
-/// KIP-320: why a replica must not serve a request of that leader epoch.
+/// Returns the error, if any, for a request with leader epoch `epoch` (KIP-320).
 fn fence(replica: &Replica, epoch: LeaderEpoch) -> Option<ErrorCode> {
     match epoch {
         _ if epoch > replica.leader_epoch() => Some(ErrorCode::UnknownLeaderEpoch),
@@ -108,8 +108,9 @@ fn readable_end(replica: &Replica, isolation: Isolation) -> Offset {
     }
 }
 
-/// Whether the broker leads the partition that has the state of a request's group or transaction.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no single coordinator")]
+/// Returns whether the broker is the coordinator of the request's group or transaction, or `None`
+/// for other requests.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests have no single coordinator")]
 fn coordinates(request: &Request, broker: &Broker) -> Option<bool> {
     let (kind, key) = match request {
         Request::JoinGroup(it) => (CoordinatorKind::Group, &it.group),
@@ -179,7 +180,7 @@ fn judge(answer: &Answer<'_>, broker: &Broker, court: &mut Court<'_>) {
         (Request::DescribeGroups(asked), Response::DescribeGroups(told)) => {
             let is_whole =
                 asked.groups.iter().all(|name| told.groups.iter().any(|it| it.group == *name));
-            rule!(court, TrueAnswer, is_whole, "does not describe all of {:?}", asked.groups);
+            rule!(court, TrueAnswer, is_whole, "did not describe all of {:?}", asked.groups);
         }
         (Request::Metadata(asked), Response::Metadata(told)) => {
             metadata::judge(asked, told, broker, court);
@@ -193,7 +194,7 @@ fn judge(answer: &Answer<'_>, broker: &Broker, court: &mut Court<'_>) {
                 court,
                 TrueAnswer,
                 may,
-                "accepts {}, and is not the coordinator",
+                "accepted {}, but is not the coordinator",
                 request.api().name()
             );
         }

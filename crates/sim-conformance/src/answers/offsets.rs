@@ -1,4 +1,4 @@
-//! D3: the answers about offsets: by time, by leader epoch, and after a deletion.
+//! D3: checks ListOffsets, OffsetForLeaderEpoch and DeleteRecords responses.
 
 use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;
@@ -17,7 +17,7 @@ use seedlog::time::Duration;
 use super::{absence, fence, readable_end, replica};
 use crate::court::Court;
 
-/// KIP-101, KIP-279: the largest epoch of a log up to the one asked for, and where it ends.
+/// Returns the log's largest epoch up to the requested one, and its end offset (KIP-101, KIP-279).
 pub fn end_of_epoch(replica: &Replica, asked: LeaderEpoch) -> LogPoint {
     let entries = replica.log().epochs().entries();
     let (before, after) = entries.split_at(entries.partition_point(|entry| entry.epoch <= asked));
@@ -45,11 +45,11 @@ pub fn epoch_ends(
         };
         let is_true = (told.error, told.leader_epoch, told.end_offset)
             == (error.unwrap_or_default(), end.epoch, end.offset);
-        rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+        rule!(court, TrueAnswer, is_true, "responded to {ask:?} with {told:?}");
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other error has a cause")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other error is valid here")]
 pub fn deletion(
     asked: &DeleteRecordsRequest,
     told: &DeleteRecordsResponse,
@@ -74,7 +74,7 @@ pub fn deletion(
         ErrorCode::InvalidTopicException => kind_of(broker.image(), own.id()).is_some(),
         _ => false,
     };
-    rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+    rule!(court, TrueAnswer, is_true, "responded to {ask:?} with {told:?}");
 }
 
 pub fn listed(
@@ -87,7 +87,7 @@ pub fn listed(
         let own = replica(broker, &ask.topic, ask.partition);
         let is_true =
             own.map_or(!told.error.is_ok(), |it| is_listed(it, ask, asked.isolation, told));
-        rule!(court, TrueAnswer, is_true, "answers {ask:?} with {told:?}");
+        rule!(court, TrueAnswer, is_true, "responded to {ask:?} with {told:?}");
     }
 }
 
@@ -101,7 +101,7 @@ fn is_listed(
         return told.error == error;
     }
     let (log, end) = (own.log(), readable_end(own, isolation));
-    // KIP-207: a new leader may not know yet what clients have seen.
+    // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.
     let lags = own.epoch_start() > Some(own.high_watermark());
     let mut batches = log.batches().filter(|batch| batch.last >= log.start_offset());
     match ask.spec {

@@ -1,4 +1,4 @@
-//! D3: the answer to a producer.
+//! D3: checks Produce responses.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;
@@ -15,7 +15,7 @@ use seedlog_sim_check::codecs::CODECS;
 use super::{min_isr, replica};
 use crate::court::Court;
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "P1 to P6 are about the others")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "P1 to P6 cover the other errors")]
 pub fn judge(
     asked: &ProduceRequest,
     told: &ProduceResponse,
@@ -23,7 +23,7 @@ pub fn judge(
     broker: &Broker,
     court: &mut Court<'_>,
 ) {
-    // The answer for one partition may have been settled long before that for the last.
+    // The result for one partition may have been decided long before the result for the last.
     let is_fresh = waited.is_none() || asked.partitions.len() == 1;
     let is_plain = asked.transactional_id.is_none();
     for (ask, told) in asked.partitions.iter().zip(&told.partitions).filter(|_| is_fresh) {
@@ -51,14 +51,15 @@ pub fn judge(
             court,
             TrueAnswer,
             is_true,
-            "has no cause to answer a batch for {} with error {:?}",
+            "responded to a batch for {} with error {:?}, which its state does not justify",
             own.id(),
             told.error
         );
     }
 }
 
-/// A broker that has stopped leading cannot tell where a batch is, if anywhere.
+/// Checks that NOT_LEADER_OR_FOLLOWER carries no offset. A former leader cannot determine where the
+/// batch is, or whether it survived.
 pub fn names_no_offset(response: &Response, court: &mut Court<'_>) {
     let Response::Produce(told) = response else { return };
     for told in told.partitions.iter().filter(|it| it.error == ErrorCode::NotLeaderOrFollower) {
@@ -67,7 +68,7 @@ pub fn names_no_offset(response: &Response, court: &mut Court<'_>) {
             court,
             TrueAnswer,
             offset == Offset::NONE,
-            "does not lead, and names offset {offset}"
+            "is not the leader, but returned offset {offset}"
         );
     }
 }
@@ -77,7 +78,7 @@ pub fn needs_keys(own: &Replica) -> bool {
     matches!(policy, CleanupPolicy::Compact | CleanupPolicy::CompactDelete)
 }
 
-/// Whether a client may send that to a partition.
+/// Returns whether a client may send these records to the partition.
 pub fn is_valid(chunks: &[Bytes], own: &Replica) -> bool {
     let [batch] = chunks else { return false };
     let (Ok(header), Ok(plain)) = (record::verify(batch), record::open_batch(batch, Some(CODECS)))

@@ -1,5 +1,5 @@
-//! D11: the leader of an internal partition has a coordinator that serves as soon as it has read
-//! the log and all of that is committed, and no sooner. Nobody else has one.
+//! D11: only the leader of an internal partition has a coordinator for it. The coordinator starts
+//! serving exactly when it has loaded the log and the whole log is committed.
 
 use std::sync::Arc;
 
@@ -16,16 +16,16 @@ use seedlog_sim_world::Disk;
 use super::Moment;
 use crate::court::Court;
 
-/// The last byte of a batch's leader epoch, which no checksum covers.
+/// The position of the last byte of a batch's leader epoch, which the checksum does not cover.
 const LEADER_EPOCH_END: usize = 15;
 
 #[derive(Clone, Default)]
 pub struct Shards {
-    /// The partitions of the internal topics that it leads.
+    /// The internal topic partitions that the broker leads.
     led: Vec<Shard>,
-    /// Those whose coordinators have begun to serve in this step.
+    /// The partitions whose coordinators started serving in this step.
     pub begun: Vec<PartitionId>,
-    /// Reads that are under way.
+    /// The logs with a read in progress.
     loads: Vec<LogId>,
 }
 
@@ -37,12 +37,12 @@ struct Shard {
     is_serving: bool,
 }
 
-/// What a read of a log may give instead of its batches.
+/// A wrong result that a log read may return instead of the requested batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Misread {
     Nothing,
     Damaged,
-    /// The answers to earlier reads.
+    /// This variant and the next are stale results of earlier reads.
     OtherOffset,
     OtherEpoch,
 }
@@ -77,19 +77,29 @@ impl Shards {
             shard.is_serving = serves(at.broker, id);
             if shard.is_serving {
                 self.begun.push(id);
-                rule!(court, JustCoordinator, is_committed, "serves before {id} is committed");
+                rule!(
+                    court,
+                    JustCoordinator,
+                    is_committed,
+                    "started a coordinator before {id} was committed"
+                );
                 continue;
             }
             let waits = !is_committed || self.loads.contains(&log);
-            rule!(court, JustCoordinator, waits, "neither reads {id} nor serves its keys");
-            // The coordinator would never hear of it.
+            rule!(
+                court,
+                JustCoordinator,
+                waits,
+                "is neither loading {id} nor serving as its coordinator"
+            );
+            // The coordinator would miss a batch that is appended while it loads.
             let is_own = |it: &Effect| matches!(it, Effect::Append { log: to, .. } if *to == log);
             let appends = at.step.effects.iter().any(is_own) && is_of_groups(id, at);
             rule!(
                 court,
                 JustCoordinator,
                 !appends,
-                "appends to {id} before its coordinator serves"
+                "appended to {id} before its coordinator was loaded"
             );
         }
     }
@@ -102,20 +112,30 @@ impl Shards {
             }
             let Some(own) = at.broker.replica(id).filter(|own| own.leads()) else {
                 let may = !serves(at.broker, id);
-                rule!(court, JustCoordinator, may, "has a coordinator for {id}, and does not lead");
+                rule!(
+                    court,
+                    JustCoordinator,
+                    may,
+                    "has a coordinator for {id}, but is not its leader"
+                );
                 continue;
             };
             let (epoch, log) = (own.leader_epoch(), own.log().id());
             let serving = Shard { id, epoch, log, is_serving: true };
             let is_serving = before.contains(&serving);
             let may = !is_serving || serves(at.broker, id);
-            rule!(court, JustCoordinator, may, "drops the coordinator of {id} within its epoch");
+            rule!(
+                court,
+                JustCoordinator,
+                may,
+                "dropped the coordinator of {id} without a leader epoch change"
+            );
             self.led.push(Shard { is_serving, ..serving });
         }
     }
 
-    /// A coordinator that has begun to read its log stops the broker if the bytes are damaged, and
-    /// takes nothing of other reads. A copy is given those.
+    /// Sends a wrong read result to a clone of a broker whose coordinator has started loading. The
+    /// clone must halt on corrupt data and must ignore the results of other reads.
     pub fn try_loads(&self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
         if self.loads.is_empty() || !at.step.begun.is_empty() {
             return;
@@ -136,7 +156,7 @@ impl Shards {
                 court,
                 JustCoordinator,
                 is_right,
-                "would take this read of {id} wrongly: {misread:?}"
+                "failed a probe: its clone mishandled a wrong read of {id}: {misread:?}"
             );
         }
     }
@@ -163,14 +183,15 @@ fn is_of_groups(id: PartitionId, at: Moment<'_>) -> bool {
     at.broker.image().names.get(CoordinatorKind::Group.topic()) == Some(&id.topic)
 }
 
-/// Unless a compaction reads the log, too.
+/// Returns whether the broker became the leader of `id` in this step, unless a compaction is also
+/// reading the log.
 fn begins_to_lead(id: PartitionId, at: Moment<'_>) -> bool {
     let mut notes = at.step.notes();
     notes.any(|note| matches!(note, Event::LeaderStarted { partition, .. } if *partition == id))
         && at.broker.replica(id).is_some_and(|own| !own.log().is_compacting())
 }
 
-/// The first batch of a log that the step asks for.
+/// Returns the first batch of the log that the step reads.
 fn first_read<'a>(own: LogId, at: Moment<'_>, disk: &'a Disk) -> Option<(Offset, &'a Bytes)> {
     let from = at.step.effects.iter().find_map(|effect| {
         let Effect::Load { log, from, .. } = effect else { return None };

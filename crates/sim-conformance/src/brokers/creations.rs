@@ -1,5 +1,5 @@
-//! D3: a broker asks the controller only for what a client waits for. It has a missing topic
-//! created once, if a client needs it and the settings allow that.
+//! D3: a broker forwards a request to the controller only while a client waits for it. It requests
+//! the creation of a missing topic once, if a client needs the topic and the settings allow it.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::Moment;
 use super::links::{CONTROLLER, Links, Purpose, RequestId};
 use crate::court::Court;
 
-/// The topics that it has asked for by itself, until that request ends.
+/// The topics with an automatic creation request in flight.
 #[derive(Clone, Default)]
 pub struct Creations(Vec<(RequestId, TopicName)>);
 
@@ -30,12 +30,12 @@ impl Creations {
                 continue;
             }
             let topic = wanted.iter().find(|topic| creates(request, topic) && !self.has(topic));
-            rule!(court, TrueAnswer, topic.is_some(), "has no cause to send {request:?}");
+            rule!(court, TrueAnswer, topic.is_some(), "sent {request:?}, which no client needs");
             self.0.extend(topic.map(|topic| ((*conn, *correlation), topic.name.clone())));
         }
         for topic in &wanted {
             let may = self.has(topic) || links.ready(Purpose::Work).next().is_none();
-            rule!(court, TrueAnswer, may, "does not have {} created", topic.name);
+            rule!(court, TrueAnswer, may, "did not request the creation of {}", topic.name);
         }
     }
 
@@ -51,7 +51,7 @@ fn creates(request: &Request, topic: &CreatableTopic) -> bool {
     !request.validate_only && topics == std::slice::from_ref(topic)
 }
 
-/// The topics that a request needs, and that may be created for it.
+/// Returns the missing topics that a request needs and that may be created automatically.
 fn missing(request: &Request, at: Moment<'_>) -> Vec<CreatableTopic> {
     let (config, mut needed) = (at.config(), Vec::new());
     if let Request::FindCoordinator(find) = request {
@@ -76,7 +76,7 @@ fn missing(request: &Request, at: Moment<'_>) -> Vec<CreatableTopic> {
     needed
 }
 
-/// With its settings in the order of their names.
+/// Returns the definition of an internal topic, with its configs sorted by name.
 fn internal(kind: CoordinatorKind, at: Moment<'_>) -> CreatableTopic {
     let config = at.config();
     let mut settings = vec![("cleanup.policy", "compact".to_string())];

@@ -1,5 +1,5 @@
-//! D11: a broker takes the markers of its coordinators' decisions to the leaders of their
-//! partitions, until each is written or fenced, or its partition is gone (KIP-98).
+//! D11: a broker sends the markers of its coordinators' decisions to the partition leaders. It
+//! retries until each marker is written or fenced, or its partition is deleted (KIP-98).
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use super::links::{Links, Purpose};
 use super::peers::Attempt;
 use crate::court::Court;
 
-/// After these no other attempt is needed.
+/// The results after which a marker is not retried.
 const FINAL: [ErrorCode; 3] =
     [ErrorCode::None, ErrorCode::InvalidProducerEpoch, ErrorCode::TransactionCoordinatorFenced];
 
@@ -33,8 +33,8 @@ struct Delivery {
     topic: TopicName,
     partition: i32,
     attempt: Attempt,
-    /// Among the markers of the request in flight.
-    place: usize,
+    /// The index among the markers of the in-flight request.
+    index: usize,
 }
 
 #[derive(Clone)]
@@ -64,8 +64,8 @@ impl Delivery {
             && marker.partitions == [(TopicRef::Name(self.topic.clone()), self.partition)]
     }
 
-    /// Whether the step's input is the leader's last word on it.
-    fn hears(&mut self, at: Moment<'_>, links: &Links) -> bool {
+    /// Processes the step's input, and returns whether it is a final response for this marker.
+    fn on_response(&mut self, at: Moment<'_>, links: &Links) -> bool {
         self.attempt.hurry(at);
         let is_answered = self.attempt.is_answered(links);
         if is_answered || self.attempt.is_lost(links) {
@@ -78,7 +78,7 @@ impl Delivery {
         };
         is_answered
             && asked.markers.len() == told.markers.len()
-            && told.markers[self.place].partitions.first().is_some_and(|it| FINAL.contains(&it.2))
+            && told.markers[self.index].partitions.first().is_some_and(|it| FINAL.contains(&it.2))
     }
 }
 
@@ -90,7 +90,7 @@ impl Deliveries {
         links: &mut Links,
         court: &mut Court<'_>,
     ) {
-        self.0.retain_mut(|delivery| !delivery.hears(at, links));
+        self.0.retain_mut(|delivery| !delivery.on_response(at, links));
         shards.begun.iter().for_each(|shard| self.inherits(*shard, at));
         transitions(at).for_each(|note| self.decides(note, at, shards));
         self.0.retain(|Delivery { decision, .. }| {
@@ -110,18 +110,24 @@ impl Deliveries {
                 None => true,
             };
             let (may, id) = (may && delivery.attempt.is_timed(at), &delivery.decision.id);
-            rule!(court, JustCoordinator, may, "does not send a marker of {id} when it is due");
+            rule!(court, JustCoordinator, may, "did not send a marker for {id} when it was due");
         }
         let completed = [TransactionState::CompleteCommit, TransactionState::CompleteAbort];
         for note in transitions(at).filter(|it| !it.committed && completed.contains(&it.to)) {
             let id = &note.transactional_id;
-            // A request of this step may have decided the next transaction.
+            // A request in this step may have decided the next transaction.
             let may = !at.step.begun.is_empty() || self.0.iter().all(|it| it.decision.id != *id);
-            rule!(court, JustCoordinator, may, "completes {id} before all markers are written");
+            rule!(
+                court,
+                JustCoordinator,
+                may,
+                "completed transaction {id} before all markers were written"
+            );
         }
     }
 
-    /// A new coordinator cannot know which markers its predecessor has sent.
+    /// Schedules the markers of all decided transactions. A new coordinator cannot determine which
+    /// ones its predecessor sent.
     fn inherits(&mut self, shard: PartitionId, at: Moment<'_>) {
         let coordinator = at.broker.transaction_coordinator(shard);
         let Some((coordinator, own)) = coordinator.zip(at.broker.replica(shard)) else { return };
@@ -158,22 +164,27 @@ impl Deliveries {
             topic: topic.clone(),
             partition: *partition,
             attempt: Attempt::Due(at.now()),
-            place: 0,
+            index: 0,
         }));
     }
 
     fn sends(&mut self, effect: &Effect, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
         let Effect::Send { conn, correlation, request } = effect else { return };
         let Request::WriteTxnMarkers(request) = &**request else { return };
-        for (place, marker) in request.markers.iter().enumerate() {
+        for (index, marker) in request.markers.iter().enumerate() {
             let delivery = self.0.iter_mut().find(|it| {
                 it.attempt.is_due(at)
                     && it.is_carried_by(marker)
                     && it.leader(at) == links.peer(*conn)
             });
-            rule!(court, JustCoordinator, delivery.is_some(), "may not send {marker:?} there now");
+            rule!(
+                court,
+                JustCoordinator,
+                delivery.is_some(),
+                "sent {marker:?} at the wrong time or to the wrong broker"
+            );
             if let Some(delivery) = delivery {
-                (delivery.attempt, delivery.place) = (Attempt::Sent((*conn, *correlation)), place);
+                (delivery.attempt, delivery.index) = (Attempt::Sent((*conn, *correlation)), index);
             }
         }
     }

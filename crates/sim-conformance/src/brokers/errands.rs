@@ -1,5 +1,5 @@
-//! D8, on a broker's side: it registers, reports and leaves as KIP-631 says, with the controller
-//! that the quorum has named.
+//! D8, broker side: a broker registers, sends heartbeats and shuts down as KIP-631 specifies, using
+//! the controller that the quorum elected.
 
 use std::collections::BTreeMap;
 
@@ -16,33 +16,33 @@ use crate::court::{Court, Step};
 use crate::quorum::{backoff, closed, controller_at};
 use crate::requests::Requests;
 
-/// The first and the longest pause after a report that has failed.
+/// The initial and the maximum backoff after a failed registration or heartbeat.
 const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 
 #[derive(Clone, Default)]
 pub struct Errands {
-    /// The last leader of the quorum that it has known.
+    /// The last known leader of the quorum.
     controller: Option<NodeId>,
     connections: BTreeMap<ConnId, NodeId>,
     epoch: Option<BrokerEpoch>,
     applied: Option<Offset>,
     reports: Reports,
-    /// When it was told to shut down.
+    /// When the shutdown was requested.
     leaves_since: Option<Instant>,
-    /// Whether it needs no consent of the controller for that, or no more.
+    /// Whether the broker may shut down without further approval from the controller.
     may_leave: bool,
     forwards: Forwards,
 }
 
-/// Registrations and heartbeats.
+/// The state of registration and heartbeat requests.
 #[derive(Clone, Default)]
 struct Reports {
-    /// That of the last one, while it is open.
+    /// The connection of the last request, while it is open.
     conn: Option<ConnId>,
     in_flight_since: Option<Instant>,
-    /// The earliest and the latest time for the next one.
+    /// The earliest and the latest time for the next request.
     due: (Instant, Instant),
-    /// In a row.
+    /// The number of consecutive failures.
     failures: u32,
 }
 
@@ -75,23 +75,39 @@ impl Errands {
         if let Some(since) = in_flight_since {
             let is_late = now.since(since) >= 2 * config.broker_heartbeat_interval;
             let may = !is_late || *step.input != Input::Wake;
-            rule!(court, JustController, may, "waits for the controller until its session ends");
+            rule!(
+                court,
+                JustController,
+                may,
+                "kept waiting for a controller response for two heartbeat intervals"
+            );
         } else {
             let may = conn.is_none() || now < latest;
-            rule!(court, JustController, may, "does not report to the controller when it is due");
+            rule!(
+                court,
+                JustController,
+                may,
+                "did not send a registration or heartbeat when it was due"
+            );
         }
         if self.leaves_since.is_none() {
             self.forwards.step(step, requests, court);
         }
         let serves = step.answers.iter().any(|answer| answer.waited.is_none());
-        rule!(court, JustController, !(has_left && serves), "serves, though it was let go");
+        rule!(
+            court,
+            JustController,
+            !(has_left && serves),
+            "served a request after it was cleared to shut down"
+        );
     }
 
     pub fn controller(&self) -> Option<NodeId> {
         self.controller
     }
 
-    /// When it has to report at the latest, unless it waits for a connection or an answer.
+    /// Returns the deadline for the next heartbeat, or `None` while the broker waits for a
+    /// connection or a response.
     pub fn next_report(&self) -> Option<Instant> {
         let Reports { conn, in_flight_since, due: (_, latest), .. } = self.reports;
         (conn.is_some() && in_flight_since.is_none()).then_some(latest)
@@ -135,7 +151,7 @@ impl Errands {
         } else if let Effect::Note(Event::MetadataApplied { offset, .. }) = effect {
             let was_behind = !self.is_caught_up();
             self.applied = Some(*offset);
-            // It may say at once that it has caught up.
+            // The broker may report immediately that it has caught up.
             if was_behind && self.is_caught_up() {
                 self.reports.due.0 = step.now.mono;
             }
@@ -146,16 +162,26 @@ impl Errands {
             && let Some(to) = self.connections.get(conn).copied()
         {
             let may = Some(to) == self.controller && self.sends(*conn, request, step);
-            rule!(court, JustController, may, "may not send {request:?} to node {to} now");
+            rule!(
+                court,
+                JustController,
+                may,
+                "sent {request:?} to node {to}, which is not allowed now"
+            );
         } else if let Effect::Save { file: FileKey::CleanShutdown, .. } = effect {
             let waited = self.leaves_since.map(|since| step.now.mono.since(since));
             let may = self.may_leave || waited >= Some(step.scenario.broker.request_timeout);
-            rule!(court, JustController, may, "shuts down before the controller lets it go");
+            rule!(
+                court,
+                JustController,
+                may,
+                "shut down before the controller approved the shutdown"
+            );
         }
     }
 
-    /// Whether it may send that.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "it forwards the others")]
+    /// Records a request, and returns whether the broker may send it.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are forwarded")]
     fn sends(&mut self, conn: ConnId, request: &Request, step: &Step<'_>) -> bool {
         let is_true = match request {
             Request::BrokerRegistration(_) => self.epoch.is_none(),

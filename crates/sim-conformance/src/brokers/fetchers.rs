@@ -1,5 +1,5 @@
-//! D4: a broker always has one fetch under way to each leader that it follows, for all replicas
-//! that do not pause. They pause after a fetch that has failed.
+//! D4: a broker always has one fetch in flight to each leader that it follows. The fetch covers all
+//! replicas that are not backing off after a failed fetch.
 
 use std::collections::BTreeMap;
 
@@ -16,17 +16,17 @@ use crate::answers::replica;
 use crate::court::Court;
 use crate::quorum::backoff;
 
-/// The first and the longest pause after a connection has failed.
+/// The initial and the maximum backoff after a connection failure.
 const RECONNECT: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
 
-/// The leaders whose connections have failed since their last answer.
+/// The leaders with connection failures since their last response.
 #[derive(Clone, Default)]
 pub struct Fetchers(BTreeMap<Endpoint, Failures>);
 
 #[derive(Clone, Copy, Default)]
 struct Failures {
     count: u32,
-    /// When the pause is over at the latest.
+    /// The latest end of the backoff.
     until: Instant,
 }
 
@@ -61,7 +61,12 @@ impl Fetchers {
             let link =
                 links.all.iter().find(|it| it.conn.space() == LEADERS && it.to == leader.endpoint);
             if followers(*node, at).next().is_none() {
-                rule!(court, JustReplica, link.is_none(), "stays connected to b{node} for nothing");
+                rule!(
+                    court,
+                    JustReplica,
+                    link.is_none(),
+                    "stayed connected to b{node}, but follows none of its partitions"
+                );
             } else if followers(*node, at).any(|own| own.deadline().is_none()) {
                 let pause = self.0.get(&leader.endpoint).map(|failures| failures.until);
                 let rests = |until| at.wakes_by(until) && (!at.is_woken() || at.now() < until);
@@ -69,7 +74,7 @@ impl Fetchers {
                     Some(link) => !link.is_open || !link.asked.is_empty(),
                     None => pause.is_some_and(rests),
                 };
-                rule!(court, JustReplica, is_busy, "does not fetch from b{node}, though it could");
+                rule!(court, JustReplica, is_busy, "did not fetch from b{node} although it could");
             }
             for effect in at.step.effects {
                 if let Effect::Send { conn, request, .. } = effect
@@ -81,7 +86,7 @@ impl Fetchers {
                         court,
                         JustReplica,
                         is_whole,
-                        "asks b{node} for other partitions than it has to"
+                        "fetched the wrong set of partitions from b{node}"
                     );
                 }
             }
@@ -110,6 +115,6 @@ fn pauses(failed: &Asked, at: Moment<'_>, court: &mut Court<'_>) {
             && own.log().end_point() == end;
         let until = at.now() + at.config().replica_fetch_backoff;
         let may = !would_ask_again || own.deadline() == Some(until);
-        rule!(court, NoFlood, may, "does not pause after a failed fetch of {}", own.id());
+        rule!(court, NoFlood, may, "did not back off after a failed fetch of {}", own.id());
     }
 }

@@ -1,5 +1,5 @@
-//! D6: a broker saves its high watermarks by the clock, at its end, and when it finds the saved
-//! ones wrong. It uses a log's id once, and leaves no file of a log that it removes.
+//! D6: a broker checkpoints its high watermarks periodically, at shutdown, and when the saved ones
+//! are wrong. It never reuses a log id, and it deletes all files of a removed log.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;
@@ -17,12 +17,12 @@ use crate::logs::Found;
 
 #[derive(Clone, Default)]
 pub struct Files {
-    /// The highest id of a log that it has found or made.
+    /// The highest log id that the broker has found or created.
     last_log: Option<LogId>,
-    /// The last checkpoint of high watermarks of this life, and when the next is due.
+    /// The last high watermark checkpoint of this incarnation. `due` is the time of the next one.
     saved: Bytes,
     due: Instant,
-    /// What it has started with, until it hosts its partitions.
+    /// The state found on disk at startup. Kept until the broker hosts its partitions.
     found: Option<Found>,
 }
 
@@ -44,7 +44,8 @@ impl Files {
         if is_time {
             self.due = at.now() + at.config().high_watermark_checkpoint_interval;
         }
-        // Until it hosts its partitions, the checkpoint of its last life is the better one.
+        // Until the broker hosts its partitions, the previous incarnation's checkpoint is more
+        // accurate.
         let is_due = life.is_published && (is_time || shutdown.leaves_now);
         let found = self.found.take_if(|_| life.is_published);
         let is_wrong =
@@ -53,12 +54,17 @@ impl Files {
             if let Effect::Save { file: FileKey::HighWatermarks, value } = effect {
                 let is_new = std::mem::replace(&mut self.saved, value.clone()) != *value;
                 let may = (is_due || is_wrong) && is_new;
-                rule!(court, LogKeeping, may, "has no cause to save high watermarks");
+                rule!(
+                    court,
+                    LogKeeping,
+                    may,
+                    "saved a high watermark checkpoint that was not due or had not changed"
+                );
             } else if let Effect::Create { log, .. } = effect
                 && *log != METADATA_LOG
             {
                 let is_new = self.last_log.replace(*log) < Some(*log);
-                rule!(court, LogKeeping, is_new, "gives a new log the id of an earlier one");
+                rule!(court, LogKeeping, is_new, "reused the id of an earlier log");
             } else if let Effect::Remove { log } = effect
                 && *log != METADATA_LOG
             {
@@ -66,11 +72,21 @@ impl Files {
             }
         }
         let is_kept = is_wrong && self.saved.is_empty();
-        rule!(court, LogKeeping, !is_kept, "keeps a checkpoint that covers revived batches");
+        rule!(
+            court,
+            LogKeeping,
+            !is_kept,
+            "kept a high watermark checkpoint that covers batches that reappeared after a crash"
+        );
         let moves = || at.step.notes().any(|note| matches!(note, Event::HighWatermark { .. }));
         if is_due && !moves() && !at.step.applies_metadata() {
             let (saved, due) = (&self.saved, checkpoint(at.broker));
-            rule!(court, LogKeeping, *saved == due, "has the checkpoint {saved:?}, not {due:?}");
+            rule!(
+                court,
+                LogKeeping,
+                *saved == due,
+                "has the checkpoint {saved:?}; expected {due:?}"
+            );
         }
     }
 }
@@ -78,11 +94,11 @@ impl Files {
 fn deletes_files(log: LogId, at: Moment<'_>, court: &mut Court<'_>) {
     for file in [FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)] {
         let deletes = at.step.effects.contains(&Effect::Delete { file });
-        rule!(court, LogKeeping, deletes, "removes a log, and keeps {file:?}");
+        rule!(court, LogKeeping, deletes, "removed a log, but kept {file:?}");
     }
 }
 
-/// `replication-offset-checkpoint`, with the ids of topics.
+/// Returns the expected `replication-offset-checkpoint`, with topic ids instead of names.
 fn checkpoint(broker: &Broker) -> String {
     let lines = broker
         .replicas()

@@ -1,5 +1,5 @@
-//! D1: a broker takes to the controller what its clients need from there, until that answers or
-//! their time is up (KIP-590, KIP-730).
+//! D1: a broker forwards client requests to the controller, and retries until the controller
+//! responds or the request times out (KIP-590, KIP-730).
 
 use std::sync::Arc;
 
@@ -14,19 +14,19 @@ use crate::court::{Answer, Court, Step};
 use crate::quorum::closed;
 use crate::requests::{Requests, Turn};
 
-/// Between two attempts.
-const REST: Duration = Duration::from_millis(50);
-/// How long a producer waits for an id at most.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The backoff between two attempts.
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// The longest time that a producer waits for a producer id.
+const PRODUCER_ID_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
 pub struct Forwards {
     waiting: Vec<Waiting>,
-    /// That of the last attempt, while it is open.
+    /// The connection of the last attempt, while it is open.
     conn: Option<ConnId>,
     /// The attempts to get a block of producer ids.
     block: Attempts,
-    /// What is left of the last block: the next id, and the end.
+    /// The unused part of the last block: the next id and the exclusive end.
     ids: (ProducerId, ProducerId),
 }
 
@@ -49,21 +49,27 @@ impl Attempts {
         self.in_flight.is_none() && now >= self.due
     }
 
-    /// Ends the one in flight, if it is meant.
+    /// Ends the in-flight attempt if `is_meant` matches it, and returns whether it did.
     fn ends(&mut self, is_meant: impl Fn((ConnId, CorrelationId)) -> bool, now: Instant) -> bool {
         let ends = self.in_flight.take_if(|id| is_meant(*id)).is_some();
         if ends {
-            self.due = now + REST;
+            self.due = now + RETRY_BACKOFF;
         }
         ends
     }
 }
 
-/// How long a request waits for the controller; none if it does not.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no process of a run forwards the others")]
-fn patience(request: &Request, step: &Step<'_>) -> Option<Duration> {
+/// Returns how long a request waits for the controller, or `None` if it does not need the
+/// controller.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "no simulated process forwards the other requests"
+)]
+fn timeout(request: &Request, step: &Step<'_>) -> Option<Duration> {
     let own = match request {
-        Request::InitProducerId(it) if it.transactional_id.is_none() => return Some(PATIENCE),
+        Request::InitProducerId(it) if it.transactional_id.is_none() => {
+            return Some(PRODUCER_ID_TIMEOUT);
+        }
         Request::CreateTopics(it) => it.timeout,
         Request::DeleteTopics(it) => it.timeout,
         Request::CreatePartitions(it) => it.timeout,
@@ -82,7 +88,7 @@ impl Forwards {
     pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
         let now = step.now.mono;
         let (old_ids, wanted) = (self.ids, self.wanted_ids());
-        let decided = self.hears(step);
+        let decided = self.on_response(step);
         let new_ids = (self.ids != old_ids).then(|| self.ids.1.0 - self.ids.0.0);
         for conn in closed(step) {
             self.conn.take_if(|own| *own == conn);
@@ -92,7 +98,7 @@ impl Forwards {
             }
         }
         for (turn, request) in requests.begun(step) {
-            let Some(until) = patience(request, step).map(|patience| now + patience) else {
+            let Some(until) = timeout(request, step).map(|timeout| now + timeout) else {
                 continue;
             };
             let (request, attempts) = (Arc::clone(request), Attempts::default());
@@ -103,7 +109,13 @@ impl Forwards {
             let is_late = now >= waiting.until && !error_of(answer.response).is_ok();
             let is_decided = decided.is_some_and(|it| it == (turn, answer.response));
             let may = is_late || is_decided || self.gives_id(answer);
-            rule!(court, AnsweredInTime, may, "has no cause to answer {:?}", answer.response);
+            rule!(
+                court,
+                AnsweredInTime,
+                may,
+                "responded with {:?} without a controller response or a timeout",
+                answer.response
+            );
         }
         self.waiting.retain(|it| requests.is_waiting(it.turn));
         if let Some(count) = new_ids.filter(|_| step.begun.is_empty()) {
@@ -120,25 +132,26 @@ impl Forwards {
                 court,
                 AnsweredInTime,
                 may,
-                "neither answers {request:?} nor asks the controller"
+                "neither responded to {request:?} nor forwarded it to the controller"
             );
         }
     }
 
-    /// How many producers wait for an id.
+    /// Returns the number of producers that are waiting for an id.
     fn wanted_ids(&self) -> usize {
         self.waiting.iter().filter(|it| matches!(*it.request, Request::InitProducerId(_))).count()
     }
 
-    /// A new block goes to those who wait, and another one is asked for only for those `left`.
+    /// Checks that a new block goes to the waiting producers, and that another block is requested
+    /// only if some are `left`.
     fn uses_block(&self, left: usize, step: &Step<'_>, court: &mut Court<'_>) {
         let asks = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
         let may = self.wanted_ids() == left && (left > 0 || !asks);
-        rule!(court, AnsweredInTime, may, "does not use its new block of producer ids");
+        rule!(court, AnsweredInTime, may, "did not use its new block of producer ids");
     }
 
-    /// Gives the controller's last word on a request.
-    fn hears<'a>(&mut self, step: &Step<'a>) -> Option<(Turn, &'a Response)> {
+    /// Processes a controller response, and returns it if it is final for a forwarded request.
+    fn on_response<'a>(&mut self, step: &Step<'a>) -> Option<(Turn, &'a Response)> {
         let Input::Response { conn, correlation, response } = step.input else { return None };
         let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);
         if self.block.ends(is_meant, now)
@@ -155,7 +168,8 @@ impl Forwards {
         (error_of(response) != ErrorCode::NotController).then_some((turn, &**response))
     }
 
-    /// Whether an answer has a new id of its block. Coordinators take some, too.
+    /// Returns whether a response has an unused id from the block. Coordinators also take ids, so
+    /// there may be gaps.
     fn gives_id(&mut self, answer: &Answer<'_>) -> bool {
         let Response::InitProducerId(told) = answer.response else { return false };
         let is_new = (self.ids.0..self.ids.1).contains(&told.producer_id);
@@ -168,13 +182,13 @@ impl Forwards {
         let attempts = if matches!(**request, Request::AllocateProducerIds(_)) {
             Some(&mut self.block)
         } else {
-            // A client's request may have come on two connections.
+            // The same client request may have arrived on two connections.
             let same = self.waiting.iter_mut().filter(|it| Arc::ptr_eq(&it.request, request));
             same.map(|it| &mut it.attempts).min_by_key(|attempts| !attempts.is_due(now))
         };
         let Some(attempts) = attempts else { return };
         let what = request.api().name();
-        rule!(court, NoFlood, attempts.is_due(now), "sends {what} again without a pause");
+        rule!(court, NoFlood, attempts.is_due(now), "resent {what} without backoff");
         (attempts.in_flight, self.conn) = (Some((*conn, *correlation)), Some(*conn));
     }
 }

@@ -1,5 +1,6 @@
-//! D6, D8: a broker says truly how its last life has ended (KIP-966), acts on no metadata from
-//! before its registration, and opens its port once it is unfenced (KIP-631).
+//! D6, D8: a broker reports correctly whether its previous incarnation shut down cleanly (KIP-966).
+//! It does not act on metadata from before its registration, and it opens its port once it is
+//! unfenced (KIP-631).
 
 use seedlog::broker::Broker;
 use seedlog::event::Event;
@@ -18,17 +19,17 @@ use crate::replicas::is_registered;
 
 #[derive(Clone, Default)]
 pub struct Life {
-    /// That of its last life, if that has ended cleanly.
+    /// The broker epoch of the previous incarnation, if it shut down cleanly.
     clean_epoch: Option<BrokerEpoch>,
-    /// A log is not as that shutdown has left it.
+    /// Whether a log was corrupted after that shutdown.
     is_damaged: bool,
-    /// It has found logs that a crash has left.
+    /// Whether the broker found logs from an unclean shutdown.
     has_crashed: bool,
-    /// It has acted on metadata with its registration.
+    /// Whether the broker has applied metadata that contains its registration.
     pub is_published: bool,
-    /// As the controller's answers say.
+    /// Whether a heartbeat response has ever reported the broker as unfenced.
     was_unfenced: bool,
-    /// As its own notes say.
+    /// Whether the broker is unfenced according to its own events.
     is_unfenced: bool,
 }
 
@@ -37,7 +38,7 @@ impl Life {
         let file = disk.file(FileKey::CleanShutdown);
         let deletes = at.step.effects.contains(&Effect::Delete { file: FileKey::CleanShutdown });
         let may = deletes || file.is_none();
-        rule!(court, LogKeeping, may, "keeps the mark of its last clean shutdown");
+        rule!(court, LogKeeping, may, "did not delete the clean shutdown marker at startup");
         formats_blank_disk(at, court);
         let logs = || disk.logs().map(|(log, _)| log).filter(|log| *log != METADATA_LOG);
         let mut batches = logs().flat_map(|log| disk.batches(log));
@@ -50,7 +51,7 @@ impl Life {
         }
     }
 
-    /// Whether it has looked into all logs that a crash has left.
+    /// Returns whether the broker has recovered all logs after an unclean shutdown.
     pub fn is_recovered(&self) -> bool {
         self.is_published || !self.has_crashed
     }
@@ -59,10 +60,10 @@ impl Life {
         if let Some((_, Response::BrokerHeartbeat(told))) = at.step.heard() {
             self.was_unfenced |= told.error.is_ok() && !told.fenced;
             let may = at.broker.listens() == self.was_unfenced;
-            rule!(court, JustController, may, "does not open its port just when it is unfenced");
+            rule!(court, JustController, may, "did not open its port exactly when it was unfenced");
         }
         if let Input::Lost { .. } | Input::LostFile { .. } = at.step.input {
-            rule!(court, LogKeeping, false, "goes on, though its disk has failed");
+            rule!(court, LogKeeping, false, "kept running after its disk failed");
         }
         if !self.is_published {
             self.registers(at, court);
@@ -74,13 +75,28 @@ impl Life {
             let (own, node) = (at.broker.epoch(), at.broker.setup().server.node);
             let newest = at.broker.image().brokers.get(&node).map_or(own, |it| it.epoch);
             let may = own == BrokerEpoch::NONE || newest <= own;
-            rule!(court, JustController, may, "goes on, though another has registered as it");
+            rule!(
+                court,
+                JustController,
+                may,
+                "kept running after another broker registered with its id"
+            );
             let may = self.is_published || at.broker.replicas().next().is_none();
-            return rule!(court, JustReplica, may, "acts on metadata without its registration");
+            return rule!(
+                court,
+                JustReplica,
+                may,
+                "acted on metadata that does not contain its registration"
+            );
         }
         if !std::mem::replace(&mut self.is_published, true) {
             let is_silent = links.ready(Purpose::Reports).any(|link| link.asked.is_empty());
-            rule!(court, JustController, !is_silent, "does not say that it has caught up");
+            rule!(
+                court,
+                JustController,
+                !is_silent,
+                "did not report to the controller that it caught up"
+            );
         }
         self.notes_fencing(at, court);
         has_settings(at, court);
@@ -92,7 +108,12 @@ impl Life {
             let (named, due) = (request.previous_epoch, self.clean_epoch);
             let is_true = named == due.unwrap_or(BrokerEpoch::NONE)
                 || (self.is_damaged && named == BrokerEpoch::NONE);
-            rule!(court, JustController, is_true, "names {named} as its clean epoch, not {due:?}");
+            rule!(
+                court,
+                JustController,
+                is_true,
+                "registered with {named} as its previous broker epoch; expected {due:?}"
+            );
         }
     }
 
@@ -101,11 +122,16 @@ impl Life {
         let has_changed = std::mem::replace(&mut self.is_unfenced, is_unfenced) != is_unfenced;
         let due = has_changed.then_some(Event::Fenced { fenced: !is_unfenced });
         let noted = at.step.notes().find(|note| matches!(note, Event::Fenced { .. }));
-        rule!(court, JustController, noted == due.as_ref(), "notes {noted:?}, not {due:?}");
+        rule!(
+            court,
+            JustController,
+            noted == due.as_ref(),
+            "emitted the event {noted:?}; expected {due:?}"
+        );
     }
 }
 
-/// Its logs have the settings of its metadata at once.
+/// Checks that the broker's logs use the configs from the metadata immediately.
 fn has_settings(at: Moment<'_>, court: &mut Court<'_>) {
     let image = at.broker.image();
     let own = Some(at.broker.setup().server.node);
@@ -119,16 +145,21 @@ fn has_settings(at: Moment<'_>, court: &mut Court<'_>) {
         let has = Some(&config.topic) == image.topic_config(id.topic)
             && config.producer_id_expiration == expiration
             && config.codecs.is_some();
-        rule!(court, LogKeeping, has, "has other settings of {id} than its metadata");
+        rule!(court, LogKeeping, has, "has a config for {id} that differs from its metadata");
     }
 }
 
-/// No run has a disk without an identity.
+/// Probes a start on a blank disk, which does not occur in a run.
 fn formats_blank_disk(at: Moment<'_>, court: &mut Court<'_>) {
     let out = &mut Effects::new();
     drop(Broker::start(at.broker.setup(), [0; 32], at.step.now, Survived::default(), out));
     let is_identity =
         |it: &Effect| matches!(it, Effect::Save { file: FileKey::MetaProperties, .. });
     let saves = out.as_slice().iter().any(is_identity);
-    rule!(court, LogKeeping, saves, "would not give a blank disk an identity");
+    rule!(
+        court,
+        LogKeeping,
+        saves,
+        "failed a probe: a start on a blank disk did not write meta.properties"
+    );
 }

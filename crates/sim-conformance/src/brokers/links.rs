@@ -1,5 +1,5 @@
-//! D1, D2: a broker keeps a connection to another server for as long as it needs it, and gives it
-//! up when an answer is overdue.
+//! D1, D2: a broker keeps a connection to another server while it needs it, and closes it when a
+//! response is overdue.
 
 use std::sync::Arc;
 
@@ -13,18 +13,19 @@ use super::Moment;
 use crate::court::Court;
 use crate::quorum::controller_at;
 
-/// The spaces of its connections: to the leaders that it follows, to the active controller, and to
-/// other brokers about transactions.
+/// The id spaces of a broker's outbound connections: to the leaders that it follows, to the active
+/// controller, and to other brokers for transactions.
 pub const LEADERS: u8 = 2;
 pub const CONTROLLER: u8 = 3;
 pub const PEERS: u8 = 4;
 
 /// `socket.connection.setup.timeout.ms`.
-const SETUP: Duration = Duration::from_secs(10);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub type RequestId = (ConnId, CorrelationId);
 
-/// Each has its own connection to a server, so that none waits behind another.
+/// What a connection is used for. Each purpose has its own connection to a server, to avoid
+/// head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Fetches,
@@ -38,11 +39,11 @@ pub enum Purpose {
 #[derive(Clone, Default)]
 pub struct Links {
     pub all: Vec<Link>,
-    /// Those that have ended in this step.
+    /// The connections that closed in this step.
     pub ended: Vec<Link>,
-    /// The request that this step's input answers.
+    /// The request whose response is this step's input.
     pub answered: Option<Asked>,
-    /// For what the broker has lacked a connection in this step.
+    /// The connections that the broker needed in this step but did not have.
     pub wanted: Vec<(Endpoint, Purpose)>,
 }
 
@@ -52,8 +53,8 @@ pub struct Link {
     pub to: Endpoint,
     pub is_open: bool,
     pub asked: Vec<Asked>,
-    dialled: Instant,
-    /// None until that shows.
+    started_at: Instant,
+    /// `None` until the purpose can be inferred.
     purpose: Option<Purpose>,
 }
 
@@ -61,12 +62,12 @@ pub struct Link {
 pub struct Asked {
     pub id: RequestId,
     pub request: Arc<Request>,
-    /// None if the patience of a client decides.
+    /// The response deadline, or `None` if it depends on a client's timeout.
     until: Option<Instant>,
 }
 
 impl Purpose {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are forwarded")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are forwarded")]
     pub fn of(request: &Request) -> Self {
         match request {
             Request::Fetch(_) => Purpose::Fetches,
@@ -78,7 +79,7 @@ impl Purpose {
         }
     }
 
-    fn patience(self, at: Moment<'_>) -> Option<Duration> {
+    fn timeout(self, at: Moment<'_>) -> Option<Duration> {
         match self {
             Purpose::Reports => Some(2 * at.config().broker_heartbeat_interval),
             Purpose::Fetches | Purpose::IsrChanges | Purpose::Markers => {
@@ -93,11 +94,11 @@ impl Link {
     fn is_overdue(&self, now: Instant) -> bool {
         match self.is_open {
             true => self.asked.iter().any(|it| it.until.is_some_and(|until| until <= now)),
-            false => self.dialled + SETUP <= now,
+            false => self.started_at + SETUP_TIMEOUT <= now,
         }
     }
 
-    /// Whether the broker has a reason to close it in this step.
+    /// Returns whether the broker has a reason to close the connection in this step.
     fn may_end(&self, at: Moment<'_>, controller: Option<NodeId>, has_left: bool) -> bool {
         let may_be_late =
             self.is_overdue(at.now()) || self.asked.iter().any(|it| it.until.is_none());
@@ -134,13 +135,13 @@ impl Links {
             } else if let Effect::Connect { conn, to } = effect
                 && (LEADERS..=PEERS).contains(&conn.space())
             {
-                let (conn, to, asked, dialled) = (*conn, to.clone(), Vec::new(), at.now());
-                self.all.push(Link { conn, to, is_open: false, asked, dialled, purpose: None });
+                let (conn, to, asked, started_at) = (*conn, to.clone(), Vec::new(), at.now());
+                self.all.push(Link { conn, to, is_open: false, asked, started_at, purpose: None });
             } else if let Effect::Close { conn } = effect
                 && let Some(link) = self.end(*conn)
             {
                 let (may, to) = (link.may_end(at, controller, has_left), &link.to.host);
-                rule!(court, NoFlood, may, "has no cause to close a connection to {to}");
+                rule!(court, NoFlood, may, "closed a connection to {to} without a reason");
             }
         }
         for link in self.all.iter().filter(|_| at.is_woken() || at.step.is_audit) {
@@ -154,7 +155,7 @@ impl Links {
                 court,
                 AnsweredInTime,
                 may,
-                "keeps a connection to {} for too long",
+                "kept a stale or timed-out connection to {}",
                 link.to.host
             );
         }
@@ -165,8 +166,8 @@ impl Links {
         if let Input::Response { conn, correlation, .. } = input
             && let Some(link) = self.of(*conn)
         {
-            let place = link.asked.iter().position(|it| it.id.1 == *correlation);
-            self.answered = place.map(|place| link.asked.remove(place));
+            let index = link.asked.iter().position(|it| it.id.1 == *correlation);
+            self.answered = index.map(|index| link.asked.remove(index));
         } else if let Input::Opened { conn } = input
             && let Some(link) = self.of(*conn)
         {
@@ -189,8 +190,13 @@ impl Links {
         let is_alone = link.asked.is_empty()
             || matches!(purpose, Purpose::Work | Purpose::Markers | Purpose::Enrolments);
         let what = request.api().name();
-        rule!(court, NoFlood, is_own && is_alone, "sends {what} behind other requests");
-        let until = purpose.patience(at).map(|patience| at.now() + patience);
+        rule!(
+            court,
+            NoFlood,
+            is_own && is_alone,
+            "sent {what} on a connection that other requests are using"
+        );
+        let until = purpose.timeout(at).map(|timeout| at.now() + timeout);
         link.asked.push(Asked { id, request: Arc::clone(request), until });
     }
 
@@ -199,8 +205,8 @@ impl Links {
     }
 
     fn end(&mut self, conn: ConnId) -> Option<&Link> {
-        let place = self.all.iter().position(|link| link.conn == conn)?;
-        self.ended.push(self.all.remove(place));
+        let index = self.all.iter().position(|link| link.conn == conn)?;
+        self.ended.push(self.all.remove(index));
         self.ended.last()
     }
 
@@ -208,12 +214,12 @@ impl Links {
         self.all.iter().find(|link| link.conn == conn).map(|link| &link.to)
     }
 
-    /// The open ones that are known to have that purpose.
+    /// Returns the open connections that are known to have `purpose`.
     pub fn ready(&self, purpose: Purpose) -> impl Iterator<Item = &Link> {
         self.all.iter().filter(move |link| link.is_open && link.purpose == Some(purpose))
     }
 
-    /// Whether a request has ended with its connection in this step.
+    /// Returns whether the request's connection closed in this step.
     pub fn is_lost(&self, id: RequestId) -> bool {
         self.ended.iter().any(|link| link.conn == id.0)
     }
@@ -222,7 +228,8 @@ impl Links {
         self.answered.as_ref().is_some_and(|asked| asked.id == id)
     }
 
-    /// A new connection to another broker is for what has lacked one, if that is one thing.
+    /// Infers the purpose of each new connection to another broker, if exactly one purpose needed
+    /// it.
     pub fn attribute(&mut self, at: Moment<'_>) {
         if self.wanted.is_empty() {
             return;

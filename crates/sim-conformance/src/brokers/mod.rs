@@ -1,8 +1,8 @@
-//! A broker as a process: how it starts and ends, what it keeps on its disk, and what it asks of
-//! other servers, when, and on which connection.
+//! Checks a broker as a process: its startup and shutdown, its files, and the content, timing and
+//! connection of its requests to other servers.
 //!
-//! The models are given the broker's inputs and effects. Now and then a `trial` takes a copy of
-//! the broker and of the models through what seldom happens.
+//! The models receive the broker's inputs and effects. Periodically, a `probe` runs clones of the
+//! broker and the models through rare situations.
 
 mod coordinators;
 mod creations;
@@ -43,7 +43,7 @@ use super::requests::Requests;
 
 const METADATA_LOG: LogId = LogId(0);
 
-/// What was seen of one life of a broker.
+/// The reference model of one incarnation of a broker.
 #[derive(Clone, Default)]
 pub struct Server {
     life: Life,
@@ -60,7 +60,7 @@ pub struct Server {
     waits: Waits,
 }
 
-/// A step, and the broker after it.
+/// A step, with the state of the broker after it.
 #[derive(Clone, Copy)]
 pub struct Moment<'a> {
     pub step: &'a Step<'a>,
@@ -87,7 +87,7 @@ impl<'a> Moment<'a> {
 }
 
 impl Server {
-    /// The first step of a life. The disk has none of its effects yet.
+    /// Checks the first step of an incarnation. Its effects have not reached the disk yet.
     pub fn starts(&mut self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
         self.life = Life::begin(at, disk, court);
         self.files = Files::begin(at, disk);
@@ -105,13 +105,13 @@ impl Server {
         self.shutdown.has_left()
     }
 
-    /// Its last step.
+    /// Checks the last step of an incarnation.
     pub fn halts(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
         self.shutdown.step(at, &self.life, court);
     }
 
     fn judge(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
-        // A request that has to wait for its turn makes a broker do nothing, even what is due.
+        // A request that is only queued triggers no work in the broker, not even overdue work.
         if matches!(at.step.input, Input::Request { .. }) && at.step.begun.is_empty() {
             return;
         }
@@ -126,7 +126,12 @@ impl Server {
             return;
         }
         if let Some(due) = self.errands.next_report().filter(|_| at.step.is_audit) {
-            rule!(court, JustController, at.wakes_by(due), "would sleep beyond its next heartbeat");
+            rule!(
+                court,
+                JustController,
+                at.wakes_by(due),
+                "has no wake-up scheduled for its next heartbeat"
+            );
         }
         self.creations.step(at, &self.links, court);
         self.fetchers.step(at, &self.links, court);

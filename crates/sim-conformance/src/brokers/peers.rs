@@ -1,4 +1,4 @@
-//! A request about a transaction that a broker takes to another one, attempt after attempt.
+//! The retry state of a transaction request from one broker to another.
 
 use seedlog::ids::Endpoint;
 use seedlog::machine::Input;
@@ -7,20 +7,20 @@ use seedlog::time::{Duration, Instant};
 use super::Moment;
 use super::links::{Links, PEERS, Purpose, RequestId};
 
-/// Between two attempts.
-const REST: Duration = Duration::from_millis(20);
+/// The backoff between two attempts.
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {
     Due(Instant),
     Sent(RequestId),
-    /// No other one follows.
+    /// No further attempt follows.
     Over,
 }
 
 impl Attempt {
     pub fn again(at: Moment<'_>) -> Self {
-        Attempt::Due(at.now() + REST)
+        Attempt::Due(at.now() + RETRY_BACKOFF)
     }
 
     pub fn is_due(self, at: Moment<'_>) -> bool {
@@ -35,7 +35,7 @@ impl Attempt {
         matches!(self, Attempt::Sent(id) if links.is_answered(id))
     }
 
-    /// A new connection may be the one that it has waited for.
+    /// Makes the attempt due now if a connection to a peer opened, because the attempt may need it.
     pub fn hurry(&mut self, at: Moment<'_>) {
         if let (Attempt::Due(due), Input::Opened { conn }) = (self, at.step.input)
             && conn.space() == PEERS
@@ -44,7 +44,8 @@ impl Attempt {
         }
     }
 
-    /// One that was due has not been made. True if a connection has lacked for it.
+    /// Postpones an attempt that was due but not made. Returns `true` if there was no connection
+    /// for it.
     pub fn put_off(
         &mut self,
         (to, purpose): (&Endpoint, Purpose),
@@ -56,7 +57,7 @@ impl Attempt {
         links.ready(purpose).all(|link| link.to != *to)
     }
 
-    /// Whether the broker will be woken for it.
+    /// Returns whether the broker has a wake-up scheduled for the attempt.
     pub fn is_timed(self, at: Moment<'_>) -> bool {
         if let Attempt::Due(due) = self { at.wakes_by(due) } else { true }
     }

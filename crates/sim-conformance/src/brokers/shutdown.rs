@@ -1,5 +1,6 @@
-//! D6, D8: a shutdown waits for the controller, but not for ever. Then the broker flushes its logs
-//! and leaves them alone, marks them as clean if they are, and ends (KIP-631, KIP-966).
+//! D6, D8: a controlled shutdown waits for the controller up to a timeout. The broker then flushes
+//! its logs, stops changing them, writes the clean shutdown marker if they are clean, and exits
+//! (KIP-631, KIP-966).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, CallId, LogId, LogPoint};
@@ -16,11 +17,11 @@ use crate::court::Court;
 #[derive(Clone, Default)]
 pub struct Shutdown {
     stage: Stage,
-    /// The call that has begun it.
+    /// The call that started the shutdown.
     call: Option<CallId>,
-    /// It has stopped serving in this step.
+    /// Whether the broker stopped serving in this step.
     pub leaves_now: bool,
-    /// Those of partitions that are under way.
+    /// The partition log flushes in progress.
     pub flushes: Vec<(LogId, LogPoint)>,
 }
 
@@ -28,7 +29,7 @@ pub struct Shutdown {
 enum Stage {
     #[default]
     Serving,
-    /// For the controller's consent.
+    /// Waiting for the controller's approval.
     Waiting {
         until: Instant,
     },
@@ -59,12 +60,14 @@ impl Shutdown {
                 court,
                 JustController,
                 at.wakes_by(until),
-                "would wait for the controller for ever"
+                "has no wake-up scheduled for its controlled shutdown timeout"
             );
         } else if self.leaves_now {
             saves_logs(at, court);
-        } else if let Some(effect) = at.step.effects.iter().find(|it| stirs(it, at.step.input)) {
-            rule!(court, LogKeeping, false, "does this after its last flush: {effect:?}");
+        } else if let Some(effect) =
+            at.step.effects.iter().find(|it| touches_partition(it, at.step.input))
+        {
+            rule!(court, LogKeeping, false, "had this effect after its final flush: {effect:?}");
         }
         self.ends(call, at, life, court);
     }
@@ -73,9 +76,9 @@ impl Shutdown {
         if let Input::Call { call, op } = at.step.input {
             self.called(*call, op, at, court);
         } else if let Input::Flushed { log, upto } = at.step.input
-            && let Some(place) = self.flushes.iter().position(|it| *it == (*log, *upto))
+            && let Some(index) = self.flushes.iter().position(|it| *it == (*log, *upto))
         {
-            self.flushes.remove(place);
+            self.flushes.remove(index);
         } else if let Stage::Waiting { until } = self.stage {
             let is_let_go = matches!(at.step.heard(), Some((_, Response::BrokerHeartbeat(told)))
                 if told.error.is_ok() && told.should_shutdown);
@@ -93,10 +96,10 @@ impl Shutdown {
             self.call = Some(call);
             return;
         }
-        let refusal = Outcome::Failed(ErrorCode::InvalidRequest);
-        let outcome = if *op == Op::Close { Outcome::Done } else { refusal };
+        let rejection = Outcome::Failed(ErrorCode::InvalidRequest);
+        let outcome = if *op == Op::Close { Outcome::Done } else { rejection };
         let returns = at.step.effects.contains(&Effect::Return { call, outcome });
-        rule!(court, AnsweredInTime, returns, "does not answer the call {op:?} at once");
+        rule!(court, AnsweredInTime, returns, "did not complete the call {op:?} immediately");
     }
 
     fn ends(&mut self, call: CallId, at: Moment<'_>, life: &Life, court: &mut Court<'_>) {
@@ -109,11 +112,22 @@ impl Shutdown {
                 && life.is_recovered()
                 && *value == at.broker.epoch().to_string()
                 && from_mark.all(|it| saved(it).is_none_or(|file| !is_of_logs(file)));
-            rule!(court, LogKeeping, may, "may not mark its shutdown as clean now, with {value:?}");
+            rule!(
+                court,
+                LogKeeping,
+                may,
+                "wrote the clean shutdown marker {value:?} at the wrong time or with the wrong \
+                 epoch"
+            );
             self.stage = Stage::Marking;
         } else if is_flushing && life.is_recovered() && !effects.contains(&Effect::Halt) {
             let waits = !self.flushes.is_empty();
-            rule!(court, LogKeeping, waits, "neither flushes nor marks its shutdown as clean");
+            rule!(
+                court,
+                LogKeeping,
+                waits,
+                "has no flush in progress, but did not write the clean shutdown marker"
+            );
         }
         let is_over = (is_flushing && !life.is_recovered())
             || *at.step.input == Input::Saved { file: FileKey::CleanShutdown };
@@ -123,7 +137,7 @@ impl Shutdown {
             Some(_) => is_over && from_return.any(|it| *it == Effect::Halt),
             None => !is_over,
         };
-        rule!(court, JustController, is_right, "does not end just when its shutdown is done");
+        rule!(court, JustController, is_right, "did not exit exactly when its shutdown completed");
     }
 }
 
@@ -141,19 +155,19 @@ fn saves_logs(at: Moment<'_>, court: &mut Court<'_>) {
         let files = [FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)];
         let is_saved = |file: &FileKey| at.step.effects.iter().any(|it| saved(it) == Some(*file));
         let saves = files.iter().all(is_saved);
-        rule!(court, LogKeeping, saves, "stops serving without the checkpoints of {id}");
+        rule!(court, LogKeeping, saves, "stopped serving without saving the checkpoints of {id}");
     }
 }
 
-/// Whether an effect changes a partition, or may lead to that.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others leave the partitions alone")]
-fn stirs(effect: &Effect, input: &Input) -> bool {
+/// Returns whether an effect changes a partition or may lead to a change.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not touch partitions")]
+fn touches_partition(effect: &Effect, input: &Input) -> bool {
     match effect {
         Effect::Append { log, .. }
         | Effect::Truncate { log, .. }
         | Effect::Create { log, .. }
         | Effect::Remove { log } => *log != METADATA_LOG,
-        // A compaction that is under way may go on.
+        // A compaction in progress may continue.
         Effect::Trim { log, .. } | Effect::Load { log, .. } => {
             *log != METADATA_LOG && !matches!(input, Input::Loaded { .. })
         }

@@ -1,4 +1,4 @@
-//! D1: a broker answers a request when its time is up, and nobody who has hung up.
+//! D1: a broker responds to a request at its timeout, and never responds on a closed connection.
 
 use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::requests::Turn;
 
 #[derive(Clone, Default)]
 pub struct Waits {
-    /// The requests that seldom wait until their time is up, each with that time.
+    /// The requests that rarely reach their timeout, each with its deadline.
     timed: Vec<(Turn, Instant)>,
 }
 
@@ -23,16 +23,16 @@ impl Waits {
         self.timed.retain(|(turn, _)| at.requests.is_waiting(*turn));
         if at.is_woken() && !self.timed.is_empty() {
             let may = self.timed.iter().all(|(_, until)| at.now() < *until && at.wakes_by(*until));
-            rule!(court, AnsweredInTime, may, "lets a request wait when its time is up");
+            rule!(court, AnsweredInTime, may, "did not respond to a request at its timeout");
         }
         for (turn, request) in at.requests.begun(at.step) {
-            self.timed.extend(patience(request, at).map(|patience| (turn, at.now() + patience)));
+            self.timed.extend(timeout(request, at).map(|timeout| (turn, at.now() + timeout)));
         }
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the audits of D1 do for the others")]
-fn patience(request: &Request, at: Moment<'_>) -> Option<Duration> {
+#[expect(clippy::wildcard_enum_match_arm, reason = "the D1 audits cover the other requests")]
+fn timeout(request: &Request, at: Moment<'_>) -> Option<Duration> {
     match request {
         Request::DeleteRecords(delete) => Some(delete.timeout),
         Request::ListOffsets(_) | Request::WriteTxnMarkers(_) => Some(at.config().request_timeout),

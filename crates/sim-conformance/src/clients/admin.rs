@@ -1,4 +1,5 @@
-//! The admin client tries until its time is up, and says whether a request may have had its effect.
+//! The admin client retries until its timeout, and reports whether a failed request may have taken
+//! effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,16 +24,17 @@ pub struct Admin {
 struct Task {
     op: Arc<Op>,
     until: Instant,
-    /// How often its request was sent as it is, less the answers.
+    /// The number of attempts with this exact request that have no response.
     unanswered: u32,
-    /// Another call has the same request, so that tries cannot be told apart.
-    has_twin: bool,
-    /// Its last try, until that ends.
+    /// Whether another call has the same request, which makes their attempts indistinguishable.
+    has_duplicate: bool,
+    /// The last attempt, while it is in flight.
     flight: Option<(ConnId, CorrelationId)>,
     retry: Retry,
 }
 
-/// The client sends these for itself, too, or in parts, so that their tries cannot be followed.
+/// Requests whose attempts cannot be tracked, because the client also sends them for its own needs
+/// or splits them.
 const UNTRACEABLE: [Api; 9] = [
     Api::Metadata,
     Api::FindCoordinator,
@@ -51,7 +53,8 @@ impl Task {
     }
 
     fn is_followed(&self) -> bool {
-        !self.has_twin && matches!(&*self.op, Op::Admin(own) if !UNTRACEABLE.contains(&own.api()))
+        !self.has_duplicate
+            && matches!(&*self.op, Op::Admin(own) if !UNTRACEABLE.contains(&own.api()))
     }
 
     fn tries(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
@@ -59,12 +62,12 @@ impl Task {
         if self.is_followed() {
             let name = flight.request.api().name();
             let is_alone = self.flight.replace((flight.conn, flight.correlation)).is_none();
-            must!(turn, is_alone, "sends {name} while it waits for one");
+            must!(turn, is_alone, "sent {name} while another one was in flight");
             self.retry.tries(name, turn);
         }
     }
 
-    /// If the call does not return now, the try has failed.
+    /// Records the end of an attempt. Unless the call completes now, the attempt failed.
     fn ended(&mut self, flight: &Flight, turn: &Turn<'_, '_>) {
         if self.flight.take_if(|own| *own == (flight.conn, flight.correlation)).is_some() {
             self.retry.failed(turn);
@@ -76,14 +79,14 @@ impl Admin {
     pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
         match deed {
             Deed::Called(id, op) => {
-                let twins = self.tasks.values_mut().filter(|task| task.op == *op);
-                let has_twin = twins.fold(false, |_, twin| {
-                    twin.has_twin = true;
+                let duplicates = self.tasks.values_mut().filter(|task| task.op == *op);
+                let has_duplicate = duplicates.fold(false, |_, duplicate| {
+                    duplicate.has_duplicate = true;
                     true
                 });
                 let until = turn.now + turn.step.scenario.admin.api_timeout;
                 let (op, retry) = (Arc::clone(op), Retry::default());
-                let task = Task { op, until, unanswered: 0, has_twin, flight: None, retry };
+                let task = Task { op, until, unanswered: 0, has_duplicate, flight: None, retry };
                 self.tasks.insert(id, task);
             }
             Deed::Sent(flight) => {
@@ -109,39 +112,43 @@ impl Admin {
         };
         let name = request.api().name();
         if let Outcome::Answered(response) = outcome {
-            must!(turn, response.api() == request.api(), "gives {name} the answer to another");
-            must!(turn, !is_for_client(request, response), "does not send {name} again");
+            must!(
+                turn,
+                response.api() == request.api(),
+                "completed {name} with the response to another request"
+            );
+            must!(turn, !is_for_client(request, response), "did not retry {name}");
         }
         if let Outcome::Failed(error) | Outcome::Unknown(error) = outcome {
             let may = *error != ErrorCode::RequestTimedOut || task.until <= turn.now;
-            must!(turn, may, "gives {name} up before its time");
+            must!(turn, may, "timed out {name} before its deadline");
         }
-        // The client makes such requests for itself, too.
+        // The client also sends these requests for its own needs.
         let is_own = matches!(request.api(), Api::Metadata | Api::FindCoordinator);
         if let Outcome::Failed(_) = outcome {
-            let may = task.unanswered == 0 || task.has_twin || is_own;
-            must!(turn, may, "says that {name} has had no effect, though a try has no answer");
+            let may = task.unanswered == 0 || task.has_duplicate || is_own;
+            must!(turn, may, "reported that {name} had no effect, but an attempt has no response");
         }
     }
 
-    /// The calls without an outcome.
+    /// Returns the calls that have not completed.
     pub fn calls(&self) -> impl Iterator<Item = CallId> {
         self.tasks.keys().copied()
     }
 
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         if let Some(due) = self.tasks.values().map(|task| task.until).min() {
-            turn.owes(due, "give a call up");
+            turn.owes(due, "time out a call");
         }
         let now = turn.now;
         for task in self.tasks.values().filter(|it| it.is_followed() && now < it.retry.earliest) {
-            turn.owes(task.retry.latest, "try a request again");
+            turn.owes(task.retry.latest, "retry a request");
         }
     }
 }
 
-/// Whether an answer only tells the client to ask again.
-#[expect(clippy::wildcard_enum_match_arm, reason = "it hands the others over as they come")]
+/// Returns whether the client must retry after this response instead of returning it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other responses are returned unchanged")]
 fn is_for_client(request: &Request, response: &Response) -> bool {
     let error = error_of(response).unwrap_or_default();
     match request {

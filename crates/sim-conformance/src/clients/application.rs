@@ -1,5 +1,5 @@
-//! An application works only on its own partitions, commits what the next owner needs to know, and
-//! writes to its store only with a token that it has claimed as the owner.
+//! An application processes only its assigned partitions and commits the state that the next owner
+//! needs. It writes to its store only with a fencing token that it claimed as the owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,17 +21,20 @@ use crate::court::Court;
 
 #[derive(Clone, Default)]
 pub struct Application {
-    /// What was assigned to it, and is not lost.
+    /// The partitions that were assigned to the application and not lost.
     assigned: BTreeSet<Partition>,
-    /// Its last commit, and whether that was accepted; none if it has reason to repeat it.
+    /// The last commit and whether it was accepted. `None` if there is a reason to repeat it.
     commit: Option<(Vec<CommittedPartition>, bool)>,
-    /// The least leader epochs that have what its transaction has written to the changelog.
+    /// For each changelog partition, the lowest leader epoch that contains the transaction's
+    /// writes.
     written: BTreeMap<i32, LeaderEpoch>,
-    /// Those of which no leader has told its epoch since: it may be newer than the known one.
+    /// The changelog partitions whose leader has not reported its epoch since the write. The epoch
+    /// may be newer than the known one.
     unconfirmed: BTreeSet<i32>,
-    /// The tokens after those that the store has named as its newest.
+    /// The tokens that follow the newest ones that the store reported.
     wanted: Vec<Fence>,
-    /// A commit was accepted since then, so that nobody else owned these partitions.
+    /// Whether a commit was accepted after that report, which proves that no other instance owned
+    /// the partitions.
     is_confirmed: bool,
     granted: BTreeSet<(Arc<str>, i64)>,
 }
@@ -40,7 +43,12 @@ impl Application {
     pub fn noted(&mut self, note: &ApplicationNote, court: &mut Court<'_>) {
         if let ApplicationNote::Processed { topic, partition, .. } = note {
             let is_own = self.assigned.contains(&(topic.clone(), *partition));
-            rule!(court, JustClient, is_own, "works on {topic}-{partition}, which it has lost");
+            rule!(
+                court,
+                JustClient,
+                is_own,
+                "processed a record of {topic}-{partition}, which is not assigned to it"
+            );
         } else if let ApplicationNote::Rebalanced { change, .. } = note {
             self.commit = None;
             match &**change {
@@ -65,7 +73,10 @@ impl Application {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "its clients make the others by themselves")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "its clients send the other requests on their own"
+    )]
     fn sent(
         &mut self,
         request: &Request,
@@ -78,7 +89,11 @@ impl Application {
                 let last = self.commit.replace((commit.partitions.clone(), false));
                 let is_old =
                     last.is_some_and(|(it, is_accepted)| is_accepted && it == commit.partitions);
-                must!(turn, !is_old || !self.wanted.is_empty(), "commits what it has committed");
+                must!(
+                    turn,
+                    !is_old || !self.wanted.is_empty(),
+                    "repeated a commit that was already accepted"
+                );
                 commit.partitions.iter().for_each(|it| self.commits(it, turn));
             }
             Request::TxnOffsetCommit(commit) => {
@@ -98,20 +113,25 @@ impl Application {
             }
             Request::Store(StoreRequest::Claim { fences }) => {
                 let are_next = fences.iter().all(|fence| self.wanted.contains(fence));
-                must!(turn, are_next, "claims another token than the next");
-                must!(turn, self.is_confirmed, "claims a token without a commit that was accepted");
+                must!(turn, are_next, "claimed a fencing token other than the next one");
+                must!(
+                    turn,
+                    self.is_confirmed,
+                    "claimed a fencing token without an accepted commit"
+                );
                 self.wanted.clear();
             }
             Request::Store(write @ (StoreRequest::Put { .. } | StoreRequest::Apply(_))) => {
                 let token = fence_of(write).map(|it| (Arc::clone(&it.scope), it.token));
                 let may = token.is_some_and(|token| self.granted.contains(&token));
-                must!(turn, may, "writes to its store without a token of its own");
+                must!(turn, may, "wrote to its store without a fencing token of its own");
             }
             _ => {}
         }
     }
 
-    /// The next owner has to ignore older leaders, of the input (KIP-320) and of the changelog.
+    /// Checks that a commit has the leader epochs of the input (KIP-320) and the changelog, so that
+    /// the next owner can ignore older leaders.
     fn commits(&self, position: &CommittedPartition, turn: &mut Turn<'_, '_>) {
         let CommittedPartition { topic: TopicRef::Name(topic), partition, .. } = position else {
             return;
@@ -120,12 +140,21 @@ impl Application {
         let noted = noted.and_then(|epoch| epoch.parse().ok()).map(LeaderEpoch);
         let has_epochs = position.leader_epoch != LeaderEpoch::NONE
             && noted >= self.written.get(partition).copied();
-        must!(turn, has_epochs, "commits {topic}-{partition} without the epochs that it knows");
+        must!(turn, has_epochs, "committed {topic}-{partition} without its known leader epochs");
         let has_asked = !self.unconfirmed.contains(partition);
-        must!(turn, has_asked, "commits {topic}-{partition} before it has asked who has its state");
+        must!(
+            turn,
+            has_asked,
+            "committed {topic}-{partition} before confirming the leader epoch of its changelog"
+        );
     }
 
-    fn hears_ends(&mut self, request: &ListOffsetsRequest, ends: &[ListedOffset], app: &AppTable) {
+    fn on_end_offsets(
+        &mut self,
+        request: &ListOffsetsRequest,
+        ends: &[ListedOffset],
+        app: &AppTable,
+    ) {
         let changelog = app.changelog.clone().map(TopicRef::Name);
         for (asked, told) in request.partitions.iter().zip(ends) {
             if (Some(&asked.topic), asked.spec) == (changelog.as_ref(), OffsetSpec::Latest)
@@ -148,7 +177,7 @@ impl Application {
             (Request::EndTxn(end), _) if is_ok => self.is_confirmed |= end.commit,
             (Request::OffsetFetch(_), _) => self.commit = None,
             (Request::ListOffsets(request), Response::ListOffsets(answer)) => {
-                self.hears_ends(request, &answer.partitions, app);
+                self.on_end_offsets(request, &answer.partitions, app);
             }
             (
                 Request::Store(StoreRequest::Tokens { scopes }),
@@ -165,7 +194,7 @@ impl Application {
                 Request::Store(StoreRequest::Claim { fences }),
                 Response::Store(StoreResponse::Claimed(given)),
             ) => {
-                // The commit for a claim may be behind what is done.
+                // The commit that preceded the claim may be behind the processed position.
                 self.commit = None;
                 let given = fences.iter().zip(given).filter(|(_, is_given)| **is_given);
                 self.granted.extend(given.map(|(it, _)| (Arc::clone(&it.scope), it.token)));

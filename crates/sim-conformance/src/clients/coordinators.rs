@@ -1,4 +1,5 @@
-//! A producer asks the coordinator that it has looked up, and looks again once that one denies it.
+//! A producer sends requests to the coordinator that it looked up, and looks it up again after a
+//! coordinator error.
 
 use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
@@ -38,8 +39,11 @@ impl Coordinators {
         }
     }
 
-    /// The coordinator that a request goes to, or looks for.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no coordinator")]
+    /// Returns the coordinator that a request is sent to or looks up.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other requests do not go to a coordinator"
+    )]
     fn of(&mut self, flight: &Flight) -> Option<&mut Coordinator> {
         let kind = match &*flight.request {
             Request::FindCoordinator(find) => find.kind?,
@@ -66,7 +70,11 @@ impl Coordinator {
             self.found = None;
             return self.lookups.tries(name, turn);
         }
-        must!(turn, self.found == Some(node), "sends {name} to b{node}, not to its coordinator");
+        must!(
+            turn,
+            self.found == Some(node),
+            "sent {name} to b{node}, which is not the coordinator that it looked up"
+        );
     }
 
     fn answered(&mut self, flight: &Flight, response: &Response, turn: &Turn<'_, '_>) {

@@ -1,5 +1,5 @@
-//! A client asks the newest leader that it was told of (KIP-320, KIP-951), and asks for metadata
-//! when it has reason to.
+//! A client sends requests to the newest leader that it has learned of (KIP-320, KIP-951), and
+//! refreshes its metadata when needed.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -17,9 +17,9 @@ use super::turn::{Deed, Kind, Partition, Turn, is_outdated};
 pub struct Leaders {
     brokers: Vec<NodeId>,
     topics: BTreeMap<TopicName, Topic>,
-    /// Where it last got metadata, and when; none while it asks.
+    /// The source and time of the last metadata response. `None` while a request is in flight.
     refreshed: Option<(ConnId, NodeId, Instant)>,
-    /// For how many topics it last asked.
+    /// The number of topics in the last metadata request.
     asked: usize,
     is_outdated: bool,
 }
@@ -27,18 +27,18 @@ pub struct Leaders {
 #[derive(Clone)]
 struct Topic {
     id: TopicId,
-    /// The last broker that was asked did not know it.
+    /// Whether the last metadata response had an error for the topic.
     is_missing: bool,
     partitions: Vec<Led>,
-    /// The numbers of partitions that it was ever told.
+    /// The range of partition counts in all responses so far.
     counts: RangeInclusive<usize>,
 }
 
 #[derive(Clone)]
 struct Led {
-    /// The client surely knows of this epoch.
+    /// The newest epoch that the client has certainly seen.
     epoch: LeaderEpoch,
-    /// The leaders of this epoch and of later ones that it was told of.
+    /// The leaders reported to the client for this epoch and later ones.
     told: Vec<(LeaderEpoch, NodeId)>,
 }
 
@@ -59,7 +59,12 @@ impl Leaders {
             };
             let led = self.partition(topic, partition).and_then(|it| self.led(&it));
             let (may, node) = (led.is_some_and(|led| led.told.iter().any(is_it)), flight.node);
-            must!(turn, may, "asks b{node} about a partition, not as the newest leader it knows");
+            must!(
+                turn,
+                may,
+                "sent a request for a partition to b{node}, which is not its newest known leader \
+                 and epoch"
+            );
         };
         let request = &*flight.request;
         if let Request::Produce(it) = request {
@@ -83,11 +88,11 @@ impl Leaders {
 
     fn refreshes(&mut self, request: &MetadataRequest, turn: &mut Turn<'_, '_>) {
         let asked = request.topics.as_ref().map_or(0, Vec::len);
-        // A producer's topics only get more, and for a new one it asks at once.
+        // A producer only adds topics, and it requests metadata for a new topic immediately.
         if let Some((.., at)) = self.refreshed.take().filter(|_| turn.kind == Kind::Producer) {
             let pause = turn.settings.backoff.min(turn.settings.backoff_max);
             let may = asked > self.asked || turn.now.since(at) >= pause - pause / 5;
-            must!(turn, may, "asks for metadata again without a pause");
+            must!(turn, may, "requested metadata again without backoff");
         }
         (self.asked, self.is_outdated) = (asked, false);
     }
@@ -104,7 +109,7 @@ impl Leaders {
                 }
             }
         } else if let Response::Fetch(answer) = response {
-            // A consumer passes over the answer if it has another position by now.
+            // A consumer ignores the response if its position has changed.
             for it in &answer.partitions {
                 self.hinted(&it.topic, it.partition, it.current_leader);
             }
@@ -112,7 +117,7 @@ impl Leaders {
     }
 
     fn update(&mut self, metadata: &MetadataResponse) {
-        // This broker does not know its cluster yet.
+        // The responding broker has no cluster metadata yet.
         if metadata.brokers.is_empty() {
             return;
         }
@@ -158,7 +163,7 @@ impl Leaders {
         }
     }
 
-    /// The client may take over the leaders of a topic from another one in its process.
+    /// Allows the client to use a topic's leaders that another client in its process has learned.
     pub fn overhears(&mut self, other: &Leaders, name: &TopicName) {
         let Some((own, other)) = self.topics.get_mut(name).zip(other.topics.get(name)) else {
             return;
@@ -172,7 +177,7 @@ impl Leaders {
         }
     }
 
-    /// The client surely takes note of this refusal.
+    /// Records an error response that the client is certain to process.
     pub fn redirected(
         &mut self,
         partition: &Partition,
@@ -185,7 +190,7 @@ impl Leaders {
         }
     }
 
-    /// The client knows of that epoch, so that leaders of older ones no longer count.
+    /// Records that the client has seen `epoch`, so leaders of older epochs are no longer valid.
     pub fn heard(&mut self, partition: &Partition, epoch: LeaderEpoch) {
         if let Some(led) = self.led_mut(partition).filter(|led| epoch > led.epoch) {
             led.epoch = epoch;
@@ -205,19 +210,20 @@ impl Leaders {
         };
         let pause = settings.longest_backoff();
         let due = at + if self.is_outdated { pause } else { pause.max(age) };
-        turn.owes(due, "ask for metadata");
+        turn.owes(due, "refresh its metadata");
     }
 
     pub fn knows(&self, node: NodeId) -> bool {
         self.brokers.contains(&node)
     }
 
-    /// Whether it knows all brokers, and a leader for each partition of its topics.
+    /// Returns whether the client's metadata has all brokers, and a leader for each partition of
+    /// its topics.
     pub fn is_complete(&self, turn: &Turn<'_, '_>) -> bool {
         let has_leader = |led: &Led| {
             led.told.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
         };
-        // A broker that lags may have left out a new partition, for which records wait.
+        // A lagging broker may have omitted a new partition for which records are waiting.
         let is_whole = |topic: &Topic| topic.partitions.len() == *topic.counts.end();
         let is_led = |topic: &Topic| {
             !topic.is_missing && is_whole(topic) && topic.partitions.iter().all(has_leader)
@@ -234,17 +240,18 @@ impl Leaders {
         Some((name.clone(), partition))
     }
 
-    /// The numbers of partitions that it was told of a topic; 0 if a broker did not know it.
+    /// Returns the range of partition counts reported for a topic. A response without the topic
+    /// counts as 0.
     pub fn counts(&self, topic: &str) -> Option<RangeInclusive<usize>> {
         self.topics.get(topic).map(|topic| topic.counts.clone())
     }
 
-    /// The epoch that it surely knows of.
+    /// Returns the newest epoch that the client has certainly seen.
     pub fn epoch(&self, partition: &Partition) -> LeaderEpoch {
         self.led(partition).map_or(LeaderEpoch::NONE, |led| led.epoch)
     }
 
-    /// The newest epoch that it may know of.
+    /// Returns the newest epoch that the client may have seen.
     pub fn newest(&self, partition: &Partition) -> Option<LeaderEpoch> {
         self.led(partition)?.told.iter().map(|(epoch, _)| *epoch).max()
     }

@@ -1,4 +1,4 @@
-//! A client's connections: it waits for an answer as long as its settings say, and no longer.
+//! A client's connections. The client waits for a response exactly as long as its settings specify.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,18 +15,19 @@ use super::turn::{Deed, Kind, Turn};
 use crate::calm::error_of;
 
 /// `socket.connection.setup.timeout.ms`
-const SETUP: Duration = Duration::from_secs(10);
-/// What a client adds to the rebalance timeout, while it waits for the end of a round.
-const ROUND: Duration = Duration::from_secs(5);
+const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The margin that a client adds to the rebalance timeout while it waits for a rebalance to
+/// complete.
+const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 
-/// A request on its way.
+/// An in-flight request.
 #[derive(Clone)]
 pub struct Flight {
     pub conn: ConnId,
     pub node: NodeId,
     pub correlation: CorrelationId,
     pub request: Arc<Request>,
-    /// When the client gives it up.
+    /// When the request times out.
     until: Instant,
 }
 
@@ -34,7 +35,7 @@ pub struct Flight {
 pub struct Links {
     links: BTreeMap<ConnId, Link>,
     flights: Vec<Flight>,
-    /// When something last failed.
+    /// The time of the last failure.
     troubled: Instant,
     is_closing: bool,
 }
@@ -42,7 +43,7 @@ pub struct Links {
 #[derive(Clone)]
 struct Link {
     node: NodeId,
-    /// When the client gives up to connect; none once it has.
+    /// When the connection attempt times out. `None` once the connection is open.
     until: Option<Instant>,
 }
 
@@ -50,7 +51,7 @@ impl Links {
     pub fn dials(&mut self, conn: ConnId, to: &Endpoint, now: Instant) {
         let node = to.host.strip_prefix('b').and_then(|number| number.parse().ok());
         let node = node.map_or(NodeId::NONE, NodeId);
-        self.links.insert(conn, Link { node, until: Some(now + SETUP) });
+        self.links.insert(conn, Link { node, until: Some(now + SETUP_TIMEOUT) });
     }
 
     pub fn opened(&mut self, conn: ConnId) {
@@ -64,27 +65,31 @@ impl Links {
         turn: &mut Turn<'_, '_>,
     ) -> Option<Flight> {
         let link = self.links.get(&conn).filter(|link| link.until.is_none());
-        must!(turn, link.is_some(), "sends on a connection that is not open");
-        must!(turn, keeps_settings(request, turn), "sends a request against its settings");
-        let until = turn.now + patience(request, turn);
+        must!(turn, link.is_some(), "sent a request on a connection that is not open");
+        must!(turn, keeps_settings(request, turn), "sent a request that contradicts its settings");
+        let until = turn.now + timeout_of(request, turn);
         let flight =
             Flight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
         if let (Kind::Producer, Request::Produce(produce)) = (turn.kind, &**request) {
             let limit = turn.settings.producer.max_in_flight;
             let before = self.flights.iter().filter(|other| other.conn == conn).count();
             let has_room = u32::try_from(before).is_ok_and(|before| before < limit);
-            must!(turn, has_room, "has more than {limit} requests on a connection");
+            must!(turn, has_room, "has more than {limit} in-flight requests on a connection");
             if produce.acks == Acks::None {
                 return Some(flight);
             }
         }
         if turn.kind != Kind::Admin && matches!(request.api(), Api::Metadata | Api::Fetch) {
-            let is_twin = |other: &Flight| {
+            let is_duplicate = |other: &Flight| {
                 other.request.api() == request.api()
                     && (other.conn == conn || request.api() == Api::Metadata)
             };
             let name = request.api().name();
-            must!(turn, !self.flights.iter().any(is_twin), "sends {name} while it waits for one");
+            must!(
+                turn,
+                !self.flights.iter().any(is_duplicate),
+                "sent {name} while another one was in flight"
+            );
         }
         self.flights.push(flight.clone());
         Some(flight)
@@ -101,15 +106,15 @@ impl Links {
         flights.map(|flight| flight.until).chain(dial).any(|at| at <= now)
     }
 
-    /// The client closes a connection itself.
+    /// Checks that the client has a reason to close a connection.
     pub fn hangs_up(&self, conn: ConnId, turn: &mut Turn<'_, '_>) {
         let is_overdue = self.is_overdue(conn, turn.now);
-        must!(turn, self.is_open(conn), "closes a connection that it does not have");
+        must!(turn, self.is_open(conn), "closed a connection that it does not have");
         let may = is_overdue || self.is_closing || !turn.shows_calls();
-        must!(turn, may, "gives a connection up on which nothing is overdue");
+        must!(turn, may, "closed a connection on which nothing had timed out");
     }
 
-    /// The requests that were on it; none if it was not one of these.
+    /// Removes a connection and returns its in-flight requests. Returns `None` if it is unknown.
     pub fn closed(&mut self, conn: ConnId) -> Option<Vec<Flight>> {
         self.links.remove(&conn)?;
         Some(self.flights.extract_if(.., |flight| flight.conn == conn).collect())
@@ -123,7 +128,7 @@ impl Links {
             | Deed::Disconnected
             | Deed::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => self.trouble(turn),
             Deed::Returned(call, _) if matches!(*call.op, Op::Close) => {
-                must!(turn, self.is_shut(), "is closed, and keeps a connection");
+                must!(turn, self.is_shut(), "kept a connection after it was closed");
             }
             Deed::Woken | Deed::Sent(_) | Deed::Unanswered(_) | Deed::Returned(..) => {}
         }
@@ -132,21 +137,21 @@ impl Links {
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         let dials = self.links.values().filter_map(|link| link.until);
         if let Some(due) = self.flights.iter().map(|flight| flight.until).chain(dials).min() {
-            turn.owes(due, "give up a request or a connection");
+            turn.owes(due, "time out a request or a connection attempt");
         }
     }
 
-    /// Something has happened after which the client may back off.
+    /// Records a failure after which the client may back off.
     pub fn trouble(&mut self, turn: &Turn<'_, '_>) {
         self.troubled = turn.now;
     }
 
-    /// Oldest first.
+    /// Returns the in-flight requests, oldest first.
     pub fn flights(&self) -> &[Flight] {
         &self.flights
     }
 
-    /// The connections that are not open yet.
+    /// Returns the connections that are not open yet.
     pub fn dialled(&self) -> impl Iterator<Item = ConnId> {
         self.links.iter().filter(|(_, link)| link.until.is_some()).map(|(conn, _)| *conn)
     }
@@ -155,7 +160,7 @@ impl Links {
         self.links.contains_key(&conn)
     }
 
-    /// If it has no connection to that broker: when something last failed.
+    /// Returns the time of the last failure, or `None` if the client has a connection to `node`.
     pub fn cut_off(&self, node: NodeId) -> Option<Instant> {
         self.links.values().all(|link| link.node != node).then_some(self.troubled)
     }
@@ -168,14 +173,15 @@ impl Links {
         self.is_closing
     }
 
-    /// If the client waits for nobody: when something last failed.
+    /// Returns the time of the last failure, or `None` if the client is waiting for a response or a
+    /// connection.
     pub fn idle(&self) -> Option<Instant> {
         let is_connected = self.links.values().all(|link| link.until.is_none());
         (self.flights.is_empty() && is_connected).then_some(self.troubled)
     }
 }
 
-/// Whether a request tells the broker what the client's settings say.
+/// Returns whether the fields of a request match the client's settings.
 fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
     let (producer, consumer) = (turn.settings.producer, turn.settings.consumer);
     match (turn.kind, request) {
@@ -202,12 +208,12 @@ fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
     }
 }
 
-/// How long the answer may take.
-fn patience(request: &Request, turn: &Turn<'_, '_>) -> Duration {
+/// Returns the client's timeout for a request.
+fn timeout_of(request: &Request, turn: &Turn<'_, '_>) -> Duration {
     let (timeout, consumer) = (turn.settings.request_timeout, turn.settings.consumer);
     match (turn.kind, request) {
         (Kind::Consumer, Request::JoinGroup(_) | Request::SyncGroup(_)) => {
-            timeout.max(consumer.rebalance_timeout() + ROUND)
+            timeout.max(consumer.rebalance_timeout() + REBALANCE_MARGIN)
         }
         (Kind::Consumer, Request::Fetch(fetch)) if fetch.max_wait >= timeout => {
             timeout + fetch.max_wait

@@ -1,11 +1,12 @@
-//! D9: what a client may and must send, given its calls and the answers that it got; and that it
-//! tells its application what it was answered.
+//! D9: a client sends the requests that its calls and its received responses allow and require, and
+//! reports the results to its application.
 //!
-//! Each part keeps a small model, which learns only from what crosses the client's edge. The calls
-//! to the clients inside an application do not cross it: these clients are held to their requests
-//! alone, and the application to its journal.
+//! Each submodule keeps a small model that observes only the client's inputs and effects. Calls to
+//! the clients inside an application are not observable. Those clients are checked by their
+//! requests alone, and the application is checked by its journal.
 
-/// Judges a step of a client. The words follow the name of the process.
+/// Reports a D9 violation unless `$holds` is true. The message is prefixed with the name of the
+/// process.
 macro_rules! must {
     ($turn:expr, $holds:expr, $($words:tt)+) => {
         rule!($turn.court, JustClient, $holds, $($words)+)
@@ -54,7 +55,7 @@ use super::court::{Court, Step};
 /// The clients of one process.
 #[derive(Clone, Default)]
 pub struct Clients {
-    /// By the space of their connections.
+    /// The clients, by the id space of their connections.
     spaces: BTreeMap<u8, Client>,
     application: Application,
     engine: Engine,
@@ -66,12 +67,12 @@ pub struct Clients {
 struct Client {
     known: Known,
     producer: Producer,
-    /// If it has its process to itself.
+    /// Set only if the consumer is the only client in its process.
     consumer: Option<Consumer>,
     admin: Admin,
 }
 
-/// What a client of any kind knows.
+/// The state that clients of all kinds keep.
 #[derive(Clone, Default)]
 struct Known {
     links: Links,
@@ -141,14 +142,14 @@ impl Clients {
         self.try_copy((&scene, calls), machine, court);
     }
 
-    /// Holds each client to its model.
+    /// Checks each client against its model.
     fn follow(&mut self, scene: &Scene<'_>, calls: &Calls, court: &mut Court<'_>) {
         let step = scene.step;
         self.take(scene, court);
         let (first, rest) = step.effects.split_at(self.timeouts(step));
         first.iter().for_each(|effect| self.effect(effect, scene, calls, court));
         if scene.role == Role::Consumer {
-            self.tell(SPACE, Deed::Woken, scene, court);
+            self.dispatch(SPACE, Deed::Woken, scene, court);
         }
         rest.iter().for_each(|effect| self.effect(effect, scene, calls, court));
         for (space, client) in &mut self.spaces {
@@ -156,7 +157,7 @@ impl Clients {
         }
     }
 
-    /// How many connections a wake-up gives up before it does anything else.
+    /// Returns how many timed-out connections a wake-up closes before it does anything else.
     fn timeouts(&self, step: &Step<'_>) -> usize {
         let (Input::Wake, Some(client)) = (step.input, self.spaces.get(&SPACE)) else { return 0 };
         let is_overdue = |conn: ConnId| client.known.links.is_overdue(conn, step.now.mono);
@@ -172,7 +173,7 @@ impl Clients {
             }
             let flight = self.links(*conn).and_then(|links| links.answered(*conn, *correlation));
             if let Some(flight) = flight {
-                self.tell(conn.space(), Deed::Answered(&flight, response), scene, court);
+                self.dispatch(conn.space(), Deed::Answered(&flight, response), scene, court);
             }
         } else if let Input::Opened { conn } = input {
             self.links(*conn).into_iter().for_each(|links| links.opened(*conn));
@@ -181,7 +182,7 @@ impl Clients {
         } else if let (Input::Call { call, op }, None) = (input, scene.app)
             && !Operator::is_of_stray(op)
         {
-            self.tell(SPACE, Deed::Called(*call, op), scene, court);
+            self.dispatch(SPACE, Deed::Called(*call, op), scene, court);
         }
     }
 
@@ -192,10 +193,10 @@ impl Clients {
             let links = self.links(*conn);
             let flight = links.and_then(|links| links.sent((*conn, *correlation), request, turn));
             if let Some(flight) = flight {
-                self.tell(conn.space(), Deed::Sent(&flight), scene, court);
+                self.dispatch(conn.space(), Deed::Sent(&flight), scene, court);
             }
         } else if let Effect::Connect { conn, to } = effect {
-            // Stray clients are the simulator's, and are meant to keep to no rule.
+            // Fuzzing clients belong to the simulator and break the rules on purpose.
             if scene.role == Role::Admin && conn.space() == stray::SPACE {
                 return;
             }
@@ -204,7 +205,7 @@ impl Clients {
                 let is_old = |it: u8| it != conn.space() && scene.kind(it) == Kind::Producer;
                 for (_, old) in self.spaces.extract_if(.., |it, _| is_old(*it)) {
                     let is_shut = old.known.links.is_shut();
-                    rule!(court, JustClient, is_shut, "keeps a connection of its last producer");
+                    rule!(court, JustClient, is_shut, "kept a connection of its previous producer");
                 }
             }
             self.spaces.entry(conn.space()).or_default().known.links.dials(*conn, to, now);
@@ -214,10 +215,12 @@ impl Clients {
             self.closed(*conn, scene, court);
         } else if let Effect::Return { call, outcome } = effect {
             match (calls.get(*call), scene.app) {
-                (Some(call), None) => self.tell(SPACE, Deed::Returned(call, outcome), scene, court),
+                (Some(call), None) => {
+                    self.dispatch(SPACE, Deed::Returned(call, outcome), scene, court)
+                }
                 (Some(_), Some(_)) => {
                     let is_shut = self.spaces.values().all(|it| it.known.links.is_shut());
-                    rule!(court, JustClient, is_shut, "is closed, and keeps a connection");
+                    rule!(court, JustClient, is_shut, "kept a connection after it was closed");
                 }
                 (None, _) => {}
             }
@@ -232,19 +235,20 @@ impl Clients {
 
     fn closed(&mut self, conn: ConnId, scene: &Scene<'_>, court: &mut Court<'_>) {
         let Some(flights) = self.links(conn).and_then(|links| links.closed(conn)) else { return };
-        self.tell(conn.space(), Deed::Disconnected, scene, court);
+        self.dispatch(conn.space(), Deed::Disconnected, scene, court);
         for flight in &flights {
-            self.tell(conn.space(), Deed::Unanswered(flight), scene, court);
+            self.dispatch(conn.space(), Deed::Unanswered(flight), scene, court);
         }
     }
 
-    fn tell(&mut self, space: u8, deed: Deed<'_>, scene: &Scene<'_>, court: &mut Court<'_>) {
+    fn dispatch(&mut self, space: u8, deed: Deed<'_>, scene: &Scene<'_>, court: &mut Court<'_>) {
         let (client, turn) = (self.spaces.entry(space).or_default(), &mut scene.turn(space, court));
         client.take(deed, turn);
         if let Some(app) = scene.app {
             self.application.take(deed, app, &client.known.leaders, turn);
         }
-        // The admin client has the first space. It asks the producer's leaders for their epochs.
+        // The admin client has the first id space. It requests epochs from the leaders that the
+        // producer uses.
         let changelog = scene.app.and_then(|app| app.changelog.as_ref());
         let mut all = self.spaces.iter_mut();
         if let (Some(changelog), Deed::Answered(..), Some((&SPACE, admin))) =
@@ -274,7 +278,8 @@ impl Client {
         }
     }
 
-    /// The step is over: what the client has not done yet, it has to be woken for.
+    /// Checks, at the end of a step, that the client has a wake-up scheduled for its remaining
+    /// work.
     fn settled(&mut self, turn: &mut Turn<'_, '_>) {
         let known = &self.known;
         known.links.settled(turn);

@@ -1,4 +1,5 @@
-//! The external store gives out each token once, and takes writes only with the newest.
+//! The external store grants each fencing token once, and accepts writes only with the newest
+//! token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ impl Tokens {
                     court,
                     JustClient,
                     self.is_due(asked, it),
-                    "answers {name} against its tokens"
+                    "sent a response to {name} that contradicts its fencing tokens"
                 );
             }
         }
@@ -58,7 +59,7 @@ impl Tokens {
     }
 }
 
-/// The token that goes with a write.
+/// Returns the fencing token of a write.
 pub fn fence_of(request: &StoreRequest) -> Option<&Fence> {
     match request {
         StoreRequest::Put { fence, .. } | StoreRequest::Apply(Apply { fence, .. }) => {

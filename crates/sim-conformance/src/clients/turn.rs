@@ -1,4 +1,4 @@
-//! What the rules for clients work with: a client's deeds, its settings, and its back-offs.
+//! The types that the client checks share: client events, settings and backoffs.
 
 use std::sync::Arc;
 
@@ -19,15 +19,15 @@ use crate::court::{Court, Step};
 
 pub type Partition = (TopicName, i32);
 
-/// What crosses a client's edge.
+/// An observable input or effect of a client.
 #[derive(Clone, Copy)]
 pub enum Deed<'a> {
     Called(CallId, &'a Arc<Op>),
-    /// A consumer has taken the input of a step, and looks at its clock.
+    /// A consumer has processed the step's input and now handles its timers.
     Woken,
     Sent(&'a Flight),
     Answered(&'a Flight, &'a Response),
-    /// A connection is gone. The requests that were on it follow.
+    /// A connection closed. An event for each of its in-flight requests follows.
     Disconnected,
     Unanswered(&'a Flight),
     Returned(&'a Call, &'a Outcome),
@@ -38,16 +38,16 @@ pub enum Kind {
     Producer,
     Consumer,
     Admin,
-    /// An application's client of its store.
+    /// An application's client for its external store.
     Store,
 }
 
-/// One client's part in a step.
+/// The context for checking one client in one step.
 pub struct Turn<'a, 'c> {
     pub court: &'a mut Court<'c>,
     pub step: &'a Step<'a>,
     pub now: Instant,
-    /// When the process wants to be woken after the step.
+    /// The wake-up time that the process has scheduled after the step.
     pub wake: Instant,
     pub kind: Kind,
     pub role: Role,
@@ -55,24 +55,25 @@ pub struct Turn<'a, 'c> {
 }
 
 impl Turn<'_, '_> {
-    /// Whether the client has its process to itself, so that its calls are seen.
+    /// Returns whether the client's calls are observable, which requires a process of its own.
     pub fn shows_calls(&self) -> bool {
         self.role != Role::App
     }
 
-    /// Whether that call is the step's input.
+    /// Returns whether call `id` is the step's input.
     pub fn brings(&self, id: CallId) -> bool {
         matches!(self.step.input, Input::Call { call, .. } if *call == id)
     }
 
-    /// The client has something to do at that time, and must not sleep beyond it.
+    /// Checks that the client has a wake-up scheduled no later than `due`.
     pub fn owes(&mut self, due: Instant, what: &str) {
-        must!(self, self.wake <= due.max(self.now), "sleeps beyond the time to {what}");
+        must!(self, self.wake <= due.max(self.now), "has no wake-up scheduled in time to {what}");
     }
 
-    /// Nothing keeps the client from sending a request at that time, which cannot be over then.
+    /// Checks an unblocked request: `due` must not have passed, and a wake-up must be scheduled for
+    /// it.
     pub fn sends_by(&mut self, due: Instant, what: &str) {
-        must!(self, self.now < due, "could {what} now, and does not");
+        must!(self, self.now < due, "did not {what} although it could");
         self.owes(due, what);
     }
 }
@@ -109,13 +110,14 @@ impl<'a> Settings<'a> {
         Settings { producer, consumer, request_timeout, backoff, backoff_max }
     }
 
-    /// The longest pause before a request is repeated.
+    /// Returns the longest backoff before a retry, including jitter.
     pub fn longest_backoff(&self) -> Duration {
         self.backoff_max + self.backoff_max / 5
     }
 }
 
-/// When the next try is due: the pause doubles with each failure, give or take a fifth (KIP-580).
+/// The time window of the next attempt. The backoff doubles with each failure and has 20% jitter
+/// (KIP-580).
 #[derive(Clone, Copy, Default)]
 pub struct Retry {
     pub failures: u32,
@@ -123,7 +125,7 @@ pub struct Retry {
     pub latest: Instant,
 }
 
-/// One end of the time in which a retry is due.
+/// One end of a retry window.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
     Earliest,
@@ -137,7 +139,7 @@ impl Bound {
 }
 
 impl Retry {
-    /// After a success.
+    /// Returns the state after a success, with the next attempt at `due`.
     pub fn at(due: Instant) -> Self {
         Retry { failures: 0, earliest: due, latest: due }
     }
@@ -150,18 +152,22 @@ impl Retry {
         self.failures += 1;
     }
 
-    /// There is reason to cut the pause short.
+    /// Shortens the backoff so that it ends by `due`.
     pub fn is_due_by(&mut self, due: Instant) {
         (self.earliest, self.latest) = (self.earliest.min(due), self.latest.min(due));
     }
 
-    /// The client tries again now.
+    /// Checks that an attempt made now is not too early.
     pub fn tries(&self, what: &str, turn: &mut Turn<'_, '_>) {
-        must!(turn, self.earliest <= turn.now, "sends {what} before its time");
+        must!(
+            turn,
+            self.earliest <= turn.now,
+            "sent {what} before its backoff or interval had elapsed"
+        );
     }
 }
 
-/// Whether Kafka's clients repeat a request after this error.
+/// Returns whether Kafka clients retry after this error.
 pub fn passes(error: ErrorCode) -> bool {
     is_elsewhere(error)
         || is_outdated(error)
@@ -183,17 +189,18 @@ pub fn passes(error: ErrorCode) -> bool {
         )
 }
 
-/// Whether a consumer asks again, as the same member or from the same position.
+/// Returns whether a consumer retries after this error, as the same member or from the same
+/// position.
 pub fn is_passing(error: ErrorCode) -> bool {
     passes(error) || error == ErrorCode::UnknownServerError
 }
 
-/// Whether it says that the client has not asked the coordinator.
+/// Returns whether the error requires a new coordinator lookup.
 pub fn is_elsewhere(error: ErrorCode) -> bool {
     matches!(error, ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable)
 }
 
-/// Whether it says that the client needs newer metadata.
+/// Returns whether the error requires a metadata refresh.
 pub fn is_outdated(error: ErrorCode) -> bool {
     matches!(
         error,

@@ -1,5 +1,5 @@
-//! Which brokers are registered, serve and may shut down (KIP-631, KIP-841), and which producer
-//! ids they get (KIP-730).
+//! Checks broker registration, fencing and controlled shutdown (KIP-631, KIP-841), and producer id
+//! allocation (KIP-730).
 
 use std::collections::BTreeMap;
 
@@ -26,9 +26,10 @@ pub struct Sessions(BTreeMap<NodeId, Session>);
 struct Session {
     epoch: BrokerEpoch,
     end: Instant,
-    /// How far the broker has said that it has applied the log.
+    /// The highest metadata offset that the broker has reported.
     applied: Offset,
-    /// If it shuts down: what the active brokers have to apply first, at least and at most.
+    /// During a controlled shutdown, the lower and upper bound of the offset that the active
+    /// brokers must apply first.
     handover: Option<(Offset, Offset)>,
 }
 
@@ -49,7 +50,7 @@ impl Sessions {
         self.0.get(&node).is_some_and(|session| session.end > step.now.mono)
     }
 
-    /// Renews and ends sessions, after the step was judged.
+    /// Renews and expires sessions. Runs after the step's change has been checked.
     pub fn step(
         &mut self,
         change: &Change<'_>,
@@ -79,19 +80,30 @@ impl Sessions {
         }
         for node in change.old.brokers.keys().filter(|node| !brokers.contains_key(node)) {
             let forgets = controller.session_end(*node).is_none();
-            rule!(court, JustController, forgets, "keeps the session of b{node}, which is gone");
+            rule!(
+                court,
+                JustController,
+                forgets,
+                "kept the session of b{node}, which is no longer registered"
+            );
         }
         for (node, broker) in brokers.iter().filter(|_| step.is_audit || !step.begun.is_empty()) {
             let end = self.0.get(node).map(|session| session.end);
             let is_right = controller.session_end(*node) == end;
-            rule!(court, JustController, is_right, "miscounts the session of b{node}");
+            rule!(court, JustController, is_right, "has the wrong session deadline for b{node}");
             let wakes = controller.deadline().zip(end).is_some_and(|(wakes, end)| wakes <= end);
             let may = broker.fenced || wakes;
-            rule!(court, JustController, may, "does not fence b{node} when its session ends");
+            rule!(
+                court,
+                JustController,
+                may,
+                "has no wake-up scheduled to fence b{node} when its session expires"
+            );
         }
     }
 
-    /// No broker changes but by its own request, or by its silence.
+    /// Checks that a broker's registration changes only on its own request or when its session
+    /// expires.
     pub fn changes(&self, change: &Change<'_>, court: &mut Court<'_>) {
         let asker = change.request.and_then(|request| {
             if let Request::UnregisterBroker(it) = request {
@@ -104,12 +116,17 @@ impl Sessions {
                 let has_ended = !self.is_alive(*node, change.step);
                 is == was || (has_ended && is.fenced && is.epoch == was.epoch)
             });
-            rule!(court, JustController, may, "has no cause to fence, unfence or replace b{node}");
+            rule!(
+                court,
+                JustController,
+                may,
+                "fenced, unfenced or replaced b{node} without a reason"
+            );
         }
     }
 
-    /// Judges what a broker's request has changed, and gives its answer.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about brokers")]
+    /// Checks the change made for a broker's request, and returns the expected response.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not concern brokers")]
     pub fn answer(&self, change: &Change<'_>, court: &mut Court<'_>) -> Option<Response> {
         let Change { request, old, new, step, ends: (before, after), .. } = *change;
         let (response, is_done) = match request? {
@@ -140,7 +157,7 @@ impl Sessions {
             court,
             JustController,
             is_done,
-            "does not do what {response:?} says, for {request:?}"
+            "made a change that does not match {response:?}, the expected response to {request:?}"
         );
         Some(response)
     }
@@ -200,7 +217,8 @@ impl Sessions {
             told.fenced = told.should_shutdown || beat.want_fence;
         }
         let leaves = beat.want_shutdown || (was.in_controlled_shutdown && !was.fenced);
-        // Without an ELR a fenced broker may be the last of an ISR, whose partition is looked at.
+        // Without ELR, a fenced broker may be the last ISR member, and its partition is then
+        // reevaluated.
         let is_last = || old.partitions().any(|(_, state)| state.isr.contains(&beat.node));
         let is_done = is.fenced == told.fenced
             && (is.fenced || is.in_controlled_shutdown == leaves)
@@ -209,7 +227,7 @@ impl Sessions {
     }
 }
 
-/// The broker whose session a request renews, and the request if it is a heartbeat.
+/// Returns the broker whose session a request renews, and the request if it is a heartbeat.
 fn renews<'a>(
     request: &'a Request,
     image: &Image,

@@ -1,4 +1,4 @@
-//! What the active controller does by the clock: neither early nor late.
+//! Checks that the active controller's periodic tasks run neither early nor late.
 
 use seedlog::config::ControllerConfig;
 use seedlog::controller::Controller;
@@ -10,7 +10,7 @@ use seedlog::time::{Duration, Instant};
 use super::Change;
 use crate::court::{Court, Step};
 
-/// When each was last done.
+/// When each task last ran.
 #[derive(Clone)]
 pub struct Chores {
     written: Instant,
@@ -18,7 +18,7 @@ pub struct Chores {
     elected_uncleanly: Instant,
 }
 
-/// Those of one step.
+/// The tasks that are due in one step.
 #[derive(Clone, Copy, Default)]
 pub struct Due {
     pub preferred_elections: bool,
@@ -66,7 +66,12 @@ impl Chores {
             .min(self.elected_uncleanly + config.unclean_election_interval);
         let next = if balances(config) { next.min(balance) } else { next };
         let wakes = controller.deadline().is_some_and(|deadline| deadline <= next);
-        rule!(court, JustController, wakes, "would miss the time for a NoOp or for elections");
+        rule!(
+            court,
+            JustController,
+            wakes,
+            "has no wake-up scheduled in time for a NoOp record or a periodic election"
+        );
     }
 
     pub fn does(&self, change: &Change<'_>, court: &mut Court<'_>) {
@@ -74,44 +79,50 @@ impl Chores {
         // KIP-835.
         let is_idle = step.now.mono.since(self.written) >= step.scenario.controller.no_op_interval;
         if request.is_none() && before != after && !is_idle {
-            rule!(court, JustController, old != new, "writes a NoOp, though it is not idle");
+            rule!(
+                court,
+                JustController,
+                old != new,
+                "wrote a NoOp record although it was not idle"
+            );
         }
         for (id, is) in new.partitions().filter(|_| due.preferred_elections) {
             let is_moved = old.partition(id).is_none_or(|was| was.replicas != is.replicas);
             let may = is_moved || is.leader == is.replicas[0] || !is.isr.contains(&is.replicas[0]);
             let may = may || is.leader == NodeId::NONE;
-            rule!(court, JustController, may, "does not give {id} back to its preferred leader");
+            rule!(court, JustController, may, "did not return {id} to its preferred leader");
         }
         if due.replica_moves && old.brokers == new.brokers {
             let may = spreads(old, new);
-            rule!(court, JustController, may, "moves replicas without need, or leaves them uneven");
+            rule!(court, JustController, may, "moved replicas needlessly, or left them unbalanced");
         }
     }
 }
 
-/// Whether replicas are evened out if that is needed and no reassignment is under way, and are
-/// left alone otherwise.
+/// Returns whether replicas were rebalanced exactly when they were unbalanced and no reassignment
+/// was in progress.
 fn spreads(old: &Image, new: &Image) -> bool {
     let both = || old.partitions().filter_map(|(id, was)| Some((was, new.partition(id)?)));
     let moves = both().any(|(was, is)| !staying(was).eq(staying(is)));
     if both().any(|(was, _)| was.is_reassigning()) {
-        // An election in the same step may have ended the last one.
+        // An election in the same step may have completed the last reassignment.
         return !moves || both().all(|(was, is)| !was.is_reassigning() || was != is);
     }
     let is_gone = |node: &NodeId| !old.brokers.contains_key(node);
     if both().any(|(was, _)| was.replicas.iter().any(is_gone)) {
-        // A partition may have nowhere to go.
+        // A partition may have no eligible target broker.
         return true;
     }
     if is_even(old) { !moves } else { is_even(new) }
 }
 
-/// The replicas that a partition has once it is not being reassigned.
+/// Returns the replicas that remain after the partition's reassignment completes.
 fn staying(state: &PartitionImage) -> impl Iterator<Item = &NodeId> {
     state.replicas.iter().filter(|node| !state.removing.contains(node))
 }
 
-/// Whether no move of a replica, and no other preferred leader, brings active brokers closer.
+/// Returns whether no replica move or preferred leader change would improve the balance of the
+/// active brokers.
 fn is_even(image: &Image) -> bool {
     let all = || image.partitions().map(|(_, state)| state);
     let hosts = |node: &NodeId| all().filter(|it| staying(it).any(|own| own == node)).count();

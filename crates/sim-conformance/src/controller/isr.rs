@@ -1,4 +1,5 @@
-//! Which ISR a leader may ask for, and what it is told (KIP-497, KIP-704, KIP-841, KIP-903).
+//! Checks which ISR changes the controller accepts, and its AlterPartition responses (KIP-497,
+//! KIP-704, KIP-841, KIP-903).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId};
@@ -15,8 +16,9 @@ impl Change<'_> {
         self.old.brokers.get(&request.node).is_some_and(|it| it.epoch == request.broker_epoch)
     }
 
-    /// In Kafka's order.
-    fn refusal(&self, sender: NodeId, wanted: &AlterPartition) -> Option<ErrorCode> {
+    /// Returns the error for a proposal, if any. The conditions are checked in the same order as in
+    /// Kafka.
+    fn rejection(&self, sender: NodeId, wanted: &AlterPartition) -> Option<ErrorCode> {
         let Some(was) = self.old.partition(wanted.partition) else {
             return Some(match self.old.topics.contains_key(&wanted.partition.topic) {
                 true => ErrorCode::UnknownTopicOrPartition,
@@ -44,14 +46,15 @@ impl Change<'_> {
         conditions.into_iter().find(|(holds, _)| !holds).map(|(_, error)| error)
     }
 
-    /// What the leader has asked for, if that is to be accepted.
+    /// Returns the leader's proposal for `id` if it must be accepted.
     pub fn proposal(&self, id: PartitionId) -> Option<&AlterPartition> {
         let Some(Request::AlterPartition(request)) = self.request else { return None };
         let wanted = request.partitions.iter().find(|it| it.partition == id)?;
-        (self.is_current(request) && self.refusal(request.node, wanted).is_none()).then_some(wanted)
+        (self.is_current(request) && self.rejection(request.node, wanted).is_none())
+            .then_some(wanted)
     }
 
-    /// Judges what a request has changed, and gives its answer.
+    /// Checks the change made for a request, and returns the expected response.
     pub fn alters(
         &self,
         request: &AlterPartitionRequest,
@@ -61,13 +64,13 @@ impl Change<'_> {
             let (id, is) = (wanted.partition, self.new.partition(wanted.partition));
             let Some(is) = is.filter(|_| self.proposal(id).is_some()) else {
                 let stays = is == self.old.partition(id);
-                rule!(court, JustController, stays, "changes {id} for a request that is not valid");
+                rule!(court, JustController, stays, "changed {id} for an invalid request");
                 continue;
             };
             let isr = wanted.new_isr.iter().map(|(node, _)| node);
             let is_taken = isr.filter(|node| is.replicas.contains(node)).eq(&*is.isr)
                 && is.recovery == wanted.recovery;
-            rule!(court, JustController, is_taken, "refuses a valid ISR for {id}");
+            rule!(court, JustController, is_taken, "rejected a valid ISR for {id}");
         }
         if !self.is_current(request) {
             return AlterPartitionResponse {
@@ -80,12 +83,12 @@ impl Change<'_> {
     }
 
     fn altered(&self, sender: NodeId, wanted: &AlterPartition) -> AlteredPartition {
-        let refusal = self.refusal(sender, wanted);
+        let rejection = self.rejection(sender, wanted);
         let is = self.new.partition(wanted.partition);
-        let is = is.filter(|is| refusal.is_none() && is.leader == sender);
+        let is = is.filter(|is| rejection.is_none() && is.leader == sender);
         AlteredPartition {
             partition: wanted.partition,
-            error: is.map_or(refusal.unwrap_or(ErrorCode::NewLeaderElected), |_| ErrorCode::None),
+            error: is.map_or(rejection.unwrap_or(ErrorCode::NewLeaderElected), |_| ErrorCode::None),
             leader: is.map_or(NodeId::NONE, |is| is.leader),
             leader_epoch: is.map_or(LeaderEpoch::NONE, |is| is.leader_epoch),
             partition_epoch: is.map_or(PartitionEpoch(-1), |is| is.partition_epoch),

@@ -1,4 +1,4 @@
-//! D8: whatever the active controller changes has a cause, and it changes what has one.
+//! D8: the active controller makes exactly the metadata changes that requests and timers require.
 
 mod brokers;
 mod chores;
@@ -26,38 +26,38 @@ use super::requests::{Requests, Turn};
 #[derive(Clone, Default)]
 pub struct Decisions {
     term: Option<Term>,
-    /// When a copy of it was last given stray requests.
+    /// When a clone of the controller was last fuzzed.
     tried: Instant,
 }
 
-/// What a controller has decided and heard since it became active.
+/// The reference model of a controller since it became active.
 #[derive(Clone)]
 struct Term {
     epoch: QuorumEpoch,
-    /// The metadata with all that it has decided, committed or not, and the end of its log.
+    /// The metadata including uncommitted changes. `end` is the end offset of the metadata log.
     image: Arc<Image>,
     end: Offset,
     sessions: Sessions,
     chores: Chores,
-    /// Of requests whose answers are still to come.
-    verdicts: Vec<(Turn, Verdict)>,
+    /// The expected responses to pending requests.
+    expected_responses: Vec<(Turn, ExpectedResponse)>,
 }
 
-/// What an answer has to be.
+/// An expected response.
 #[derive(Clone, Debug)]
-enum Verdict {
+enum ExpectedResponse {
     Whole(Box<Response>),
     Errors(Errors),
 }
 
-/// What one step has decided.
+/// The metadata change of one step.
 struct Change<'a> {
     step: &'a Step<'a>,
     request: Option<&'a Request>,
     due: Due,
     old: &'a Image,
     new: &'a Image,
-    /// The end of the log before it, and after it.
+    /// The log end offset before and after the step.
     ends: (Offset, Offset),
 }
 
@@ -72,7 +72,7 @@ impl Decisions {
         self.term
             .take_if(|term| term.epoch != controller.raft().epoch() || !controller.is_active());
         let has_snapshot = controller.applied() >= controller.raft().start_offset();
-        rule!(court, JustController, has_snapshot, "has not read its snapshot of the metadata");
+        rule!(court, JustController, has_snapshot, "has not loaded its metadata snapshot");
         let is_trial = step.now.mono.since(self.tried) >= strays::EVERY;
         if is_trial {
             self.tried = step.now.mono;
@@ -93,7 +93,7 @@ impl Decisions {
             end: controller.raft().high_watermark(),
             sessions: Sessions::begin(controller.image(), step),
             chores: Chores::begin(step.now.mono),
-            verdicts: Vec::new(),
+            expected_responses: Vec::new(),
         });
         term.step(step, controller, requests, is_new, court);
         if is_trial {
@@ -119,11 +119,11 @@ impl Term {
         let begun = requests.begun(step).next();
         let request = begun.map(|(_, request)| &**request);
         let change = Change { step, request, due, old: &old, new, ends };
-        // What lay between two requests, or a timer and a request, cannot be seen.
+        // The state between two requests, or between a timer and a request, is not observable.
         let is_plain = !is_first && step.begun.len() + usize::from(*step.input == Input::Wake) <= 1;
         if is_plain {
-            let verdict = self.decides(&change, controller, court);
-            self.verdicts.extend(begun.map(|(turn, _)| turn).zip(verdict));
+            let expected = self.decides(&change, controller, court);
+            self.expected_responses.extend(begun.map(|(turn, _)| turn).zip(expected));
         }
         self.sessions.step(&change, is_plain, controller, court);
         self.chores.step(&change, controller, court);
@@ -135,7 +135,7 @@ impl Term {
         change: &Change<'_>,
         controller: &Controller,
         court: &mut Court<'_>,
-    ) -> Option<Verdict> {
+    ) -> Option<ExpectedResponse> {
         let Change { step, old, new, .. } = *change;
         if !std::ptr::eq(old, new) {
             self.sessions.changes(change, court);
@@ -146,13 +146,15 @@ impl Term {
         let whole = if let Request::AlterPartition(request) = request {
             Some(Response::AlterPartition(change.alters(request, court)))
         } else if let Request::ListPartitionReassignments(request) = request {
-            // It tells of what is committed.
+            // The response reflects only committed metadata.
             Some(operators::reassignments(request, controller.image()))
         } else {
             self.sessions.answer(change, court)
         };
-        let whole = whole.map(|response| Verdict::Whole(Box::new(response)));
-        whole.or_else(|| operators::judge(request, old, new, step, court).map(Verdict::Errors))
+        let whole = whole.map(|response| ExpectedResponse::Whole(Box::new(response)));
+        whole.or_else(|| {
+            operators::judge(request, old, new, step, court).map(ExpectedResponse::Errors)
+        })
     }
 
     fn answers(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
@@ -160,17 +162,23 @@ impl Term {
             let (request, told) = (&*answer.request, answer.response);
             if let (Request::CreateTopics(asked), Response::CreateTopics(told)) = (request, told) {
                 let is_true = operators::describes_new_topics(asked, told);
-                rule!(court, JustController, is_true, "gives {told:?} to {asked:?}");
+                rule!(court, JustController, is_true, "responded with {told:?} to {asked:?}");
             }
-            let Some((_, verdict)) = self.verdicts.iter().find(|(of, _)| *of == turn) else {
+            let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == turn)
+            else {
                 continue;
             };
-            let is_right = match verdict {
-                Verdict::Whole(wanted) => *told == **wanted,
-                Verdict::Errors(wanted) => wanted.are_those_of(told),
+            let is_right = match expected {
+                ExpectedResponse::Whole(wanted) => *told == **wanted,
+                ExpectedResponse::Errors(wanted) => wanted.are_those_of(told),
             };
-            rule!(court, JustController, is_right, "gives {told:?} to {request:?}: {verdict:?}");
+            rule!(
+                court,
+                JustController,
+                is_right,
+                "responded with {told:?} to {request:?}; expected {expected:?}"
+            );
         }
-        self.verdicts.retain(|(turn, _)| requests.is_waiting(*turn));
+        self.expected_responses.retain(|(turn, _)| requests.is_waiting(*turn));
     }
 }

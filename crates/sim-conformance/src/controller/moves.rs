@@ -1,5 +1,5 @@
-//! A reassignment is cancelled when it is half done, and the old replica may be gone by then
-//! (KIP-455). In a run all replicas catch up before that can happen.
+//! Probes the cancellation of a half-finished reassignment, when the old replica may already be
+//! fenced (KIP-455). In a run, all replicas catch up before that can happen.
 
 use seedlog::ids::{BrokerEpoch, NodeId, PartitionId, TopicName};
 use seedlog::message::Request;
@@ -15,7 +15,8 @@ use crate::court::Court;
 const TOPIC: &str = "stray.moved";
 
 impl Trial<'_> {
-    /// A partition moves from one broker to two others, of which only the first catches up.
+    /// Moves a partition from one broker to two others, lets only the first catch up, and cancels
+    /// the move.
     pub fn cancels_move(&mut self, rng: &mut Rng, court: &mut Court<'_>) {
         let image = &self.term.image;
         let mut active = image.brokers.keys().copied().filter(|node| image.is_active(*node));
@@ -54,7 +55,7 @@ fn reassignment(to: Option<Vec<NodeId>>) -> Request {
     })
 }
 
-/// The leader takes a replica into the ISR.
+/// Builds the leader's request to add `replica` to the ISR.
 fn expansion(image: &Image, replica: NodeId) -> Option<Request> {
     let partition = PartitionId { topic: *image.names.get(&TopicName::from(TOPIC))?, partition: 0 };
     let state = image.partition(partition)?;

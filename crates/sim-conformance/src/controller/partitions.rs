@@ -1,4 +1,4 @@
-//! Who leads a partition after a decision, and who is in its ISR and its ELR (KIP-841, KIP-966).
+//! Checks a partition's leader, ISR and ELR after each controller decision (KIP-841, KIP-966).
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::Change;
 use crate::court::Court;
 use crate::operators;
 
-fn told(state: &PartitionImage) -> String {
+fn describe(state: &PartitionImage) -> String {
     let [leader, isr, elr] = [&[state.leader], &*state.isr, &*state.elr].map(words::servers);
     format!("leader {leader} (ISR: {isr}; ELR: {elr})")
 }
@@ -32,7 +32,8 @@ impl Change<'_> {
                 continue;
             }
             let mut broken = self.state(id, is);
-            // What lay between two changes cannot be seen, as when two brokers are fenced together.
+            // The state between two changes is not observable, for example when two brokers are
+            // fenced together.
             if is.partition_epoch.0 - was.partition_epoch.0 <= 1 {
                 broken = broken
                     .or_else(|| self.leader(id, was, is))
@@ -45,15 +46,15 @@ impl Change<'_> {
                 court,
                 JustController,
                 may,
-                "{what}: {id} had {}, and has {}",
-                told(was),
-                told(is)
+                "{what}: {id} had {}, and now has {}",
+                describe(was),
+                describe(is)
             );
         }
     }
 
-    /// KIP-966: of all settings only min.insync.replicas bears on the ELR. As in Kafka, that of
-    /// the brokers counts even if it stays the same.
+    /// Returns whether the step sets `min.insync.replicas`, the only config that affects the ELR
+    /// (KIP-966). As in Kafka, a broker-level update counts even if the value is unchanged.
     fn sets_minimum(&self, id: PartitionId) -> bool {
         let Some(Request::IncrementalAlterConfigs(request)) = self.request else { return false };
         let of_all = request.resources.iter().filter(|it| it.0.kind() != ConfigResource::TOPIC);
@@ -61,13 +62,13 @@ impl Change<'_> {
             || operators::min_isr_of(id, self.old) != operators::min_isr_of(id, self.new)
     }
 
-    /// Whether it has come back with another disk.
+    /// Returns whether the broker registered again with a different disk.
     fn is_wiped(&self, node: &NodeId) -> bool {
         let both = self.old.brokers.get(node).zip(self.new.brokers.get(node));
         both.is_some_and(|(was, is)| was.directory != is.directory)
     }
 
-    /// What holds whatever came before.
+    /// Checks the conditions that hold regardless of the previous state.
     fn state(&self, id: PartitionId, is: &PartitionImage) -> Option<&'static str> {
         let has_elr = self.step.scenario.controller.eligible_leader_replicas;
         let min = self.new.topic_config(id.topic).map_or(1, |config| is.min_isr(config));
@@ -76,15 +77,18 @@ impl Change<'_> {
         let may_know_last =
             has_elr && !is_led && !is.last_known_elr.iter().any(|it| self.is_wiped(it));
         first_broken([
-            (is.elr.is_empty() || (has_elr && is.isr.len() < min), "keeps an ELR without need"),
-            (is.elr.is_sorted(), "has an ELR whose order depends on who left first"),
-            (all_serve || !(has_elr || is_led), "keeps a broker in an ISR that does not serve"),
-            (has_elr || !is.isr.is_empty(), "forgets the last member of an ISR"),
-            (is.last_known_elr.is_empty() || may_know_last, "counts on a former leader"),
+            (is.elr.is_empty() || (has_elr && is.isr.len() < min), "kept an unnecessary ELR"),
+            (is.elr.is_sorted(), "has an unsorted ELR"),
+            (all_serve || !(has_elr || is_led), "kept an inactive broker in an ISR"),
+            (has_elr || !is.isr.is_empty(), "removed the last member of an ISR"),
+            (
+                is.last_known_elr.is_empty() || may_know_last,
+                "kept a last known ELR that is no longer valid",
+            ),
         ])
     }
 
-    /// What a partition keeps of its past.
+    /// Checks the epochs and the last known leader against the previous state.
     fn history(
         &self,
         id: PartitionId,
@@ -101,13 +105,13 @@ impl Change<'_> {
         let is_void = is.partition_epoch != was.partition_epoch
             && *was == PartitionImage { partition_epoch: was.partition_epoch, ..is.clone() };
         first_broken([
-            (!is_void, "writes a change that changes nothing"),
-            (is.leader_epoch.0 == was.leader_epoch.0 + epochs, "miscounts leader epochs"),
-            (!has_to_know || last.eq(&*is.last_known_elr), "does not know the last leader"),
+            (!is_void, "wrote a partition change that changes nothing"),
+            (is.leader_epoch.0 == was.leader_epoch.0 + epochs, "assigned the wrong leader epoch"),
+            (!has_to_know || last.eq(&*is.last_known_elr), "did not record the last known leader"),
         ])
     }
 
-    /// KIP-966: it has come back without proof that its log is whole.
+    /// Returns whether the broker has no proof that its log is complete (KIP-966).
     fn is_unclean(&self, node: NodeId) -> bool {
         let Some(Request::BrokerRegistration(request)) = self.request else {
             return !self.new.brokers.contains_key(&node);
@@ -137,7 +141,9 @@ impl Change<'_> {
             let others = is.replicas.iter().filter(|_| takes_any && is_election);
             let last = is.last_known_elr.iter().filter(|_| is.elr.is_empty());
             let mut candidates = is.isr.iter().chain(&*is.elr).chain(last).chain(others);
-            return candidates.any(serves).then_some("elects nobody, though a candidate serves");
+            return candidates
+                .any(serves)
+                .then_some("elected no leader although a candidate is active");
         }
         let stays = is.leader == was.leader;
         let is_clean = was.isr.contains(&is.leader)
@@ -161,21 +167,33 @@ impl Change<'_> {
             last.chain(&*is.replicas).find(|node| serves(node))
         };
         // KIP-704.
-        let begins_anew = *is.isr == [is.leader]
+        let is_reset = *is.isr == [is.leader]
             && is.elr.is_empty()
             && is.recovery == LeaderRecovery::Recovering;
         let recovery = self.proposal(id).map_or(was.recovery, |it| it.recovery);
         first_broken([
-            (serves(&is.leader), "lets a broker lead that is fenced or shuts down"),
-            (stays || is.leader_epoch > was.leader_epoch, "changes a leader within its epoch"),
-            (stays || is_clean || is_allowed, "elects a leader from outside of ISR and ELR"),
+            (serves(&is.leader), "left a fenced or shutting-down broker as the leader"),
+            (
+                stays || is.leader_epoch > was.leader_epoch,
+                "changed the leader without a new leader epoch",
+            ),
+            (stays || is_clean || is_allowed, "elected a leader outside the ISR and the ELR"),
             (
                 stays || !is.isr.contains(&was.leader) || is_preferred,
-                "replaces a leader that serves",
+                "replaced a leader that is still in the ISR",
             ),
-            (stays || first == Some(&is.leader), "passes over a replica that comes first"),
-            (is_clean || begins_anew, "trusts other replicas after an unclean election"),
-            (!is_clean || is.recovery == recovery, "changes whether a leader recovers"),
+            (
+                stays || first == Some(&is.leader),
+                "skipped a candidate that comes earlier in the replica list",
+            ),
+            (
+                is_clean || is_reset,
+                "did not reset the ISR, ELR and recovery state after an unclean election",
+            ),
+            (
+                !is_clean || is.recovery == recovery,
+                "changed the leader recovery state without a request",
+            ),
         ])
     }
 
@@ -191,11 +209,11 @@ impl Change<'_> {
         let leaves = was.isr.iter().any(|node| !is.isr.contains(node) && is_fit(node));
         let min = self.new.topic_config(id.topic).map_or(1, |config| is.min_isr(config));
         let complete = || was.isr.iter().chain(&*was.elr);
-        // KIP-966: another minimum empties the ELR.
+        // KIP-966: a change of `min.insync.replicas` clears the ELR.
         let is_configured =
             operators::min_isr_of(id, self.old) != operators::min_isr_of(id, self.new);
         if is_configured && !(is.elr.is_empty() && is.last_known_elr.is_empty()) {
-            return Some("keeps an ELR that rests on another min.insync.replicas");
+            return Some("kept an ELR after min.insync.replicas changed");
         }
         let keeps_elr = self.step.scenario.controller.eligible_leader_replicas
             && is.isr.len() < min
@@ -219,24 +237,24 @@ impl Change<'_> {
         first_broken([
             (
                 is_asked || !(joins || leaves),
-                "changes an ISR without a valid request of its leader",
+                "changed an ISR without a valid request from the leader",
             ),
             (
                 is.elr.iter().all(|node| is_eligible(node) && complete().any(|it| it == node)),
                 "has a replica in the ELR that may lack records",
             ),
-            (!keeps_elr || !is_forgotten, "leaves a complete replica out of the ELR"),
+            (!keeps_elr || !is_forgotten, "left a complete replica out of the ELR"),
             (
                 is_moved || !was.is_reassigning() || is.is_reassigning() || is_ready(was),
-                "ends a reassignment early",
+                "completed a reassignment too early",
             ),
             (
                 is_moved || self.due.replica_moves || is.replicas == was.replicas || is_moved_on,
-                "changes replicas that nobody has moved",
+                "changed the replicas without a reassignment",
             ),
             (
                 !is_asked || !is.is_reassigning() || !is_ready(is) || !is.isr.iter().any(stays),
-                "does not end a reassignment",
+                "did not complete a reassignment",
             ),
         ])
     }

@@ -1,5 +1,5 @@
-//! A controller that is not the active one decides nothing and tells nothing: its metadata may be
-//! old. It sends everybody away, so that they look for the active one (KIP-631).
+//! A standby controller makes no decisions and serves no data, because its metadata may be stale.
+//! It rejects requests so that their senders look for the active controller (KIP-631).
 
 use std::sync::Arc;
 
@@ -20,13 +20,18 @@ pub fn audit(controller: &Controller, requests: &Requests, court: &mut Court<'_>
     for (_, request) in requests.waiting() {
         let (may, what) =
             (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
-        rule!(court, AnsweredInTime, may, "is not the active controller, and lets {what} wait");
+        rule!(
+            court,
+            AnsweredInTime,
+            may,
+            "is not the active controller, but delayed its response to {what}"
+        );
     }
     let may = controller.image().brokers.keys().all(|it| controller.session_end(*it).is_none());
-    rule!(court, JustController, may, "is not the active controller, and keeps sessions");
+    rule!(court, JustController, may, "is not the active controller, but keeps broker sessions");
 }
 
-/// Brokers seldom ask the wrong controller, so a copy is asked.
+/// Sends fuzzed requests to a clone, because brokers rarely contact a standby in a run.
 pub fn try_on_copy(step: &Step<'_>, controller: &Controller, court: &mut Court<'_>) {
     let rng = &mut Rng::from_number(step.now.mono.as_nanos());
     let mut stray = Stray { image: controller.image(), rng };
@@ -40,6 +45,11 @@ pub fn try_on_copy(step: &Step<'_>, controller: &Controller, court: &mut Court<'
             matches!(effect, Effect::Respond { to, response, .. }
                 if *to == from && error_of(response) == ErrorCode::NotController)
         });
-        rule!(court, JustController, refuses, "is not active, and would not refuse {what}");
+        rule!(
+            court,
+            JustController,
+            refuses,
+            "failed a probe: it is not the active controller, but its clone did not reject {what}"
+        );
     }
 }

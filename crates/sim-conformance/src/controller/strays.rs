@@ -1,5 +1,5 @@
-//! Requests that no well-behaved broker sends, and orders that a run could not survive. A copy of
-//! the active controller gets them, so the run goes on as if nobody had asked.
+//! Probes a clone of the active controller with requests that no correct broker sends, and with
+//! admin requests that would break a run. The run is not affected.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::requests::Requests;
 
 pub const EVERY: Duration = Duration::from_secs(2);
 
-/// In a row, as one may prepare the next.
+/// The number of requests per probe. One request may set up the state for the next.
 const REQUESTS: u64 = 8;
 
 pub(super) struct Trial<'a> {
@@ -51,7 +51,7 @@ pub fn try_on_copy(
     let Step { scenario, now, .. } = *origin;
     let mut trial = Trial { term, controller, requests, scenario, now, connections: 0 };
     let mut rng = Rng::from_number(now.mono.as_nanos());
-    let name = format!("a copy of {}, given stray requests,", court.name);
+    let name = format!("a clone of {}, probed with fuzzed requests,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
     if rng.chance(1, 8) {
         trial.cancels_move(&mut rng, court);
@@ -90,14 +90,14 @@ impl Trial<'_> {
         self.give(&Input::Request { from, correlation: CorrelationId(0), request }, court);
     }
 
-    /// All brokers go, one after the other, and some come back: with their logs, or without.
+    /// Fences all brokers in turn, then brings some back with or without their logs.
     fn outage(&mut self, rng: &mut Rng, court: &mut Court<'_>) {
         let mut nodes: Vec<NodeId> = self.term.image.brokers.keys().copied().collect();
         let first = rng.index(nodes.len().max(1));
         nodes.rotate_left(first);
         nodes.iter().for_each(|node| self.beat(*node, true, court));
         self.wait(self.scenario.controller.broker_session_timeout, rng, court);
-        // After a pause, requests may come before the timer that ends the sessions.
+        // After a pause, requests may arrive before the timer that expires the sessions.
         if rng.chance(3, 4) {
             self.give(&Input::Wake, court);
         }
@@ -117,7 +117,8 @@ impl Trial<'_> {
         self.ask(Request::BrokerHeartbeat(beat), court);
     }
 
-    /// Time passes, in which it stays the active controller, and most brokers that serve go on.
+    /// Advances the clock. The clone stays the active controller, and most active brokers send a
+    /// heartbeat.
     fn wait(&mut self, time: Duration, rng: &mut Rng, court: &mut Court<'_>) {
         self.now = Now { mono: self.now.mono + time, wall: self.now.wall.saturating_add(time) };
         let image = Arc::clone(&self.term.image);
@@ -126,12 +127,13 @@ impl Trial<'_> {
         self.commit(court);
     }
 
-    /// Its disk and the other voters take all that it has decided, so that it answers.
+    /// Commits all pending records through the disk and the other voters, so that the clone
+    /// responds.
     fn commit(&mut self, court: &mut Court<'_>) {
         let raft = self.controller.raft();
         let (own, epoch, upto) = (raft.key(), raft.epoch(), raft.last());
         let voters = raft.describe(self.now).voters;
-        // One flush may be under way; the next takes what was appended meanwhile.
+        // One flush may be in progress. The second covers what was appended in the meantime.
         for _ in 0..2 {
             self.give(&Input::Flushed { log: LogId(0), upto }, court);
         }
@@ -149,7 +151,7 @@ impl Trial<'_> {
     }
 }
 
-/// In the name of a registered broker; none before there is one.
+/// Builds a fuzzed broker request. Returns `None` if no broker is registered yet.
 pub fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
     let node = stray.broker();
     let broker = stray.image.brokers.get(&node).or(stray.image.brokers.values().next())?;
@@ -169,7 +171,7 @@ pub fn of_broker(stray: &mut Stray<'_>) -> Option<Request> {
     })
 }
 
-/// Mostly of a new incarnation.
+/// Builds a registration, usually for a new incarnation.
 fn registration(stray: &mut Stray<'_>, node: NodeId) -> Option<Request> {
     let broker = stray.image.brokers.get(&node).or(stray.image.brokers.values().next())?;
     let new = Uuid::random(stray.rng);
@@ -189,7 +191,8 @@ fn registration(stray: &mut Stray<'_>, node: NodeId) -> Option<Request> {
     }))
 }
 
-/// Mostly of a partition's leader, and otherwise of that broker.
+/// Builds an AlterPartition request, usually from the partition's leader and otherwise from
+/// `other`.
 fn proposal(stray: &mut Stray<'_>, other: NodeId) -> Option<AlterPartitionRequest> {
     let image = stray.image;
     let (id, state) = image.partitions().nth(stray.rng.index(image.partitions().count().max(1)))?;

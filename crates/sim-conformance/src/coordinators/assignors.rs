@@ -1,4 +1,4 @@
-//! What the assignors of KIP-848 promise of a new target assignment.
+//! The properties that KIP-848 assignors guarantee for a new target assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,16 +6,17 @@ use seedlog::ids::TopicId;
 
 use super::model::Partitions;
 
-/// A member, with its old target and its new one.
+/// A member with its old and new target assignments.
 pub struct Share<'a> {
-    /// Its instance id, or else its member id.
-    pub place: &'a str,
+    /// The instance id, or the member id if there is none.
+    pub sort_key: &'a str,
     pub wants: BTreeSet<TopicId>,
     pub had: &'a Partitions,
     pub has: &'a Partitions,
 }
 
-/// What is wrong with the targets of these members; `topics` has the numbers of partitions.
+/// Describes what is wrong with the members' targets, if anything. `topics` holds the partition
+/// counts.
 pub fn flaw(
     assignor: &str,
     shares: &mut [Share<'_>],
@@ -26,15 +27,15 @@ pub fn flaw(
     let mut given: Vec<_> = shares.iter().flat_map(|share| share.has.iter().copied()).collect();
     given.sort_unstable();
     if given != all {
-        return Some("does not give each partition to one member");
+        return Some("does not assign each partition to exactly one member");
     }
     if shares.iter().any(|it| it.has.iter().any(|(topic, _)| !it.wants.contains(topic))) {
-        return Some("gives a member a topic that it does not subscribe to");
+        return Some("assigns a member a topic that it does not subscribe to");
     }
     if assignor == "range" {
-        shares.sort_by_key(|share| share.place);
+        shares.sort_by_key(|share| share.sort_key);
         let is_right = topics.keys().all(|topic| is_in_ranges(*topic, shares));
-        return (!is_right).then_some("is not one of equal ranges");
+        return (!is_right).then_some("does not consist of equal ranges");
     }
     let could_take = |light: &Share<'_>, heavy: &Share<'_>| {
         light.has.len() + 2 <= heavy.has.len()
@@ -47,10 +48,11 @@ pub fn flaw(
     let trades = |it: &Share<'_>| {
         it.had.difference(it.has).any(|lost| all.contains(lost)) && !it.has.is_subset(it.had)
     };
-    (is_alike && shares.iter().any(trades)).then_some("moves more partitions than it has to")
+    (is_alike && shares.iter().any(trades)).then_some("moves more partitions than necessary")
 }
 
-/// The members have the partitions in their order, and the first ones one more than the others.
+/// Returns whether the members have consecutive ranges, with any extra partitions going to the
+/// first members.
 fn is_in_ranges(topic: TopicId, shares: &[Share<'_>]) -> bool {
     let own = |share: &Share<'_>| -> Vec<i32> {
         share.has.iter().filter(|(its, _)| *its == topic).map(|(_, at)| *at).collect()

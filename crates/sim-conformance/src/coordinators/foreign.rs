@@ -1,6 +1,6 @@
-//! A test: a group coordinator reads records of other versions as it reads its own, and skips those
-//! that it does not know. No broker of a run writes these. Their layouts here are those that the
-//! core expects, and were not compared with Kafka's.
+//! Tests that a group coordinator reads other record versions like its own, and skips unknown ones.
+//! No broker of a run writes these records. The layouts are those that the core expects, and have
+//! not been verified against Kafka.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use seedlog::record::Builder;
 use seedlog::record::schema::Writer;
 use seedlog::time::{Now, Timestamp};
 
-/// A version, and a kind of record, that no Kafka has.
+/// A version and record type that no Kafka release uses.
 const UNKNOWN: i16 = 99;
 const TOPIC: [u8; 16] = [1; 16];
-/// Of a member, and of each of its partitions.
+/// The epoch of a member and of each of its partitions.
 const EPOCH: i32 = 5;
 
 /// A key and a value.
@@ -24,11 +24,11 @@ type Record = (Vec<u8>, Vec<u8>);
 
 #[test]
 fn records_of_other_versions_are_read_or_skipped() {
-    assert_eq!((0..9 * 4).try_for_each(hold), Ok(()));
+    assert_eq!((0..9 * 4).try_for_each(run_case), Ok(()));
 }
 
-fn hold(number: u64) -> Result<(), String> {
-    let version = i16::try_from(number / 9 % 4).expect("a small number");
+fn run_case(number: u64) -> Result<(), String> {
+    let version = i16::try_from(number / 9 % 4).expect("the version is less than 4");
     let (foreign, own) = match number % 9 {
         0 => (offset(version), Some(offset(3))),
         1 => (offset(4), Some(offset(3))),
@@ -48,7 +48,7 @@ fn hold(number: u64) -> Result<(), String> {
     if is_same && own.is_none_or(|(key, value)| reads_back(&key, Some(&value))) {
         return Ok(());
     }
-    Err(format!("misreads {foreign:?} (drill {number})"))
+    Err(format!("misread {foreign:?} (case {number})"))
 }
 
 fn replayed(record: Option<&Record>) -> GroupCoordinator {
@@ -63,7 +63,7 @@ fn replayed(record: Option<&Record>) -> GroupCoordinator {
     coordinator
 }
 
-/// A key of the group `g`, and a value of that version.
+/// Starts a key for the group `g` and a value of the given version.
 fn begin(kind: i16, names: &[&str], version: i16) -> (Writer, Writer) {
     let (mut key, mut value) = (Writer::new(), Writer::new());
     key.i16(kind);
@@ -87,7 +87,7 @@ fn offset(version: i16) -> Record {
     }
     value.i64(1_000);
     if version == 1 {
-        // When it expires.
+        // The expiration timestamp.
         value.i64(2_000);
     } else if version >= 4 {
         value.tagged(&[]);
@@ -95,7 +95,7 @@ fn offset(version: i16) -> Record {
     (key.finish(), value.finish())
 }
 
-/// GroupMetadataValue, which tells no more than the version `oldest` can.
+/// GroupMetadataValue, with only the information that version `oldest` can hold.
 fn classic(version: i16, oldest: i16) -> Record {
     let (key, mut value) = begin(2, &[], version);
     value.string("consumer");
@@ -121,7 +121,7 @@ fn classic(version: i16, oldest: i16) -> Record {
     (key.finish(), value.finish())
 }
 
-/// ConsumerGroupPartitionMetadataValue, with the racks of so many partitions.
+/// ConsumerGroupPartitionMetadataValue, with racks for `racked` partitions.
 fn topics(racked: usize) -> Record {
     let (key, mut value) = begin(4, &[], 0);
     value.compact_length(2);
@@ -142,18 +142,19 @@ fn topics(racked: usize) -> Record {
     (key.finish(), value.finish())
 }
 
-/// ConsumerGroupMemberMetadataValue. Kafka spells out that it has no pattern and is not classic.
-fn member(is_spelt_out: bool) -> Record {
+/// ConsumerGroupMemberMetadataValue. Kafka encodes the absent pattern and classic metadata
+/// explicitly.
+fn member(is_explicit: bool) -> Record {
     let (key, mut value) = begin(5, &["m"], 0);
     [None, None, Some("client"), Some("host")]
         .into_iter()
         .for_each(|it| value.compact_nullable(it));
     value.compact_length(1);
     value.compact_string("t");
-    value.compact_nullable(is_spelt_out.then_some(""));
+    value.compact_nullable(is_explicit.then_some(""));
     value.i32(9_000);
     value.compact_nullable(None);
-    value.tagged(is_spelt_out.then(|| (0, vec![0])).as_slice());
+    value.tagged(is_explicit.then(|| (0, vec![0])).as_slice());
     (key.finish(), value.finish())
 }
 
@@ -175,7 +176,7 @@ fn assignment(epochs: &[i32]) -> Record {
     (key.finish(), value.finish())
 }
 
-/// What would be a ConsumerGroupRegularExpressionValue, under a key of that kind.
+/// ConsumerGroupRegularExpressionValue, under a key of record type `kind`.
 fn pattern(kind: i16) -> Record {
     let (key, mut value) = begin(kind, &["t.*"], 0);
     value.compact_length(0);

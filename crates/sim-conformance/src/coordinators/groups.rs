@@ -1,4 +1,4 @@
-//! Holds each step of a group coordinator against the model, group by group.
+//! Compares each step of a group coordinator with the reference model, one group at a time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,22 +24,22 @@ pub struct GroupShard {
     pub epoch: LeaderEpoch,
     before: GroupCoordinator,
     replayed: GroupCoordinator,
-    /// The topics that its broker knew of.
+    /// The topics in the broker's metadata at the last update.
     topics: Vec<TopicId>,
 }
 
-/// A request that changes groups, and what has become of it.
+/// A request that changes groups, with its result.
 #[derive(Clone, Copy)]
 struct Asked<'a> {
     to: Requester,
     request: &'a Request,
     response: Option<&'a Response>,
-    /// What is committed when the response goes out.
+    /// The offset that is committed when the response is sent.
     committed: Offset,
 }
 
 impl GroupShard {
-    /// A coordinator has begun to serve: all sessions begin anew.
+    /// Checks a coordinator that has just started serving. All session timers restart.
     pub(super) fn begin(turn: Turn<'_>, now: &GroupCoordinator, court: &mut Court<'_>) -> Self {
         let inside = now.inside();
         let has_served = turn.step.begun.iter().any(|request| subject(request).is_some());
@@ -58,8 +58,8 @@ impl GroupShard {
             || !Arc::ptr_eq(before.timers, after.timers)
             || before.end != after.end;
         let is_known = !matches!(turn.cause, Cause::Unknown);
-        if is_known && is_foreseeable(turn, court) {
-            foresee(turn, (before, after), has_changed, court);
+        if is_known && is_predictable(turn, court) {
+            check_prediction(turn, (before, after), has_changed, court);
         }
         if turn.appended().next().is_some() {
             let was = self.replayed.clone();
@@ -68,7 +68,12 @@ impl GroupShard {
             let mut names = after.groups.keys().chain(replayed.groups.keys());
             let flaw =
                 names.find_map(|it| Some((it, replay::difference(it, after, replayed, was)?)));
-            rule!(court, JustCoordinator, flaw.is_none(), "has not in its log: {flaw:?}");
+            rule!(
+                court,
+                JustCoordinator,
+                flaw.is_none(),
+                "has group state that differs from a replay of its log: {flaw:?}"
+            );
         }
         if turn.step.applies_metadata() {
             self.follow_topics(turn, after, court);
@@ -76,20 +81,30 @@ impl GroupShard {
         if let Input::Closed { conn } = turn.step.input {
             let is_its = |it: &Waiting| matches!(it, Waiting::Answer { to, .. } if to.0 == *conn);
             let forgets = !after.waiting.values().any(is_its);
-            rule!(court, JustCoordinator, forgets, "keeps an answer for a closed connection");
+            rule!(
+                court,
+                JustCoordinator,
+                forgets,
+                "kept a pending response for a closed connection"
+            );
         }
         if turn.step.is_audit {
             let interval = turn.step.scenario.broker.offsets_retention_check_interval;
             let next = after.timers.get(&Timer::Expire);
             let looks = next.is_some_and(|at| *at <= turn.step.now.mono + interval);
-            rule!(court, JustCoordinator, looks, "does not look for expired offsets in time");
+            rule!(
+                court,
+                JustCoordinator,
+                looks,
+                "did not schedule the offset expiration check in time"
+            );
         }
         if has_changed {
             self.before = now.clone();
         }
     }
 
-    /// The offsets of a topic go with it.
+    /// Checks that the offsets of a deleted topic are deleted too.
     fn follow_topics(&mut self, turn: Turn<'_>, after: Inside<'_>, court: &mut Court<'_>) {
         let (image, node) = (turn.broker.image(), turn.context().node);
         let mut known = std::mem::replace(&mut self.topics, topics(turn));
@@ -100,14 +115,19 @@ impl GroupShard {
         }
         for name in after.groups.keys() {
             let left = Model::of(name, turn, after, after).of_deleted_topics();
-            rule!(court, JustCoordinator, left.is_empty(), "keeps offsets of {name} for {left:?}");
+            rule!(
+                court,
+                JustCoordinator,
+                left.is_empty(),
+                "kept offsets of {name} for the deleted partitions {left:?}"
+            );
         }
     }
 }
 
-/// A log that has lost committed records may give two members one partition: the protocol says
-/// nothing of such a group.
-fn is_foreseeable(turn: Turn<'_>, court: &Court<'_>) -> bool {
+/// Returns whether the model applies. After a log loses committed records, two members may own one
+/// partition, and the protocol does not define that case.
+fn is_predictable(turn: Turn<'_>, court: &Court<'_>) -> bool {
     !court.checkers.has_lost_records(turn.replica.id())
 }
 
@@ -115,7 +135,7 @@ fn topics(turn: Turn<'_>) -> Vec<TopicId> {
     turn.broker.image().topics.keys().copied().collect()
 }
 
-fn foresee(
+fn check_prediction(
     turn: Turn<'_>,
     (before, after): (Inside<'_>, Inside<'_>),
     has_changed: bool,
@@ -154,13 +174,14 @@ fn foresee(
         judge(&model, turn, court);
     }
     let (id, is_right) = (turn.replica.id(), writes != records.is_empty());
-    let what = if writes { "appends nothing" } else { "has no cause to append" };
+    let what =
+        if writes { "did not append the expected records" } else { "appended unexpected records" };
     rule!(court, JustCoordinator, is_right, "{what} to {id}");
 }
 
-/// The request of this step. A TxnOffsetCommit may have its turn later, when the coordinator of its
-/// transaction has agreed.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others change no group")]
+/// Returns the request that this step serves. A TxnOffsetCommit may be served in a later step,
+/// after the transaction coordinator has verified it.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not change a group")]
 fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<Asked<'a>> {
     let mut waiting = after.waiting.iter().filter(|(key, _)| !before.waiting.contains_key(key));
     let waiting = || {
@@ -172,7 +193,7 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
     let (to, request) = match (turn.cause, turn.step.heard()) {
         (Cause::Request(to, request), _) => (to, &**request),
         (_, Some((Request::AddPartitionsToTxn(_), _))) => {
-            return enrolled(turn, before).or_else(waiting);
+            return verified_commit(turn, before).or_else(waiting);
         }
         _ => return None,
     };
@@ -188,9 +209,9 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
     }
 }
 
-/// The TxnOffsetCommit that is answered as soon as its turn has come. Its record may move the high
-/// watermark, and so let the answers to earlier ones go.
-fn enrolled<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
+/// Returns the TxnOffsetCommit that got its response immediately after verification. Its record may
+/// advance the high watermark, and so release the responses to earlier requests.
+fn verified_commit<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
     let has_waited = |client: Requester| {
         before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
     };
@@ -207,7 +228,8 @@ fn enrolled<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
     asked.find(|it| !has_waited(it.to)).filter(is_of_group)
 }
 
-/// Whether the group has answered a TxnOffsetCommit, and not the coordinator of its transaction.
+/// Returns whether the result of a TxnOffsetCommit came from the group coordinator, and not from
+/// the transaction coordinator.
 fn is_of_group(asked: &Asked<'_>) -> bool {
     use ErrorCode as E;
     let own = [
@@ -233,13 +255,23 @@ fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Co
         return;
     }
     let is_right = response == Some(&due);
-    rule!(court, JustCoordinator, is_right, "answers {request:?} with {response:?}, not {due:?}");
+    rule!(
+        court,
+        JustCoordinator,
+        is_right,
+        "responded to {request:?} with {response:?}; expected {due:?}"
+    );
     let (needed, id) = (model.rests_on, turn.replica.id());
-    rule!(court, JustCoordinator, needed <= committed, "answers before {id} has committed {due:?}");
+    rule!(
+        court,
+        JustCoordinator,
+        needed <= committed,
+        "responded before {id} had committed the records for {due:?}"
+    );
 }
 
 fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
-    if model.is_blind || !is_foreseeable(turn, court) {
+    if model.is_blind || !is_predictable(turn, court) {
         return;
     }
     let (name, flaw) = (model.name, model.difference());
@@ -247,12 +279,17 @@ fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
         court,
         JustCoordinator,
         flaw.is_none(),
-        "in group {name:?}: {}",
+        "differs from the model in group {name:?}: {}",
         flaw.unwrap_or_default()
     );
     for (to, due) in &model.answers {
         let given = answer_to(turn.step, *to);
         let is_right = given == Some(due);
-        rule!(court, JustCoordinator, is_right, "tells a member of {name} {given:?}, not {due:?}");
+        rule!(
+            court,
+            JustCoordinator,
+            is_right,
+            "sent {given:?} to a member of {name}; expected {due:?}"
+        );
     }
 }

@@ -1,9 +1,11 @@
-//! D11: a coordinator does what the protocol says, and nothing else.
+//! D11: a coordinator does exactly what the protocol specifies.
 //!
-//! Each step is judged by itself. From the state before it and its cause, a request or a timer, a
-//! `model` works out the state after it and the answers. A step that serves several requests is not
-//! judged so, as their order cannot be seen. Beside each coordinator another one replays what it
-//! appends: the next leader has to find in the log what this one has in memory.
+//! Each step is checked on its own. From the previous state and the step's cause (a request or a
+//! timer), a `model` computes the next state and the responses. A step that serves several requests
+//! is not checked this way, because their order is not observable.
+//!
+//! In addition, a second coordinator replays everything that the first one appends. This checks
+//! that the next leader would recover the same state from the log.
 
 mod assignors;
 mod enrolments;
@@ -37,27 +39,27 @@ use super::answers::min_isr;
 use super::court::{Court, Step};
 use super::requests::Requests;
 
-/// The coordinators that serve on a broker, as they were after its last step.
+/// The active coordinators of a broker, as of its last step.
 #[derive(Clone, Default)]
 pub struct Coordinators {
-    /// The partitions of the internal topics that it leads.
+    /// The internal topic partitions that the broker leads.
     led: Vec<(CoordinatorKind, PartitionId)>,
     groups: BTreeMap<PartitionId, GroupShard>,
     transactions: BTreeMap<PartitionId, TransactionShard>,
     reads: Reads,
 }
 
-/// What coordinators are asked in a step.
+/// What triggers the coordinators' work in a step.
 #[derive(Clone, Copy)]
 enum Cause<'a> {
-    /// Only timers, the high watermark or other brokers move them.
+    /// No request. Only timers, the high watermark or other brokers cause changes.
     Nothing,
     Request(Requester, &'a Arc<Request>),
-    /// Requests that have waited for their turn; or the broker may have stopped serving.
+    /// Queued requests were served, or the broker may have stopped serving.
     Unknown,
 }
 
-/// A step, as the coordinator of one partition meets it.
+/// A step, from the point of view of one partition's coordinator.
 #[derive(Clone, Copy)]
 struct Turn<'a> {
     step: &'a Step<'a>,
@@ -98,7 +100,7 @@ impl<'a> Turn<'a> {
         })
     }
 
-    /// The keys of a request that this partition has.
+    /// Returns the keys of a request that map to this partition.
     fn keys(&self, kind: CoordinatorKind, request: &'a Request) -> Vec<&'a Arc<str>> {
         let named = subject(request).filter(|(its, _)| *its == kind);
         let mut keys = named.map(|(_, keys)| keys).unwrap_or_default();
@@ -118,11 +120,11 @@ impl<'a> Turn<'a> {
     }
 }
 
-/// The answer that a step gives to somebody.
-fn answer_to<'a>(step: &Step<'a>, whom: Requester) -> Option<&'a Response> {
+/// Returns the response that a step sends to a requester.
+fn answer_to<'a>(step: &Step<'a>, requester: Requester) -> Option<&'a Response> {
     step.effects.iter().find_map(|effect| {
         if let Effect::Respond { to, correlation, response } = effect {
-            ((*to, *correlation) == whom).then_some(&**response)
+            ((*to, *correlation) == requester).then_some(&**response)
         } else {
             None
         }
@@ -130,7 +132,7 @@ fn answer_to<'a>(step: &Step<'a>, whom: Requester) -> Option<&'a Response> {
 }
 
 fn refused(request: &Request, error: ErrorCode) -> Response {
-    refusal::coordinated(request, error).expect("it is a request to a coordinator")
+    refusal::coordinated(request, error).expect("the request is a coordinator request")
 }
 
 impl Coordinators {
@@ -177,7 +179,7 @@ impl Coordinators {
     }
 }
 
-/// The partitions of an internal topic that a broker leads.
+/// Returns the partitions of an internal topic that a broker leads.
 fn led(broker: &Broker, kind: CoordinatorKind) -> impl Iterator<Item = PartitionId> {
     let topic = broker.image().names.get(kind.topic()).copied();
     broker.replicas().filter(move |(id, it)| Some(id.topic) == topic && it.leads()).map(|it| it.0)

@@ -1,4 +1,5 @@
-//! The patterns that stray clients send: a name, quoted or not, or the beginning of one and `.*`.
+//! Matches the patterns that fuzzing clients send: a name, quoted or not, or a prefix followed by
+//! `.*`.
 
 pub fn is_valid(pattern: &str) -> bool {
     !pattern.contains('(')

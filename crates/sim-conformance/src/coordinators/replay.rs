@@ -1,4 +1,4 @@
-//! What a group coordinator has in memory is what a replay of its log gives.
+//! Checks that a group coordinator's in-memory state equals a replay of its log.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use seedlog::coordinator::group::inside::{ClassicGroup, Group, Inside, Kind, Sta
 
 use super::model::subscription;
 
-/// In what a group differs from its replay. `was` is the replay before this step, if the group
-/// cannot have gone on since the records of this step.
+/// Describes how a group differs from its replay, if at all. `was` is the replay before this step.
+/// It is given only if the group cannot have changed after this step's records.
 pub fn difference(
     name: &Arc<str>,
     live: Inside<'_>,
@@ -17,7 +17,7 @@ pub fn difference(
     let none = Arc::<Group>::default();
     let (own, read) = (live.groups.get(name), replayed.groups.get(name));
     if own.zip(read).is_some_and(|(own, read)| own.end != read.end) {
-        return Some("the place of its last record");
+        return Some("the offset of its last record");
     }
     let (own, read) = (own.unwrap_or(&none), read.unwrap_or(&none));
     if own.offsets != read.offsets {
@@ -26,13 +26,13 @@ pub fn difference(
     let (Kind::Classic(own), Kind::Classic(classic)) = (&own.kind, &read.kind) else {
         return (own.kind != read.kind).then_some("its members");
     };
-    // The log has only the outcome of a rebalance.
+    // The log contains only the outcome of a rebalance.
     let is_new = was.is_some_and(|was| was.groups.get(name).unwrap_or(&none).kind != read.kind);
     let is_due = is_new && classic.generation > 0 && classic.generation == own.generation;
     (is_due && *classic != stored(name, own, live)).then_some("its generation")
 }
 
-/// A classic group as its record has to have it.
+/// Returns a classic group as its record must store it.
 fn stored(name: &Arc<str>, group: &ClassicGroup, live: Inside<'_>) -> ClassicGroup {
     let parts = live.waiting.values().find_map(|waiting| match waiting {
         Waiting::Assigned { group: its, generation, assignments } => {

@@ -1,4 +1,5 @@
-//! D5: a compaction leaves the newest record of each key, and the batches that others go by.
+//! D5: compaction keeps the newest record of each key, and the batches that restarts and replicas
+//! depend on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ use super::restart::{Image, flipped};
 use super::retention::active;
 use super::trial::{Stored, Trial};
 
-/// Compacts a copy of the log, and once more when the time of its tombstones is up.
+/// Compacts a clone of the log, and again after its tombstones have expired.
 pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
     let (mut now, mut stored) = (trial.now, trial.stored.to_vec());
     let topic = TopicConfig::clone(&trial.own.log().config().topic);
@@ -35,7 +36,7 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
         let wrong = miscompacted(&mut log, (committed, upto), &mut stored, now, rng);
         if let Some(what) = wrong {
             return Err(format!(
-                "that is compacted up to offset {upto}, and is wrong about {what}"
+                "was compacted up to offset {upto}, and then differed from the model in {what}"
             ));
         }
         if now != trial.now || stored.iter().all(|it| it.header.delete_horizon().is_none()) {
@@ -48,13 +49,14 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
     }
 }
 
-/// Where a compaction ends that must not pass this offset: a batch that reaches over it stays.
+/// Returns the end of a compaction that must not pass `offset`. A batch that spans the offset is
+/// not compacted.
 pub fn whole_below(stored: &[Stored], offset: Offset) -> Offset {
     let reaching = stored.iter().filter(|it| it.header.last_offset() >= offset);
     reaching.map(|it| it.header.base_offset).fold(offset, Offset::min)
 }
 
-/// Compacts a log, which has to go `upto` there, and tells what it is wrong about then.
+/// Compacts a log, which must reach `upto`, and describes any difference from the model.
 pub fn miscompacted(
     log: &mut Log,
     (committed, upto): (Offset, Offset),
@@ -67,7 +69,7 @@ pub fn miscompacted(
     }
     let old = stored.clone();
     drive(log, committed, stored, now, rng);
-    // What is compacted is not read again.
+    // Compacted data must not be read again.
     log.compact(committed, &mut Effects::new());
     match Stored::are_indexed(stored, log) && !log.is_compacting() {
         true => misjudged(log, (&old, stored), upto, now).or_else(|| misplaced(log)),
@@ -75,7 +77,8 @@ pub fn miscompacted(
     }
 }
 
-/// A compaction goes on only with the very batches that it has asked for, and once at a time.
+/// Checks that a compaction continues only with the exact batches that it requested, and that only
+/// one runs at a time.
 fn disturbed(
     mut log: Log,
     committed: Offset,
@@ -86,7 +89,7 @@ fn disturbed(
     let first = stored.iter().find(|it| it.header.last_offset() >= log.start_offset())?;
     let (from, epoch) = (first.header.base_offset, first.header.leader_epoch);
     let (kind, out) = (rng.below(6), &mut Effects::new());
-    // KAFKA-10778: nothing is written behind a write that has failed.
+    // KAFKA-10778: nothing is written after a failed write.
     let is_lost = kind == 0 && rng.chance(1, 2);
     if is_lost {
         log.lost();
@@ -110,14 +113,14 @@ fn disturbed(
     }
     let loads = out.as_slice().iter().any(|it| matches!(it, Effect::Load { .. }));
     let is_right = !loads && log.is_compacting() == (was_compacting && kind < 2);
-    (!is_right).then(|| "a compaction that is disturbed".into())
+    (!is_right).then(|| "its handling of an interrupted compaction".into())
 }
 
-/// Is the disk of a compaction, and gives it its batches in parts of any size.
+/// Acts as the disk for a compaction, and returns the batches in chunks of random size.
 fn drive(log: &mut Log, committed: Offset, stored: &mut Vec<Stored>, now: Now, rng: &mut Rng) {
     let mut out = Effects::new();
     log.compact(committed, &mut out);
-    // Each of the two passes takes a batch at least from each part.
+    // Each of the two passes consumes at least one batch per chunk.
     for _ in 0..=2 * stored.len() {
         for effect in std::mem::take(&mut out).drain() {
             let at = |offset: Offset| stored.partition_point(|it| it.header.base_offset < offset);
@@ -188,8 +191,8 @@ fn misjudged(
     Some(format!("the batch at offset {}", wrong.header.base_offset))
 }
 
-/// Whether a restart or a replica learns from a batch where the log or a leader epoch begins, where
-/// a gap ends, or what its producer has to send next.
+/// Returns whether a restart or a replica needs a batch to find the start of the log or of a leader
+/// epoch, the end of a gap, or a producer's next sequence number.
 fn is_needed(log: &Log, all: &[Stored], number: usize, upto: Offset) -> bool {
     let header = &all[number].header;
     let newest = log.producers().get(header.producer_id).and_then(|it| it.batches().last());

@@ -1,4 +1,4 @@
-//! D4, D5: what a follower has to make of its leader's answer (KIP-101, KIP-279, KIP-595).
+//! D4, D5: how a follower must process its leader's fetch response (KIP-101, KIP-279, KIP-595).
 
 use bytes::Bytes;
 use seedlog::config::BrokerConfig;
@@ -16,7 +16,7 @@ use super::trial::Stored;
 use super::twin::{Twin, Verdict, expect, remembers, writes};
 use crate::replicas::is_asked;
 
-/// A follower's fetch with its answer, and the follower afterwards.
+/// A follower's fetch, its response, and the follower's state afterward.
 pub struct Exchange<'a> {
     pub sent: &'a FetchPartition,
     pub told: &'a FetchedPartition,
@@ -26,11 +26,11 @@ pub struct Exchange<'a> {
     pub effects: &'a [Effect],
 }
 
-/// What an answer leads to.
+/// The effect of a response.
 enum Outcome {
-    /// Or ignored, as it is to another fetch than the follower would send now.
+    /// The response is applied, or is ignored because it belongs to an outdated fetch.
     Taken,
-    /// The follower pauses before it asks again.
+    /// The follower backs off before it fetches again.
     Refused,
     Truncated,
     Reset(Producers),
@@ -57,18 +57,20 @@ impl Twin {
         expect(own.high_watermark() == mark, "its high watermark")?;
         let (old, new) = (self.own.log(), log.producers());
         let has_passed = new.first_unstable(Offset::ZERO) == new.first_unstable(mark);
-        expect(has_passed || mark == self.own.high_watermark(), "transactions that are over")?;
+        expect(has_passed || mark == self.own.high_watermark(), "its completed transactions")?;
         let mut pause = self.own.deadline();
         match outcome {
             Outcome::Taken => {}
             Outcome::Refused => pause = Some(now + config.replica_fetch_backoff),
             Outcome::Truncated => {
                 let knows = self.has_gaps || remembers(old.producers(), new, log.end_offset());
-                expect(knows, "the producers of the batches that it keeps")?;
+                expect(knows, "the producer state of the remaining batches")?;
             }
-            Outcome::Reset(due) => expect(due.iter().eq(new.iter()), "the producers of a reset")?,
+            Outcome::Reset(due) => {
+                expect(due.iter().eq(new.iter()), "the producer state after a reset")?
+            }
         }
-        expect(own.deadline() == pause, "whether it has to pause")
+        expect(own.deadline() == pause, "its fetch backoff")
     }
 
     fn cut(&mut self, to: Offset, exchange: &Exchange<'_>) -> Outcome {
@@ -76,14 +78,15 @@ impl Twin {
             self.model.reset(to, false);
             return Outcome::Reset(Producers::default());
         }
-        // It leaves no end in a gap.
+        // The log must not end in a gap.
         let mut ends = self.model.batches.iter().map(|it| it.header.last_offset().next());
         let to = ends.rfind(|end| *end <= to).unwrap_or_default().max(self.model.start);
         self.model.truncate(to, !exchange.own.log().producers().is_empty());
         Outcome::Truncated
     }
 
-    /// It keeps nothing of later epochs, nor more of that one than its leader has.
+    /// Truncates after a divergence. The follower keeps nothing of later epochs, and no more of the
+    /// leader's epoch than the leader has.
     fn diverge(&mut self, leader: LogPoint, exchange: &Exchange<'_>) -> Outcome {
         let (epochs, end) = (&self.model.epochs, self.model.end);
         let (begun, later) = epochs.split_at(epochs.partition_point(|it| it.epoch <= leader.epoch));
@@ -96,7 +99,8 @@ impl Twin {
         if (self.model.epochs.len(), self.model.end) == before { Outcome::Refused } else { outcome }
     }
 
-    /// Its leader's log begins behind all its records, or ends before it (KIP-106).
+    /// Handles a leader log that starts after all of the follower's records, or ends before them
+    /// (KIP-106).
     fn out_of_range(&mut self, exchange: &Exchange<'_>) -> Outcome {
         let (told, end) = (exchange.told, self.model.end);
         let start = told.log_start_offset;
@@ -107,7 +111,7 @@ impl Twin {
         let is_read =
             |file: &&Bytes| exchange.config.replica_fetch_producer_state && !file.is_empty();
         let producers = match told.records.chunks().first().filter(is_read) {
-            // What is committed does not diverge.
+            // Committed records do not diverge.
             _ if self.own.high_watermark() == start => self.own.log().producers().clone(),
             None => Producers::default(),
             Some(file) => match Producers::decode(file) {
@@ -119,8 +123,8 @@ impl Twin {
         Outcome::Reset(producers)
     }
 
-    /// It takes the batches up to the first bad one. KAFKA-18723: no checksum covers a batch's
-    /// leader epoch, so one that is out of turn spoils them all.
+    /// Appends the batches up to the first invalid one. The checksum does not cover the leader
+    /// epoch, so one out-of-order epoch invalidates all batches (KAFKA-18723).
     fn copy(&mut self, chunks: &[Bytes], wrote: &[Write]) -> Outcome {
         let all: Result<Vec<_>, _> = chunks.iter().flat_map(record::batches).collect();
         let Ok(all) = all else { return Outcome::Refused };
@@ -134,7 +138,7 @@ impl Twin {
         let mut appends = wrote.split_inclusive(|it| matches!(it, Write::Append(_)));
         for (header, bytes) in all {
             let (base, end) = (header.base_offset, model.end);
-            // Only a log without records takes the batch within which its leader's log starts.
+            // Only an empty log accepts the batch that contains the leader's log start offset.
             let is_empty = model.start == end || model.batches.is_empty();
             let fits = base >= end || (is_empty && header.last_offset() >= end);
             let batch = Stored::of(&bytes).filter(|_| fits && header.leader_epoch.0 >= 0);

@@ -1,10 +1,9 @@
-//! The flushes of one log that are under way, by what was written to the disk.
+//! Tracks the flushes in progress for one log, based on its disk effects.
 
 use seedlog::ids::{LogPoint, Offset};
 use seedlog::machine::Effect;
 
-/// In the order in which they were asked for, each with the offset below which nothing was written
-/// or removed since.
+/// The flushes in request order, each with the offset below which the log has not changed since.
 #[derive(Clone, Default)]
 pub struct Flushes(Vec<(LogPoint, Offset)>);
 
@@ -21,9 +20,9 @@ impl Flushes {
         self.0.iter().map(|(upto, _)| *upto).collect()
     }
 
-    /// Ends one, and says how far the log is durable by that.
+    /// Completes a flush, and returns the offset up to which it made the log durable.
     pub fn done(&mut self, upto: LogPoint) -> Offset {
-        let place = self.0.iter().position(|(it, _)| *it == upto);
-        place.map_or(Offset::ZERO, |place| self.0.remove(place).1)
+        let index = self.0.iter().position(|(it, _)| *it == upto);
+        index.map_or(Offset::ZERO, |index| self.0.remove(index).1)
     }
 }

@@ -1,4 +1,4 @@
-//! D6: a replica begins with the high watermark that its broker has saved.
+//! D6: a replica starts with the high watermark that its broker checkpointed.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use seedlog::machine::FileKey;
 use seedlog::replica::Replica;
 use seedlog_sim_world::Disk;
 
-/// The checkpoints that a broker has started with.
+/// The checkpoints that a broker found at startup.
 #[derive(Clone, Default)]
 pub struct Found {
     high_watermarks: Bytes,
@@ -25,14 +25,14 @@ impl Found {
         }
     }
 
-    /// It does not reach into batches that a power loss has brought back.
+    /// Returns the expected high watermark. It excludes batches that reappeared after a power loss.
     pub fn high_watermark(&self, own: &Replica) -> Offset {
         let log = own.log();
         let end = own.epoch_start().unwrap_or(log.end_offset());
         self.saved(own).min(end).min(self.revived(own)).max(log.start_offset())
     }
 
-    /// Whether the saved one does.
+    /// Returns whether the checkpointed high watermark covers batches that reappeared.
     pub fn is_wrong_about(&self, own: &Replica) -> bool {
         self.revived(own) < self.saved(own)
     }
@@ -43,7 +43,7 @@ impl Found {
         Offset(text.lines().find_map(|line| line.strip_prefix(&name)?.parse().ok()).unwrap_or(0))
     }
 
-    /// Where batches begin that are of other epochs than were saved.
+    /// Returns the offset of the first batch whose epoch differs from the leader epoch checkpoint.
     fn revived(&self, own: &Replica) -> Offset {
         let log = own.log();
         let is_revived = |batch: &&BatchMeta| {

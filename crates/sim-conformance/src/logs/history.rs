@@ -1,4 +1,4 @@
-//! D5, D6: one log in one life of its broker, by what was written to the disk.
+//! D5, D6: the history of one log in one broker incarnation, based on its disk effects.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -17,41 +17,42 @@ use super::sessions::{Batch, Sessions};
 use super::twin::knows_its_start;
 use crate::court::{Court, Step};
 
-/// So many batches are kept at least.
+/// The minimum number of batches that a history keeps.
 const KEPT: usize = 256;
 
 #[derive(Clone)]
 pub struct History {
-    /// The last ones, whether or not they were deleted or compacted away since.
+    /// The latest batches, including those that were deleted or compacted away.
     batches: VecDeque<Batch>,
-    /// Where those of them began that were compacted away.
+    /// The base offsets of the batches that were compacted away.
     removed: BTreeSet<Offset>,
     sessions: Sessions,
-    /// A truncation below goes back into what compaction may have thinned out.
+    /// A truncation below this offset reaches data that compaction may have changed.
     compacted: Offset,
-    /// The lowest offset to which the present step has truncated it.
+    /// The lowest truncation offset in the current step.
     cut: Option<Offset>,
-    /// What a flush has covered.
+    /// The offset up to which the log has been flushed.
     durable: Offset,
-    /// As saved last, or as found at the start.
+    /// The log start offset and the leader epochs, as last saved or as found at startup.
     start: Offset,
     epochs: Option<Epochs>,
     /// The shortest `producer.id.expiration.ms` so far.
     expiration: Duration,
-    /// Whether that is so short that producers may have expired in earlier lives, by wrong clocks.
+    /// Whether that is so short that clock errors may have expired producers in earlier
+    /// incarnations.
     pub may_forget: bool,
-    /// Whether batches have been missing between others in this life, or have rotted. Then it may
-    /// know more of their producers than a replay can give.
+    /// Whether the log has had gaps or corrupt batches in this incarnation. If so, it may have more
+    /// producer state than a replay can recover.
     pub has_gaps: bool,
     end: Offset,
-    /// Its end at the last flush that it has asked for, unless it was truncated since.
+    /// The log end offset at the last flush request, or `None` after a truncation.
     pub flush_asked: Option<Offset>,
     pub flushes: Flushes,
 }
 
 impl History {
     pub fn opened(log: &Log, step: &Step<'_>) -> Self {
-        // A power loss may bring back deleted batches, and with them the gaps of a compaction.
+        // A power loss may restore deleted batches, including gaps from a compaction.
         let trims = |it: &Effect| matches!(it, Effect::Trim { log: id, .. } if *id == log.id());
         let (scenario, has_unseen_batches) = (step.scenario, step.effects.iter().any(trims));
         let mut history = History {
@@ -63,7 +64,7 @@ impl History {
             durable: Offset::ZERO,
             start: log.start_offset(),
             epochs: Some(log.epochs().clone()),
-            // An operator may have raised it since an earlier life.
+            // An operator may have raised the value since an earlier incarnation.
             expiration: scenario.broker.producer_id_expiration,
             may_forget: false,
             has_gaps: has_unseen_batches || has_gaps(log),
@@ -78,21 +79,21 @@ impl History {
         history
     }
 
-    /// `run`: how long the faults of a run last.
+    /// Applies the log's current config. `run` is the duration of the run's fault phase.
     pub fn configured(&mut self, log: &Log, run: Duration) {
         self.expiration = self.expiration.min(log.config().producer_id_expiration);
-        // No clock of a run is that wrong.
+        // No clock error in a run exceeds this bound.
         self.may_forget = self.expiration <= 100 * run;
     }
 
-    /// What this log has to know.
+    /// Returns the producer state that this log must have.
     fn sessions_of(&self, log: &Log) -> Sessions {
         let batches = self.batches.iter().take_while(|batch| batch.base < log.end_offset());
         Sessions::of(batches.copied(), log, self.may_forget)
     }
 
-    /// `latest`: the latest time that the broker's clock has shown.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing of a log")]
+    /// Applies an effect. `latest` is the latest time that the broker's wall clock has shown.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not change a log")]
     pub fn effect(
         &mut self,
         effect: &Effect,
@@ -107,7 +108,12 @@ impl History {
                 let forgotten = latest.saturating_sub(self.expiration);
                 let sequence_max = own.log().config().sequence_max;
                 let may = !own.leads() || self.sessions.admits(&batch, forgotten, sequence_max);
-                rule!(court, TrueAnswer, may, "takes a batch out of turn at {id} offset {base}");
+                rule!(
+                    court,
+                    TrueAnswer,
+                    may,
+                    "accepted an out-of-sequence batch at {id} offset {base}"
+                );
                 self.sessions.add(&batch, forgotten, sequence_max);
                 self.batches.push_back(batch);
                 self.has_gaps |= base > std::mem::replace(&mut self.end, batch.last.next());
@@ -137,7 +143,7 @@ impl History {
         }
     }
 
-    /// At the end of a step that has appended or truncated.
+    /// Checks the log at the end of a step that appended or truncated.
     pub fn written(&mut self, own: &Replica, court: &mut Court<'_>) {
         let (id, log) = (own.id(), own.log());
         if let Some(cut) = self.cut.take() {
@@ -151,23 +157,34 @@ impl History {
             self.sessions = self.sessions_of(log);
         } else if let Some(Batch { producer, base, .. }) = self.batches.back() {
             let knows = self.sessions.is_known(*producer, log);
-            rule!(court, LogKnowledge, knows, "is wrong about the producer of {id} offset {base}");
+            rule!(
+                court,
+                LogKnowledge,
+                knows,
+                "has the wrong producer state after {id} offset {base}"
+            );
         }
     }
 
     pub fn judge(&self, own: &Replica, court: &mut Court<'_>) {
         let wrong = self.sessions.misjudged(own.log()).or_else(|| misplaced(own.log()));
         let (id, knows) = (own.id(), wrong.is_none());
-        rule!(court, LogKnowledge, knows, "is wrong in {id} about {}", wrong.unwrap_or_default());
+        rule!(
+            court,
+            LogKnowledge,
+            knows,
+            "has state for {id} that differs from its batches in {}",
+            wrong.unwrap_or_default()
+        );
         let knows = self.has_gaps || knows_its_start(own.log());
-        rule!(court, LogKnowledge, knows, "is wrong about the producers at the start of {id}");
+        rule!(court, LogKnowledge, knows, "has the wrong producer state at the log start of {id}");
     }
 
     pub fn flushed(&mut self, upto: LogPoint) {
         self.durable = self.durable.max(self.flushes.done(upto));
     }
 
-    /// Below this offset a power loss takes nothing.
+    /// Returns the offset below which a power loss cannot lose data.
     pub fn durable(&self, log: &Log) -> Offset {
         self.durable.max(log.batches().next().map_or(log.end_offset(), |first| first.base))
     }
@@ -178,12 +195,18 @@ impl History {
         let is_first = || log.batches().next().is_some_and(|it| it.base == log.start_offset());
         let is_saved = (self.start == log.start_offset() || is_first())
             && self.epochs.as_ref() == Some(log.epochs());
-        rule!(court, LogKeeping, is_saved, "has not saved the start or the leader epochs of {id}");
+        rule!(
+            court,
+            LogKeeping,
+            is_saved,
+            "did not save the log start offset or the leader epochs of {id}"
+        );
         let is_flushed = log.flushed_offset() <= self.durable(log);
-        rule!(court, LogKeeping, is_flushed, "takes more of {id} for flushed than is");
+        rule!(court, LogKeeping, is_flushed, "considers unflushed data of {id} as flushed");
     }
 
-    /// KIP-101, KIP-279: a follower removes only what its leader's answer shows to be of no use.
+    /// Returns whether a truncation removes only batches that the leader's response shows to be
+    /// obsolete (KIP-101, KIP-279).
     pub fn may_truncate(&self, to: Offset, told: &FetchedPartition) -> bool {
         let is_there = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
         let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_there);
@@ -207,7 +230,7 @@ fn has_gaps(log: &Log) -> bool {
     batches.any(|(batch, next)| batch.last.next() != next || batch.is_rotten())
 }
 
-/// Where the leader epochs or the segments of a log do not agree with its batches.
+/// Describes where a log's leader epochs or segments disagree with its batches, if anywhere.
 pub fn misplaced(log: &Log) -> Option<String> {
     log.check_all();
     let mut segments = log.segments().peekable();
@@ -224,5 +247,5 @@ pub fn misplaced(log: &Log) -> Option<String> {
         }
     }
     let beyond = log.epochs().entries().last().filter(|last| last.offset > log.end_offset());
-    beyond.map(|last| format!("leader epoch {}, which begins behind its end", last.epoch))
+    beyond.map(|last| format!("leader epoch {}, which starts after the log end", last.epoch))
 }

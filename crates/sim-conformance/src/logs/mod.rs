@@ -1,4 +1,5 @@
-//! D5, D6: what a log knows is what its batches say, and it deletes what its settings say.
+//! D5, D6: a log's derived state matches its batches, and it deletes only what its settings
+//! require.
 
 mod cleaner;
 mod copying;
@@ -36,20 +37,22 @@ use super::court::{Court, Step};
 pub use self::sessions::sequence_after;
 pub use self::trial::Stored;
 
-/// The logs of a broker.
+/// The reference models of a broker's logs.
 #[derive(Clone, Default)]
 pub struct Logs {
     histories: BTreeMap<LogId, History>,
-    /// Where the active segment began when a log was last read, as for a compaction.
+    /// The base offset of each log's active segment when the log was last read, for example by a
+    /// compaction.
     compacted: BTreeMap<LogId, Offset>,
-    /// How often it has saved its high watermarks, and their sum at the last time.
+    /// The number of high watermark checkpoints, and the sum of the high watermarks in the last
+    /// one.
     checkpoints: (u64, Option<i64>),
     found: Found,
-    /// The latest time that its clock has shown.
+    /// The latest time that the broker's wall clock has shown.
     latest: Timestamp,
-    /// Followers as they were before the answer that this step brings.
+    /// The follower replicas as they were before this step's fetch response.
     followers: Vec<Twin>,
-    /// Files that are not on the disk yet.
+    /// The number of file writes in progress.
     saving: usize,
     inputs: u64,
     audits: usize,
@@ -82,14 +85,14 @@ impl Logs {
         Some((self.histories.get_mut(&log)?, replica_of(broker, log)?))
     }
 
-    /// Tells the histories what the step has written.
+    /// Records the step's writes in the log histories.
     fn follow(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         for effect in step.effects {
             if let Effect::Truncate { log, to } = effect
                 && let Some((history, own)) = self.of(*log, broker)
             {
                 let (id, may) = (own.id(), may_truncate(history, *to, own, step, broker));
-                rule!(court, JustReplica, may, "truncates {id} to offset {to} without cause");
+                rule!(court, JustReplica, may, "truncated {id} to offset {to} without a reason");
             }
         }
         let latest = self.latest;
@@ -118,12 +121,18 @@ impl Logs {
                 let (now, effects) = (step.now.mono, step.effects);
                 let wrong = twin.hears(&Exchange { sent, told, now, config, own, effects }).err();
                 let (holds, what) = (wrong.is_none(), wrong.unwrap_or_default());
-                rule!(court, LogKnowledge, holds, "follows in {id}, and is wrong about {what}");
+                rule!(
+                    court,
+                    LogKnowledge,
+                    holds,
+                    "processed a fetch response for {id}, and then differed from the model in \
+                     {what}"
+                );
             }
         }
     }
 
-    /// New metadata may have opened a log, or changed its settings.
+    /// Updates a history after new metadata, which may have opened the log or changed its config.
     fn hosts(&mut self, own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
         let (id, log, run) = (own.id(), own.log(), step.scenario.phases.safety);
         if let Some(history) = self.histories.get_mut(&log.id()) {
@@ -131,9 +140,14 @@ impl Logs {
         }
         self.histories.entry(log.id()).or_insert(History::opened(log, step)).judge(own, court);
         let mark = self.found.high_watermark(own);
-        // A leader whose ISR is itself commits at once.
+        // A leader that is the only ISR member commits immediately.
         let has = own.high_watermark() == mark || (own.leads() && own.high_watermark() > mark);
-        rule!(court, LogKeeping, has, "opens {id} with another high watermark than it has saved");
+        rule!(
+            court,
+            LogKeeping,
+            has,
+            "opened {id} with a high watermark that differs from its checkpoint"
+        );
     }
 
     fn audit(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
@@ -144,26 +158,31 @@ impl Logs {
             retention::chores(own, compacted, step, court);
             let Some(history) = self.histories.get_mut(&log) else { continue };
             history.audit(own, self.latest, court);
-            // It takes a pass over the whole log.
+            // These checks scan the whole log, so they run rarely.
             if turn.is_multiple_of(32) {
                 history.judge(own, court);
                 has_indexed_its_disk(own, step, broker, court);
             }
         }
-        // Until it has acted on the metadata, it keeps all. One is the metadata log.
-        let has_strays =
+        // A broker keeps all logs until it has applied the metadata. One log is the metadata log.
+        let has_orphans =
             (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
-        let may = !has_strays || court.may_owe(("strays", step.logs_on_disk), Duration::ZERO);
-        rule!(court, LogKeeping, may, "keeps the log of a partition that it does not host");
+        let may = !has_orphans || court.may_owe(("strays", step.logs_on_disk), Duration::ZERO);
+        rule!(court, LogKeeping, may, "kept the log of a partition that it does not host");
         let (count, saved) = &mut self.checkpoints;
         if *saved.get_or_insert(high_watermarks(broker)) != high_watermarks(broker) {
             let every = step.scenario.broker.high_watermark_checkpoint_interval;
             let may = court.may_owe(("checkpoint", count), 2 * every);
-            rule!(court, LogKeeping, may, "has not saved its high watermarks within {every:?}");
+            rule!(
+                court,
+                LogKeeping,
+                may,
+                "did not checkpoint its high watermarks within {every:?}"
+            );
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no log")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not change a log")]
     fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         let of = |log: &LogId| replica_of(broker, *log);
         self.saving += usize::from(matches!(effect, Effect::Save { .. }));
@@ -172,7 +191,7 @@ impl Logs {
                 self.compacted.remove(log);
                 self.histories.remove(log);
             }
-            // They may move later in the same step.
+            // The high watermarks may advance later in the same step.
             Effect::Save { file: FileKey::HighWatermarks, value } => {
                 self.checkpoints = (self.checkpoints.0 + 1, Some(saved_high_watermarks(value)));
             }
@@ -185,7 +204,7 @@ impl Logs {
                     court,
                     LogKeeping,
                     is_clean,
-                    "calls its shutdown clean before all is flushed"
+                    "marked its shutdown as clean before all logs were flushed"
                 );
             }
             Effect::Load { log, .. } if let Some(own) = of(log) => {
@@ -195,7 +214,7 @@ impl Logs {
             Effect::Save { file: FileKey::LogStart(log), value } if let Some(own) = of(log) => {
                 let (id, start) = (own.id(), decode_offset(value).unwrap_or_default());
                 let may = retention::may_begin_at(start, own, step, broker, court);
-                rule!(court, LogKeeping, may, "deletes {id} below offset {start} without cause");
+                rule!(court, LogKeeping, may, "deleted {id} below offset {start} without a reason");
             }
             Effect::Trim { log, .. } if let Some(own) = of(log) => {
                 let mut before = step.effects.iter().take_while(|other| *other != effect);
@@ -203,7 +222,12 @@ impl Logs {
                 let saves = |it: &Effect| matches!(it, Effect::Save { file, .. } if *file == key);
                 let may =
                     own.log().producers().is_empty() || before.any(saves) || step.begun.len() > 1;
-                rule!(court, LogKeeping, may, "deletes batches of {id} without saving producers");
+                rule!(
+                    court,
+                    LogKeeping,
+                    may,
+                    "deleted batches of {id} without saving the producer state"
+                );
             }
             Effect::Rewrite { log, .. } => self.judge(*log, broker, court),
             Effect::Note(
@@ -224,7 +248,7 @@ impl Logs {
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "no history needs the others")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "histories do not track the other effects")]
 fn log_of(effect: &Effect) -> Option<LogId> {
     match effect {
         Effect::Append { log, .. }
@@ -242,13 +266,15 @@ fn high_watermarks(broker: &Broker) -> i64 {
     broker.replicas().map(|(_, own)| own.high_watermark().0).sum()
 }
 
-/// The same sum in a checkpoint, whose lines are a topic, a partition and an offset.
+/// Returns the sum of the high watermarks in a checkpoint. Each line has a topic, a partition and
+/// an offset.
 fn saved_high_watermarks(checkpoint: &[u8]) -> i64 {
     let text = String::from_utf8_lossy(checkpoint);
     text.lines().filter_map(|line| line.split(' ').nth(2)?.parse::<i64>().ok()).sum()
 }
 
-/// Once a log is open, only its leader's answer truncates it.
+/// Returns whether a truncation is justified. Only a leader's fetch response may truncate an open
+/// log.
 fn may_truncate(
     history: &History,
     to: Offset,
@@ -265,17 +291,17 @@ fn may_truncate(
 
 fn has_indexed_its_disk(own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
     let (id, start) = (own.id(), own.log().start_offset());
-    // The checkers hear of this step's writes later, and forget a topic as soon as it is deleted.
-    let only_talks =
+    // The checkers receive this step's writes later, and drop a topic as soon as it is deleted.
+    let writes_nothing =
         step.effects.iter().all(|it| matches!(it, Effect::Send { .. } | Effect::Respond { .. }));
-    if only_talks && court.checkers.image().partition(id).is_some() {
+    if writes_nothing && court.checkers.image().partition(id).is_some() {
         let indexed = own.log().batches().map(|batch| batch.base).filter(|base| *base >= start);
         let is_same = indexed.eq(court.checkers.written(broker.setup().server.node, id, start));
         rule!(
             court,
             LogKnowledge,
             is_same,
-            "has other batches of {id} in its index than on its disk"
+            "has an index for {id} that differs from the batches on disk"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! A log as plain lists, with what it has to write for each change.
+//! A reference model of a log as plain lists, with the writes that each change requires.
 
 use bytes::Bytes;
 use seedlog::config::{CleanupPolicy, TopicConfig};
@@ -10,7 +10,7 @@ use seedlog::time::{Timestamp, millis};
 
 use super::Stored;
 
-/// An effect on a disk, without the content of files.
+/// A disk effect, without file contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
     Epochs,
@@ -25,7 +25,7 @@ pub enum Write {
 }
 
 impl Write {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others write nothing of a log")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not write to a log")]
     pub fn of(effect: &Effect) -> Option<Write> {
         Some(match effect {
             Effect::Save { file: FileKey::LeaderEpochs(_), .. } => Write::Epochs,
@@ -49,10 +49,10 @@ pub struct Model {
     pub end: Offset,
     pub flushed: Offset,
     pub flush_asked: Offset,
-    /// Where each begins.
+    /// The start offset of each epoch and of each segment.
     pub epochs: Vec<LogPoint>,
     pub segments: Vec<Offset>,
-    /// Since they were last compared.
+    /// The expected writes since the last comparison.
     pub writes: Vec<Write>,
 }
 
@@ -70,12 +70,12 @@ impl Model {
         self.batches.last().map(|it| it.header)
     }
 
-    /// The batch that holds an offset, and all later ones.
+    /// Returns the batch that contains `offset` and all later ones.
     pub fn since(&self, offset: Offset) -> &[Stored] {
         &self.batches[self.batches.partition_point(|it| it.header.last_offset() < offset)..]
     }
 
-    /// The batches that begin in `from..to`.
+    /// Returns the batches that start in `from..to`.
     pub fn between(&self, from: Offset, to: Offset) -> &[Stored] {
         let at = |offset| self.batches.partition_point(|it| it.header.base_offset < offset);
         &self.batches[at(from)..at(to)]
@@ -85,7 +85,7 @@ impl Model {
         self.segments[self.segments.len() - 1]
     }
 
-    /// Whether the active segment may count batches that were removed.
+    /// Returns whether the active segment may still count batches that were removed.
     pub fn is_active_trimmed(&self) -> bool {
         self.first().is_some_and(|first| first.base_offset > self.active())
     }
@@ -99,7 +99,7 @@ impl Model {
         })
     }
 
-    /// KIP-101. An epoch without records gives way.
+    /// Starts a leader epoch (KIP-101). It replaces any epoch without records.
     pub fn begin_epoch(&mut self, epoch: LeaderEpoch, offset: Offset) {
         if self.epochs.last().is_none_or(|last| last.epoch != epoch) {
             self.epochs.retain(|it| it.epoch < epoch && it.offset < offset);
@@ -136,12 +136,13 @@ impl Model {
         }
     }
 
-    /// An empty log takes the whole batch within which it starts.
+    /// Moves an empty log back to `base`, so that it can accept the whole batch that contains its
+    /// start offset.
     pub fn go_back(&mut self, base: Offset) {
         (self.end, self.flushed, self.flush_asked, self.segments) = (base, base, base, vec![base]);
     }
 
-    /// `has_producers`, here and below: afterwards.
+    /// Truncates the log. Here and below, `has_producers` refers to the state after the change.
     pub fn truncate(&mut self, to: Offset, has_producers: bool) {
         if to >= self.end {
             return self.end_epochs(to);
@@ -178,8 +179,8 @@ impl Model {
         }
     }
 
-    /// Whole segments go, from the oldest on, if they are committed and too old or too many. `log`
-    /// gives the settings, and the times of the segments.
+    /// Applies retention. Whole segments are deleted, oldest first, if they are committed and
+    /// exceed the time or size limit. `log` provides the config and the segment timestamps.
     pub fn retain(&mut self, log: &Log, now: Timestamp, committed: Offset) {
         let TopicConfig { cleanup_policy, retention, retention_bytes, .. } = *log.config().topic;
         let ends = log.segments().skip(1).map(|next| next.base).chain([self.end]);
@@ -206,7 +207,8 @@ impl Model {
         changes
     }
 
-    /// The last batch stays, as it shows where the log ends.
+    /// Removes the batches below the start offset. The last batch stays, because it marks the log
+    /// end.
     fn remove_deleted(&mut self) {
         let gone = self.batches.len().saturating_sub(self.since(self.start).len().max(1));
         if gone > 0 {
@@ -222,7 +224,8 @@ impl Model {
         self.segments = sealed.map(|it| it[0]).chain([self.active()]).collect();
     }
 
-    /// A crash must not leave the new start without its producers.
+    /// Resets the log to `to`. The write order ensures that a crash cannot leave the new start
+    /// offset without its producer state.
     pub fn reset(&mut self, to: Offset, has_producers: bool) {
         let mut writes = std::mem::take(&mut self.writes);
         writes.extend(has_producers.then_some(Write::Producers));
@@ -232,7 +235,8 @@ impl Model {
         *self = Model { writes, ..Model::at(to) };
     }
 
-    /// Its batches are those that a start has found. `snapshot`: where that of its producers is.
+    /// Opens the log with the batches found at startup. `snapshot` is the offset of the producer
+    /// snapshot.
     pub fn open(
         &mut self,
         (start, end): (Offset, Offset),

@@ -1,4 +1,4 @@
-//! D5: a log that is opened again is what its disk has, up to the first batch that is damaged.
+//! D5: a reopened log contains what is on its disk, up to the first corrupt batch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,37 +15,37 @@ use super::model::Write;
 use super::trial::{Stored, Trial};
 use super::twin::{Twin, expect, remembers};
 
-/// Where the leader epoch of a batch begins.
+/// The byte position of a batch's leader epoch.
 const LEADER_EPOCH: usize = 12;
 
-/// How a broker has ended, and what became of its disk. A number is that of a batch.
+/// How a broker stopped, and what happened to its disk. A `usize` is the index of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum End {
     Crash,
-    /// The files of leader epochs and producers are damaged.
+    /// The leader epoch and producer snapshot files are corrupt.
     BadFiles,
-    /// A power loss has torn that batch, and taken the later ones.
+    /// A power loss tore this batch and lost the later ones.
     Torn(usize),
     Rotten(usize),
-    /// Its base offset, which no checksum covers, is off by so much.
+    /// The batch's base offset, which the checksum does not cover, is off by this amount.
     Moved(usize, i64),
-    /// Nor does any cover its leader epoch, which is negative now.
+    /// The batch's leader epoch, which the checksum does not cover either, is negative.
     Unled(usize),
     Shutdown,
     RottenAfterShutdown(usize),
     TornAfterShutdown(usize),
-    /// It has the base offset of the batch before it.
+    /// The batch has the base offset of the previous batch.
     MovedAfterShutdown(usize),
 }
 
 impl End {
-    /// Whether the log no longer reaches to where it ended at a clean shutdown.
+    /// Returns whether the log is shorter than it was at the clean shutdown.
     pub fn breaks_clean_end(self) -> bool {
         matches!(self, End::TornAfterShutdown(_) | End::MovedAfterShutdown(_))
     }
 }
 
-/// What a disk has of a log.
+/// The on-disk content of a log.
 #[derive(Clone)]
 pub struct Image {
     pub files: BTreeMap<FileKey, Bytes>,
@@ -73,19 +73,21 @@ impl Image {
         (own, Survived { files: self.files.into_iter().collect(), logs: Vec::new() })
     }
 
-    /// `log`: as it was before.
+    /// Recovers a log from this image. `log` is the log before the restart.
     pub fn open(self, log: &Log, now: Now, out: &mut Effects) -> Log {
         let (own, files) = self.survived(log);
         Log::recover(log.id(), &own, &files, log.config().clone(), now, out)
     }
 
-    /// Gives how many batches are left whole before the first damaged one.
+    /// Applies `end` to the image. Returns the number of intact batches before the first corrupt
+    /// one.
     pub fn end(&mut self, end: End, log: &Log, stored: &[Stored], rng: &mut Rng) -> usize {
         if matches!(end, End::Shutdown | End::RottenAfterShutdown(_)) || end.breaks_clean_end() {
             self.shut_down(log);
         }
         let whole = self.damage(end, stored, rng);
-        // A driver need not read again what has survived for sure, and reads the rest in parts.
+        // A driver may skip rereading data that is known to be intact, and reads the rest in
+        // chunks.
         if rng.chance(1, 2) {
             let sure = if let End::Moved(..) = end { 0 } else { rng.index(whole + 1) };
             for (Stored { header, .. }, bytes) in stored.iter().zip(self.chunks.drain(..sure)) {
@@ -102,7 +104,7 @@ impl Image {
         Producers::decode(self.files.get(&FileKey::Producers(log.id()))?)
     }
 
-    /// Carries out what these effects do to files.
+    /// Applies the file operations in `effects`.
     pub fn write(&mut self, effects: &[Effect]) {
         for effect in effects {
             if let Effect::Save { file, value } = effect {
@@ -166,7 +168,7 @@ pub fn flipped(bytes: &Bytes, at: usize) -> Bytes {
 
 pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     let at = rng.index(stored.len());
-    // Next to a gap, no log can tell which base offset is wrong.
+    // Next to a gap, a log cannot determine which base offset is wrong.
     let meets = |pair: &[Stored]| pair[0].header.last_offset().next() == pair[1].header.base_offset;
     let around = at.checked_sub(2).and_then(|from| stored.get(from..at + 2));
     match rng.below(14) {
@@ -185,7 +187,8 @@ pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
     }
 }
 
-/// Opens a log again after that end, with these files. Gives it, unless it is beyond the model.
+/// Reopens a log with these files after `end`. Returns `None` if the model does not cover the
+/// result.
 pub fn open(
     twin: &mut Twin,
     image: &mut Image,
@@ -199,10 +202,10 @@ pub fn open(
     }
     *image = Image::new(std::mem::take(&mut image.files), &model.batches);
     let whole = image.end(end, old, &model.batches, rng);
-    // KIP-966: its broker must not pass for one that has all its records, unless it does.
+    // KIP-966: the broker must report a complete log only if it has all its records.
     let (own, files) = image.clone().survived(old);
     let is_told = Log::keeps_clean_end(&own, &files) != end.breaks_clean_end();
-    expect(is_told, "whether it has lost batches")?;
+    expect(is_told, "its detection of lost batches")?;
     if end.breaks_clean_end() {
         return Ok(None);
     }
@@ -210,10 +213,11 @@ pub fn open(
     image.files.remove(&FileKey::CleanShutdown);
     if let End::RottenAfterShutdown(_) = end {
         let cuts = out.as_slice().iter().any(|it| matches!(it, Effect::Truncate { .. }));
-        return expect(!cuts && log.end_offset() == old.end_offset(), "its end").map(|()| None);
+        return expect(!cuts && log.end_offset() == old.end_offset(), "its end offset")
+            .map(|()| None);
     }
     let saved = image.files.get(&FileKey::LogStart(old.id())).and_then(|it| decode_offset(it));
-    // Epochs may fall behind a deleted batch, and not behind one whose deletion was lost.
+    // An epoch may decrease after a deleted batch, but not after one whose deletion was lost.
     let falls = |pair: &[Stored]| {
         let (before, batch) = (&pair[0].header, &pair[1].header);
         before.leader_epoch > batch.leader_epoch && Some(before.last_offset()) >= saved
@@ -224,12 +228,12 @@ pub fn open(
     model.writes.extend(is_cut.then_some(Write::Truncate(last.unwrap_or_default())));
     let start = saved.max(model.first().map(|it| it.base_offset)).unwrap_or_default();
     let last = if end == End::Shutdown { model.end } else { last.unwrap_or(start) };
-    // Its batches give the epochs, but for those that begin in a gap or in a deleted batch.
+    // The batches determine the epochs, except for those that start in a gap or in a deleted batch.
     let saved = image.files.get(&FileKey::LeaderEpochs(old.id())).and_then(|it| Epochs::decode(it));
     let has_epochs = saved.is_some_and(|saved| saved.entries() == model.epochs)
         && model.first().is_none_or(|first| first.last_offset() >= start);
     let snapshot = image.snapshot(old);
-    // It had begun anew, and the batches are of before that.
+    // The log had been reset, and the batches date from before the reset.
     let reset = LogPoint { epoch: LeaderEpoch::NONE, offset: start };
     let is_undone = snapshot.as_ref().is_some_and(|(at, _)| *at == reset);
     let is_old = |first: &Stored| first.header.last_offset() < start;
@@ -247,19 +251,20 @@ pub fn open(
     twin.compare(&log, out.as_slice())?;
     if log.batch_count() == 0 && !twin.may_forget {
         let saved = snapshot.filter(|(at, _)| at.offset >= start).unwrap_or_default().1;
-        expect(remembers(&saved, log.producers(), start), "the producers that it has saved")?;
+        expect(remembers(&saved, log.producers(), start), "its saved producer state")?;
     }
     forgotten(twin, end, &log, now).map_or(Ok(Some(log)), Err)
 }
 
-/// What the log knew of producers whose batches are gone, too, and its files should have kept.
+/// Describes producer state that the log lost in the restart, including the state for deleted
+/// batches that its files should have kept.
 fn forgotten(twin: &Twin, end: End, log: &Log, now: Now) -> Option<String> {
     let oldest = now.wall.saturating_sub(log.config().producer_id_expiration);
     let is_silent = |it: &Producer| it.transaction_start.is_none() && it.last_timestamp <= oldest;
     let old = twin.own.log();
     let is_kept = end == End::Crash && !twin.may_forget && log.end_offset() == old.end_offset();
     if is_kept && !twin.has_gaps && !remembers(old.producers(), log.producers(), Offset::MAX) {
-        return Some("the batches and transactions of the producers that it knew".into());
+        return Some("the batches and transactions of its earlier producers".into());
     }
     let (id, _) = old.producers().iter().find(|(id, old)| {
         let new = log.producers().get(*id);
@@ -271,7 +276,7 @@ fn forgotten(twin: &Twin, end: End, log: &Log, now: Now) -> Option<String> {
             && new.is_none_or(|new| new.epoch <= old.epoch && newest(new) < newest(old))
             && newest(old).is_some()
     })?;
-    Some(format!("producer {id}, which it knew before"))
+    Some(format!("the state of producer {id}, which it had before the restart"))
 }
 
 pub fn is_same(old: &Producer, new: &Producer) -> bool {

@@ -1,4 +1,4 @@
-//! D6: a log deletes and compacts what its settings say, in time, and nothing else.
+//! D6: a log deletes and compacts exactly what its settings require, and does so in time.
 
 use seedlog::broker::Broker;
 use seedlog::config::CleanupPolicy;
@@ -12,17 +12,17 @@ use seedlog::time::{Instant, millis};
 use crate::answers::replica;
 use crate::court::{Court, Step};
 
-/// What a broker has to do for a log by itself. `compacted`: see [`super::Logs`].
+/// Checks a log's periodic maintenance. For `compacted`, see [`super::Logs`].
 pub fn chores(own: &Replica, compacted: Offset, step: &Step<'_>, court: &mut Court<'_>) {
     let (id, log, topic) = (own.id(), own.log(), &own.log().config().topic);
     let (start, active) = (log.start_offset(), active(log));
     let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
-    let mut owes = |chore: &str, progress: i64| {
+    let mut owes = |task: &str, progress: i64| {
         let may = court.may_owe(
-            (chore, id, progress, skew),
+            (task, id, progress, skew),
             2 * step.scenario.broker.log_retention_check_interval,
         );
-        rule!(court, LogKeeping, may, "does not {chore} of {id}");
+        rule!(court, LogKeeping, may, "did not {task} of {id}");
     };
     let mut segments = log.segments();
     if let (Some(first), Some(second)) = (segments.next(), segments.next())
@@ -55,7 +55,7 @@ pub fn chores(own: &Replica, compacted: Offset, step: &Step<'_>, court: &mut Cou
     if let Some((silent, _)) =
         producers.find(|(_, it)| it.transaction_start.is_none() && it.last_timestamp < oldest)
     {
-        owes("forget a silent producer", silent.0 + log.end_offset().0);
+        owes("expire an inactive producer", silent.0 + log.end_offset().0);
     }
 }
 
@@ -70,7 +70,8 @@ fn deletes(log: &Log) -> bool {
     )
 }
 
-/// Whether its leader, a client or its retention lets a log begin there.
+/// Returns whether the leader, a client request or retention justifies the log start offset
+/// `start`.
 pub fn may_begin_at(
     start: Offset,
     own: &Replica,
@@ -89,7 +90,7 @@ pub fn may_begin_at(
     };
     let is_asked = is_asked_for(start);
     let newest = court.checkers.newest_below(broker.setup().server.node, own.id(), start);
-    // A log that is opened may go back to the start that it had saved.
+    // A log that is being opened may return to its saved start offset.
     let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else {
         return true;
     };
@@ -99,7 +100,7 @@ pub fn may_begin_at(
         return told.any(|told| start <= told.log_start_offset);
     }
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
-    // A request that has waited may delete more in the same step: the size between is not known.
+    // A queued request may delete more in the same step, so the size in between is unknown.
     let is_overtaken = log.start_offset() > start && is_asked_for(log.start_offset());
     let is_spare = topic.retention_bytes.is_some_and(|limit| log.size() >= limit || is_overtaken);
     *step.input == Input::Wake && deletes(log) && (is_old || is_spare)

@@ -1,6 +1,6 @@
-//! What a log has to know of its producers, by its last batches alone (KIP-98).
+//! The producer state that a log must have, derived only from its latest batches (KIP-98).
 //!
-//! A log may know more than these batches show: of those that were deleted or compacted away.
+//! A log may have additional state from batches that were deleted or compacted away.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use seedlog::log::{BatchKind, BatchMeta, Log, Producer, SentBatch};
 use seedlog::record::{BatchHeader, Control};
 use seedlog::time::Timestamp;
 
-/// Batches of one producer that a log remembers (KAFKA-5494).
+/// The number of batches that a log remembers per producer (KAFKA-5494).
 const WINDOW: usize = 5;
 
-/// What the rules keep of a batch.
+/// The batch fields that the checks need.
 #[derive(Clone, Copy)]
 pub struct Batch {
     pub base: Offset,
@@ -65,7 +65,8 @@ impl Batch {
         }
     }
 
-    /// A batch that has rotted on the disk shows neither its time nor its producer.
+    /// Returns whether the batch is corrupt on disk. It then has neither a timestamp nor a
+    /// producer.
     pub fn is_rotten(&self) -> bool {
         self.timestamp == Timestamp::NONE && self.producer.0 < 0
     }
@@ -80,16 +81,16 @@ impl Batch {
     }
 }
 
-/// The sequence number so many records later: after `max` comes 0.
+/// Returns the sequence number `records` records later. It wraps to 0 after `max`.
 pub fn sequence_after(sequence: i32, records: i64, max: i32) -> i32 {
     let later = (i64::from(sequence) + records).rem_euclid(i64::from(max) + 1);
-    i32::try_from(later).expect("at most the greatest one")
+    i32::try_from(later).expect("the result is at most max")
 }
 
-/// The producers of a run of batches without a gap.
+/// The producer state of a contiguous range of batches.
 #[derive(Clone, Default)]
 pub struct Sessions {
-    /// Where the run begins and ends.
+    /// The start and end offset of the range.
     run: Option<(Offset, Offset)>,
     by_producer: BTreeMap<ProducerId, Session>,
     aborts: BTreeMap<Offset, Abort>,
@@ -97,17 +98,17 @@ pub struct Sessions {
 
 #[derive(Clone)]
 struct Session {
-    /// From here on all its batches were seen, and no log can have forgotten it.
+    /// From this offset on, all of the producer's batches were seen and it cannot have expired.
     since: Offset,
     epoch: ProducerEpoch,
     timestamp: Timestamp,
     window: Vec<SentBatch>,
     open: Option<Offset>,
-    /// Of its last marker.
+    /// The coordinator epoch of the last marker.
     coordinator_epoch: Option<i32>,
 }
 
-/// An abort marker, and its producer's session before it.
+/// An abort marker, with the producer's session before it.
 #[derive(Clone, Copy)]
 struct Abort {
     producer: ProducerId,
@@ -116,7 +117,8 @@ struct Abort {
 }
 
 impl Sessions {
-    /// Of a log that has these batches, and may have forgotten silent producers at any time.
+    /// Builds the state for a log with these batches. With `may_forget`, inactive producers may
+    /// have expired at any time.
     pub fn of(batches: impl Iterator<Item = Batch>, log: &Log, may_forget: bool) -> Self {
         let forgotten = Timestamp(if may_forget { i64::MAX } else { i64::MIN });
         let mut sessions = Sessions::default();
@@ -128,7 +130,7 @@ impl Sessions {
         sessions
     }
 
-    /// `forgotten`: a producer that has been silent since then need not be known any more.
+    /// Adds a batch. A producer that has been inactive since `forgotten` may have expired.
     pub fn add(&mut self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) {
         let is_rotten = batch.is_rotten();
         let goes_on = self.run.filter(|(_, end)| *end == batch.base && !is_rotten);
@@ -151,13 +153,13 @@ impl Sessions {
         session.add(batch, sequence_max);
     }
 
-    /// Drops the producers that the log has forgotten, if it may.
+    /// Drops the producers that the log has legitimately expired.
     pub fn forget(&mut self, log: &Log, forgotten: Timestamp) {
         let is_known = |id: &ProducerId| log.producers().get(*id).is_some();
         self.by_producer.retain(|id, session| is_known(id) || !session.is_silent(forgotten));
     }
 
-    /// Whether a leader may append that batch next.
+    /// Returns whether a leader may append `batch` next.
     pub fn admits(&self, batch: &Batch, forgotten: Timestamp, sequence_max: i32) -> bool {
         let known = self.by_producer.get(&batch.producer).filter(|it| !it.is_silent(forgotten));
         let Some(session) = known else { return true };
@@ -167,10 +169,10 @@ impl Sessions {
         }
         let last = session.window.last().filter(|_| batch.producer_epoch == session.epoch);
         let next = last.map_or(0, |last| sequence_after(last.last_sequence, 1, sequence_max));
-        // A marker may be all that was seen of a session.
+        // Only a marker may have been seen for the session.
         let is_due = batch.sequence == next
             || (session.window.is_empty() && batch.producer_epoch == session.epoch);
-        // A coordinator's own batches are not numbered.
+        // A coordinator's own batches have no sequence numbers.
         batch.producer_epoch >= session.epoch && (batch.sequence < 0 || is_due)
     }
 
@@ -186,11 +188,11 @@ impl Sessions {
         }
     }
 
-    /// What a log is wrong about.
+    /// Describes where the log's producer state differs, if anywhere.
     pub fn misjudged(&self, log: &Log) -> Option<String> {
         let mut ids = self.by_producer.keys().copied().chain(log.producers().iter().map(|it| it.0));
         if let Some(id) = ids.find(|id| !self.is_known(*id, log)) {
-            return Some(format!("producer {id}"));
+            return Some(format!("the state of producer {id}"));
         }
         let from = self.run?.0.max(log.start_offset());
         let mut listed = log.aborted(from, Offset::MAX).peekable();
@@ -206,7 +208,7 @@ impl Sessions {
                 return Some(format!("the transaction that was aborted at offset {marker}"));
             }
         }
-        listed.next().map(|it| format!("offset {}, where nothing was aborted", it.last))
+        listed.next().map(|it| format!("an abort at offset {}, where nothing was aborted", it.last))
     }
 }
 

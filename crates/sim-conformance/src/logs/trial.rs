@@ -1,5 +1,5 @@
-//! Trials: now and then a copy of a broker or of a log meets what seldom happens to the real one:
-//! a stray client, a restart, a compaction, a truncation. The run goes on as it would without.
+//! Occasionally probes a clone of a broker or a log with rare events: a fuzzing client, a restart,
+//! a compaction or a truncation. The run is not affected.
 
 use bytes::Bytes;
 use seedlog::broker::Broker;
@@ -23,19 +23,19 @@ use crate::court::Court;
 use crate::replicas::is_registered;
 use crate::{Conduct, answers};
 
-/// Inputs of a broker between two trials.
+/// The number of broker inputs between two probes.
 const EVERY: u64 = 32;
-/// A trial takes a pass over a log, so one with more batches has fewer trials.
+/// A probe scans the whole log, so logs with more batches than this are probed less often.
 const SHORT: usize = 64;
 
-/// A batch on a disk.
+/// A batch on disk.
 #[derive(Clone)]
 pub struct Stored {
     pub header: BatchHeader,
     pub bytes: Bytes,
 }
 
-/// A log between two steps, with all that its disk has of it.
+/// A log between two steps, with its on-disk content.
 pub struct Trial<'a> {
     pub now: Now,
     pub broker: &'a Broker,
@@ -46,11 +46,13 @@ pub struct Trial<'a> {
 }
 
 impl Conduct {
-    /// A process is about to take an input: its disk has all that it has written so far.
+    /// Runs the probes just before a process receives an input, when its disk has all earlier
+    /// writes.
     #[inline(never)]
     pub fn rests(&mut self, world: &World<Process>, process: ProcessId, checkers: &mut Checkers) {
         let Some(broker) = world.node(process).and_then(Process::broker) else { return };
-        let seen = &mut self.processes[usize::try_from(process.0).expect("an index fits")];
+        let seen =
+            &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];
         let (logs, disk) = (&mut seen.logs, world.disk(process));
         if logs.inputs == 0 {
             logs.found = Found::on(disk);
@@ -83,16 +85,22 @@ impl Conduct {
             && logs.saving == 0
         {
             let trial = Trial { now, broker, own, history, disk, stored };
-            let (id, wrong) = (own.id(), trial.hold(rng).err());
+            let (id, wrong) = (own.id(), trial.run(rng).err());
             let holds = wrong.is_none();
-            rule!(court, LogKnowledge, holds, "has a copy of {id} {}", wrong.unwrap_or_default());
+            rule!(
+                court,
+                LogKnowledge,
+                holds,
+                "failed a probe: its clone of {id} {}",
+                wrong.unwrap_or_default()
+            );
         }
     }
 }
 
 impl Logs {
-    /// Notes the followers for which an answer is more than the next batches, and now and then the
-    /// others.
+    /// Clones the followers for which a response does more than append batches, and occasionally
+    /// the others.
     fn await_answer(&mut self, told: &FetchResponse, broker: &Broker, disk: &Disk) {
         for told in told.partitions.iter().filter(|_| told.error.is_ok()) {
             let Some(own) = answers::replica(broker, &told.topic, told.partition) else { continue };
@@ -115,7 +123,7 @@ impl Logs {
 }
 
 impl Stored {
-    /// None if a batch is damaged, or if the last write has failed.
+    /// Reads all batches of a log. Returns `None` if a batch is corrupt or the last write failed.
     fn all(disk: &Disk, log: &Log) -> Option<Vec<Stored>> {
         let all: Option<Vec<Stored>> = disk.batches(log.id()).map(|it| Stored::of(it.1)).collect();
         let last = log.batches().last().map(|it| (it.base, it.epoch));
@@ -128,7 +136,7 @@ impl Stored {
         Some(Stored { header: record::verify(bytes).ok()?, bytes: bytes.clone() })
     }
 
-    /// Whether a log's index has these batches, and no others.
+    /// Returns whether a log's index has exactly these batches.
     pub fn are_indexed(all: &[Stored], log: &Log) -> bool {
         let stored = all.iter().map(|it| (it.header.base_offset, it.header.last_offset()));
         let sizes = all.iter().map(|it| u32::try_from(it.bytes.len()).unwrap_or(u32::MAX));
@@ -137,10 +145,10 @@ impl Stored {
 }
 
 impl Trial<'_> {
-    /// The error tells what was done to the copy, and what is wrong with it then.
-    fn hold(&self, rng: &mut Rng) -> Result<(), String> {
+    /// Runs one probe. The error describes what was done to the clone and what went wrong.
+    fn run(&self, rng: &mut Rng) -> Result<(), String> {
         if !Stored::are_indexed(self.stored, self.own.log()) {
-            return Err("with other batches in its index than on its disk".into());
+            return Err("has an index that differs from the batches on disk".into());
         }
         if rng.chance(1, 6) { cleaner::compact(self, rng) } else { walk::walk(self, rng) }
     }

@@ -1,5 +1,5 @@
-//! D5, D6: a replica beside a plain model of its log, which goes through the same changes. After
-//! each the two have to agree, down to the order of their writes.
+//! D5, D6: a replica paired with a reference model of its log. Both go through the same changes,
+//! and must agree after each one, including the order of their writes.
 
 use seedlog::ids::{LogId, Offset};
 use seedlog::log::{Log, Producers};
@@ -12,7 +12,7 @@ use super::model::{Model, Write, size};
 use super::sessions::{Batch, Sessions};
 use super::trial::Stored;
 
-/// The error says what the replica is wrong about.
+/// The error names the state in which the replica differs from the model.
 pub type Verdict = Result<(), String>;
 
 pub fn expect(holds: bool, what: &str) -> Verdict {
@@ -21,13 +21,13 @@ pub fn expect(holds: bool, what: &str) -> Verdict {
 
 #[derive(Clone)]
 pub struct Twin {
-    /// As it was before the change that is judged.
+    /// The replica before the change that is checked.
     pub own: Replica,
     pub model: Model,
     /// See [`History`].
     pub has_gaps: bool,
     pub may_forget: bool,
-    /// Whether the model knows when the next flush is due.
+    /// Whether the model can predict the next flush.
     knows_flushes: bool,
 }
 
@@ -49,7 +49,7 @@ impl Twin {
         Twin { own: own.clone(), model, has_gaps, may_forget, knows_flushes }
     }
 
-    /// Compares the model with a log that has gone through the same change, with these effects.
+    /// Compares the model with a log that went through the same change and produced `effects`.
     pub fn compare(&mut self, log: &Log, effects: &[Effect]) -> Verdict {
         let (mut wrote, mut due) =
             (writes(effects, log.id()), std::mem::take(&mut self.model.writes));
@@ -59,11 +59,14 @@ impl Twin {
             }
         }
         if wrote != due {
-            return Err(format!("what it writes: {wrote:?}, where this is due: {due:?}"));
+            return Err(format!("its writes: {wrote:?}; expected {due:?}"));
         }
         let model = &self.model;
         let offsets = [log.start_offset(), log.end_offset(), log.flushed_offset()];
-        expect(offsets == [model.start, model.end, model.flushed], "its start, end or flush")?;
+        expect(
+            offsets == [model.start, model.end, model.flushed],
+            "its start, end or flushed offset",
+        )?;
         let is_indexed = Stored::are_indexed(&model.batches, log);
         expect(is_indexed && log.size() == size(&model.batches), "its batches")?;
         expect(log.epochs().entries() == model.epochs, "its leader epochs")?;
@@ -72,16 +75,16 @@ impl Twin {
         let active = model.between(model.active(), Offset::MAX).iter();
         let newest = active.map(|it| it.header.max_timestamp).fold(Timestamp::NONE, Timestamp::max);
         let is_timed = log.segments().last().is_some_and(|it| it.max_timestamp == newest);
-        expect(is_timed || model.is_active_trimmed(), "the time of its active segment")?;
-        expect(self.has_gaps || knows_its_start(log), "the producers at its start")?;
+        expect(is_timed || model.is_active_trimmed(), "the timestamp of its active segment")?;
+        expect(self.has_gaps || knows_its_start(log), "the producer state at its log start")?;
         let batches = model.batches.iter().map(|it| Batch::read(&it.header, &it.bytes));
         let wrong = Sessions::of(batches, log, self.may_forget).misjudged(log);
         wrong.or_else(|| misplaced(log)).map_or(Ok(()), Err)
     }
 }
 
-/// What these effects write of one log.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others write nothing of a log")]
+/// Returns the writes to one log among `effects`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not write to a log")]
 pub fn writes(effects: &[Effect], id: LogId) -> Vec<Write> {
     let files = [FileKey::LeaderEpochs(id), FileKey::Producers(id), FileKey::LogStart(id)];
     let is_its = |effect: &&Effect| match effect {
@@ -96,7 +99,7 @@ pub fn writes(effects: &[Effect], id: LogId) -> Vec<Write> {
     effects.iter().filter(is_its).filter_map(Write::of).collect()
 }
 
-/// Whether `new` has all batches and open transactions of `old` that lie below an offset.
+/// Returns whether `new` has all batches and open transactions of `old` that are below an offset.
 pub fn remembers(old: &Producers, new: &Producers, below: Offset) -> bool {
     old.iter().all(|(id, old)| {
         let new = new.get(id);
@@ -107,7 +110,8 @@ pub fn remembers(old: &Producers, new: &Producers, below: Offset) -> bool {
     })
 }
 
-/// Whether a log would tell a replica that begins at its start what it knows of deleted batches.
+/// Returns whether the log would send the producer state of its deleted batches to a replica that
+/// starts at its log start offset.
 pub fn knows_its_start(log: &Log) -> bool {
     let start = log.start_offset();
     let first = log.batches().find(|batch| batch.last >= start);

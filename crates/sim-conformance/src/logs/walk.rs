@@ -1,5 +1,5 @@
-//! A trial: the copy of a replica follows a leader that has lost or deleted records, or whose
-//! answers are damaged, and is started again in between. The batches are those of the run.
+//! A probe in which a replica clone follows a leader that has lost or deleted records, or that
+//! sends corrupt responses. The clone is restarted in between. The batches come from the run.
 
 use std::sync::Arc;
 
@@ -25,24 +25,24 @@ use super::trial::Trial;
 use super::twin::{Twin, Verdict, expect, writes};
 use crate::replicas::context;
 
-/// At most so many come before the last restart. Each has a leader epoch of its own.
-const MOVES: i32 = 6;
+/// The maximum number of operations before the final restart. Each has its own leader epoch.
+const MAX_OPERATIONS: i32 = 6;
 
 struct Walk<'a> {
     trial: &'a Trial<'a>,
     ctx: Context<'a>,
-    /// What the copy is told of its partition.
+    /// The partition metadata that the clone receives.
     state: PartitionImage,
     twin: Twin,
-    /// The files on its disk.
+    /// The files on the clone's disk.
     image: Image,
-    /// What a crash may leave of its leader epochs, as later saves are still under way.
+    /// The leader epoch file that a crash may leave while later saves are in progress.
     older: Option<Bytes>,
     flushes: Flushes,
-    /// No batch has it yet.
+    /// A leader epoch that no batch has yet.
     epoch: LeaderEpoch,
-    /// What it has met so far.
-    story: Vec<String>,
+    /// Descriptions of the operations so far.
+    operations: Vec<String>,
     rng: &'a mut Rng,
 }
 
@@ -51,7 +51,7 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
     let Some(state) = ctx.image.partition(own.id()) else { return Ok(()) };
     let state = PartitionImage {
         leader: NodeId(i32::MAX),
-        leader_epoch: LeaderEpoch(own.leader_epoch().0 + MOVES),
+        leader_epoch: LeaderEpoch(own.leader_epoch().0 + MAX_OPERATIONS),
         partition_epoch: own.partition_epoch().next(),
         replicas: [ctx.node].into(),
         ..PartitionImage::clone(state)
@@ -65,17 +65,19 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
         older: None,
         flushes: trial.history.flushes.clone(),
         epoch: own.leader_epoch(),
-        story: Vec::new(),
+        operations: Vec::new(),
         rng,
     };
     walk.twin.own.apply(&ctx, &walk.state, &mut Effects::new());
     let verdict = walk.go();
-    verdict.map_err(|what| format!("that {}, and is wrong about {what}", walk.story.join(", ")))
+    verdict.map_err(|what| {
+        format!("{}, and then differed from the model in {what}", walk.operations.join(", "))
+    })
 }
 
 impl Walk<'_> {
     fn go(&mut self) -> Verdict {
-        for _ in 0..self.rng.pick(&[0, 2, 4, MOVES]) {
+        for _ in 0..self.rng.pick(&[0, 2, 4, MAX_OPERATIONS]) {
             self.epoch.0 += 1;
             match self.rng.below(12) {
                 0..=8 => self.fetch()?,
@@ -100,7 +102,7 @@ impl Walk<'_> {
         FileKey::LeaderEpochs(self.log().id())
     }
 
-    /// An offset of the log, or one next to where something begins or ends.
+    /// Picks an offset within the log, or next to a log or segment boundary.
     fn offset(&mut self) -> Offset {
         let model = &self.twin.model;
         let (start, end) = (model.start, model.end);
@@ -110,7 +112,7 @@ impl Walk<'_> {
         (offset + self.rng.pick(&[-1, 0, 0, 0, 1])).max(Offset::ZERO)
     }
 
-    /// Carries out what the copy has written.
+    /// Applies the clone's writes to its disk image.
     fn write(&mut self, own: Replica, out: &Effects) {
         let wrote = writes(out.as_slice(), own.log().id());
         if wrote.contains(&Write::Start) {
@@ -127,7 +129,7 @@ impl Walk<'_> {
         if let Some(older) = self.older.take().filter(|_| self.rng.chance(2, 3)) {
             self.image.files.insert(self.epochs_file(), older);
         }
-        self.story.push(format!("is opened again ({end:?})"));
+        self.operations.push(format!("was reopened ({end:?})"));
         let (now, out) = (self.ctx.now, &mut Effects::new());
         let log = restart::open(&mut self.twin, &mut self.image, end, (now, out), self.rng)?;
         if let Some(log) = log {
@@ -145,10 +147,10 @@ impl Walk<'_> {
         let Twin { own, model, .. } = &mut self.twin;
         own.log_mut().flushed(upto);
         model.flushed = model.flushed.max(self.flushes.done(upto));
-        expect(own.log().flushed_offset() == model.flushed, "a flush that is done")
+        expect(own.log().flushed_offset() == model.flushed, "its flushed offset after a flush")
     }
 
-    /// The limit of its retention is right at one of its segments.
+    /// Applies a retention limit that falls exactly on a segment boundary.
     fn retain(&mut self) -> Verdict {
         let segments: Vec<_> = self.log().segments().copied().collect();
         let (edge, less, now) = (self.rng.pick(&segments), self.rng.below(2), self.ctx.now);
@@ -158,7 +160,8 @@ impl Walk<'_> {
         let ((retention, retention_bytes), cleanup_policy) = (self.rng.pick(&limits), Delete);
         let topic = TopicConfig::clone(&self.log().config().topic);
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
-        self.story.push(format!("keeps {retention:?} or {retention_bytes:?} bytes"));
+        self.operations
+            .push(format!("applied a retention of {retention:?} or {retention_bytes:?} bytes"));
         let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
         own.update_config(Arc::new(topic));
         let committed = own.high_watermark();
@@ -172,7 +175,7 @@ impl Walk<'_> {
     fn fetch(&mut self) -> Verdict {
         let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
         self.ctx.now.mono += self.ctx.config.replica_fetch_backoff;
-        let mut sent = own.fetch_request(&self.ctx).ok_or("the end of its pause")?;
+        let mut sent = own.fetch_request(&self.ctx).ok_or("the end of its fetch backoff")?;
         let mut told = FetchedPartition::refused(&sent, ErrorCode::None);
         (told.high_watermark, told.log_start_offset) = (self.offset(), self.offset());
         let (offset, near) = (self.offset(), self.offset());
@@ -191,14 +194,15 @@ impl Walk<'_> {
                 told.log_start_offset = self.rng.pick(&[told.log_start_offset, Offset::ZERO]);
             }
         }
-        // It is late, and was meant for a log that ended otherwise.
+        // Simulate a delayed response, meant for a log with a different end.
         match self.rng.below(24) {
             0 => sent.fetch_offset += 1,
             1 => sent.last_fetched_epoch.0 += 1,
             _ => {}
         }
         let offsets = told.log_start_offset..told.high_watermark;
-        self.story.push(format!("hears {} of {offsets:?} and {:?}", told.error, told.diverging));
+        self.operations
+            .push(format!("received {} with {offsets:?} and {:?}", told.error, told.diverging));
         own.fetched(&self.ctx, &sent, &told, out);
         own.check();
         let (now, config, effects) = (self.ctx.now.mono, self.ctx.config, out.as_slice());
@@ -211,14 +215,14 @@ impl Walk<'_> {
         if let Some(old) = old.filter(|_| self.log().start_offset() == told.log_start_offset)
             && self.rng.chance(1, 4)
         {
-            self.story.push("gets its old batches back by a power loss".into());
+            self.operations.push("got its old batches back after a power loss".into());
             self.twin.model.batches = old;
             return self.restart(End::Crash);
         }
         Ok(())
     }
 
-    /// What a leader whose log starts there tells of its producers, if anything.
+    /// Builds the producer snapshot, if any, that a leader sends whose log starts at `start`.
     fn producers(&mut self, start: Offset) -> Vec<Bytes> {
         let early = Producers::decode(&self.log().producers_at_start()).unwrap_or_default().1;
         let producers = self.rng.pick(&[self.log().producers().clone(), early]);
@@ -232,7 +236,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Batches of the run, which a later leader has at the copy's end, or next to it.
+    /// Restamps batches of the run as a later leader's batches, at or near the clone's log end.
     fn batches(&mut self) -> Vec<Bytes> {
         let (stored, model) = (self.trial.stored, &self.twin.model);
         let (mut base, is_empty) = (model.end, model.start == model.end);
@@ -252,7 +256,7 @@ impl Walk<'_> {
             let mut chunk = stamp(&batch.bytes, base, epoch);
             if number == flawed {
                 let odd = self.rng.pick(&[-1, epoch.0 - 1, self.state.leader_epoch.0 + 1]);
-                // It would be a good one, of a history that the files on the disk may tell of.
+                // This batch would be valid, in a history that the files on disk may describe.
                 let is_good =
                     number == 0 && odd >= self.log().last_epoch().0.max(0) && odd < epoch.0;
                 chunk = match self.rng.below(4) {
@@ -268,7 +272,8 @@ impl Walk<'_> {
         chunks
     }
 
-    /// After an unclean election the next batch may be of an epoch before that of a deleted one.
+    /// Returns an epoch before that of the last deleted batch, which is possible after an unclean
+    /// election.
     fn earlier_epoch(&self) -> Option<LeaderEpoch> {
         let (model, snapshot) = (&self.twin.model, self.image.snapshot(self.log()));
         let is_free = model.epochs.is_empty() && snapshot.is_none_or(|it| it.0.offset <= model.end);

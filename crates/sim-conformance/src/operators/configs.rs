@@ -1,4 +1,4 @@
-//! Settings change, all of a resource or none (KIP-339).
+//! Config changes apply to a resource entirely or not at all (KIP-339).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +19,11 @@ const OK: ErrorCode = ErrorCode::None;
 const BAD_REQUEST: ErrorCode = ErrorCode::InvalidRequest;
 const BAD_CONFIG: ErrorCode = ErrorCode::InvalidConfig;
 
-/// A setting that can be changed for one broker only.
-const OF_ONE_BROKER: &str = "sasl.kerberos.kinit.cmd";
+/// A config that can be changed only per broker.
+const PER_BROKER_CONFIG: &str = "sasl.kerberos.kinit.cmd";
 
-/// Some settings of all but topics: the kind of resource, a name, a value, and Kafka's answer.
+/// Sample configs for resources other than topics: the resource type, the name, the value, and
+/// Kafka's error code.
 pub const SAMPLES: [(i8, &str, &str, ErrorCode); 22] = [
     (ConfigResource::BROKER, MIN_ISR, "1", OK),
     (ConfigResource::BROKER, MIN_ISR, "3", OK),
@@ -30,7 +31,7 @@ pub const SAMPLES: [(i8, &str, &str, ErrorCode); 22] = [
     (ConfigResource::BROKER, "message.max.bytes", "-1", BAD_REQUEST),
     (ConfigResource::BROKER, "broker.id", "7", BAD_REQUEST),
     (ConfigResource::BROKER, "ssl.keystore.type", "JKS", BAD_REQUEST),
-    (ConfigResource::BROKER, OF_ONE_BROKER, "kinit", OK),
+    (ConfigResource::BROKER, PER_BROKER_CONFIG, "kinit", OK),
     (ConfigResource::BROKER, "of.a.plugin", "on", OK),
     (ConfigResource::GROUP, "consumer.session.timeout.ms", "44999", BAD_CONFIG),
     (ConfigResource::GROUP, "consumer.session.timeout.ms", "45000", OK),
@@ -48,29 +49,29 @@ pub const SAMPLES: [(i8, &str, &str, ErrorCode); 22] = [
     (0, "colour", "red", OK),
 ];
 
-/// What a partition's topic says of min.insync.replicas, and what the cluster does.
+/// Returns the topic-level and the cluster-level `min.insync.replicas` of a partition.
 pub fn min_isr_of(id: PartitionId, image: &Image) -> [Option<&Arc<str>>; 2] {
     let topic = image.topics.get(&id.topic).map(|it| ConfigResource::Topic(it.name.clone()));
     [topic, Some(ConfigResource::Broker(None))].map(|of| image.configs.get(&of?)?.get(MIN_ISR))
 }
 
-/// These brokers have no remote tier.
+/// Returns whether a topic config is valid. These brokers do not support tiered storage.
 pub fn is_topic_setting(name: &str, value: &str) -> bool {
     TopicConfig::default().set(name, value).is_ok()
         && (name, value) != ("remote.storage.enable", "true")
 }
 
-/// What a value is answered; none if that is not known here.
+/// Returns the expected error code for a value, or `None` if the model does not cover it.
 fn error_for(resource: &ConfigResource, name: &str, value: &str) -> Option<ErrorCode> {
     if let ConfigResource::Topic(_) = resource {
         return Some(if is_topic_setting(name, value) { OK } else { BAD_CONFIG });
     }
     let is_for_all = *resource == ConfigResource::Broker(None);
     let sample = SAMPLES.iter().find(|it| (it.0, it.1, it.2) == (resource.kind(), name, value))?;
-    Some(if is_for_all && name == OF_ONE_BROKER { BAD_REQUEST } else { sample.3 })
+    Some(if is_for_all && name == PER_BROKER_CONFIG { BAD_REQUEST } else { sample.3 })
 }
 
-/// The only list that is changed here is `cleanup.policy`.
+/// Applies an append or a subtract. `cleanup.policy` is the only list config that is modeled.
 fn edited(had: &Settings, change: &AlterConfig, items: &str) -> Option<Arc<str>> {
     let old = had.get(&change.name).map_or("delete", |value| value);
     let mut list: Vec<&str> = old.split(',').filter(|item| !item.is_empty()).collect();
@@ -84,16 +85,16 @@ fn edited(had: &Settings, change: &AlterConfig, items: &str) -> Option<Arc<str>>
     (&*change.name == "cleanup.policy").then(|| list.join(",").into())
 }
 
-/// The settings after these changes.
+/// Returns the configs after `changes`, or `None` if the model does not cover them.
 fn changed(
     resource: &ConfigResource,
     had: &Settings,
     changes: &[AlterConfig],
 ) -> Option<Result<Settings, ErrorCode>> {
     let mut wanted = had.clone();
-    for (place, change) in changes.iter().enumerate() {
+    for (index, change) in changes.iter().enumerate() {
         let name = &change.name;
-        if changes[..place].iter().any(|earlier| earlier.name == *name) {
+        if changes[..index].iter().any(|earlier| earlier.name == *name) {
             return Some(Err(BAD_REQUEST));
         }
         let value = match &change.change {
@@ -135,7 +136,7 @@ impl Order<'_> {
                     self.keeps_one_minimum(resource, &wanted)?;
                 }
                 self.exists(resource)?;
-                // The metadata has no levels of loggers.
+                // Logger levels are not stored in the metadata.
                 let wanted =
                     if resource.kind() == ConfigResource::LOGGER { &none } else { &wanted };
                 Ok(self.new.configs.get(resource).unwrap_or(&none) == wanted)
@@ -145,7 +146,7 @@ impl Order<'_> {
         request.resources.iter().map(part).collect()
     }
 
-    /// KIP-966: all brokers have the same min.insync.replicas.
+    /// Checks that all brokers have the same `min.insync.replicas` (KIP-966).
     fn keeps_one_minimum(
         self,
         resource: &ConfigResource,

@@ -1,4 +1,4 @@
-//! D8: the controller does what an operator may ask for, and nothing of what they may not.
+//! D8: the controller executes valid admin requests and rejects invalid ones.
 
 mod configs;
 mod replicas;
@@ -17,12 +17,15 @@ pub use self::strays::Stray;
 pub use self::topics::describes_new_topics;
 use super::court::{Court, Step};
 
-/// The error for each part of a request.
+/// The expected error for each part of a request.
 #[derive(Clone, Debug)]
 pub struct Errors(Vec<ErrorCode>);
 
 impl Errors {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others answer no orders of operators")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other responses do not belong to admin requests"
+    )]
     pub fn are_those_of(&self, response: &Response) -> bool {
         let told: Vec<ErrorCode> = match response {
             Response::CreateTopics(it) => it.topics.iter().map(|it| it.error).collect(),
@@ -48,7 +51,8 @@ struct Order<'a> {
     step: &'a Step<'a>,
 }
 
-/// One part of a request: what it is about, and its error or whether the metadata is as it asks.
+/// One part of a request: its resource, and either its expected error or whether the metadata
+/// matches the request.
 struct Part {
     about: ConfigResource,
     outcome: Result<bool, ErrorCode>,
@@ -60,9 +64,9 @@ impl Part {
     }
 }
 
-/// Judges what a request has changed, and tells how it has to be answered. None where its parts
-/// bear on each other.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no orders of operators")]
+/// Checks the changes made for a request, and returns the expected errors. Returns `None` if the
+/// request's parts affect each other.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are not admin requests")]
 pub fn judge(
     request: &Request,
     old: &Image,
@@ -71,7 +75,7 @@ pub fn judge(
     court: &mut Court<'_>,
 ) -> Option<Errors> {
     let order = Order { old, new, step };
-    let (parts, is_trial) = match request {
+    let (parts, validate_only) = match request {
         Request::CreateTopics(it) => (order.create(&it.topics)?, it.validate_only),
         Request::DeleteTopics(it) => (order.delete(&it.topics), false),
         Request::CreatePartitions(it) => (order.grow(&it.topics), it.validate_only),
@@ -81,10 +85,10 @@ pub fn judge(
         Request::DescribeQuorum(_) => return Some(Errors(vec![ErrorCode::None])),
         _ => return None,
     };
-    let is_done = is_trial || parts.iter().all(|part| part.outcome != Ok(false));
-    rule!(court, JustController, is_done, "does not carry out {request:?}");
+    let is_done = validate_only || parts.iter().all(|part| part.outcome != Ok(false));
+    rule!(court, JustController, is_done, "did not execute {request:?}");
     let may_change = |about: &ConfigResource| {
-        !is_trial && parts.iter().any(|part| part.outcome.is_ok() && part.about == *about)
+        !validate_only && parts.iter().any(|part| part.outcome.is_ok() && part.about == *about)
     };
     let has_same_settings =
         |about| may_change(about) || old.configs.get(about) == new.configs.get(about);
@@ -95,7 +99,7 @@ pub fn judge(
     };
     let stays = old.configs.keys().chain(new.configs.keys()).all(has_same_settings)
         && old.names.keys().chain(new.names.keys()).all(has_same_partitions);
-    rule!(court, JustController, stays, "changes other metadata for {request:?}");
+    rule!(court, JustController, stays, "changed unrelated metadata for {request:?}");
     Some(Errors(parts.iter().map(|part| part.outcome.err().unwrap_or_default()).collect()))
 }
 
@@ -103,7 +107,7 @@ fn require(holds: bool, error: ErrorCode) -> Result<(), ErrorCode> {
     if holds { Ok(()) } else { Err(error) }
 }
 
-/// A request names nothing twice.
+/// Fails unless exactly one item matches, because a request must not name a resource twice.
 fn only_one<T>(all: &[T], is_same: impl Fn(&T) -> bool) -> Result<(), ErrorCode> {
     require(all.iter().filter(|it| is_same(it)).count() == 1, ErrorCode::InvalidRequest)
 }

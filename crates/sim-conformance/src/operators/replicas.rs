@@ -1,4 +1,4 @@
-//! Replicas are moved (KIP-455), and leaders elected (KIP-460).
+//! Partition reassignments (KIP-455) and leader elections (KIP-460).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, TopicName};
@@ -32,7 +32,7 @@ pub fn reassignments(request: &ListReassignmentsRequest, image: &Image) -> Respo
 }
 
 impl<'a> Order<'a> {
-    /// A partition as it was, and as it is.
+    /// Returns a partition's state before and after the request.
     fn both(
         self,
         topic: &TopicName,
@@ -90,11 +90,12 @@ impl<'a> Order<'a> {
             only_one(&asked, |other| *other == (*topic, *index)).ok()?;
             let both = self.both(topic, *index);
             let outcome = both.and_then(|(was, is)| self.elect_one(request.election, was, is));
-            // An election that fails may still end a reassignment, or find a leader that is due.
+            // A failed election may still complete a reassignment, or elect a leader that was due
+            // anyway.
             if outcome.is_err() && both.is_ok_and(|(was, is)| was != is && was.is_reassigning()) {
                 return None;
             }
-            // Of all partitions, it leaves out those that need none.
+            // An election for all partitions omits those that need none.
             if request.partitions.is_some() || outcome != Err(ErrorCode::ElectionNotNeeded) {
                 parts.push(Part::of(topic, outcome));
             }

@@ -1,4 +1,4 @@
-//! Orders about anything, with several parts, right and wrong: for a copy of a controller.
+//! Generates valid and invalid multi-part admin requests for a clone of a controller.
 
 use seedlog::ids::{NodeId, TopicName, TopicRef};
 use seedlog::message::Request;
@@ -16,13 +16,13 @@ pub struct Stray<'a> {
 }
 
 impl Stray<'_> {
-    /// Mostly one that is right, if there is one.
+    /// Usually picks from `right`. Picks from `wrong` occasionally, or if `right` is empty.
     pub fn mostly<T: Clone>(&mut self, right: &[T], wrong: &[T]) -> T {
         let is_wrong = self.rng.chance(1, 8) || right.is_empty();
         self.rng.pick(if is_wrong { wrong } else { right })
     }
 
-    /// One, or sometimes two.
+    /// Generates one item, or sometimes two.
     fn some<T>(&mut self, draw: impl Fn(&mut Self) -> T) -> Vec<T> {
         (0..self.rng.pick(&[1, 1, 2])).map(|_| draw(self)).collect()
     }

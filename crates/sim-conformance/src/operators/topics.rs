@@ -1,4 +1,4 @@
-//! Topics are created, grow and are deleted.
+//! Topic creation, partition creation and topic deletion.
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, TopicName, TopicRef, topic_name_fault};
@@ -12,16 +12,16 @@ use seedlog::metadata::{Image, PartitionImage};
 use super::configs::{Settings, is_topic_setting};
 use super::{Order, Part, are_replicas, only_one, partitions, require};
 
-/// How many partitions one request may create.
-const MOST: usize = 10_000;
+/// The maximum number of partitions that one request may create.
+const MAX_NEW_PARTITIONS: usize = 10_000;
 
-/// Kafka's metrics cannot tell '.' from '_'.
+/// Returns whether two topic names collide. Kafka's metric names do not distinguish '.' from '_'.
 fn collide(one: &str, other: &str) -> bool {
     one != other && one.replace('.', "_") == other.replace('.', "_")
 }
 
-/// KIP-525: the answer tells the numbers of a new topic, and which settings are its own. Its id is
-/// random throughout (KIP-516), unless the topic was only validated.
+/// Returns whether a response has each new topic's partition count, replication factor and config
+/// sources (KIP-525). The whole id must be random (KIP-516), unless the request only validates.
 pub fn describes_new_topics(request: &CreateTopicsRequest, told: &CreateTopicsResponse) -> bool {
     let is_true = |(asked, told): (&CreatableTopic, &CreatedTopic)| {
         let numbers = match asked.assignments.first() {
@@ -38,12 +38,12 @@ pub fn describes_new_topics(request: &CreateTopicsRequest, told: &CreateTopicsRe
     request.topics.iter().zip(&told.topics).filter(|(_, told)| told.error.is_ok()).all(is_true)
 }
 
-/// None for -1, which asks for the default.
+/// Returns `None` for -1, which requests the default.
 fn count(number: i32) -> Option<usize> {
     usize::try_from(number).ok()
 }
 
-/// Which replicas new partitions are to have.
+/// The replicas that new partitions must have.
 enum Replicas<'a> {
     Named(Vec<&'a [NodeId]>),
     Placed { count: usize, factor: usize },
@@ -86,7 +86,7 @@ impl Order<'_> {
             let or = |asked, default| usize::try_from(if asked == -1 { default } else { asked });
             let count = or(numbers[0], config.num_partitions).unwrap_or(0);
             let factor = or(numbers[1], config.default_replication_factor.into()).unwrap_or(0);
-            require((1..=MOST).contains(&count), ErrorCode::InvalidPartitions)?;
+            require((1..=MAX_NEW_PARTITIONS).contains(&count), ErrorCode::InvalidPartitions)?;
             Replicas::Placed { count, factor }
         };
         let has = self.new.configs.get(&ConfigResource::Topic(name.clone()));
@@ -99,7 +99,7 @@ impl Order<'_> {
             let had = || partitions(self.old, &topic.name);
             let first = had().next().ok_or(ErrorCode::UnknownTopicOrPartition)?;
             let count = usize::try_from(topic.count).unwrap_or(0).saturating_sub(had().count());
-            require((1..=MOST).contains(&count), ErrorCode::InvalidPartitions)?;
+            require((1..=MAX_NEW_PARTITIONS).contains(&count), ErrorCode::InvalidPartitions)?;
             let replicas = match &topic.assignments {
                 Some(all) => {
                     require(all.len() == count, ErrorCode::InvalidReplicaAssignment)?;
@@ -116,7 +116,7 @@ impl Order<'_> {
         topics.iter().map(|topic| Part::of(&topic.name, grow(topic))).collect()
     }
 
-    /// The keys of an internal topic stay in the partitions that it had at first.
+    /// Returns whether an internal topic still maps its keys to its original partitions.
     fn keeps_keys(self, topic: &TopicName) -> bool {
         let Some(id) = self.old.names.get(topic) else { return true };
         let had = i32::try_from(partitions(self.old, topic).count()).ok();
@@ -124,7 +124,8 @@ impl Order<'_> {
         self.new.shards.get(id).copied() == first.filter(|_| CoordinatorKind::owns(topic))
     }
 
-    /// `is_alone`: no other topic's partitions are placed with them.
+    /// Checks the new partitions. `is_alone` means that the request places no other topic's
+    /// partitions.
     fn adds(
         self,
         topic: &TopicName,
@@ -178,20 +179,21 @@ impl Order<'_> {
     }
 }
 
-/// Each replica goes to an active broker first, then to another rack, then where there are fewest.
+/// Returns whether each replica went to the best broker: an active one, then one in another rack,
+/// then the least loaded.
 fn is_spread(made: &[&PartitionImage], old: &Image) -> bool {
     let staying = |state: &PartitionImage| -> Vec<NodeId> {
         state.replicas.iter().copied().filter(|node| !state.removing.contains(node)).collect()
     };
     let mut placed: Vec<Vec<NodeId>> = old.partitions().map(|(_, state)| staying(state)).collect();
     made.iter().all(|state| {
-        let is_best = |(place, node): (usize, &NodeId)| {
-            let taken = &state.replicas[..place];
+        let is_best = |(index, node): (usize, &NodeId)| {
+            let taken = &state.replicas[..index];
             let rank = |node: &NodeId| {
                 let rack = &old.brokers[node].rack;
                 let beside =
                     taken.iter().filter(|it| rack.is_some() && old.brokers[it].rack == *rack);
-                let leads = placed.iter().filter(|it| place == 0 && it.first() == Some(node));
+                let leads = placed.iter().filter(|it| index == 0 && it.first() == Some(node));
                 let hosts = placed.iter().filter(|it| it.contains(node));
                 (!old.is_active(*node), beside.count(), leads.count(), hosts.count())
             };

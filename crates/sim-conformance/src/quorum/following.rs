@@ -1,4 +1,5 @@
-//! A follower or observer fetches, and does with its log what the answer says (KIP-595, KIP-630).
+//! A follower or an observer fetches, and updates its log according to the response (KIP-595,
+//! KIP-630).
 
 use seedlog::error::ErrorCode;
 use seedlog::event::RaftRole;
@@ -18,15 +19,15 @@ use crate::court::Court;
 
 #[derive(Clone, Default)]
 pub struct Following {
-    /// The fetch whose answer counts.
+    /// The in-flight fetch. Responses to other fetches are ignored.
     in_flight: Option<(ConnId, CorrelationId)>,
-    /// The snapshot that it fetches, and how many bytes of it it has.
+    /// The snapshot being downloaded, and the number of bytes received.
     download: Option<(LogPoint, u64)>,
-    /// In a row.
+    /// The number of consecutive failures.
     failures: u32,
-    /// The earliest and the latest end of its pause after the last one.
+    /// The earliest and the latest end of the backoff after the last failure.
     pause: (Instant, Instant),
-    /// The place of the voter that an observer asks for the leader.
+    /// The index of the voter that an observer queries for the leader.
     turn: u16,
 }
 
@@ -51,12 +52,12 @@ impl Following {
         self.turn = self.turn.wrapping_add(1);
     }
 
-    /// Whether a request that is answered or lost is the fetch that counts.
+    /// Clears the in-flight fetch if it is `asked`, and returns whether it was.
     pub fn ends(&mut self, asked: &Asked) -> bool {
         self.in_flight.take_if(|id| *id == asked.id).is_some()
     }
 
-    /// An observer doubts its leader at once.
+    /// Records a failed fetch. An observer drops its leader immediately.
     pub fn fails(&mut self, standing: &mut Standing, at: Moment<'_>) {
         let (least, most) = links::pause(self.failures, at);
         (self.pause, self.failures) = ((at.now() + least, at.now() + most), self.failures + 1);
@@ -74,11 +75,11 @@ impl Following {
     }
 
     fn source(&self, standing: &Standing, at: Moment<'_>) -> NodeId {
-        let voters = i32::try_from(at.voters()).expect("few controllers");
+        let voters = i32::try_from(at.voters()).expect("the controller count is small");
         standing.leader.unwrap_or(NodeId(CONTROLLER_BASE + 1 + i32::from(self.turn) % voters))
     }
 
-    /// The answer to its fetch has come. It knew `committed` to be committed.
+    /// Processes the response to a fetch. `committed` is the high watermark before the response.
     pub fn hears(
         &mut self,
         standing: &mut Standing,
@@ -121,9 +122,9 @@ impl Following {
             return self.fails(standing, at);
         }
         self.succeeds(standing, at);
-        let has = told.position + u64::try_from(told.bytes.len()).expect("a length fits u64");
+        let has = told.position + u64::try_from(told.bytes.len()).expect("a length fits in u64");
         self.download = (has < told.size).then_some((told.snapshot, has));
-        // Only a snapshot in one part is ever damaged, or another one than it claims to be.
+        // Only single-part snapshots are ever corrupt or mislabeled.
         let is_bad = self.download.is_none()
             && told.position == 0
             && snapshot_point(told.bytes.clone()) != Some(told.snapshot);
@@ -131,10 +132,16 @@ impl Following {
             self.fails(standing, at);
         }
         let is_right = saves_snapshot(at.step) == (self.download.is_none() && !is_bad);
-        rule!(court, JustVoter, is_right, "saves a part of a snapshot, or does not save a whole");
+        rule!(
+            court,
+            JustVoter,
+            is_right,
+            "saved an incomplete snapshot, or did not save a complete one"
+        );
     }
 
-    /// Whether it may send that fetch. A voter's fetch says what is on its disk (KAFKA-10533).
+    /// Records a fetch, and returns whether it is allowed. A voter's fetch reports only flushed
+    /// data (KAFKA-10533).
     pub fn sends(&mut self, asked: &Asked, standing: &Standing, at: Moment<'_>) -> bool {
         let (raft, config) = (at.raft, &at.step.scenario.quorum);
         let is_true = if let Request::QuorumFetch(fetch) = &*asked.request {
@@ -154,7 +161,7 @@ impl Following {
         is_true && is_due && standing.may_fetch(at) && asked.to == self.source(standing, at)
     }
 
-    /// Nothing keeps it from fetching.
+    /// Checks that a node that is able to fetch does so.
     pub fn fetches(
         &self,
         standing: &Standing,
@@ -164,12 +171,12 @@ impl Following {
     ) {
         let may = self.in_flight.is_some()
             || links.will_send(self.source(standing, at), self.pause.1, at);
-        rule!(court, JustVoter, may, "does not go on fetching metadata");
+        rule!(court, JustVoter, may, "stopped fetching metadata");
     }
 }
 
-/// Judges its log after an answer. False if that leaves nothing to truncate, or has a batch that is
-/// damaged or does not continue the log.
+/// Checks the log after a response. Returns `false` if a divergence truncated nothing, or if a
+/// batch is corrupt or does not continue the log.
 fn takes(
     asked: &QuorumFetchRequest,
     told: &QuorumFetchResponse,
@@ -182,7 +189,12 @@ fn takes(
         let is_cut = last.offset <= point.offset && last.epoch <= point.epoch;
         let keeps_enough = asked.last_fetched_epoch.0 > point.epoch.0 || last == point;
         let is_right = is_cut && keeps_enough && high_watermark == committed;
-        rule!(court, JustVoter, is_right, "is told of divergence at {point:?}, and has {last:?}");
+        rule!(
+            court,
+            JustVoter,
+            is_right,
+            "received a divergence at {point:?}, but its log ends at {last:?}"
+        );
         return last.offset < asked.fetch_offset;
     }
     let (mut count, mut end, mut epoch) = (0, asked.fetch_offset, asked.last_fetched_epoch.0);
@@ -192,10 +204,15 @@ fn takes(
         }
         (count, end, epoch) = (count + 1, header.last_offset().next(), header.leader_epoch.0);
     }
-    rule!(court, JustVoter, last.offset == end, "is sent metadata up to {end}, and has {last:?}");
+    rule!(
+        court,
+        JustVoter,
+        last.offset == end,
+        "received metadata up to {end}, but its log ends at {last:?}"
+    );
     let known = if told.snapshot.is_some() { committed } else { told.high_watermark.min(end) };
     let wanted = known.max(committed);
     let is_right = high_watermark == wanted;
-    rule!(court, JustVoter, is_right, "has high watermark {high_watermark} instead of {wanted}");
+    rule!(court, JustVoter, is_right, "has high watermark {high_watermark}; expected {wanted}");
     count == told.batches.len()
 }

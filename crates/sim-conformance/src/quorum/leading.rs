@@ -1,4 +1,4 @@
-//! What a leader knows of the replicas by their fetches, and what follows from that.
+//! The replica progress that a leader derives from fetches, and the actions that follow from it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -20,35 +20,36 @@ use crate::court::Court;
 pub struct Leading {
     since: Instant,
     epoch_start: Offset,
-    /// The other ones.
+    /// The other voters.
     voters: Vec<ReplicaKey>,
     replicas: BTreeMap<ReplicaKey, Progress>,
-    /// When each voter is to get BeginQuorumEpoch, unless one is in flight.
-    to_tell: BTreeMap<NodeId, Instant>,
-    /// A fetch has come in a step in which the log grew: whether it had caught up cannot be seen.
-    is_vague: bool,
+    /// When each voter is due a BeginQuorumEpoch. A voter has no entry while one is in flight.
+    begin_epoch_due: BTreeMap<NodeId, Instant>,
+    /// Whether a fetch arrived in a step in which the log grew, so that its caught-up time is not
+    /// observable.
+    is_ambiguous: bool,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Progress {
     end: Offset,
     fetched: Instant,
-    /// When a fetch of it last agreed with the log, and where that ended then.
+    /// The time of the last fetch that matched the log, and the log end offset at that time.
     agreed: Option<(Instant, Offset)>,
     caught_up: Option<Instant>,
 }
 
 impl Leading {
     pub fn new(epoch_start: Offset, at: Moment<'_>) -> Self {
-        // The directories of the voters are a setting, which only this tells.
+        // The voters' directory ids are configuration that only `describe` exposes.
         let voters = at.raft.describe(at.step.now).voters.into_iter().map(|it| it.key);
         Leading {
             since: at.now(),
             epoch_start,
             voters: voters.filter(|key| key.node != at.raft.key().node).collect(),
             replicas: BTreeMap::new(),
-            to_tell: at.others().map(|node| (node, at.now())).collect(),
-            is_vague: false,
+            begin_epoch_due: at.others().map(|node| (node, at.now())).collect(),
+            is_ambiguous: false,
         }
     }
 
@@ -66,27 +67,29 @@ impl Leading {
         heirs
     }
 
-    fn next_telling(at: Moment<'_>) -> Instant {
+    fn next_begin_epoch(at: Moment<'_>) -> Instant {
         at.now() + at.step.scenario.quorum.fetch_timeout / 2
     }
 
-    /// Whether it may send a voter BeginQuorumEpoch. A fetch may come later in the same step.
-    pub fn tells(&mut self, voter: NodeId, at: Moment<'_>) -> bool {
-        let Some(due) = self.to_tell.get(&voter).copied() else { return false };
+    /// Records a BeginQuorumEpoch, and returns whether it is allowed. A fetch may arrive later in
+    /// the same step.
+    pub fn sends_begin_epoch(&mut self, voter: NodeId, at: Moment<'_>) -> bool {
+        let Some(due) = self.begin_epoch_due.get(&voter).copied() else { return false };
         if due <= at.now() {
-            self.to_tell.remove(&voter);
+            self.begin_epoch_due.remove(&voter);
         }
-        due <= at.now() || (due == Self::next_telling(at) && at.has_queued_requests())
+        due <= at.now() || (due == Self::next_begin_epoch(at) && at.has_queued_requests())
     }
 
-    /// A request is answered or lost.
+    /// Records that a request got a response or was lost.
     pub fn has_told(&mut self, asked: &Asked, epoch: QuorumEpoch, at: Moment<'_>) {
         if matches!(&*asked.request, Request::BeginQuorumEpoch(begin) if begin.epoch == epoch) {
-            self.to_tell.insert(asked.to, Self::next_telling(at));
+            self.begin_epoch_due.insert(asked.to, Self::next_begin_epoch(at));
         }
     }
 
-    /// `reaches`: up to where the replica's log agrees with this one, if the fetch shows that.
+    /// Records a fetch. `reaches` is the offset up to which the replica's log matches, if the fetch
+    /// shows that.
     pub fn is_fetched(
         &mut self,
         replica: ReplicaKey,
@@ -94,13 +97,13 @@ impl Leading {
         before: &Storage,
         at: Moment<'_>,
     ) {
-        self.is_vague |= before.end != at.raft.end_offset();
+        self.is_ambiguous |= before.end != at.raft.end_offset();
         let mut progress = self.replicas.remove(&replica).unwrap_or_default();
         progress.fetched = at.now();
         if self.is_voter(replica) {
-            self.to_tell.insert(replica.node, Self::next_telling(at));
+            self.begin_epoch_due.insert(replica.node, Self::next_begin_epoch(at));
         } else {
-            // An observer may have lost its log, or be gone for good.
+            // An observer may have lost its log, or may have left permanently.
             progress.end = Offset::ZERO;
             let timeout = at.step.scenario.quorum.fetch_timeout;
             self.replicas.retain(|key, it| {
@@ -117,7 +120,7 @@ impl Leading {
         self.replicas.insert(replica, progress);
     }
 
-    /// None for the only voter.
+    /// Returns the latest time since which a majority has fetched, or `None` for a single voter.
     pub fn majority_heard(&self, at: Moment<'_>) -> Option<Instant> {
         let heard = |voter| self.replicas.get(voter).map_or(self.since, |it| it.fetched);
         let times = self.voters.iter().map(heard);
@@ -125,7 +128,7 @@ impl Leading {
         times.clone().filter(|time| 2 * (since(time) + 1) > at.voters()).max()
     }
 
-    /// After each step; `before` is its storage before that.
+    /// Checks the leader after each step. `before` is its storage before the step.
     pub fn leads(&self, links: &Links, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
         let ends = self.voters.iter().map(|it| self.end_of(it)).chain([at.raft.flushed_end()]);
         let is_backed =
@@ -134,17 +137,23 @@ impl Leading {
         let backed = ends.clone().filter(|end| *end > self.epoch_start && is_backed(end));
         let (is, wanted) =
             (at.raft.high_watermark(), backed.fold(before.high_watermark, Offset::max));
-        rule!(court, JustVoter, is == wanted, "leads with high watermark {is} instead of {wanted}");
-        for (voter, due) in &self.to_tell {
+        rule!(
+            court,
+            JustVoter,
+            is == wanted,
+            "has high watermark {is} as the quorum leader; expected {wanted}"
+        );
+        for (voter, due) in &self.begin_epoch_due {
             let may = links.will_send(*voter, *due, at);
-            rule!(court, JustVoter, may, "does not tell node {voter} that it leads");
+            rule!(court, JustVoter, may, "did not send BeginQuorumEpoch to node {voter}");
         }
         if !at.has_queued_requests() {
             self.trims(before, at, court);
         }
     }
 
-    /// It keeps the log for replicas that still read it, but not below two snapshots.
+    /// Checks that the leader keeps the log for replicas that still read it, but not across two
+    /// snapshots.
     fn trims(&self, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
         let Some(snapshot) = at.raft.snapshot_point().filter(|it| *it != before.start) else {
             return;
@@ -158,10 +167,15 @@ impl Leading {
             || matches!(at.step.begun.first().map(|it| &**it), Some(Request::QuorumFetch(fetch))
                 if self.replicas.get(&fetch.replica).is_some_and(has_agreed));
         let may = if is_read && !is_second { !trims } else { trims || !looks };
-        rule!(court, LogKeeping, may, "drops metadata that is still read, or keeps what is not");
+        rule!(
+            court,
+            LogKeeping,
+            may,
+            "deleted metadata that a replica still needs, or kept metadata that none needs"
+        );
     }
 
-    /// KIP-836.
+    /// Checks the DescribeQuorum data (KIP-836).
     pub fn describes(&self, at: Moment<'_>, court: &mut Court<'_>) {
         let (now, told) = (at.step.now, at.raft.describe(at.step.now));
         let time = |then: Option<Instant>| {
@@ -176,11 +190,11 @@ impl Leading {
                 return (told.end, told.fetched) == (at.raft.end_offset(), now.wall);
             }
             (told.end, told.fetched) == (end, fetched)
-                && (told.caught_up == caught_up || self.is_vague)
+                && (told.caught_up == caught_up || self.is_ambiguous)
         };
         let observers = self.replicas.keys().filter(|key| !self.is_voter(**key)).count();
         let is_right = told.observers.len() == observers
             && told.voters.iter().chain(&told.observers).all(is_true);
-        rule!(court, JustVoter, is_right, "describes the quorum as {told:?}");
+        rule!(court, JustVoter, is_right, "described the quorum incorrectly: {told:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! A node's connections to the voters, and its requests on them.
+//! A node's connections to the voters, and its in-flight requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use seedlog_sim_cluster::scenario::CONTROLLER_BASE;
 use super::Moment;
 use crate::court::Step;
 
-/// That of the quorum's connections.
+/// The id space of the quorum's connections.
 pub const SPACE: u8 = 1;
 
 #[derive(Clone, Default)]
@@ -23,7 +23,7 @@ pub struct Links {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Link {
-    Dialled(ConnId),
+    Connecting(ConnId),
     Open(ConnId),
     Down { since: Instant },
 }
@@ -35,13 +35,13 @@ pub struct Asked {
     pub request: Arc<Request>,
 }
 
-/// The controller that listens there.
+/// Returns the controller that listens on `endpoint`.
 pub fn controller_at(endpoint: &Endpoint) -> Option<NodeId> {
     let number: i32 = endpoint.host.strip_prefix('c')?.parse().ok()?;
     Some(NodeId(CONTROLLER_BASE + number))
 }
 
-/// The connections that end in a step, by either side.
+/// Returns the connections that either side closes in a step.
 pub fn closed<'a>(step: &Step<'a>) -> impl Iterator<Item = ConnId> + use<'a> {
     let by_other = if let Input::Closed { conn } = step.input { Some(*conn) } else { None };
     let own = step.effects.iter();
@@ -49,7 +49,8 @@ pub fn closed<'a>(step: &Step<'a>) -> impl Iterator<Item = ConnId> + use<'a> {
     by_other.into_iter().chain(own)
 }
 
-/// The shortest and the longest pause after so many failures before the last one (KIP-580).
+/// Returns the shortest and the longest backoff. `failures` counts the failures before the last one
+/// (KIP-580).
 pub fn backoff(base: Duration, max: Duration, failures: u32) -> (Duration, Duration) {
     let full = base.saturating_mul(2_u32.saturating_pow(failures)).min(max.max(base));
     (full - full / 5, full + full / 5)
@@ -57,11 +58,11 @@ pub fn backoff(base: Duration, max: Duration, failures: u32) -> (Duration, Durat
 
 impl Links {
     fn of(&mut self, conn: ConnId) -> Option<(&NodeId, &mut Link)> {
-        let states = [Link::Dialled(conn), Link::Open(conn)];
+        let states = [Link::Connecting(conn), Link::Open(conn)];
         self.by_node.iter_mut().find(|(_, link)| states.contains(link))
     }
 
-    /// Takes note of connections that open and end. Gives the requests that are lost with them.
+    /// Records connections that open and close. Returns the requests that were lost with them.
     pub fn closed(&mut self, step: &Step<'_>) -> Vec<Asked> {
         if let Input::Opened { conn } = step.input
             && let Some((_, link)) = self.of(*conn)
@@ -79,16 +80,16 @@ impl Links {
 
     pub fn answered(&mut self, step: &Step<'_>) -> Option<Asked> {
         let Input::Response { conn, correlation, .. } = step.input else { return None };
-        let place = self.in_flight.iter().position(|asked| asked.id == (*conn, *correlation))?;
-        Some(self.in_flight.remove(place))
+        let index = self.in_flight.iter().position(|asked| asked.id == (*conn, *correlation))?;
+        Some(self.in_flight.remove(index))
     }
 
-    /// Gives the request that an effect sends to a voter.
+    /// Applies an effect, and returns the request that it sends to a voter, if any.
     pub fn effect(&mut self, effect: &Effect) -> Option<Asked> {
         if let Effect::Connect { conn, to } = effect
             && conn.space() == SPACE
         {
-            self.by_node.insert(controller_at(to)?, Link::Dialled(*conn));
+            self.by_node.insert(controller_at(to)?, Link::Connecting(*conn));
         }
         let Effect::Send { conn, correlation, request } = effect else { return None };
         let to = *self.of(*conn)?.0;
@@ -97,10 +98,11 @@ impl Links {
         Some(asked)
     }
 
-    /// Whether the node will send a voter something when that is due, or as soon as it can.
+    /// Returns whether the node will send to voter `to` by `due`, or as soon as it has a
+    /// connection.
     pub fn will_send(&self, to: NodeId, due: Instant, at: Moment<'_>) -> bool {
         match self.by_node.get(&to) {
-            Some(Link::Dialled(_)) => true,
+            Some(Link::Connecting(_)) => true,
             Some(Link::Open(_)) | None => at.wakes_by(due),
             Some(Link::Down { since }) => {
                 let (_, longest) = pause(u32::MAX, at);
@@ -110,7 +112,7 @@ impl Links {
     }
 }
 
-/// The quorum's own backoff.
+/// Returns the quorum's backoff range.
 pub fn pause(failures: u32, at: Moment<'_>) -> (Duration, Duration) {
     backoff(at.step.scenario.quorum.retry_backoff, Duration::from_secs(1), failures)
 }

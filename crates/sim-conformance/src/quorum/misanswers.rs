@@ -1,5 +1,5 @@
-//! Answers to fetches that no correct leader gives, or only a rare course of events. A copy of a
-//! follower gets them: it takes nothing of them into its log, and pauses.
+//! Probes a clone of a follower with fetch responses that are invalid or rare. The clone must
+//! append nothing from them and must back off.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use super::Moment;
 use super::node::Node;
 use crate::court::{Court, Step};
 
-/// Answers and wake-ups: one may prepare the next.
+/// The number of responses and wake-ups per probe. One input may set up the state for the next.
 const INPUTS: u64 = 6;
 
 pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
@@ -28,9 +28,9 @@ pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
     }
     let (mut node, mut raft, mut requests) = (node.clone(), at.raft.clone(), at.requests.clone());
     let (mut now, rng) = (at.step.now, &mut Rng::from_number(at.now().as_nanos()));
-    let name = format!("a copy of {}, given stray answers,", court.name);
+    let name = format!("a clone of {}, probed with fuzzed responses,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
-    // A copy of the node alone does not serve those that wait behind a request.
+    // A clone of only the quorum node does not serve queued requests.
     requests.forget_queued();
     for _ in 0..INPUTS {
         let input = if let Some((conn, correlation)) = node.following.in_flight() {
@@ -52,11 +52,11 @@ pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
             return;
         }
         if node.following.downloads() {
-            // The disk's answer to that would pass for one to the leader's snapshot.
+            // The completion of this write could be mistaken for that of the leader's snapshot.
             let out = &mut Effects::new();
             raft.snapshot(now, raft.high_watermark(), Bytes::new(), out);
             let may = out.as_slice().is_empty();
-            rule!(court, LogKeeping, may, "writes a snapshot while it fetches another");
+            rule!(court, LogKeeping, may, "wrote a snapshot while it was fetching another");
         }
     }
 }
@@ -89,7 +89,7 @@ fn fetched(raft: &Raft, rng: &mut Rng) -> QuorumFetchResponse {
     told
 }
 
-/// A part of a snapshot that never becomes whole and right.
+/// Builds a part of a snapshot that never becomes complete and valid.
 fn part(
     (snapshot, position): (LogPoint, u64),
     node: &Node,
@@ -112,7 +112,7 @@ fn part(
         4 => told.bytes = Bytes::new(),
         5 => told.epoch = QuorumEpoch(told.epoch.0 + 1),
         6 | 7 if position == 0 => {
-            // Its own is whole, and an older one.
+            // The node's own snapshot is complete, but older.
             told.bytes = node.storage.snapshot_file.clone().unwrap_or(told.bytes);
             told.size = 1;
         }

@@ -1,7 +1,7 @@
-//! D7: a node of the metadata quorum votes, leads and gives up as KIP-595 and KIP-996 say.
+//! D7: a node of the metadata quorum votes, leads and resigns as KIP-595 and KIP-996 specify.
 //!
-//! A model of the node is given the same inputs. It knows which role follows, what has to be
-//! answered, and what has to be sent and by when.
+//! A reference model receives the same inputs as the node. It computes the next role, the
+//! responses, and the requests that must be sent with their deadlines.
 
 mod following;
 mod leading;
@@ -27,15 +27,15 @@ use super::requests::Requests;
 
 pub use self::links::{backoff, closed, controller_at};
 
-/// A voter, or an observer.
+/// The checks for a voter or an observer.
 #[derive(Clone, Default)]
 pub struct Voter {
     node: Option<Node>,
-    /// When a copy of it was last given stray requests.
+    /// When a clone of the node was last fuzzed.
     tried: Instant,
 }
 
-/// A step, and the node after it.
+/// A step, with the state of the node after it.
 #[derive(Clone, Copy)]
 struct Moment<'a> {
     step: &'a Step<'a>,
@@ -49,7 +49,8 @@ impl Moment<'_> {
     }
 
     fn voters(self) -> usize {
-        usize::try_from(self.step.scenario.cluster.controllers).expect("few controllers")
+        usize::try_from(self.step.scenario.cluster.controllers)
+            .expect("the controller count is small")
     }
 
     fn others(self) -> impl Iterator<Item = NodeId> {
@@ -61,13 +62,12 @@ impl Moment<'_> {
         self.raft.deadline().is_some_and(|deadline| deadline <= due)
     }
 
-    /// Whether requests that had waited behind others are served in it: what lay between them
-    /// cannot be seen.
+    /// Returns whether the step serves queued requests. The state between them is not observable.
     fn has_queued_requests(self) -> bool {
         self.step.begun.len() > usize::from(matches!(self.step.input, Input::Request { .. }))
     }
 
-    /// Whether it may change anything of a broker's node. Most steps of brokers do not.
+    /// Returns whether the step may affect a broker's quorum node. Most broker steps do not.
     fn is_of_quorum(self) -> bool {
         if let Input::Response { conn, .. } | Input::Opened { conn } = self.step.input {
             return conn.space() == links::SPACE;

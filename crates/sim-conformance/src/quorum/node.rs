@@ -1,4 +1,4 @@
-//! Gives each input to the part of the model that it is for, and holds the node to the outcome.
+//! Routes each input to the relevant part of the model, and compares the node with the result.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::{Moment, is_role_change, serving};
 use crate::court::Court;
 use crate::requests::Turn;
 
-/// The model of a node.
+/// The reference model of a node.
 #[derive(Clone)]
 pub struct Node {
     pub standing: Standing,
@@ -26,14 +26,14 @@ pub struct Node {
     pub storage: Storage,
     pub following: Following,
     pub leading: Option<Leading>,
-    /// Whom it has asked for a vote in this role, or told that it resigns.
+    /// The voters that have been sent a Vote or an EndQuorumEpoch in this role.
     told: BTreeSet<NodeId>,
-    /// The successors that it prefers, once it has resigned.
+    /// The preferred successors after a resignation.
     heirs: Vec<ReplicaKey>,
-    /// The other voters, as far as elections have shown them.
+    /// The other voters, as far as elections have revealed them.
     pub voters: BTreeSet<ReplicaKey>,
-    /// The answers that it has to give.
-    verdicts: Vec<(Turn, Response)>,
+    /// The expected responses.
+    expected_responses: Vec<(Turn, Response)>,
 }
 
 impl Node {
@@ -47,7 +47,7 @@ impl Node {
             told: BTreeSet::new(),
             heirs: Vec::new(),
             voters: BTreeSet::new(),
-            verdicts: Vec::new(),
+            expected_responses: Vec::new(),
         };
         node.acts(at, court);
         node
@@ -70,19 +70,19 @@ impl Node {
         self.takes_role(at);
         for (turn, request) in requests.begun(step) {
             let verdict = self.is_asked(turn, request, at, court);
-            self.verdicts.extend(verdict.map(|response| (turn, response)));
+            self.expected_responses.extend(verdict.map(|response| (turn, response)));
             self.takes_role(at);
         }
         let Standing { role, epoch, leader, .. } = self.standing;
         let is = (raft.role(), raft.epoch(), raft.leader());
         let what = "role, quorum epoch and leader";
         let wanted = (role, epoch, leader);
-        rule!(court, JustVoter, is == wanted, "has {is:?} as {what}, instead of {wanted:?}");
+        rule!(court, JustVoter, is == wanted, "has {is:?} as its {what}; expected {wanted:?}");
         self.answers(at, court);
         self.acts(at, court);
     }
 
-    /// Begins anew with what belongs to one role.
+    /// Resets the state that belongs to one role, if the role has changed.
     fn takes_role(&mut self, at: Moment<'_>) {
         if !std::mem::take(&mut self.standing.is_new) {
             return;
@@ -98,7 +98,7 @@ impl Node {
     }
 
     fn wakes(&mut self, at: Moment<'_>) {
-        // When its timeout ends is the node's own choice, within limits.
+        // The node chooses its exact timeout, within bounds.
         let mut has_acted = !self.standing.is_new && at.step.effects.iter().any(is_role_change);
         while self.standing.is_timed_out(at.now(), std::mem::take(&mut has_acted)) {
             if !at.raft.is_voter() && self.standing.role == RaftRole::Unattached {
@@ -152,8 +152,11 @@ impl Node {
         }
     }
 
-    /// Gives the answer, where the model knows all of it.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not of the quorum")]
+    /// Applies a request, and returns the expected response if the model can compute all of it.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other requests are not quorum requests"
+    )]
     fn is_asked(
         &mut self,
         turn: Turn,
@@ -190,30 +193,46 @@ impl Node {
     fn answers(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
         let (epoch, voted) = at.raft.durable_vote();
         for (turn, answer) in at.requests.answers(at.step) {
-            let Some((_, wanted)) = self.verdicts.iter().find(|(of, _)| *of == turn) else {
+            let Some((_, wanted)) = self.expected_responses.iter().find(|(of, _)| *of == turn)
+            else {
                 continue;
             };
             let (request, told) = (&*answer.request, answer.response);
-            rule!(court, JustVoter, told == wanted, "gives {told:?} to {request:?}: {wanted:?}");
+            rule!(
+                court,
+                JustVoter,
+                told == wanted,
+                "responded with {told:?} to {request:?}; expected {wanted:?}"
+            );
             if let (Request::Vote(vote), Response::Vote(told)) = (request, told) {
                 let binds = told.granted && !vote.pre_vote;
                 let is_saved = epoch > told.epoch
                     || (epoch == told.epoch && (!binds || voted == Some(vote.candidate)));
-                rule!(court, JustVoter, is_saved, "answers a candidate before its vote is saved");
+                rule!(
+                    court,
+                    JustVoter,
+                    is_saved,
+                    "responded to a candidate before its vote was saved"
+                );
             }
         }
-        self.verdicts.retain(|(turn, _)| at.requests.is_waiting(*turn));
+        self.expected_responses.retain(|(turn, _)| at.requests.is_waiting(*turn));
         let is_unsaved = !self.standing.is_saved(at);
-        let may = self.verdicts.iter().all(|(_, it)| is_unsaved && it.api() == Api::Vote);
-        rule!(court, AnsweredInTime, may, "lets a voter wait, whom it could answer");
+        let may = self.expected_responses.iter().all(|(_, it)| is_unsaved && it.api() == Api::Vote);
+        rule!(
+            court,
+            AnsweredInTime,
+            may,
+            "delayed its response to a voter although it could respond"
+        );
     }
 
-    /// What it sends and writes, and what it still has to.
+    /// Checks what the node sends and writes, and that its remaining work is scheduled.
     fn acts(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
         let effects = at.step.effects;
         let role_begins = effects.iter().rposition(is_role_change).unwrap_or(0);
-        for (place, effect) in effects.iter().enumerate() {
-            if let Some(asked) = self.links.effect(effect).filter(|_| place >= role_begins) {
+        for (index, effect) in effects.iter().enumerate() {
+            if let Some(asked) = self.links.effect(effect).filter(|_| index >= role_begins) {
                 self.sends(&asked, at, court);
             }
         }
@@ -225,18 +244,29 @@ impl Node {
         let standing = &self.standing;
         if let Some(due) = standing.latest_timeout() {
             let role = standing.role;
-            rule!(court, JustVoter, at.wakes_by(due), "would stay {role:?} beyond its timeout");
+            rule!(
+                court,
+                JustVoter,
+                at.wakes_by(due),
+                "has no wake-up scheduled for the timeout of its {role:?} role"
+            );
         }
         if standing.may_fetch(at) && self.storage.is_at_rest(at.raft) {
             self.following.fetches(standing, &self.links, at, court);
         }
         for node in at.others().filter(|node| standing.has_to_tell(*node, at)) {
             let may = self.told.contains(&node) || self.links.will_send(node, Instant::ZERO, at);
-            rule!(court, JustVoter, may, "is {:?}, and does not tell node {node}", standing.role);
+            rule!(
+                court,
+                JustVoter,
+                may,
+                "is {:?}, but did not send Vote or EndQuorumEpoch to node {node}",
+                standing.role
+            );
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are fetches")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are fetches")]
     fn sends(&mut self, asked: &Asked, at: Moment<'_>, court: &mut Court<'_>) {
         let (standing, key) = (&self.standing, at.raft.key());
         let may = match &*asked.request {
@@ -252,7 +282,10 @@ impl Node {
             Request::BeginQuorumEpoch(begin) => {
                 (begin.epoch, begin.leader, begin.voter.node)
                     == (standing.epoch, key.node, asked.to)
-                    && self.leading.as_mut().is_some_and(|leading| leading.tells(asked.to, at))
+                    && self
+                        .leading
+                        .as_mut()
+                        .is_some_and(|leading| leading.sends_begin_epoch(asked.to, at))
             }
             Request::EndQuorumEpoch(end) => {
                 (RaftRole::Resigned, end.epoch) == (standing.role, standing.epoch)
@@ -262,6 +295,6 @@ impl Node {
             _ => self.following.sends(asked, standing, at),
         };
         let Asked { request, to, .. } = asked;
-        rule!(court, JustVoter, may, "may not send {request:?} to node {to} now");
+        rule!(court, JustVoter, may, "sent {request:?} to node {to}, which is not allowed now");
     }
 }

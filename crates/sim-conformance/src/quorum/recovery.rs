@@ -1,5 +1,6 @@
-//! A node starts over a copy of its disk that is whole, torn or rotten. A voter that may have lost
-//! what others rely on must not start at all, so no run could go on with such a disk.
+//! Probes a node's startup from a copy of its disk that is intact, torn or corrupt. A voter that
+//! may have lost data that others rely on must refuse to start, so a run could not continue with
+//! such a disk.
 
 use std::sync::Arc;
 
@@ -17,10 +18,10 @@ use super::Moment;
 use super::storage::{LOG, Storage};
 use crate::court::Court;
 
-/// Of the log, behind the snapshot.
+/// The number of log batches after the snapshot that the probe uses.
 const BATCHES: usize = 3;
 
-/// Those of batches name the batch by its place.
+/// The damage to a disk. A `usize` is the index of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Damage {
     None,
@@ -48,7 +49,7 @@ impl Damage {
         }
     }
 
-    /// Whether it is more than a write that was cut short can leave.
+    /// Returns whether the damage exceeds what an interrupted write can cause.
     fn is_loss(self) -> bool {
         match self {
             Damage::None | Damage::NoVote => false,
@@ -59,8 +60,8 @@ impl Damage {
         }
     }
 
-    /// A start cuts off what it cannot use, and leaves a whole log alone.
-    fn is_mended_by(self, effects: &[Effect]) -> bool {
+    /// Returns whether the startup truncated the unusable data, and left an intact log unchanged.
+    fn is_repaired_by(self, effects: &[Effect]) -> bool {
         let is_cut = |it: &Effect| matches!(it, Effect::Truncate { .. } | Effect::Trim { .. });
         match self {
             Damage::None | Damage::NoVote => !effects.iter().any(is_cut),
@@ -69,7 +70,7 @@ impl Damage {
         }
     }
 
-    /// Where the log ends for a node that starts all the same.
+    /// Returns the expected log end offset of a node that starts despite the damage.
     fn end(self, entries: &[&Entry]) -> Offset {
         match self {
             Damage::None | Damage::NoVote | Damage::RottenVote => entries[BATCHES - 1].last.next(),
@@ -85,14 +86,14 @@ impl Damage {
         let rot =
             |bytes: &Bytes, damage| if self == damage { flipped(bytes) } else { bytes.clone() };
         let chunks =
-            entries.iter().enumerate().filter(|(place, _)| self != Damage::Missing(*place));
-        let chunks = chunks.map(|(place, Entry { batch, .. })| {
-            if self == Damage::Torn(place) {
+            entries.iter().enumerate().filter(|(index, _)| self != Damage::Missing(*index));
+        let chunks = chunks.map(|(index, Entry { batch, .. })| {
+            if self == Damage::Torn(index) {
                 batch.slice(..batch.len() - 1)
-            } else if self == Damage::Blank(place) {
+            } else if self == Damage::Blank(index) {
                 vec![0; batch.len()].into()
             } else {
-                rot(batch, Damage::Rotten(place))
+                rot(batch, Damage::Rotten(index))
             }
         });
         let (name, headers) = (Arc::new(LogName::Metadata), Bytes::new());
@@ -110,7 +111,7 @@ fn flipped(bytes: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Of a quorum with that voter alone.
+/// Returns the config of a quorum whose only voter is `key`.
 fn config(key: ReplicaKey, at: Moment<'_>) -> Arc<ServerConfig> {
     let endpoint = Endpoint { host: "copy".into(), port: 0 };
     Arc::new(ServerConfig {
@@ -129,7 +130,7 @@ pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
     let (own, snapshot) = (at.raft.key(), storage.snapshot_file.as_ref());
     let start = storage.snapshot.unwrap_or_default().offset;
     let entries: Vec<&Entry> = at.raft.entries(start).take(BATCHES).collect();
-    // Only what it has saved in this life is known.
+    // Only the files saved in this incarnation are known.
     let is_known = storage.is_at_rest(at.raft)
         && !storage.saves_vote
         && snapshot.cloned().and_then(seedlog::raft::snapshot_point) == storage.snapshot;
@@ -143,18 +144,23 @@ pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
     let (disk, mut out) = (damage.disk(&entries, vote, snapshot), Effects::new());
     let copy = Raft::start(&config(own, at), key, rng, at.step.now, &disk, LOG, &mut out);
     let has_to_halt = damage == Damage::RottenVote || (is_voter && damage.is_loss());
-    let keeps_its_word = match damage == Damage::NoVote {
+    let keeps_vote = match damage == Damage::NoVote {
         true => copy.epoch().0 == entries[BATCHES - 1].epoch.0,
         false => copy.durable_vote() == at.raft.durable_vote(),
     };
     // KAFKA-10527.
     let has_led = is_voter && damage != Damage::NoVote && at.raft.role() == RaftRole::Leader;
-    let is_restored = keeps_its_word
-        && damage.is_mended_by(out.as_slice())
+    let is_restored = keeps_vote
+        && damage.is_repaired_by(out.as_slice())
         && copy.end_offset() == damage.end(&entries)
         && (!has_led || copy.role() == RaftRole::Resigned);
     let is_right =
         out.as_slice().contains(&Effect::Halt) == has_to_halt && (has_to_halt || is_restored);
     let who = if is_voter { "a voter" } else { "an observer" };
-    rule!(court, JustVoter, is_right, "as {who} would start wrongly after this damage: {damage:?}");
+    rule!(
+        court,
+        JustVoter,
+        is_right,
+        "failed a probe: as {who}, it started incorrectly after this disk damage: {damage:?}"
+    );
 }

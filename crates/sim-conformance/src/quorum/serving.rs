@@ -1,4 +1,4 @@
-//! What a node answers to fetches of its log and of its snapshot, and when.
+//! Checks the content and timing of a node's responses to log and snapshot fetches.
 
 use std::cmp::Ordering;
 
@@ -24,13 +24,14 @@ fn error(epoch: QuorumEpoch, standing: &Standing) -> ErrorCode {
     }
 }
 
-/// Whether the log has lost its beginning in this step: what it had before cannot be seen.
+/// Returns whether the start of the log was deleted in this step. Its earlier content is then not
+/// observable.
 pub fn is_trimmed(at: Moment<'_>) -> bool {
     at.step.notes().any(|note| matches!(note, Event::Snapshot { .. }))
 }
 
-/// Judges what a fetch is answered at once, if anything. Gives the end of the fetcher's log, if
-/// that is a prefix of this one.
+/// Checks the immediate response to a fetch, if any. Returns the fetcher's log end offset if its
+/// log is a prefix of this one.
 pub fn first_answer(
     request: &Request,
     answer: Option<&Response>,
@@ -42,14 +43,14 @@ pub fn first_answer(
     if let (Request::FetchSnapshot(fetch), Some(Response::FetchSnapshot(told))) = (request, answer)
     {
         let is_right = is_part(fetch, told, standing, at.raft);
-        rule!(court, JustVoter, is_right, "answers {fetch:?} with {told:?}");
+        rule!(court, JustVoter, is_right, "responded to {fetch:?} with {told:?}");
     }
     let Request::QuorumFetch(fetch) = request else { return None };
     let told = if let Some(Response::QuorumFetch(told)) = answer { Some(told) } else { None };
     let goes_on = (ErrorCode::None, None, None);
     let is = told.map_or(goes_on, |told| (told.error, told.snapshot, told.diverging));
     let error = error(fetch.epoch, standing);
-    // The same step may end its leadership, and turn the fetch away that it has let wait.
+    // The same step may end the leadership and reject a fetch that was waiting.
     if error.is_ok() && at.raft.role() != RaftRole::Leader {
         return None;
     }
@@ -58,11 +59,12 @@ pub fn first_answer(
     let names_leader =
         told.is_none_or(|it| (it.epoch, it.leader) == (standing.epoch, standing.leader));
     let is_right = names_leader && (is == (error, snapshot, diverging) || is_trimmed(at));
-    rule!(court, JustVoter, is_right, "answers {fetch:?} with {told:?}");
+    rule!(court, JustVoter, is_right, "responded to {fetch:?} with {told:?}");
     (is == goes_on).then_some(fetch.fetch_offset)
 }
 
-/// The snapshot that a fetcher needs, or the end of the last epoch in which it may agree.
+/// Returns the snapshot that a fetcher needs, or the end of the last epoch in which the logs may
+/// match.
 fn detour(
     fetch: &QuorumFetchRequest,
     start: LogPoint,
@@ -83,7 +85,7 @@ fn detour(
     (None, (end.epoch.0 < epoch || end.offset < offset).then_some(end))
 }
 
-/// KIP-630.
+/// Returns whether a FetchSnapshot response is correct (KIP-630).
 fn is_part(
     fetch: &FetchSnapshotRequest,
     told: &FetchSnapshotResponse,
@@ -103,8 +105,8 @@ fn is_part(
         && u64::try_from(told.bytes.len()) == Ok(length)
 }
 
-/// After each step of a leader: fetches get all that they may read, and wait just as long as there
-/// is no news (KIP-1166).
+/// Checks, after each leader step, that fetches get all readable data and wait only while there is
+/// nothing new (KIP-1166).
 pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
     let raft = at.raft;
     let readable = |fetch: &QuorumFetchRequest| match leading.is_voter(fetch.replica) {
@@ -117,7 +119,12 @@ pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
     };
     for (_, request) in at.requests.waiting() {
         let may = !matches!(&**request, Request::QuorumFetch(fetch) if has_news(fetch));
-        rule!(court, AnsweredInTime, may, "lets {request:?} wait, which it could answer");
+        rule!(
+            court,
+            AnsweredInTime,
+            may,
+            "delayed its response to {request:?} although it could respond"
+        );
     }
     if at.has_queued_requests() || is_trimmed(at) {
         return;
@@ -141,6 +148,11 @@ pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
         let is_right = wanted.map(|entry| &entry.batch).eq(&told.batches)
             && told.high_watermark == raft.high_watermark()
             && (has_news(fetch) || answer.waited.unwrap_or_default() >= fetch.max_wait);
-        rule!(court, JustVoter, is_right, "answers {fetch:?} too early, or with other records");
+        rule!(
+            court,
+            JustVoter,
+            is_right,
+            "responded to {fetch:?} too early or with the wrong records"
+        );
     }
 }

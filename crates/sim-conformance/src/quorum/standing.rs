@@ -1,4 +1,4 @@
-//! Which role a node has in which epoch, and whom it gives its vote (KIP-595, KIP-996).
+//! A node's role, epoch and vote (KIP-595, KIP-996).
 
 use std::collections::BTreeMap;
 
@@ -19,27 +19,28 @@ pub struct Standing {
     pub role: RaftRole,
     pub epoch: QuorumEpoch,
     pub leader: Option<NodeId>,
-    /// It has begun a role, which may be the same once more.
+    /// Whether the node has just entered a role, possibly the same one again.
     pub is_new: bool,
     voted: Option<ReplicaKey>,
-    /// Whether its leader has answered it, and not resigned since.
+    /// Whether the leader has responded and has not resigned since.
     has_leader_alive: bool,
-    /// The earliest and the latest time at which it gives this role up.
+    /// The earliest and the latest time at which this role times out.
     timeout: Option<(Instant, Instant)>,
-    /// What the other voters have answered it in this role.
+    /// The other voters' responses in this role.
     is_granted: BTreeMap<NodeId, bool>,
     is_beaten: bool,
 }
 
 impl Standing {
-    /// KAFKA-10527: nobody leads or follows by what a disk says.
+    /// Checks the initial role. A node never starts as a leader or a follower based on its disk
+    /// (KAFKA-10527).
     pub fn started(at: Moment<'_>, court: &mut Court<'_>) -> Self {
         let (role, epoch, (saved, voted)) =
             (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
         let has_stood = voted == Some(at.raft.key());
         let may = epoch.0 == saved.0.max(at.raft.last().epoch.0)
             && (role == RaftRole::Unattached || (role == RaftRole::Resigned && has_stood));
-        rule!(court, JustVoter, may, "starts as {role:?} in quorum epoch {epoch}");
+        rule!(court, JustVoter, may, "started as {role:?} in quorum epoch {epoch}");
         let mut standing = Standing {
             role,
             epoch,
@@ -63,7 +64,7 @@ impl Standing {
         (self.role == RaftRole::Follower || !at.raft.is_voter()) && self.is_saved(at)
     }
 
-    /// Whether its role is to ask a voter for a vote, or to say that it resigns.
+    /// Returns whether the role requires sending `voter` a Vote or an EndQuorumEpoch.
     pub fn has_to_tell(&self, voter: NodeId, at: Moment<'_>) -> bool {
         let stands = matches!(self.role, RaftRole::Prospective | RaftRole::Candidate);
         self.role == RaftRole::Resigned
@@ -83,7 +84,8 @@ impl Standing {
         self.timeout = Some((at.now() + least, at.now() + most));
     }
 
-    /// KAFKA-15489. The only voter never resigns.
+    /// Sets the time at which the leader resigns without fetches from a majority (KAFKA-15489). A
+    /// single voter never resigns.
     pub fn resign_at(&mut self, majority_heard: Option<Instant>, at: Moment<'_>) {
         let due = majority_heard.map(|heard| heard + at.step.scenario.quorum.fetch_timeout * 3 / 2);
         self.timeout = due.zip(due);
@@ -115,7 +117,7 @@ impl Standing {
         self.count_votes(at);
     }
 
-    /// Follows that leader, or waits for one.
+    /// Follows `leader`, or becomes unattached if there is none.
     fn attach(&mut self, leader: Option<NodeId>, at: Moment<'_>) {
         let role = if leader.is_some() { RaftRole::Follower } else { RaftRole::Unattached };
         self.begin(role, leader, at);
@@ -135,7 +137,7 @@ impl Standing {
         }
     }
 
-    /// Another node names an epoch and its leader. True if that is news.
+    /// Applies an epoch and a leader that another node reported. Returns `true` if they are new.
     pub fn learn(&mut self, epoch: QuorumEpoch, leader: Option<NodeId>, at: Moment<'_>) -> bool {
         let leader = leader.filter(|it| !at.raft.is_voter() || *it != at.raft.key().node);
         let looks_for_leader = self.leader.is_none() && self.role != RaftRole::Resigned;
@@ -176,7 +178,8 @@ impl Standing {
         }
     }
 
-    /// KIP-853: a request is meant for a node with a certain disk.
+    /// Returns the error for a request. A request is addressed to a node with a specific directory
+    /// id (KIP-853).
     fn error(&self, epoch: QuorumEpoch, meant: Option<ReplicaKey>, at: Moment<'_>) -> ErrorCode {
         if epoch < self.epoch {
             ErrorCode::FencedLeaderEpoch
@@ -223,7 +226,8 @@ impl Standing {
         BeginQuorumEpochResponse { error, epoch: self.epoch, leader: self.leader }
     }
 
-    /// The first successor stands at once, and the others soon.
+    /// Handles EndQuorumEpoch. The first successor starts an election immediately, and the others
+    /// after a backoff.
     pub fn leader_ends(
         &mut self,
         end: &EndQuorumEpochRequest,

@@ -1,4 +1,4 @@
-//! A node flushes its log, and replaces the beginning of it by snapshots (KIP-630).
+//! A node flushes its log, and replaces the start of the log with snapshots (KIP-630).
 
 use bytes::Bytes;
 use seedlog::event::Event;
@@ -11,24 +11,24 @@ use super::Moment;
 use super::serving::is_trimmed;
 use crate::court::{Court, Step};
 
-/// The metadata log is the first of each server.
+/// The metadata log is the first log of each server.
 pub const LOG: LogId = LogId(0);
 
-/// As it is after the last step.
+/// The storage state after the last step.
 #[derive(Clone, Default)]
 pub struct Storage {
     pub start: LogPoint,
     pub end: Offset,
     pub high_watermark: Offset,
     pub snapshot: Option<LogPoint>,
-    /// Whether its epoch and its vote are being saved.
+    /// Whether a save of the epoch and the vote is in progress.
     pub saves_vote: bool,
-    /// What it has last saved of that, and of snapshots.
+    /// The last saved quorum state and snapshot.
     pub vote_file: Option<Bytes>,
     pub snapshot_file: Option<Bytes>,
     saves_snapshot: bool,
     flushed: Offset,
-    /// Up to where a flush under way goes.
+    /// The target offset of the flush in progress.
     flushes: Option<Offset>,
 }
 
@@ -36,12 +36,12 @@ pub fn saves_snapshot(step: &Step<'_>) -> bool {
     step.effects.iter().any(|it| matches!(it, Effect::Save { file: FileKey::Snapshot, .. }))
 }
 
-/// The bytes of the batches that are committed and in no snapshot.
+/// Returns the size of the committed batches that no snapshot covers.
 fn unsaved(raft: &Raft, counts: impl Fn(&Entry) -> bool) -> u64 {
     let from = raft.snapshot_point().unwrap_or_default().offset;
     let committed = raft.entries(from).take_while(|entry| entry.last < raft.high_watermark());
     let bytes: usize = committed.filter(|it| counts(it)).map(|entry| entry.batch.len()).sum();
-    u64::try_from(bytes).expect("a length fits u64")
+    u64::try_from(bytes).expect("a length fits in u64")
 }
 
 impl Storage {
@@ -50,7 +50,7 @@ impl Storage {
         Storage { start, flushed: start.offset, ..Storage::default() }
     }
 
-    /// Whether it waits for its disk in no way that may hold a fetch back.
+    /// Returns whether no disk operation is pending that could delay a fetch.
     pub fn is_at_rest(&self, raft: &Raft) -> bool {
         !self.saves_snapshot && raft.flushed_end() == raft.end_offset()
     }
@@ -70,12 +70,12 @@ impl Storage {
         let is_flushed = flushed == end || self.flushes.is_some();
         let is_true = flushed <= self.flushed || !raft.is_voter();
         let may = is_flushed && is_true;
-        rule!(court, JustVoter, may, "does not flush metadata, or counts it as flushed too early");
+        rule!(court, JustVoter, may, "did not flush metadata, or considered it flushed too early");
         (self.flushed, self.end) = (flushed, end);
         (self.high_watermark, self.snapshot) = (raft.high_watermark(), raft.snapshot_point());
         let is_trimmed = leads || self.start == self.snapshot.unwrap_or_default();
         let may = is_trimmed && raft.start_offset() == self.start.offset;
-        rule!(court, LogKeeping, may, "has a metadata log that does not begin at its snapshot");
+        rule!(court, LogKeeping, may, "has a metadata log that does not start at its snapshot");
     }
 
     fn writes(&mut self, effect: &Effect, at: Moment<'_>, court: &mut Court<'_>) {
@@ -83,9 +83,9 @@ impl Storage {
         if let Effect::Flush { log: LOG, upto } = effect {
             is_second = self.flushes.replace(upto.offset).is_some();
             let has_cause = at.raft.flushed_end() < at.raft.end_offset() || is_trimmed(at);
-            rule!(court, LogKeeping, has_cause, "flushes metadata that is on its disk");
+            rule!(court, LogKeeping, has_cause, "flushed metadata that was already on disk");
         } else if let Effect::Truncate { log: LOG, to } = effect {
-            // What is appended there from now on needs a flush of its own.
+            // Data appended after the truncation needs its own flush.
             self.flushes = self.flushes.map(|upto| upto.min(*to));
         } else if let Effect::Save { file: FileKey::QuorumState, value } = effect {
             self.vote_file = Some(value.clone());
@@ -96,16 +96,17 @@ impl Storage {
             let is_fetched = at.step.heard().is_some_and(|(it, _)| it.api() == Api::FetchSnapshot);
             let limit = at.step.scenario.quorum.snapshot_bytes;
             let may = is_fetched || unsaved(at.raft, |_| true) >= limit;
-            rule!(court, LogKeeping, may, "writes a snapshot of metadata before one is due");
+            rule!(court, LogKeeping, may, "wrote a metadata snapshot before one was due");
         } else if let Effect::Note(Event::Snapshot { point, .. }) = effect {
             (self.start, self.flushed) = (*point, self.flushed.max(point.offset));
         }
         if is_second {
-            rule!(court, LogKeeping, false, "repeats a write of metadata that is under way");
+            rule!(court, LogKeeping, false, "repeated a metadata write that was still in progress");
         }
     }
 
-    /// What has left the log in memory leaves the disk, too, or that would fill up.
+    /// Checks that data dropped from the in-memory log is also deleted from the disk, which would
+    /// otherwise fill up.
     fn drops(&self, start: Offset, at: Moment<'_>, court: &mut Court<'_>) {
         if self.start.offset == start {
             return;
@@ -114,14 +115,15 @@ impl Storage {
         let trims = effects.contains(&Effect::Trim { log: LOG, to: self.start.offset });
         let may = (trims && self.flushes.is_some())
             || effects.contains(&Effect::Truncate { log: LOG, to: Offset::ZERO });
-        rule!(court, LogKeeping, may, "keeps metadata on its disk that a snapshot has replaced");
+        rule!(court, LogKeeping, may, "kept metadata on disk that a snapshot has replaced");
     }
 
-    /// A follower that has asked for its leader's snapshot waits for that.
+    /// Checks that a due snapshot is written. A follower that is downloading the leader's snapshot
+    /// is exempt.
     pub fn audit(&self, at: Moment<'_>, downloads: bool, court: &mut Court<'_>) {
         let bytes = unsaved(at.raft, |entry| !entry.control);
         let is_due = bytes > at.step.scenario.quorum.snapshot_bytes;
         let may = !is_due || downloads || self.saves_snapshot;
-        rule!(court, LogKeeping, may, "writes no snapshot of {bytes} bytes of metadata");
+        rule!(court, LogKeeping, may, "did not write a snapshot after {bytes} bytes of metadata");
     }
 }

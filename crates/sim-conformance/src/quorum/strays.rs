@@ -1,5 +1,5 @@
-//! Requests that only rare courses of events bring: from other epochs, from second candidates, for
-//! other disks. A copy of a node gets them, so the run goes on as if nobody had asked.
+//! Probes a clone of a node with rare requests: from other epochs, from competing candidates, or
+//! for other directory ids. The run is not affected.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::court::{Court, Step};
 
 pub const EVERY: Duration = Duration::from_secs(1);
 
-/// In a row, as one may prepare the next.
+/// The number of requests per probe. One request may set up the state for the next.
 const REQUESTS: u64 = 4;
 
 pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
@@ -31,9 +31,9 @@ pub fn try_on_copy(node: &Node, at: Moment<'_>, court: &mut Court<'_>) {
     }
     let (mut node, mut raft, mut requests) = (node.clone(), at.raft.clone(), at.requests.clone());
     let mut rng = Rng::from_number(at.now().as_nanos());
-    let name = format!("a copy of {}, given stray requests,", court.name);
+    let name = format!("a clone of {}, probed with fuzzed requests,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
-    // A copy of the node alone does not serve those that wait behind a request.
+    // A clone of only the quorum node does not serve queued requests.
     requests.forget_queued();
     for number in 0..REQUESTS {
         let request = Arc::new(Stray { node: &node, raft: &raft, rng: &mut rng }.request());
@@ -58,7 +58,7 @@ struct Stray<'a> {
 }
 
 impl Stray<'_> {
-    /// A place in its log, or just beside one.
+    /// Picks a point at or next to the start or the end of the node's log.
     fn point(&mut self) -> LogPoint {
         let (start, last) = (self.node.storage.start, self.raft.last());
         let near = self.rng.pick(&[start, last, last]);
@@ -76,7 +76,7 @@ impl Stray<'_> {
         }
         let (other, wiped) = (self.rng.pick(&others), ReplicaKey { directory: Uuid::ZERO, ..own });
         let voter = self.rng.pick(&[own, own, own, own, wiped]);
-        // An epoch has one leader.
+        // An epoch has only one leader.
         let leader = standing.leader.filter(|_| epoch == standing.epoch).unwrap_or(other.node);
         match self.rng.below(6) {
             0 if leader != own.node => {
@@ -95,13 +95,13 @@ impl Stray<'_> {
         }
     }
 
-    /// From a node with a new disk, which is no voter (KIP-853).
+    /// Builds a fetch from a node with a new disk, which is therefore not a voter (KIP-853).
     fn fetch(&mut self, epoch: QuorumEpoch, node: NodeId) -> Request {
         let (replica, point) = (ReplicaKey { node, directory: Uuid::ZERO }, self.point());
         if self.rng.chance(1, 3) {
             let newest = self.raft.snapshot_point().unwrap_or(point);
             let size = self.node.storage.snapshot_file.as_ref().map_or(0, |file| file.len());
-            let size = u64::try_from(size).expect("a length fits u64");
+            let size = u64::try_from(size).expect("a length fits in u64");
             return Request::FetchSnapshot(FetchSnapshotRequest {
                 replica,
                 epoch,

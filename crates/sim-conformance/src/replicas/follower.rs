@@ -1,5 +1,5 @@
-//! D4: a follower tells its leader how its log ends, takes the answers of its present leader and no
-//! others, and pauses after an error.
+//! D4: a follower reports its log end to its leader, applies only responses from its current
+//! leader, and backs off after an error.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,10 @@ use crate::court::{Court, Step};
 
 #[derive(Clone, Default)]
 pub struct Backoffs {
-    /// Until when partitions are not fetched.
+    /// The end of each partition's fetch backoff.
     until: BTreeMap<PartitionId, Instant>,
-    /// In which each has begun to follow. Only a new one ends a pause early.
+    /// The leader epoch in which each replica started following. Only a new epoch ends a backoff
+    /// early.
     epochs: BTreeMap<PartitionId, LeaderEpoch>,
 }
 
@@ -49,7 +50,12 @@ impl Backoffs {
             if let Effect::Note(Event::FollowerStarted { partition, leader_epoch, .. }) = effect {
                 self.until.remove(partition);
                 let is_new = self.epochs.insert(*partition, *leader_epoch) != Some(*leader_epoch);
-                rule!(court, JustReplica, is_new, "begins to follow in {partition} twice an epoch");
+                rule!(
+                    court,
+                    JustReplica,
+                    is_new,
+                    "started following {partition} twice in one leader epoch"
+                );
             } else if let Effect::Note(Event::ReplicaStopped { partition }) = effect {
                 self.epochs.remove(partition);
             } else if let Effect::Send { request, .. } = effect
@@ -73,16 +79,21 @@ impl Backoffs {
             let is_true = own.is_some_and(|own| {
                 is_asked(own, ask) && ask.log_start_offset == own.log().start_offset()
             });
-            rule!(court, JustReplica, is_own && is_true, "is not what its fetch says: {ask:?}");
+            rule!(
+                court,
+                JustReplica,
+                is_own && is_true,
+                "sent a fetch that contradicts its state: {ask:?}"
+            );
             if let Some((id, until)) = own.and_then(|own| self.until.remove_entry(&own.id())) {
                 let may = step.now.mono >= until;
-                rule!(court, NoFlood, may, "fetches {id} again at once after an error");
+                rule!(court, NoFlood, may, "fetched {id} again without backoff after an error");
             }
         }
     }
 }
 
-/// Whether a replica is as it is in that fetch (KIP-320, KIP-595).
+/// Returns whether a replica's state matches a fetch (KIP-320, KIP-595).
 pub fn is_asked(own: &Replica, ask: &FetchPartition) -> bool {
     let end = LogPoint { epoch: ask.last_fetched_epoch, offset: ask.fetch_offset };
     own.follows().is_some()
@@ -98,29 +109,36 @@ fn ignores(own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
             || matches!(effect, Effect::Note(Event::HighWatermark { partition, .. })
                 if *partition == id)
     });
-    rule!(court, JustReplica, !changes, "changes {id} as the leader of an earlier epoch says");
+    rule!(court, JustReplica, !changes, "changed {id} in response to an outdated fetch");
 }
 
-/// KIP-279: nothing is left of later epochs, nor more of that one than the leader has.
+/// Checks that nothing remains of later epochs, and no more of the leader's epoch than the leader
+/// has (KIP-279).
 fn truncates(own: &Replica, leader: LogPoint, court: &mut Court<'_>) {
     let (id, log) = (own.id(), own.log());
     let last = log.batches().last().filter(|last| last.last >= log.start_offset());
     let is_cut = last.is_none_or(|last| (last.epoch, last.last) < (leader.epoch, leader.offset));
-    rule!(court, JustReplica, is_cut, "keeps batches of {id} that its leader does not have");
+    rule!(court, JustReplica, is_cut, "kept batches of {id} that its leader does not have");
 }
 
 fn copies(own: &Replica, ask: &FetchPartition, told: &FetchedPartition, court: &mut Court<'_>) {
     let (id, log) = (own.id(), own.log());
-    // Its replica was removed, and has come back empty.
+    // The replica was removed and has been recreated empty.
     if log.end_offset() < ask.fetch_offset {
         return;
     }
     let mark = told.high_watermark.min(log.end_offset()).max(log.start_offset());
     let has = own.high_watermark() == mark && log.start_offset() >= told.log_start_offset.min(mark);
-    rule!(court, JustReplica, has, "does not take its leader's high watermark and start of {id}");
+    rule!(
+        court,
+        JustReplica,
+        has,
+        "did not adopt its leader's high watermark and log start offset for {id}"
+    );
     let chunks = told.records.chunks();
-    // Its own last batch overlaps the leader's first, as it may after a loss of committed records.
-    // It has deleted its records only now, and takes the leader's with the next fetch.
+    // The follower's last batch overlaps the leader's first, which can happen after committed
+    // records are lost. It has only now deleted its records, and gets the leader's with the next
+    // fetch.
     let overlaps = |header: BatchHeader| header.base_offset < ask.fetch_offset;
     if ask.log_start_offset < ask.fetch_offset
         && ask.fetch_offset == told.log_start_offset
@@ -135,6 +153,6 @@ fn copies(own: &Replica, ask: &FetchPartition, told: &FetchedPartition, court: &
         court,
         JustReplica,
         !(is_left && is_good()),
-        "does not copy its leader's batches of {id}"
+        "did not append its leader's batches of {id}"
     );
 }

@@ -1,5 +1,5 @@
-//! D4: a leader proposes a change of its ISR when one is due, and holds on to it until the
-//! controller has decided (KIP-497).
+//! D4: a leader proposes an ISR change when one is due, and keeps the proposal until the controller
+//! has decided (KIP-497).
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
@@ -14,10 +14,10 @@ use super::leader::Leadership;
 use crate::court::{Court, Step};
 use crate::requests::Requests;
 
-/// The controller has surely not applied a proposal, and nothing else has changed.
+/// Errors that mean that the controller did not apply the proposal and nothing else has changed.
 pub const REFUSED: [ErrorCode; 2] =
     [ErrorCode::IneligibleReplica, ErrorCode::OperationNotAttempted];
-/// The controller's metadata will settle it.
+/// Results after which the controller's metadata settles the proposal.
 pub const DECIDED: [ErrorCode; 7] = [
     ErrorCode::None,
     ErrorCode::UnknownTopicOrPartition,
@@ -27,31 +27,32 @@ pub const DECIDED: [ErrorCode; 7] = [
     ErrorCode::InvalidRequest,
     ErrorCode::NewLeaderElected,
 ];
-/// Longer than any back-off before a proposal is sent.
+/// Longer than any backoff before a proposal is sent.
 pub const PAUSE: Duration = Duration::from_secs(2);
 
-/// A change of the ISR that is under way.
+/// An ISR change in progress.
 #[derive(Clone, Default)]
 pub struct Proposal {
     joins: Option<(NodeId, BrokerEpoch)>,
     may_leave: Vec<NodeId>,
     sends: u64,
-    /// When the copy was sent that waits for its answer, and the last one that got none.
+    /// The send times of the in-flight attempt and of the last attempt that got no response.
     in_flight: Option<Instant>,
     unanswered: Option<Instant>,
-    /// When the last copy was sent, answered or not.
+    /// The send time of the last attempt, with or without a response.
     sent: Instant,
     is_decided: bool,
 }
 
-/// What the controller says about a partition in this step.
+/// Returns the controller's result for a partition in this step.
 fn told<'a>(step: &Step<'a>, own: &Replica) -> Option<&'a AlteredPartition> {
     let (_, Response::AlterPartition(told)) = step.heard()? else { return None };
     told.partitions.iter().find(|it| it.partition == own.id() && told.error.is_ok())
 }
 
 impl Leadership {
-    /// A leader notes its ISR when it is told one, makes a proposal, or withdraws it.
+    /// Checks an ISR event. A leader emits one when it receives an ISR, makes a proposal, or
+    /// withdraws one.
     pub fn noted(
         &mut self,
         view: &IsrView,
@@ -73,7 +74,8 @@ impl Leadership {
             |epoch, isr: &[NodeId]| (epoch, isr) == (view.partition_epoch, &*view.committed);
         let is_told = match told(step, own) {
             Some(told) if REFUSED.contains(&told.error) => {
-                // A copy that was still under way when this one was sent may be accepted after it.
+                // An earlier attempt that was still in flight when this one was sent may be
+                // accepted later.
                 let age = proposal.and_then(|it| Some(it.sent.since(it.joins.and(it.unanswered)?)));
                 is_same && age.is_none_or(|age| age > step.scenario.broker.request_timeout)
             }
@@ -86,7 +88,12 @@ impl Leadership {
         let may = is_told
             && view.maximal == view.committed
             && old.is_none_or(|old| old.partition_epoch <= view.partition_epoch);
-        rule!(court, JustReplica, may, "goes by an ISR of {id} that it cannot be sure of");
+        rule!(
+            court,
+            JustReplica,
+            may,
+            "used an ISR for {id} that the controller has not confirmed"
+        );
     }
 
     fn proposed(
@@ -98,7 +105,8 @@ impl Leadership {
     ) -> Proposal {
         let Some(node) = view.maximal.iter().find(|node| !view.committed.contains(node)) else {
             let max_lag = step.scenario.broker.replica_lag_time_max;
-            // A fetch may have had its turn afterwards, or none, as its broker is about to stop.
+            // A fetch may have been served later in the step, or not at all if the broker is about
+            // to stop.
             let is_unsure = !step.begun.is_empty() || broker.is_shutting_down();
             let followers = self.followers.iter();
             let laggards =
@@ -110,21 +118,22 @@ impl Leadership {
             court,
             JustReplica,
             self.may_join(*node, own, broker) || step.begun.len() > 1,
-            "takes b{node} into the ISR of {}, which is behind, fenced or in another life",
+            "added b{node} to the ISR of {}, but b{node} is lagging, is fenced, or has a \
+             different broker epoch",
             own.id()
         );
         let incarnation = self.followers.get(node).map_or(BrokerEpoch::NONE, |it| it.incarnation);
         Proposal { joins: Some((*node, incarnation)), ..Proposal::default() }
     }
 
-    /// KAFKA-7128, KIP-841, KIP-903.
+    /// Returns whether a follower may join the ISR (KAFKA-7128, KIP-841, KIP-903).
     fn may_join(&self, node: NodeId, own: &Replica, broker: &Broker) -> bool {
         let needed = own.epoch_start().max(Some(self.high_watermark));
         let follower = self.followers.get(&node);
         follower.is_some_and(|it| Some(it.end) >= needed && it.is_eligible(node, broker))
     }
 
-    /// After a fetch of that follower.
+    /// Checks, after a follower's fetch, that the leader proposed adding it if it is eligible.
     pub fn has_expanded(
         &self,
         node: NodeId,
@@ -134,10 +143,17 @@ impl Leadership {
     ) {
         let is_out = self.isr.as_ref().is_some_and(|isr| !isr.committed.contains(&node));
         let is_due = is_out && self.proposal.is_none() && self.may_join(node, own, broker);
-        rule!(court, JustReplica, !is_due, "keeps b{node} out of the ISR of {}", own.id());
+        rule!(
+            court,
+            JustReplica,
+            !is_due,
+            "did not add b{node} to the ISR of {} although it is eligible",
+            own.id()
+        );
     }
 
-    /// After a wake: a follower that lags for longer than between two checks, and is in the ISR.
+    /// Returns, after a wake-up, an ISR member that has been lagging for longer than the check
+    /// interval.
     pub fn overlooked(&self, step: &Step<'_>) -> Option<NodeId> {
         let max_lag = step.scenario.broker.replica_lag_time_max;
         let isr = self.isr.as_ref().filter(|_| self.proposal.is_none())?;
@@ -149,7 +165,7 @@ impl Leadership {
         Some(*node)
     }
 
-    /// The proposal under way, if that is the one in a request.
+    /// Returns the proposal in progress if `asked` refers to it.
     fn meant(&mut self, asked: &AlterPartition) -> Option<(&mut Proposal, &IsrView)> {
         let isr = self.isr.as_ref().filter(|isr| isr.partition_epoch == asked.partition_epoch)?;
         Some((self.proposal.as_mut()?, isr))
@@ -170,14 +186,24 @@ impl Leadership {
             isr.committed.iter().find(|node| !is_named(node) && !proposal.may_leave.contains(node))
         {
             let id = own.id();
-            rule!(court, JustReplica, false, "puts b{node} out of the ISR of {id}, which keeps up");
+            rule!(
+                court,
+                JustReplica,
+                false,
+                "removed b{node} from the ISR of {id}, but b{node} is not lagging"
+            );
         }
-        // KIP-903: the controller checks each member by the life in which it has fetched.
+        // KIP-903: the controller validates each member against the broker epoch of its fetch.
         let is_true = asked.leader_epoch == isr.leader_epoch
             && asked.new_isr.iter().all(|(node, _)| isr.maximal.contains(node))
             && proposal.joins.is_none_or(|joins| asked.new_isr.contains(&joins))
             && !asked.new_isr.contains(&(own.leader(), BrokerEpoch::NONE));
-        rule!(court, JustReplica, is_true, "proposes another ISR than it goes by: {asked:?}");
+        rule!(
+            court,
+            JustReplica,
+            is_true,
+            "proposed an ISR that differs from the one that it uses: {asked:?}"
+        );
     }
 
     pub fn answered(&mut self, asked: &AlterPartition, own: &Replica, step: &Step<'_>) {
@@ -187,7 +213,7 @@ impl Leadership {
         }
     }
 
-    /// At an audit: a proposal is sent, again and again, until the controller has decided.
+    /// Checks, in an audit, that a proposal is retried until the controller has decided.
     pub fn insists(
         &self,
         own: &Replica,
@@ -198,9 +224,14 @@ impl Leadership {
         let can_ask = || broker.raft().leader().is_some() && !requests.awaits(Api::AlterPartition);
         if let Some(proposal) = self.proposal.as_ref().filter(|it| !it.is_decided && can_ask()) {
             let id = own.id();
-            let debt = ("propose", id, self.settled, proposal.sends, requests.dials);
-            let may = court.may_owe(debt, PAUSE);
-            rule!(court, JustReplica, may, "does not ask the controller for a new ISR of {id}");
+            let obligation = ("propose", id, self.settled, proposal.sends, requests.dials);
+            let may = court.may_owe(obligation, PAUSE);
+            rule!(
+                court,
+                JustReplica,
+                may,
+                "did not send its ISR change for {id} to the controller"
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! D4: one leadership, by its followers' fetches. Who keeps up, and what is committed.
+//! D4: the model of one leader epoch. From the followers' fetches, it derives which followers are
+//! in sync and what is committed.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +18,11 @@ use crate::court::{Court, Step};
 pub struct Leadership {
     pub epoch: LeaderEpoch,
     pub high_watermark: Offset,
-    /// As noted last.
+    /// The ISR from the last event.
     pub isr: Option<IsrView>,
     pub followers: BTreeMap<NodeId, Follower>,
     pub proposal: Option<Proposal>,
-    /// When it began, or when its last proposal ended.
+    /// When the leadership began, or when its last proposal ended.
     pub settled: Instant,
 }
 
@@ -30,12 +31,12 @@ pub struct Leadership {
 pub struct Follower {
     pub end: Offset,
     pub incarnation: BrokerEpoch,
-    /// When the last one came, and where the leader's log ended then.
+    /// The time of the last fetch, and the leader's log end offset at that time.
     last: Option<(Instant, Offset)>,
-    /// When it last had all that the leader had: not before the one, nor after the other. They
-    /// differ only after a step that has appended, which may have been after the fetch.
+    /// The lower and upper bound of when the follower was last caught up. They differ only after a
+    /// step with an append, which may have come after the fetch.
     caught_up: (Option<Instant>, Option<Instant>),
-    /// Since when it lacks a record.
+    /// Since when the follower has been missing a record.
     behind: Option<Instant>,
 }
 
@@ -55,12 +56,13 @@ impl Follower {
         self.behind.is_some() && self.caught_up.0.is_none_or(|at| now.since(at) > max_lag)
     }
 
-    /// From when on it surely lags, unless it catches up.
+    /// Returns the time from which the follower is certainly lagging, unless it catches up.
     pub fn lags_from(&self, max_lag: Duration) -> Option<Instant> {
         Some(self.behind?.max(self.caught_up.1.map_or(Instant::ZERO, |at| at + max_lag)))
     }
 
-    /// KIP-841, KIP-903.
+    /// Returns whether the follower is active and fetched with its current broker epoch (KIP-841,
+    /// KIP-903).
     pub fn is_eligible(&self, node: NodeId, broker: &Broker) -> bool {
         let registered = broker.image().brokers.get(&node);
         registered.is_some_and(|it| it.is_active() && it.epoch == self.incarnation)
@@ -91,11 +93,12 @@ impl Leadership {
         let follower = self.followers.entry(node).or_insert_with(|| Follower::new(now, false));
         let caught_up = match follower.last {
             _ if end >= own_end => Some(now),
-            // Under load it has what the leader had at its last fetch.
+            // Under load, a follower is caught up as of its previous fetch if it has what the
+            // leader had then.
             Some((then, had)) if end >= had => Some(then),
             Some(_) | None => None,
         };
-        // A coordinator writes as soon as a fetch has committed its last record.
+        // A coordinator appends as soon as a fetch has committed its last record.
         let appends =
             |it: &Effect| matches!(it, Effect::Append { log, .. } if *log == own.log().id());
         let at_most = if step.effects.iter().any(appends) { Some(now) } else { caught_up };
@@ -114,7 +117,8 @@ impl Leadership {
         }
     }
 
-    /// Up to where the whole ISR has the log, with all that may have joined it (KIP-497).
+    /// Returns the offset that all ISR members have reached, including those that may have joined
+    /// (KIP-497).
     fn replicated(&self, own: &Replica, broker: &Broker) -> Offset {
         let Some(isr) = self.isr.as_ref().filter(|isr| isr.committed.len() >= min_isr(own)) else {
             return Offset::NONE;
@@ -140,20 +144,31 @@ impl Leadership {
         let is_more = offset > std::mem::replace(&mut self.high_watermark, offset);
         if is_more && is_single(step) {
             let (id, may) = (own.id(), offset <= self.replicated(own, broker));
-            rule!(court, JustReplica, may, "commits {id} to offset {offset} without its whole ISR");
-            // KAFKA-7128: one that keeps up would never reach a high watermark that runs ahead.
+            rule!(
+                court,
+                JustReplica,
+                may,
+                "committed {id} up to offset {offset} before the whole ISR had it"
+            );
+            // KAFKA-7128: a follower that is keeping up could never reach a high watermark that
+            // runs ahead of it.
             let max_lag = step.scenario.broker.replica_lag_time_max;
             let leaves_behind = self.followers.iter().any(|(node, it)| {
                 let keeps_up = it.caught_up.0.is_some_and(|at| step.now.mono.since(at) <= max_lag);
                 it.end < offset && keeps_up && it.is_eligible(*node, broker)
             });
             let may = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
-            rule!(court, JustReplica, may, "commits {id} without a follower that is about to join");
+            rule!(
+                court,
+                JustReplica,
+                may,
+                "committed {id} without waiting for a follower that is about to join the ISR"
+            );
         }
     }
 
-    /// After a fetch, an append or a change of the ISR a leader commits what it can. It may wait
-    /// for a follower that keeps up, and is about to join (KAFKA-7128).
+    /// Checks that a leader commits what it can after a fetch, an append or an ISR change. It may
+    /// wait for a follower that is about to join the ISR (KAFKA-7128).
     pub fn has_committed(
         &self,
         own: &Replica,
@@ -167,16 +182,16 @@ impl Leadership {
         });
         let due = about_to_join.fold(self.replicated(own, broker), |due, (_, it)| due.min(it.end));
         let (id, has) = (own.id(), own.high_watermark() >= due);
-        rule!(court, JustReplica, has, "does not commit {id} up to offset {due}, as it could");
+        rule!(court, JustReplica, has, "did not commit {id} up to offset {due} although it could");
     }
 
-    /// A setting, or the time that passes, may allow a commit, too.
+    /// Checks for commits that a config change or elapsed time has made possible.
     pub fn audit(&self, own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         let (id, mark) = (own.id(), own.high_watermark());
         if self.replicated(own, broker) > mark {
             let limit = 2 * step.scenario.broker.replica_lag_time_max;
             let may = court.may_owe(("commit", id, mark), limit);
-            rule!(court, JustReplica, may, "does not commit what the whole ISR of {id} has");
+            rule!(court, JustReplica, may, "did not commit records that the whole ISR of {id} has");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! D4: a replica has the role that the metadata gives it. A leader goes by its followers' fetches,
-//! and a follower by its leader's answers.
+//! D4: a replica has the role that the metadata assigns. A leader acts on its followers' fetches,
+//! and a follower on its leader's responses.
 
 #[cfg(test)]
 mod drill;
@@ -34,7 +34,8 @@ pub use self::follower::is_asked;
 #[derive(Clone, Default)]
 pub struct Leaderships {
     led: BTreeMap<PartitionId, Leadership>,
-    /// Those that may have something to commit after this step, each with who has fetched.
+    /// The partitions whose high watermark may advance in this step, each with the follower that
+    /// fetched, if any.
     moved: Vec<(PartitionId, Option<NodeId>)>,
     backoffs: Backoffs,
 }
@@ -65,7 +66,7 @@ impl Leaderships {
         step.effects.iter().for_each(|effect| self.effect(effect, step, broker, court));
         self.backoffs.step(step, broker, court);
         if !broker.is_shutting_down() {
-            self.duties(step, broker, court);
+            self.check_immediate_actions(step, broker, court);
         }
         self.moved.clear();
         if step.is_audit && !broker.is_shutting_down() && is_registered(broker) {
@@ -120,15 +121,23 @@ impl Leaderships {
             if told.get(index).is_some_and(|it| !it.error.is_ok() || it.diverging.is_some()) {
                 continue;
             }
-            // KIP-903. A broker that is about to stop answers no fetch, and counts none.
+            // KIP-903. A broker that is about to stop neither serves nor counts fetches.
             let may = Some(incarnation) >= registered || broker.is_shutting_down();
-            rule!(court, JustReplica, may, "counts a fetch of {id} by an earlier life of b{node}");
+            rule!(
+                court,
+                JustReplica,
+                may,
+                "counted a fetch of {id} from a stale broker epoch of b{node}"
+            );
             leadership.fetched((node, incarnation), ask.fetch_offset, own, step);
             self.moved.push((id, Some(node)));
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no leadership")]
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other effects do not change a leadership"
+    )]
     fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         match effect {
             Effect::Append { log, .. } if let Some(own) = replica_of(broker, *log) => {
@@ -155,13 +164,18 @@ impl Leaderships {
                         let wrong = trial::answer(asked, own, broker, step.now).err();
                         let (id, holds) = (own.id(), wrong.is_none());
                         let what = wrong.unwrap_or_default();
-                        rule!(court, JustReplica, holds, "has a copy of {id} that {what}");
+                        rule!(
+                            court,
+                            JustReplica,
+                            holds,
+                            "failed a probe: its clone of {id} {what}"
+                        );
                     }
                 }
             }
             Effect::Send { request, .. } if let Request::BrokerHeartbeat(beat) = &**request => {
-                // One that was shut down before it was registered asks for no consent. Its image
-                // may still have its last life as active.
+                // A broker that was shut down before it registered requests no controlled shutdown.
+                // Its image may still show its previous incarnation as active.
                 let known = broker.image().brokers.get(&beat.node);
                 let is_active = known.is_some_and(|it| it.epoch == beat.epoch)
                     && broker.image().is_active(beat.node);
@@ -170,14 +184,19 @@ impl Leaderships {
                     && (beat.want_shutdown == broker.is_shutting_down()
                         || !broker.setup().broker.controlled_shutdown
                         || !is_active);
-                rule!(court, JustReplica, is_true, "tells the controller what is not so: {beat:?}");
+                rule!(
+                    court,
+                    JustReplica,
+                    is_true,
+                    "sent the controller a heartbeat that contradicts its state: {beat:?}"
+                );
             }
             _ => {}
         }
     }
 
-    /// What a leader has to do in the very step that makes it possible.
-    fn duties(&self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    /// Checks the actions that a leader must take in the same step that makes them possible.
+    fn check_immediate_actions(&self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
         for (id, fetcher) in &self.moved {
             let Some((leadership, own)) = self.led.get(id).zip(broker.replica(*id)) else {
                 continue;
@@ -191,14 +210,19 @@ impl Leaderships {
             && let Some((id, node)) =
                 self.led.iter().find_map(|(id, it)| Some((id, it.overlooked(step)?)))
         {
-            rule!(court, JustReplica, false, "keeps b{node} in the ISR of {id}, which lags");
+            rule!(
+                court,
+                JustReplica,
+                false,
+                "kept b{node} in the ISR of {id}, but b{node} is lagging"
+            );
         }
     }
 }
 
-/// The answer to a fetch, unless it has waited. One that waits has been counted, and may yet be
-/// refused in the same step: if it completes a DeleteRecords, the next one has its turn, and may
-/// move the log start past the fetch.
+/// Returns the response to a fetch, or `None` if the fetch waited. A waiting fetch has been
+/// counted, but may still be rejected in the same step: if it completes a DeleteRecords, the next
+/// queued one may move the log start past the fetch offset.
 fn answer_on_arrival<'a>(step: &Step<'a>, fetch: &Arc<Request>) -> Option<&'a Response> {
     let told = step.answer_to(fetch)?;
     let mut later = step.begun.iter().skip_while(|it| !Arc::ptr_eq(it, fetch));
@@ -210,13 +234,14 @@ fn answer_on_arrival<'a>(step: &Step<'a>, fetch: &Arc<Request>) -> Option<&'a Re
     (!has_waited).then_some(told)
 }
 
-/// Whether its metadata has this life of it. Until then it does not act on that.
+/// Returns whether the broker's metadata contains this incarnation's registration. Until then, the
+/// broker does not act on the metadata.
 pub(super) fn is_registered(broker: &Broker) -> bool {
     let registered = broker.image().brokers.get(&broker.setup().server.node);
     registered.is_some_and(|it| it.epoch == broker.epoch())
 }
 
-/// What a broker gives a replica with each call, for a copy of that replica.
+/// Builds the context that a broker passes to a replica, for use with a clone of that replica.
 pub(super) fn context(broker: &Broker, now: Now) -> Context<'_> {
     Context {
         now,
@@ -232,7 +257,7 @@ fn roles(broker: &Broker, court: &mut Court<'_>) {
     let (me, image) = (broker.setup().server.node, broker.image());
     let assigned = || image.partitions().filter(|(_, state)| state.replicas.contains(&me));
     let hosts = assigned().map(|(id, _)| id).eq(broker.replicas().map(|(id, _)| id));
-    rule!(court, JustReplica, hosts, "hosts other partitions than its metadata says");
+    rule!(court, JustReplica, hosts, "hosts a set of partitions that differs from its metadata");
     for ((id, state), (_, own)) in assigned().zip(broker.replicas()) {
         let leader = if own.leads() { me } else { own.follows().unwrap_or(NodeId::NONE) };
         let is_ahead = own.partition_epoch() > state.partition_epoch;
@@ -246,7 +271,7 @@ fn roles(broker: &Broker, court: &mut Court<'_>) {
             court,
             JustReplica,
             may,
-            "has another leader, ISR or setting of {id} than its metadata"
+            "has a leader, ISR or config for {id} that differs from its metadata"
         );
     }
 }

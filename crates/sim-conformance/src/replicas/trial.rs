@@ -1,5 +1,6 @@
-//! A trial: the copy of a leader gets any answers to a proposal that it has just sent, or none,
-//! right at the end of the time in which a lost request may still arrive (KIP-497).
+//! A probe in which a leader's clone gets arbitrary responses, or none, to a proposal that it has
+//! just sent. They come exactly at the end of the window in which a lost request may still arrive
+//! (KIP-497).
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
@@ -16,15 +17,15 @@ use super::isr::{DECIDED, PAUSE, REFUSED};
 const UNANSWERED: [ErrorCode; 2] = [ErrorCode::NetworkException, ErrorCode::RequestTimedOut];
 const MOMENT: Duration = Duration::from_nanos(1);
 
-/// What becomes of a proposal.
+/// The state of a proposal after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum ProposalState {
     SentAgain,
     AwaitsMetadata,
     Over,
 }
 
-/// The error tells what the copy has done wrong.
+/// Runs the probe. The error describes what the clone did wrong.
 pub fn answer(
     sent: &AlterPartition,
     own: &Replica,
@@ -37,7 +38,7 @@ pub fn answer(
     };
     let (rng, timeout) = (&mut Rng::from_number(now.mono.as_nanos()), ctx.config.request_timeout);
     let mut lost: Option<Instant> = None;
-    // It sends the proposal again when no copy that the real leader has sent is left.
+    // The clone resends the proposal after all attempts of the real leader have expired.
     own.isr_answer(&ctx, sent, Err(ErrorCode::NotController), &mut Effects::new());
     ctx.now.mono += timeout + MOMENT;
     for _ in 0..4 {
@@ -51,26 +52,26 @@ pub fn answer(
         let may_still_join = isr.maximal != isr.committed && lost.is_some();
         let due = if (error.is_ok() && is_current) || (REFUSED.contains(&error) && !may_still_join)
         {
-            Fate::Over
+            ProposalState::Over
         } else if DECIDED.contains(&error) {
-            Fate::AwaitsMetadata
+            ProposalState::AwaitsMetadata
         } else {
-            Fate::SentAgain
+            ProposalState::SentAgain
         };
         let (answer, out) =
             (if is_of_request { Err(error) } else { Ok(&told) }, &mut Effects::new());
         own.isr_answer(&ctx, sent, answer, out);
         let members = match due {
-            Fate::Over if error.is_ok() => &told.isr[..],
-            Fate::Over => &isr.committed,
-            Fate::SentAgain | Fate::AwaitsMetadata => &isr.maximal,
+            ProposalState::Over if error.is_ok() => &told.isr[..],
+            ProposalState::Over => &isr.committed,
+            ProposalState::SentAgain | ProposalState::AwaitsMetadata => &isr.maximal,
         };
         let has_members = own.isr_view().is_some_and(|isr| *isr.maximal == *members);
-        if !has_members || fate(sent, &own, ctx, out) != Some(due) {
+        if !has_members || proposal_state(sent, &own, ctx, out) != Some(due) {
             return Err(format!(
-                "is told {answer:?}, with {lost:?} lost, and this is due: {due:?}"
+                "mishandled {answer:?} with a request lost at {lost:?}; expected {due:?}"
             ));
-        } else if due != Fate::SentAgain {
+        } else if due != ProposalState::SentAgain {
             break;
         } else if UNANSWERED.contains(&error) {
             lost = Some(now);
@@ -80,7 +81,7 @@ pub fn answer(
     Ok(())
 }
 
-/// An answer, and whether its error is that of the whole request.
+/// Picks a response, and whether its error applies to the whole request.
 fn draw(sent: &AlterPartition, own: &Replica, rng: &mut Rng) -> (AlteredPartition, bool) {
     let others = [ErrorCode::NotController, ErrorCode::StaleBrokerEpoch];
     let kinds =
@@ -100,16 +101,22 @@ fn draw(sent: &AlterPartition, own: &Replica, rng: &mut Rng) -> (AlteredPartitio
     (told, errors == UNANSWERED || (errors == others && rng.chance(1, 2)))
 }
 
-/// None if the leader asks again at once, or for something else.
-fn fate(sent: &AlterPartition, own: &Replica, mut ctx: Context<'_>, out: &Effects) -> Option<Fate> {
+/// Returns the proposal's state, or `None` if the leader resends immediately or proposes something
+/// else.
+fn proposal_state(
+    sent: &AlterPartition,
+    own: &Replica,
+    mut ctx: Context<'_>,
+    out: &Effects,
+) -> Option<ProposalState> {
     let mut own = own.clone();
     let at_once = own.isr_proposal(&ctx);
     ctx.now.mono += PAUSE;
     let is_over = out.as_slice().iter().any(|it| matches!(it, Effect::Note(Event::Isr { .. })));
     match (at_once, own.isr_proposal(&ctx)) {
-        (None, None) if is_over => Some(Fate::Over),
-        (None, None) => Some(Fate::AwaitsMetadata),
-        (None, Some(again)) => (again == *sent && !is_over).then_some(Fate::SentAgain),
+        (None, None) if is_over => Some(ProposalState::Over),
+        (None, None) => Some(ProposalState::AwaitsMetadata),
+        (None, Some(again)) => (again == *sent && !is_over).then_some(ProposalState::SentAgain),
         (Some(_), _) => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Batches as no producer of a run makes them.
+//! Builds unusual and malformed batches that no producer of a run sends.
 
 use bytes::Bytes;
 use seedlog::error::ErrorCode;
@@ -6,14 +6,14 @@ use seedlog::ids::{ProducerEpoch, ProducerId};
 use seedlog::record::{Builder, HEADER_BYTES, crc32c};
 use seedlog::time::Timestamp;
 
-/// Where the fields of a batch end, or the bytes that are changed lie.
+/// Byte positions of the batch header fields that are modified.
 const BASE_OFFSET_END: usize = 8;
 const MAGIC: usize = 16;
 const CRC: std::ops::Range<usize> = 17..21;
 const ATTRIBUTES_END: usize = 23;
 const LAST_OFFSET_DELTA_END: usize = 27;
 const MAX_TIMESTAMP_END: usize = 43;
-/// In a short first record: behind its length, its attributes and its time.
+/// The position in a short first record, after its length, attributes and timestamp delta.
 const OFFSET_DELTA: usize = HEADER_BYTES + 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub enum Flaw {
     TwoBatches,
     TwoChunks,
     Checksum,
-    /// The broker sets these two right.
+    /// The broker corrects this flaw and the next one.
     Unnumbered,
     MaxTimestamp,
 }
@@ -59,7 +59,7 @@ impl Flaw {
         }
     }
 
-    fn spoil(self, batch: &Bytes) -> Vec<Bytes> {
+    fn corrupt(self, batch: &Bytes) -> Vec<Bytes> {
         let mut bytes = batch.to_vec();
         match self {
             Flaw::BaseOffset => bytes[BASE_OFFSET_END - 1] = 1,
@@ -87,7 +87,7 @@ pub struct Sender {
     pub sequence: i32,
 }
 
-/// A batch to be made.
+/// The description of a batch to build.
 #[derive(Clone, Copy, Debug)]
 pub struct Draft {
     pub sender: Option<Sender>,
@@ -114,6 +114,6 @@ impl Draft {
             builder.append(self.timestamp, self.has_keys.then_some(b"k"), Some(&value));
         }
         let batch = builder.build();
-        self.flaw.map_or_else(|| vec![batch.clone()], |flaw| flaw.spoil(&batch))
+        self.flaw.map_or_else(|| vec![batch.clone()], |flaw| flaw.corrupt(&batch))
     }
 }

@@ -1,4 +1,5 @@
-//! DeleteRecords, for any offset: it is done when every live replica has deleted them (KIP-107).
+//! Fuzzes DeleteRecords with any offset. The request completes when every live replica has deleted
+//! the records (KIP-107).
 
 use seedlog::config::CleanupPolicy;
 use seedlog::error::ErrorCode;
@@ -17,7 +18,7 @@ impl Stray {
     pub(super) fn delete_records(&mut self) -> Verdict {
         let mut live = if self.is_internal() { Vec::new() } else { self.followers() };
         let start = self.own().log().start_offset();
-        // Then it is known where their logs begin.
+        // These fetches report the followers' log start offsets to the leader.
         live.iter().for_each(|node| self.follow(*node, Offset::ZERO, start));
         live.retain(|node| self.broker.image().brokers.get(node).is_some_and(|it| !it.fenced));
         let (within, odd) = (self.offset(), Offset(self.rng.pick(&[-1, -1, -2, 0])));
@@ -41,7 +42,7 @@ impl Stray {
                 self.outcome(&asked).is_some_and(|(it, _)| causes.contains(&(true, it)));
             return self.expect(&asked, is_refused && begins == start, causes);
         }
-        self.expect(&asked, begins == start.max(to), "a log that starts there")?;
+        self.expect(&asked, begins == start.max(to), "a log that starts at the requested offset")?;
         let low = if live.is_empty() { begins } else { to };
         if to > Offset::ZERO && !live.is_empty() {
             if self.rng.chance(1, 4) {
@@ -50,7 +51,11 @@ impl Stray {
                 return self.times_out(&asked, PATIENCE, is_late);
             }
             for node in live {
-                self.expect(&asked, self.answer(&asked).is_none(), "a wait for all live replicas")?;
+                self.expect(
+                    &asked,
+                    self.answer(&asked).is_none(),
+                    "no response before all live replicas have deleted the records",
+                )?;
                 self.follow(node, to, begins);
             }
         }

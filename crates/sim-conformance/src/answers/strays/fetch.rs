@@ -1,4 +1,4 @@
-//! Fetches from any offset and epoch, with limits right at the sizes of batches.
+//! Fuzzes Fetch with any offset and epoch, and with size limits at batch boundaries.
 
 use seedlog::broker::Broker;
 use seedlog::error::ErrorCode;
@@ -16,7 +16,7 @@ use crate::answers::fetch::{aborted, fetchable_end, is_left_behind};
 use crate::answers::offsets::end_of_epoch;
 use crate::answers::{absence, fence, leader_of, replica};
 
-/// With these errors a fetch waits for its other partitions.
+/// These errors do not complete a fetch: it keeps waiting for its other partitions.
 const QUIET: [ErrorCode; 3] =
     [ErrorCode::None, ErrorCode::UnknownTopicId, ErrorCode::UnknownTopicOrPartition];
 
@@ -35,8 +35,9 @@ impl Stray {
             let counts = due[0].error.is_ok() && due[0].diverging.is_none();
             let end = if counts { fetch.partitions[0].fetch_offset } else { Offset::NONE };
             let holds = self.has_counted(&before, (node, incarnation), end);
-            self.expect(&asked, holds, "the high watermark and the ISR that it had")?;
-            // It is of no use to a follower, and may be of before the fetch or of after it.
+            self.expect(&asked, holds, "no unjustified change of the high watermark or the ISR")?;
+            // Followers do not use the last stable offset, so it may date from before or after the
+            // fetch.
             if due[0].last_stable_offset != Offset::NONE
                 && let Some(Response::Fetch(told)) = self.answer(&asked)
                 && let Some(told) = told.partitions.first()
@@ -47,15 +48,24 @@ impl Stray {
         if waits && bytes == 0 {
             return self.times_out(&asked, PATIENCE, is_empty);
         } else if waits {
-            self.expect(&asked, self.answer(&asked).is_none(), "a wait for more")?;
+            self.expect(
+                &asked,
+                self.answer(&asked).is_none(),
+                "no response before there are enough bytes",
+            )?;
             self.pass(PATIENCE);
-            return self.expect(&asked, self.answer(&asked).is_some(), "what there is");
+            return self.expect(
+                &asked,
+                self.answer(&asked).is_some(),
+                "a response with the available data",
+            );
         }
         let due = Response::Fetch(FetchResponse { error: ErrorCode::None, partitions: due });
         self.expect(&asked, self.answer(&asked) == Some(&due), &due)
     }
 
-    /// A consumer waits for as many bytes as a batch then brings, or for one more.
+    /// Sends a consumer fetch whose `min_bytes` the next batch reaches exactly, or misses by one
+    /// byte.
     pub(super) fn long_poll(&mut self) -> Verdict {
         let (own, other) = (self.named(self.id), self.elsewhere());
         let is_other = replica(&self.broker, &other.0, other.1).is_none_or(|it| it.id() != self.id);
@@ -98,7 +108,7 @@ impl Stray {
         self.produce()?;
         let holds = self.answer(&asked).is_some() == is_enough;
         self.give(Input::Closed { conn: asked.conn });
-        self.expect(&asked, holds, "an answer just when there are enough bytes")
+        self.expect(&asked, holds, "a response exactly when there are enough bytes")
     }
 
     fn draw_fetch(&mut self) -> FetchRequest {
@@ -145,7 +155,7 @@ impl Stray {
         }
     }
 
-    /// The size of the next few batches, a byte less, or no limit.
+    /// Picks a size limit: the size of the next few batches, one byte less, or no effective limit.
     fn limit(&mut self, from: Offset) -> u32 {
         let count = self.rng.index(4);
         let batches = self.own().log().batches().filter(|batch| batch.last >= from);
@@ -153,7 +163,8 @@ impl Stray {
         self.rng.pick(&[size, size.saturating_sub(1), 1 << 20])
     }
 
-    /// Whether a fetch has counted for no more than `end`, which is none if it must not count.
+    /// Returns whether the leader credited the follower with no more than `end`. `end` is
+    /// `Offset::NONE` if the fetch must be ignored.
     fn has_counted(
         &self,
         before: &Replica,
@@ -186,7 +197,7 @@ fn answers(fetch: &FetchRequest, broker: &Broker) -> Vec<FetchedPartition> {
     let answer = |ask: &FetchPartition| {
         let own = replica(broker, &ask.topic, ask.partition);
         let Some(own) = own else {
-            return refusal(ask, absence(broker, &ask.topic, ask.partition), broker);
+            return error_response(ask, absence(broker, &ask.topic, ask.partition), broker);
         };
         let mut told = FetchedPartition {
             high_watermark: own.high_watermark(),
@@ -204,7 +215,7 @@ fn answers(fetch: &FetchRequest, broker: &Broker) -> Vec<FetchedPartition> {
                     told.records = Records::Inline(vec![own.log().producers_at_start()]);
                 }
             }
-            Err(error) => return refusal(ask, error, broker),
+            Err(error) => return error_response(ask, error, broker),
         }
         bytes += size(&told);
         told
@@ -212,14 +223,14 @@ fn answers(fetch: &FetchRequest, broker: &Broker) -> Vec<FetchedPartition> {
     fetch.partitions.iter().map(answer).collect()
 }
 
-fn refusal(ask: &FetchPartition, error: ErrorCode, broker: &Broker) -> FetchedPartition {
+fn error_response(ask: &FetchPartition, error: ErrorCode, broker: &Broker) -> FetchedPartition {
     let is_elsewhere =
         matches!(error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
     let current_leader = leader_of(broker, &ask.topic, ask.partition).filter(|_| is_elsewhere);
     FetchedPartition { current_leader, ..FetchedPartition::refused(ask, error) }
 }
 
-/// Where the fetcher's log diverges (KIP-595), or why it is refused.
+/// Returns the point where the fetcher's log diverges (KIP-595), or the error for the fetch.
 fn position(
     fetch: &FetchRequest,
     ask: &FetchPartition,
@@ -246,16 +257,16 @@ fn position(
         return Err(ErrorCode::OffsetOutOfRange);
     }
     // KIP-903.
-    let is_of_earlier_life = fetch.replica.is_some_and(|(node, epoch)| {
+    let has_stale_broker_epoch = fetch.replica.is_some_and(|(node, epoch)| {
         epoch != BrokerEpoch::NONE && epoch < broker.image().brokers[&node].epoch
     });
-    if is_of_earlier_life && diverging.is_none() {
+    if has_stale_broker_epoch && diverging.is_none() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     Ok(diverging)
 }
 
-/// All the batches that fit. KIP-74: the first one of an answer always does.
+/// Adds all batches that fit to the response. The first batch of a response always fits (KIP-74).
 fn read(
     fetch: &FetchRequest,
     ask: &FetchPartition,

@@ -1,4 +1,4 @@
-//! Markers of any producer epoch and coordinator epoch (KIP-98, KIP-1228).
+//! Fuzzes WriteTxnMarkers with any producer epoch and coordinator epoch (KIP-98, KIP-1228).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, ProducerEpoch, ProducerId};
@@ -16,7 +16,7 @@ impl Stray {
         if all.iter().any(|(_, it)| it.transaction_start.is_some()) {
             all.retain(|(_, it)| it.transaction_start.is_some());
         }
-        // A coordinator's log takes markers only once it is loaded.
+        // A coordinator's log accepts markers only after it is loaded.
         if all.is_empty() || self.is_internal() {
             return Ok(());
         }
@@ -31,7 +31,8 @@ impl Stray {
             version: self.rng.pick(&[TransactionVersion::V1, TransactionVersion::V2]),
         };
         let (open, end) = (known.transaction_start, log.end_offset());
-        // With version 2 the marker of an open transaction has a newer epoch than its records.
+        // In transaction version 2, the marker of an open transaction has a newer epoch than its
+        // records.
         let is_old =
             marker.version == TransactionVersion::V2 && marker.producer_epoch == known.epoch;
         let is_stale = marker.producer_epoch < known.epoch || (is_old && open.is_some());
@@ -60,11 +61,15 @@ impl Stray {
                 it.transaction_start.is_none() && it.epoch == marker.producer_epoch
             });
         let holds = appended == i64::from(!is_old) && is_ended && listed == aborted.as_slice();
-        self.expect(&asked, holds, "the end of the transaction, once")?;
+        self.expect(&asked, holds, "the transaction ends exactly once")?;
         let own = self.own();
         let is_held = own.high_watermark() > end
             || open.is_none_or(|first| own.last_stable_offset() <= first.max(log.start_offset()));
-        self.expect(&asked, is_held, "no stable offset behind it until it is committed")?;
+        self.expect(
+            &asked,
+            is_held,
+            "the last stable offset does not pass the transaction before the marker is committed",
+        )?;
         self.replicate(&asked, end + appended)?;
         let own = self.own();
         let open = own.log().producers().iter().filter_map(|(_, it)| it.transaction_start);

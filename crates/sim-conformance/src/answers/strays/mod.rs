@@ -1,5 +1,5 @@
-//! D1, D3: a stray client asks a copy of a broker what no client of a run would. Each answer has
-//! to be the one that the protocol gives. What it writes and deletes is lost with the copy.
+//! D1, D3: a fuzzing client sends a clone of a broker requests that no client of the run would
+//! send. Each response must match the protocol. Writes and deletions are discarded with the clone.
 
 mod batch;
 mod deletion;
@@ -29,10 +29,10 @@ use super::min_isr;
 use crate::court::Court;
 use crate::logs::Stored;
 
-/// How long its requests may wait.
+/// The timeout of the fuzzed requests.
 const PATIENCE: Duration = Duration::from_millis(1);
 
-/// The error says what the broker has done wrong.
+/// The error describes what the broker did wrong.
 type Verdict = Result<(), String>;
 
 #[derive(Clone)]
@@ -40,24 +40,26 @@ struct Stray {
     broker: Broker,
     now: Now,
     rng: Rng,
-    /// The partition that it is after. The broker has a replica of it.
+    /// The target partition. The broker has a replica of it.
     id: PartitionId,
-    /// Each request has a connection of its own. They count down, and those of the run count up.
+    /// The last connection id used. Each request gets its own connection. These ids count down, and
+    /// the run's ids count up.
     conn: u64,
-    /// All that the copy has done.
+    /// All effects of the clone.
     out: Effects,
 }
 
-/// A request that was made.
+/// A request that was sent to the clone.
 #[derive(Clone)]
 struct Asked {
     conn: ConnId,
     request: Arc<Request>,
-    /// How many effects came before it.
+    /// The number of effects before the request.
     since: usize,
 }
 
-/// `waiting`: the connections of other clients, who hang up first.
+/// Fuzzes a clone of `broker`. The connections in `waiting` belong to other clients and are closed
+/// first.
 pub fn visit(
     broker: &Broker,
     waiting: impl Iterator<Item = ConnId>,
@@ -70,12 +72,12 @@ pub fn visit(
     waiting.for_each(|conn| stray.give(Input::Closed { conn }));
     let wrong = stray.try_all(stored, court).err();
     let is_right = wrong.is_none();
-    rule!(court, TrueAnswer, is_right, "has a copy that {}", wrong.unwrap_or_default());
+    rule!(court, TrueAnswer, is_right, "failed a probe: its clone {}", wrong.unwrap_or_default());
 }
 
 impl Stray {
     fn try_all(&mut self, stored: &[Stored], court: &mut Court<'_>) -> Verdict {
-        // First, as the disk has none of what the copy writes.
+        // This runs first, because the clone's writes never reach the disk.
         self.list_offset(stored)?;
         for _ in 0..6 {
             match self.rng.below(16) {
@@ -91,21 +93,21 @@ impl Stray {
     }
 
     fn own(&self) -> &Replica {
-        self.broker.replica(self.id).expect("a copy hears of no new metadata")
+        self.broker.replica(self.id).expect("a clone receives no new metadata")
     }
 
-    /// Whether coordinators keep their state in the partition.
+    /// Returns whether the partition stores coordinator state.
     fn is_internal(&self) -> bool {
         kind_of(self.broker.image(), self.id).is_some()
     }
 
-    /// A partition by its topic's name or id.
+    /// Refers to a partition by topic name or by topic id, at random.
     fn named(&mut self, id: PartitionId) -> (TopicRef, i32) {
         let name = self.broker.image().topics[&id.topic].name.clone();
         (self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id.topic)]), id.partition)
     }
 
-    /// Any partition, which need not be here, or exist at all.
+    /// Picks any partition, which may be on another broker or may not exist.
     fn elsewhere(&mut self) -> (TopicRef, i32) {
         let all: Vec<PartitionId> = self.broker.image().partitions().map(|(id, _)| id).collect();
         let id = self.rng.pick(&all);
@@ -118,13 +120,13 @@ impl Stray {
         }
     }
 
-    /// The leader epoch that it believes in: mostly the right one, or none.
+    /// Picks the leader epoch to send: usually the current one or none.
     fn leader_epoch(&mut self) -> LeaderEpoch {
         let right = self.own().leader_epoch().0;
         LeaderEpoch(self.rng.pick(&[right, right, right, right, -1, -1, right - 1, right + 1]))
     }
 
-    /// An offset of the log, or one next to where something begins or ends.
+    /// Picks an offset within the log, or next to a boundary such as the high watermark.
     fn offset(&mut self) -> Offset {
         let (own, log) = (self.own(), self.own().log());
         let (start, end) = (log.start_offset(), log.end_offset());
@@ -166,7 +168,7 @@ impl Stray {
             return Ok(());
         }
         let (request, told) = (&asked.request, self.answer(asked));
-        Err(format!("answers {request:?} with {told:?}, where this is due: {due:?}"))
+        Err(format!("responded to {request:?} with {told:?}; expected: {due:?}"))
     }
 
     fn pass(&mut self, time: Duration) {
@@ -174,8 +176,8 @@ impl Stray {
         self.give(Input::Wake);
     }
 
-    /// A request that waits in vain is answered when its time is up, unless its client has hung up.
-    /// The copy's own timers may bring what it waits for.
+    /// Checks that a delayed request gets a response at its timeout, unless the client disconnects.
+    /// The clone's own timers may complete the request earlier.
     fn times_out(
         &mut self,
         asked: &Asked,
@@ -183,19 +185,23 @@ impl Stray {
         is_vain: fn(&Response) -> bool,
     ) -> Verdict {
         let is_timed = self.broker.deadline().is_some_and(|at| at <= self.now.mono + time);
-        self.expect(asked, self.answer(asked).is_none() && is_timed, "a wait")?;
+        self.expect(asked, self.answer(asked).is_none() && is_timed, "a delayed response")?;
         if self.rng.chance(1, 4) {
             self.give(Input::Closed { conn: asked.conn });
             self.pass(time);
-            return self.expect(asked, self.answer(asked).is_none(), "none, as it has hung up");
+            return self.expect(
+                asked,
+                self.answer(asked).is_none(),
+                "no response, because the client disconnected",
+            );
         }
         let moment = Duration::from_nanos(1);
         self.pass(time - moment);
         if let Some(early) = self.answer(asked) {
-            return self.expect(asked, !is_vain(early), "a wait until its time is up");
+            return self.expect(asked, !is_vain(early), "no response before the timeout");
         }
         self.pass(moment);
-        // A fetch gets what there is by then.
+        // A fetch returns the data that is available by then.
         let is_fetch = matches!(*asked.request, Request::Fetch(_));
         self.expect(
             asked,
@@ -209,7 +215,7 @@ impl Stray {
         own.replicas().iter().copied().filter(|node| *node != own.leader()).collect()
     }
 
-    /// Fetches in a follower's name.
+    /// Sends a fetch as follower `node`.
     fn follow(&mut self, node: NodeId, log_start_offset: Offset, fetch_offset: Offset) {
         self.ask(Request::Fetch(FetchRequest {
             replica: Some((node, BrokerEpoch::NONE)),
@@ -229,7 +235,7 @@ impl Stray {
         }));
     }
 
-    /// Why the replica takes no write that waits for its followers.
+    /// Returns the error, if any, with which the replica rejects a write that needs replication.
     fn unfit(&self) -> Option<ErrorCode> {
         match self.own().isr_view() {
             Some(isr) => {
@@ -239,8 +245,8 @@ impl Stray {
         }
     }
 
-    /// A write is answered when the high watermark has reached `required`. Follower after follower
-    /// fetches, and the high watermark gets there with them.
+    /// Fetches as each follower in turn, and checks that the write gets its response exactly when
+    /// the high watermark reaches `required`.
     fn replicate(&mut self, asked: &Asked, required: Offset) -> Verdict {
         let (mut followers, end) = (self.followers(), self.own().log().end_offset());
         let is_new = self.effects(asked).iter().any(|it| matches!(it, Effect::Append { .. }));
@@ -249,13 +255,21 @@ impl Stray {
         loop {
             let is_committed = self.own().high_watermark() >= required;
             let holds = self.answer(asked).is_some() == is_committed;
-            self.expect(asked, holds, "an answer just when it is committed")?;
+            self.expect(asked, holds, "a response exactly when the write is committed")?;
             let isr = self.own().isr_view().map(|isr| isr.maximal).unwrap_or_default();
             let lacks = is_new && followers.iter().any(|node| isr.contains(node));
-            self.expect(asked, !(is_committed && lacks), "a wait for the whole ISR")?;
+            self.expect(
+                asked,
+                !(is_committed && lacks),
+                "no commit before the whole ISR has the write",
+            )?;
             let Some(node) = followers.pop() else {
                 let may_wait = self.broker.setup().broker.replica_commit_awaits_metadata;
-                return self.expect(asked, is_committed || may_wait, "an answer, as all have it");
+                return self.expect(
+                    asked,
+                    is_committed || may_wait,
+                    "a response, because all replicas have the write",
+                );
             };
             self.follow(node, Offset::ZERO, end);
         }

@@ -1,4 +1,4 @@
-//! ListOffsets, for any time: the answer is the record that a pass over the disk finds.
+//! Fuzzes ListOffsets with any timestamp. The response must match a linear scan of the disk.
 
 use std::sync::Arc;
 
@@ -20,14 +20,14 @@ use crate::answers::{fence, readable_end};
 use crate::calm::error_of;
 use crate::logs::Stored;
 
-/// A record's time and offset, and the leader epoch of its batch.
+/// A record's timestamp and offset, and the leader epoch of its batch.
 type Found = (Timestamp, Offset, LeaderEpoch);
 
 const NOTHING: Found = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
 
 impl Stray {
     pub(super) fn list_offset(&mut self, stored: &[Stored]) -> Verdict {
-        // Its cleaner would take the batches that are read, too.
+        // The log cleaner would also consume the batches that are loaded here.
         if self.own().log().is_compacting() || !Stored::are_indexed(stored, self.own().log()) {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Stray {
         }
     }
 
-    /// Is the disk for as long as a request waits for it.
+    /// Serves the clone's disk reads until the request has a response.
     fn load(&mut self, asked: &Asked, stored: &[Stored]) {
         let (own, mut seen) = (self.own().log().id(), asked.since);
         for _ in stored {
@@ -101,7 +101,7 @@ fn find(
 ) -> Result<Found, ErrorCode> {
     fence(own, ask.current_leader_epoch).map_or(Ok(()), Err)?;
     let (start, end) = (own.log().start_offset(), readable_end(own, isolation));
-    // KIP-207: a new leader may not know yet what clients have seen.
+    // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.
     let lags = own.epoch_start() > Some(own.high_watermark());
     let kept = || stored.iter().filter(|it| it.header.last_offset() >= start);
     let time = match ask.spec {
@@ -124,7 +124,7 @@ fn find(
             return if lags { Err(ErrorCode::OffsetNotAvailable) } else { Ok(NOTHING) };
         }
         let record = records_of(batch).find(|(at, offset)| *at >= time && *offset >= start);
-        // A batch still has its time when the record with that time is gone.
+        // A batch keeps its maximum timestamp after the record with that timestamp is removed.
         let stands_in = header.last_offset_delta == 0 || ask.spec == OffsetSpec::MaxTimestamp;
         if let Some((at, offset)) = record.or(stands_in.then_some((header.max_timestamp, first))) {
             return Ok((at, offset, header.leader_epoch));

@@ -1,4 +1,5 @@
-//! Questions about the cluster, leader epochs and producers, and what is a controller's to answer.
+//! Fuzzes read-only requests about the cluster, leader epochs and producers, and requests that a
+//! broker must reject.
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{LeaderEpoch, Offset, TopicRef};
@@ -19,7 +20,7 @@ use crate::court::{Answer, Court};
 
 impl Stray {
     pub(super) fn look_around(&mut self, court: &mut Court<'_>) -> Verdict {
-        let request = self.draw_question();
+        let request = self.draw_query();
         let asked = self.ask(request);
         let holds = match (&*asked.request, self.answer(&asked)) {
             (Request::DescribeCluster(ask), Some(Response::DescribeCluster(told))) => {
@@ -48,10 +49,10 @@ impl Stray {
             }
             (_, None) => false,
         };
-        self.expect(&asked, holds, "what the broker knows")
+        self.expect(&asked, holds, "a response that matches the broker's state")
     }
 
-    fn draw_question(&mut self) -> Request {
+    fn draw_query(&mut self) -> Request {
         match self.rng.below(12) {
             0 => {
                 let include_fenced_brokers = self.rng.chance(1, 2);

@@ -1,4 +1,5 @@
-//! Batches that are flawed, repeated, out of turn, or of a producer's earlier epoch.
+//! Fuzzes Produce with batches that are malformed, duplicated, out of sequence, or from an old
+//! producer epoch.
 
 use seedlog::config::{BrokerCompression, TimestampType};
 use seedlog::error::ErrorCode;
@@ -19,10 +20,10 @@ use crate::answers::produce::needs_keys;
 use crate::calm::error_of;
 use crate::logs::sequence_after;
 
-/// No batch is made larger to reach a limit.
-const LARGE: usize = 4_096;
-/// What a codec adds to a short batch at most.
-const FRAME: usize = 128;
+/// Batches are padded only to size limits up to this many bytes.
+const MAX_PADDED_BYTES: usize = 4_096;
+/// The maximum overhead that a compression codec adds to a short batch.
+const CODEC_OVERHEAD: usize = 128;
 
 impl Stray {
     pub(super) fn produce(&mut self) -> Verdict {
@@ -34,7 +35,7 @@ impl Stray {
         let acks =
             self.rng.pick(&[Acks::All, Acks::All, Acks::All, Acks::Leader, Acks::Leader, odd]);
         let known = draft.sender.and_then(|it| self.own().log().producers().get(it.id)).cloned();
-        let is_enrolled = draft.sender.zip(known.as_ref()).is_some_and(|(sender, known)| {
+        let is_in_transaction = draft.sender.zip(known.as_ref()).is_some_and(|(sender, known)| {
             known.epoch == sender.epoch && known.transaction_start.is_some()
         });
         let turn = self.turn(&draft, known.as_ref());
@@ -52,9 +53,13 @@ impl Stray {
             partitions: vec![ask.clone()],
         }));
         let is_untouched = self.own().log().end_offset() == end;
-        if is_named && !is_enrolled {
+        if is_named && !is_in_transaction {
             // KIP-890.
-            return self.expect(&asked, is_untouched, "a question to its coordinator");
+            return self.expect(
+                &asked,
+                is_untouched,
+                "no append before the coordinator has verified the partition",
+            );
         } else if !causes.is_empty() {
             let holds = is_untouched && self.is_refused(&asked, &ask, acks, &causes);
             return self.expect(&asked, holds, (draft, causes));
@@ -79,7 +84,8 @@ impl Stray {
         self.acknowledges(&asked, acks, &due, last.next())
     }
 
-    /// None if nobody can tell whether the batch is too large once it is compressed.
+    /// Picks a batch to send. Returns `None` if it is unclear whether the batch exceeds the size
+    /// limit after compression.
     fn draft(&mut self) -> Option<Draft> {
         let topic = self.own().log().config().topic.clone();
         let (sender, count) = self.draw_sender();
@@ -101,17 +107,17 @@ impl Stray {
         );
         if self.rng.chance(1, 4) {
             (draft.flaw, draft.is_transactional) = (Some(self.rng.pick(&Flaw::ALL)), false);
-        } else if is_plain && limit <= LARGE && self.rng.chance(1, 6) {
+        } else if is_plain && limit <= MAX_PADDED_BYTES && self.rng.chance(1, 6) {
             let wanted = limit + self.rng.index(2);
-            // The second time for the lengths, which grow with the value.
+            // The second pass corrects for the length fields, which grow with the value.
             for _ in 0..2 {
                 draft.padding = (draft.padding + wanted).saturating_sub(draft.chunks()[0].len());
             }
         }
-        (is_plain || draft.chunks()[0].len() + FRAME <= limit).then_some(draft)
+        (is_plain || draft.chunks()[0].len() + CODEC_OVERHEAD <= limit).then_some(draft)
     }
 
-    /// Mostly a producer that the log knows, and how many records it sends.
+    /// Picks a producer, usually one that the log has state for, and a record count.
     fn draw_sender(&mut self) -> (Option<Sender>, i64) {
         let (log, count) = (self.own().log().clone(), self.rng.pick(&[1, 2, 3]));
         let all: Vec<(ProducerId, &Producer)> = log.producers().iter().collect();
@@ -135,7 +141,8 @@ impl Stray {
         (Some(Sender { id, epoch, sequence }), count)
     }
 
-    /// KIP-98: the batch that it repeats, unless it is its producer's next; or why it is neither.
+    /// Checks the sequence number (KIP-98). Returns the earlier batch for a duplicate, `None` for
+    /// the producer's next batch, and otherwise the error.
     fn turn(
         &self,
         draft: &Draft,
@@ -160,7 +167,8 @@ impl Stray {
         }
     }
 
-    /// All that speaks against a batch, whoever sends it. The answer may name any of that.
+    /// Returns all errors that apply to a batch, regardless of its producer. The response may
+    /// report any of them.
     fn causes(&self, draft: &Draft, ask: &ProducePartition, acks: Acks) -> Vec<ErrorCode> {
         let (own, topic) = (self.own(), &self.own().log().config().topic);
         let size = u32::try_from(ask.records.chunks()[0].len()).unwrap_or(u32::MAX);
@@ -203,7 +211,7 @@ impl Stray {
         })
     }
 
-    /// The time of the batch that was appended, if that is as it has to be.
+    /// Returns the timestamp of the appended batch, or `None` if the batch is missing or wrong.
     fn stored(&self, asked: &Asked, draft: &Draft, base: Offset) -> Option<Timestamp> {
         let batch = self.effects(asked).iter().find_map(|effect| {
             if let Effect::Append { batch, .. } = effect { Some(batch) } else { None }
@@ -230,7 +238,7 @@ impl Stray {
         if acks == Acks::None {
             let is_served =
                 self.effects(asked).iter().any(|it| matches!(it, Effect::Served { .. }));
-            return self.expect(asked, is_served && self.answer(asked).is_none(), "no answer");
+            return self.expect(asked, is_served && self.answer(asked).is_none(), "no response");
         }
         if acks == Acks::All {
             if self.own().high_watermark() < required && self.rng.chance(1, 4) {

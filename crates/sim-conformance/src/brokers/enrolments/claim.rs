@@ -1,5 +1,5 @@
-//! What a request has to be cleared for by its transaction's coordinator, and what its client is
-//! told of the outcome.
+//! The partitions that the transaction coordinator must verify for a request, and the errors that
+//! the client receives for each outcome.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::answers::replica;
 
 pub type Session = (ProducerId, ProducerEpoch);
 
-/// No log refuses a transaction's batch with one of these.
-const OF_COORDINATORS: [ErrorCode; 4] = [
+/// Errors that come only from the coordinator. A log never rejects a transactional batch with them.
+const COORDINATOR_ERRORS: [ErrorCode; 4] = [
     ErrorCode::InvalidTxnState,
     ErrorCode::ConcurrentTransactions,
     ErrorCode::InvalidProducerIdMapping,
@@ -35,18 +35,18 @@ pub struct Claim {
     pub parts: Vec<Part>,
 }
 
-/// A partition in which the transaction has nothing yet.
+/// A partition that the transaction has not written to yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Part {
     pub id: PartitionId,
-    /// In a produce request.
+    /// The index in the Produce request.
     pub place: usize,
-    /// Whether a marker has ended the transaction there meanwhile; none if one was asked for, and
-    /// may have been there already.
+    /// Whether a marker ended the transaction in the meantime. `None` if a marker was requested but
+    /// may have been in the log already.
     pub is_ended: Option<bool>,
-    /// Whether the broker has begun to lead it meanwhile, and so may have missed a marker.
+    /// Whether the broker became the leader in the meantime, and so may have missed a marker.
     pub is_newly_led: bool,
-    /// None until there is one, and if nobody can tell.
+    /// The outcome, or `None` if it is pending or cannot be determined.
     pub verdict: Option<ErrorCode>,
 }
 
@@ -56,7 +56,7 @@ fn session_of(ask: &ProducePartition) -> Option<Session> {
     Some((header.producer_id, header.producer_epoch))
 }
 
-/// The producers whose transactions a request continues or ends in a partition.
+/// Returns the producers whose transactions a request continues or ends in a partition.
 pub fn producers(request: &Request) -> Vec<ProducerId> {
     if let Request::Produce(produce) = request
         && produce.transactional_id.is_some()
@@ -71,7 +71,7 @@ pub fn producers(request: &Request) -> Vec<ProducerId> {
     }
 }
 
-/// Whether it has batches of several transactions.
+/// Returns whether a request has batches of several transactions.
 pub fn is_mixed(request: &Request) -> bool {
     let Request::Produce(produce) = request else { return false };
     let sessions: BTreeSet<Session> = produce.partitions.iter().filter_map(session_of).collect();
@@ -116,7 +116,8 @@ impl Claim {
         })
     }
 
-    /// Clients of version 1 add partitions themselves.
+    /// Returns the expected AddPartitionsToTxn entry. In transaction version 1, clients add
+    /// partitions themselves and the broker only verifies.
     pub fn question(&self, broker: &Broker) -> AddedTransaction {
         let mut ids: Vec<PartitionId> = self.parts.iter().map(|part| part.id).collect();
         ids.sort_unstable();
@@ -133,14 +134,15 @@ impl Claim {
         }
     }
 
-    /// KAFKA-18575: with version 2, a marker of the same epoch has ended the transaction before.
+    /// Returns whether a marker ends this transaction. In version 2, a marker with the same epoch
+    /// belongs to the previous transaction (KAFKA-18575).
     pub fn is_ended_by(&self, (producer, epoch): Session) -> bool {
         let is_v1 = self.version == TransactionVersion::V1;
         producer == self.session.0 && (epoch > self.session.1 || (is_v1 && epoch == self.session.1))
     }
 
-    /// What a producer understands of a coordinator's error.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are passed on")]
+    /// Maps a coordinator error to the error that the producer receives.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors are passed through")]
     pub fn translated(&self, error: ErrorCode) -> ErrorCode {
         let is_v1 = self.version == TransactionVersion::V1;
         match error {
@@ -165,7 +167,7 @@ impl Part {
         };
         let causes = [verdict, ErrorCode::InvalidRequiredAcks, ErrorCode::InvalidTopicException];
         told.partitions.get(self.place).is_some_and(|told| match verdict.is_ok() {
-            true => !OF_COORDINATORS.contains(&told.error),
+            true => !COORDINATOR_ERRORS.contains(&told.error),
             false => causes.contains(&told.error),
         })
     }

@@ -1,6 +1,7 @@
-//! D11: a transaction's first write to a partition waits until its coordinator knows of the
-//! partition. It is refused if the coordinator refuses or cannot be reached, or if a marker has
-//! come meanwhile, or may have come to another leader (KIP-890).
+//! D11: a transaction's first write to a partition waits until the coordinator has added or
+//! verified the partition (KIP-890). The write is rejected if the coordinator rejects it or is
+//! unreachable. It is also rejected if a marker arrived in the meantime, or may have arrived at
+//! another leader.
 
 mod claim;
 
@@ -26,15 +27,16 @@ use crate::court::Court;
 use crate::requests::Turn;
 
 /// How long a request waits for the coordinator.
-const PATIENCE: Duration = Duration::from_secs(5);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(5);
 /// `add.partitions.to.txn.retry.backoff.max.ms`.
-const PERSISTENCE: Duration = Duration::from_millis(100);
+const MAX_RETRY_TIME: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Default)]
 pub struct Enrolments {
     waiting: Vec<Enrolment>,
-    /// One step has served several requests about a producer, and what the log knew between them
-    /// cannot be seen. That lasts until no request about a transaction waits.
+    /// Whether the checks are suspended. When one step serves several requests for the same
+    /// producer, the log state between them is not observable. The checks resume when no
+    /// transactional request is waiting.
     is_blind: bool,
 }
 
@@ -45,7 +47,7 @@ struct Enrolment {
     claim: Claim,
     attempt: Attempt,
     since: Instant,
-    /// When it is given up; none once it has an outcome.
+    /// The deadline, or `None` once there is an outcome.
     until: Option<Instant>,
 }
 
@@ -63,7 +65,7 @@ impl Enrolment {
         if let Some((_, Response::AddPartitionsToTxn(told))) = told
             && told.error.is_ok()
         {
-            self.hears(told, at);
+            self.on_response(told, at);
         } else if told.is_some() || self.attempt.is_lost(links) {
             (self.attempt, self.until) = (Attempt::Over, Some(at.now()));
         }
@@ -78,11 +80,11 @@ impl Enrolment {
         }
     }
 
-    fn hears(&mut self, told: &AddPartitionsToTxnResponse, at: Moment<'_>) {
+    fn on_response(&mut self, told: &AddPartitionsToTxnResponse, at: Moment<'_>) {
         let outcomes = || told.transactions.iter().flat_map(|(_, outcomes)| outcomes);
         let persists = matches!(*self.request, Request::Produce(_))
             && self.claim.version == TransactionVersion::V2
-            && at.now().since(self.since) < PERSISTENCE;
+            && at.now().since(self.since) < MAX_RETRY_TIME;
         if persists && outcomes().any(|it| it.2 == ErrorCode::ConcurrentTransactions) {
             self.attempt = Attempt::again(at);
             return;
@@ -105,7 +107,7 @@ impl Enrolment {
     fn concludes(&mut self, at: Moment<'_>) {
         (self.attempt, self.until) = (Attempt::Over, None);
         let Request::Produce(produce) = &*self.request else { return };
-        // Others have left this broker meanwhile.
+        // Drop the partitions that moved off this broker in the meantime.
         self.claim.parts.retain(|part| {
             let ask = &produce.partitions[part.place];
             replica(at.broker, &ask.topic, ask.partition).is_some_and(|own| own.id() == part.id)
@@ -131,7 +133,7 @@ impl Enrolment {
         }
     }
 
-    /// Whether it has done what is due, and will be woken for the rest.
+    /// Returns whether the broker has done the work that is due and has scheduled the rest.
     fn keeps_up(&mut self, at: Moment<'_>, links: &mut Links) -> bool {
         let mut may = true;
         if self.attempt.is_due(at) {
@@ -143,7 +145,7 @@ impl Enrolment {
         may && self.attempt.is_timed(at) && self.until.is_none_or(|until| at.wakes_by(until))
     }
 
-    /// Whether its client could have an answer: all partitions are refused.
+    /// Returns whether all partitions are rejected, so that the broker could respond.
     fn is_refused(&self) -> bool {
         let count = if let Request::Produce(it) = &*self.request { it.partitions.len() } else { 1 };
         let parts = self.claim.parts.iter();
@@ -176,14 +178,24 @@ impl Enrolments {
             let Some(own) = self.waiting.iter().find(|it| it.turn == turn) else { continue };
             let (told, parts) = (answer.response, &own.claim.parts);
             let is_true = own.until.is_none() && parts.iter().all(|part| part.is_told(told));
-            rule!(court, JustCoordinator, is_true, "answers {told:?}, with the outcome {parts:?}");
+            rule!(
+                court,
+                JustCoordinator,
+                is_true,
+                "responded with {told:?}, but the verification result is {parts:?}"
+            );
         }
         self.waiting.retain(|enrolment| at.requests.is_waiting(enrolment.turn));
         at.step.effects.iter().for_each(|effect| self.sends(effect, at, links, court));
         for enrolment in &mut self.waiting {
             let may = enrolment.keeps_up(at, links) && !enrolment.is_refused();
             let id = &enrolment.claim.id;
-            rule!(court, JustCoordinator, may, "neither answers {id} nor asks its coordinator");
+            rule!(
+                court,
+                JustCoordinator,
+                may,
+                "neither responded to {id} nor sent AddPartitionsToTxn to its coordinator"
+            );
         }
     }
 
@@ -194,7 +206,7 @@ impl Enrolments {
             }
         } else if let Some(claim) = Claim::of(request, at.broker) {
             let (request, since) = (Arc::clone(request), at.now());
-            let (attempt, until) = (Attempt::Due(since), Some(since + PATIENCE));
+            let (attempt, until) = (Attempt::Due(since), Some(since + COORDINATOR_TIMEOUT));
             self.waiting.push(Enrolment { turn, request, claim, attempt, since, until });
         }
     }
@@ -207,7 +219,12 @@ impl Enrolments {
                 && request.transactions == [it.claim.question(at.broker)]
                 && it.coordinator(at) == links.peer(*conn)
         });
-        rule!(court, JustCoordinator, own.is_some(), "may not send {request:?} there now");
+        rule!(
+            court,
+            JustCoordinator,
+            own.is_some(),
+            "sent {request:?} at the wrong time or to the wrong broker"
+        );
         if let Some(own) = own {
             own.attempt = Attempt::Sent((*conn, *correlation));
         }
@@ -220,7 +237,12 @@ fn refuses_mixed(turn: Turn, at: Moment<'_>, court: &mut Court<'_>) {
         its == turn
             && told.partitions.iter().all(|it| it.error == ErrorCode::InvalidProducerIdMapping)
     });
-    rule!(court, JustCoordinator, refuses, "takes a request with batches of several transactions");
+    rule!(
+        court,
+        JustCoordinator,
+        refuses,
+        "accepted a request with batches of several transactions"
+    );
 }
 
 fn is_ambiguous(at: Moment<'_>) -> bool {

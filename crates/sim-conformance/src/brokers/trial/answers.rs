@@ -1,4 +1,4 @@
-//! What other servers may answer a broker, and what no correct one would.
+//! Responses from other servers to a probed broker, including ones that no correct server sends.
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, ProducerId};
@@ -15,7 +15,7 @@ use seedlog::message::{Request, Response, refusal};
 use super::Trial;
 
 impl Trial {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the controller refuses the others")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the controller rejects the other requests")]
     pub(super) fn answer(&mut self, request: &Request) -> Option<Response> {
         let error = self.rng.pick(&[ErrorCode::None, ErrorCode::None, ErrorCode::NotController]);
         Some(match request {
@@ -23,7 +23,7 @@ impl Trial {
             Request::AddPartitionsToTxn(add) => self.added(add),
             Request::WriteTxnMarkers(write) => self.written(write),
             Request::BrokerRegistration(_) => {
-                // The metadata has no registration with either.
+                // The metadata contains no registration with any of these epochs.
                 let epoch = BrokerEpoch(self.rng.pick(&[-2, 0, i64::MAX]));
                 Response::BrokerRegistration(BrokerRegistrationResponse { error, epoch })
             }
@@ -46,7 +46,7 @@ impl Trial {
         })
     }
 
-    /// One that fails as a whole, or lacks a partition.
+    /// Returns a Fetch response that has a top-level error or omits a partition.
     fn failed_fetch(&mut self, fetch: &FetchRequest) -> Response {
         let lacks = self.rng.chance(1, 2);
         let error = if lacks { ErrorCode::None } else { ErrorCode::UnknownServerError };
@@ -56,7 +56,7 @@ impl Trial {
     }
 
     fn added(&mut self, request: &AddPartitionsToTxnRequest) -> Response {
-        let refusals = [
+        let errors = [
             ErrorCode::ConcurrentTransactions,
             ErrorCode::InvalidProducerIdMapping,
             ErrorCode::ProducerFenced,
@@ -66,7 +66,7 @@ impl Trial {
         let mut transactions = Vec::new();
         for added in &request.transactions {
             let outcomes = added.partitions.iter().map(|(topic, partition)| {
-                let error = self.rng.pick(&refusals);
+                let error = self.rng.pick(&errors);
                 (topic.clone(), *partition, self.rng.pick(&[error, ErrorCode::None]))
             });
             transactions.push((added.transactional_id.clone(), outcomes.collect()));

@@ -1,6 +1,6 @@
-//! A copy of a broker meets what seldom happens: stray requests, odd answers, broken connections,
-//! pauses, and a shutdown at any moment. The models judge its steps like any others, and the run
-//! goes on as it would without.
+//! Probes a clone of a broker with rare inputs: fuzzed requests, unusual responses, broken
+//! connections, pauses, and a shutdown at any time. The models check the clone's steps like any
+//! others. The run is not affected.
 
 mod answers;
 mod requests;
@@ -21,18 +21,18 @@ use super::{Moment, Server};
 use crate::court::{Court, Debts, Step};
 use crate::requests::Requests;
 
-/// Between two trials at least, unless a step is a rare one.
+/// The minimum number of steps and the minimum time between two probes, except after a rare step.
 const STEPS: u32 = 192;
 const TIME: Duration = Duration::from_millis(500);
 
-/// The inputs of one trial.
-const MOVES: u64 = 12;
-/// Longer than most timeouts of a broker.
+/// The number of inputs in one probe.
+const INPUTS: u64 = 12;
+/// A pause that exceeds most broker timeouts.
 const PAUSE: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Default)]
 pub struct Trials {
-    /// None before the first.
+    /// The time of the last probe, if any.
     last: Option<Instant>,
     steps: u32,
 }
@@ -57,7 +57,7 @@ fn is_rare(effect: &Effect) -> bool {
     matches!(**request, Request::BrokerRegistration(_) | Request::AllocateProducerIds(_))
 }
 
-/// What a trial is about.
+/// The area that a probe focuses on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Theme {
     Transactions,
@@ -82,9 +82,9 @@ pub fn try_on_copy(server: &Server, at: Moment<'_>, court: &mut Court<'_>) {
     let theme = themes[rng.index(if has_transactions { 7 } else { 4 }).min(3)];
     let (broker, server, requests) = (at.broker.clone(), server.clone(), at.requests.clone());
     let mut trial = Trial { broker, server, requests, theme, now: at.step.now, rng };
-    let name = format!("a copy of {}, given stray inputs,", court.name);
+    let name = format!("a clone of {}, probed with fuzzed inputs,", court.name);
     let court = &mut Court { name: &name, checkers: court.checkers, debts: &mut Debts::default() };
-    for number in 0..MOVES {
+    for number in 0..INPUTS {
         let (input, out) = (trial.draw(number), &mut Effects::new());
         trial.broker.step(trial.now, input.clone(), out);
         trial.broker.check();
@@ -103,7 +103,7 @@ impl Trial {
         (!of.is_empty()).then(|| self.rng.pick(of))
     }
 
-    /// Numbers of connections and calls count down, and those of the run count up.
+    /// Picks the next input. Its connection and call ids count down, and the run's ids count up.
     fn draw(&mut self, number: u64) -> Input {
         let number = u64::MAX - number;
         let is_leaving = self.theme == Theme::Shutdown;
@@ -157,7 +157,7 @@ impl Trial {
         shutdown.flushes.first().map(|(log, upto)| Input::Flushed { log: *log, upto: *upto })
     }
 
-    /// A connection opens, or its oldest request is answered.
+    /// Opens a pending connection, or responds to the oldest request on a connection.
     fn peer(&mut self) -> Option<Input> {
         let space = match self.theme {
             Theme::Transactions => PEERS,

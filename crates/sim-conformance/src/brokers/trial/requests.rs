@@ -1,4 +1,4 @@
-//! Requests for which a broker needs other servers.
+//! Requests that a probed broker cannot serve without other servers.
 
 use seedlog::broker::Broker;
 use seedlog::ids::{PartitionId, ProducerEpoch, ProducerId, TopicRef};
@@ -14,7 +14,7 @@ use seedlog::time::Duration;
 
 use super::{Theme, Trial};
 
-/// No client of a run has one of these.
+/// Producer ids that no client of a run has.
 const PRODUCERS: [ProducerId; 2] = [ProducerId(i64::MAX - 1), ProducerId(i64::MAX - 2)];
 
 pub fn has_transactions(broker: &Broker) -> bool {
@@ -25,14 +25,14 @@ impl Trial {
     pub(super) fn request(&mut self) -> Option<Request> {
         match self.theme {
             _ if !self.broker.listens() => None,
-            Theme::Errands => Some(self.errand()),
+            Theme::Errands => Some(self.controller_request()),
             Theme::Fetches => None,
             Theme::Transactions | Theme::Shutdown if self.rng.chance(1, 2) => self.marker(),
             Theme::Transactions | Theme::Shutdown => self.produce(),
         }
     }
 
-    fn errand(&mut self) -> Request {
+    fn controller_request(&mut self) -> Request {
         match self.rng.below(6) {
             0 | 1 => Request::InitProducerId(InitProducerIdRequest {
                 transactional_id: None,
@@ -53,9 +53,9 @@ impl Trial {
         }
     }
 
-    /// The first few partitions that it leads, so that requests meet there.
+    /// Returns the first few partitions that the broker leads, so that requests interact there.
     fn led(&self, with_internal: bool) -> Vec<(TopicRef, i32)> {
-        // One that is leaving hears of deleted topics, and keeps their replicas.
+        // A broker that is shutting down sees topic deletions but keeps the replicas.
         let named = |id: PartitionId| Some((&self.broker.image().topics.get(&id.topic)?.name, id));
         let led = self.broker.replicas().filter(|(_, own)| own.leads()).map(|(id, _)| id);
         let meant =
@@ -69,7 +69,8 @@ impl Trial {
         (producer, ProducerEpoch(self.rng.pick(&[1, 1, 2])), version)
     }
 
-    /// The first batches of a transaction. The rarest session brings another's batch along.
+    /// Builds the first batches of a transaction. The rarest session also includes a batch of
+    /// another producer.
     fn produce(&mut self) -> Option<Request> {
         let (producer, epoch, version) = self.session();
         let first_of = |producer| {

@@ -1,4 +1,5 @@
-//! What the leader of a classic group has to assign, by each of Kafka's assignors.
+//! Computes the assignment that the leader of a classic group must produce with each of Kafka's
+//! assignors.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -13,11 +14,11 @@ use super::embedded::{Assignment, Subscription};
 use super::holding::Partitions;
 use crate::clients::turn::Partition;
 
-/// The partitions of each wanted topic that exists.
+/// The partition count of each subscribed topic that exists.
 pub type Counts = BTreeMap<TopicName, usize>;
 pub type Assignments = Vec<(Arc<str>, Bytes)>;
 
-/// What a member has asked for, and what it gets.
+/// A member's subscription and its assigned partitions.
 struct Share<'a> {
     member: &'a JoinedMember,
     asked: Subscription,
@@ -42,7 +43,7 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
         }
         shares.push(Share { member, asked, given: Partitions::new() });
     }
-    // Static members come first, by their names (KIP-345).
+    // Static members come first, sorted by instance id (KIP-345).
     shares.sort_by_key(|Share { member, .. }| {
         (member.instance.is_none(), Arc::clone(member.instance.as_ref().unwrap_or(&member.member)))
     });
@@ -52,14 +53,15 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
     let all: Vec<Partition> = counts.iter().flat_map(each).collect();
     let is_cooperative = by == AssignmentStrategy::CooperativeSticky;
     match by {
-        AssignmentStrategy::Range => in_ranges(&mut shares, &all),
-        AssignmentStrategy::RoundRobin => in_turn(&mut shares, &all),
+        AssignmentStrategy::Range => assign_range(&mut shares, &all),
+        AssignmentStrategy::RoundRobin => assign_round_robin(&mut shares, &all),
         AssignmentStrategy::Sticky | AssignmentStrategy::CooperativeSticky => {
-            as_before(&mut shares, &all);
+            assign_sticky(&mut shares, &all);
         }
     }
     let assignment = |(index, share): (usize, &Share<'_>)| {
-        // KIP-429: what another member may still read is assigned in the next round.
+        // KIP-429: a partition that another member may still be reading is assigned in the next
+        // rebalance.
         let is_free = |it: &&Partition| {
             let mut others = shares.iter().filter(|other| other.member != share.member);
             others.all(|other| !other.asked.owned.contains(*it))
@@ -76,34 +78,36 @@ pub fn assign(by: AssignmentStrategy, members: &[JoinedMember], counts: &Counts)
     assignments
 }
 
-/// The members that want a topic.
-fn takers(shares: &[Share<'_>], topic: &TopicName) -> Vec<usize> {
+/// Returns the indexes of the members that subscribe to a topic.
+fn subscribers(shares: &[Share<'_>], topic: &TopicName) -> Vec<usize> {
     (0..shares.len()).filter(|index| shares[*index].asked.topics.contains(topic)).collect()
 }
 
-fn in_ranges(shares: &mut [Share<'_>], all: &[Partition]) {
+fn assign_range(shares: &mut [Share<'_>], all: &[Partition]) {
     for mut left in all.chunk_by(|one, other| one.0 == other.0) {
-        let takers = takers(shares, &left[0].0);
-        for (place, taker) in takers.iter().enumerate() {
-            let (own, rest) = left.split_at(left.len().div_ceil(takers.len() - place));
-            shares[*taker].given.extend(own.iter().cloned());
+        let subscribers = subscribers(shares, &left[0].0);
+        for (position, subscriber) in subscribers.iter().enumerate() {
+            let (own, rest) = left.split_at(left.len().div_ceil(subscribers.len() - position));
+            shares[*subscriber].given.extend(own.iter().cloned());
             left = rest;
         }
     }
 }
 
-fn in_turn(shares: &mut [Share<'_>], all: &[Partition]) {
+fn assign_round_robin(shares: &mut [Share<'_>], all: &[Partition]) {
     let mut next = 0;
     for partition in all {
-        let takers = takers(shares, &partition.0);
-        if let Some(taker) = takers.iter().find(|it| **it >= next).or(takers.first()) {
-            shares[*taker].given.insert(partition.clone());
-            next = taker + 1;
+        let subscribers = subscribers(shares, &partition.0);
+        if let Some(subscriber) = subscribers.iter().find(|it| **it >= next).or(subscribers.first())
+        {
+            shares[*subscriber].given.insert(partition.clone());
+            next = subscriber + 1;
         }
     }
 }
 
-/// The only member that claims a partition with the newest generation (KAFKA-12984).
+/// Returns the member that claims a partition with the newest generation, if there is exactly one
+/// (KAFKA-12984).
 fn owner(shares: &[Share<'_>], partition: &Partition) -> Option<usize> {
     let claims = || shares.iter().enumerate().filter(|(_, it)| it.asked.owned.contains(partition));
     let newest = claims().map(|(_, it)| it.asked.generation).max()?;
@@ -111,29 +115,30 @@ fn owner(shares: &[Share<'_>], partition: &Partition) -> Option<usize> {
     owners.next().map(|(index, _)| index).filter(|_| owners.next().is_none())
 }
 
-/// KIP-54: members keep what they have, unless another that wants it has at least two fewer.
-fn as_before(shares: &mut [Share<'_>], all: &[Partition]) {
-    let poorest = |shares: &[Share<'_>], (topic, _): &Partition| {
-        takers(shares, topic).into_iter().min_by_key(|it| shares[*it].given.len())
+/// Sticky assignment (KIP-54): a member keeps a partition unless another subscriber has at least
+/// two fewer.
+fn assign_sticky(shares: &mut [Share<'_>], all: &[Partition]) {
+    let least_loaded = |shares: &[Share<'_>], (topic, _): &Partition| {
+        subscribers(shares, topic).into_iter().min_by_key(|it| shares[*it].given.len())
     };
     let mut free = Vec::new();
     for partition in all {
-        match owner(shares, partition).filter(|it| takers(shares, &partition.0).contains(it)) {
+        match owner(shares, partition).filter(|it| subscribers(shares, &partition.0).contains(it)) {
             Some(owner) => shares[owner].given.extend([partition.clone()]),
             None => free.push(partition),
         }
     }
     for partition in free {
-        if let Some(taker) = poorest(shares, partition) {
-            shares[taker].given.insert(partition.clone());
+        if let Some(subscriber) = least_loaded(shares, partition) {
+            shares[subscriber].given.insert(partition.clone());
         }
     }
     let unfair = |shares: &[Share<'_>]| {
-        let mut richest: Vec<_> = shares.iter().map(|it| &it.given).enumerate().collect();
-        richest.sort_by_key(|(_, given)| Reverse(given.len()));
-        richest.into_iter().find_map(|(from, given)| {
+        let mut by_load: Vec<_> = shares.iter().map(|it| &it.given).enumerate().collect();
+        by_load.sort_by_key(|(_, given)| Reverse(given.len()));
+        by_load.into_iter().find_map(|(from, given)| {
             given.iter().rev().find_map(|partition| {
-                let to = poorest(shares, partition)?;
+                let to = least_loaded(shares, partition)?;
                 (shares[to].given.len() + 2 <= given.len()).then(|| (from, to, partition.clone()))
             })
         })

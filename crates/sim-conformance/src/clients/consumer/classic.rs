@@ -1,5 +1,5 @@
-//! A member of the classic protocol joins when it has reason to, syncs, and sends its heartbeats in
-//! time, each with the id and the generation that it was given.
+//! A classic protocol member joins when needed, syncs, and sends heartbeats on time, always with
+//! its assigned member id and generation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,30 +20,32 @@ use super::view::View;
 use crate::clients::links::Flight;
 use crate::clients::turn::{Bound, Retry, Turn, is_passing};
 
-/// What only a member of the classic protocol keeps.
+/// The member state that is specific to the classic protocol.
 #[derive(Clone, Default)]
 pub struct Round {
-    /// Of JoinGroup and SyncGroup.
+    /// The backoff of JoinGroup and SyncGroup.
     retry: Retry,
     pub must_rejoin: bool,
-    /// The generation that has assigned what it holds.
+    /// The generation in which the owned partitions were assigned.
     holds_since: Option<i32>,
-    /// The last one in which it has claimed that, as far as its coordinator is sure to know.
+    /// The last generation in which the coordinator has certainly received the member's claim to
+    /// them.
     claimed_until: Option<i32>,
-    /// Its last assignment, with the generation.
+    /// The last assignment and its generation.
     memory: Option<(Partitions, i32)>,
-    /// If it leads: the topics of all members, and their partitions when it assigned them.
+    /// For the group leader: the topics of all members, and their partition counts at assignment
+    /// time.
     pub wanted: BTreeSet<TopicName>,
     counts: Option<Counts>,
 }
 
-fn is_put_out(error: ErrorCode) -> bool {
+fn loses_membership(error: ErrorCode) -> bool {
     use ErrorCode::{GroupIdNotFound, IllegalGeneration, UnknownMemberId};
     matches!(error, UnknownMemberId | IllegalGeneration | GroupIdNotFound)
 }
 
 impl Member {
-    /// None if the application has an assignor of its own.
+    /// Returns the assignment strategy, or `None` if the application has a custom assignor.
     fn strategy(&self) -> Option<AssignmentStrategy> {
         let is_known = self.group.as_ref().is_some_and(|it| it.assignor.is_none());
         is_known.then_some(self.config.partition_assignment_strategy)
@@ -73,7 +75,8 @@ impl Member {
             };
             self.round.must_rejoin |= self.round.counts.as_ref().is_some_and(has_changed);
             if self.round.must_rejoin && self.holding.is_settled() {
-                // KIP-429: only with a cooperative assignor does it keep partitions while it joins.
+                // KIP-429: a member keeps its partitions while it rejoins only with a cooperative
+                // assignor.
                 if self.strategy() != Some(AssignmentStrategy::CooperativeSticky) {
                     self.holding.keeps(&Partitions::new());
                 }
@@ -99,8 +102,11 @@ impl Member {
         due.into_iter().flatten().min()
     }
 
-    /// Whether the request is the one that is due.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are of the other protocol")]
+    /// Records a request, and returns whether it is the expected one.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other requests belong to the consumer protocol"
+    )]
     pub(super) fn asks_in_round(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) -> bool {
         let own = self.named();
         let (names, generation) = ((&own.group, &own.member, &own.instance), own.generation);
@@ -143,7 +149,7 @@ impl Member {
         }
     }
 
-    /// A request is answered, or will not be. True if that confirms the member's partitions.
+    /// Processes the result of a request. Returns `true` if it confirms the member's partitions.
     pub(super) fn has_heard(&mut self, reply: Reply<'_>, view: &View, turn: &Turn<'_, '_>) -> bool {
         let Reply { of, response, error } = reply;
         if self.beating.take_if(|beating| *beating == of).is_some() {
@@ -153,7 +159,7 @@ impl Member {
             } else if is_passing(error) {
                 self.beats.failed(turn);
             } else {
-                self.is_put_out(error);
+                self.loses_membership(error);
             }
             return error.is_ok() && self.has_place();
         }
@@ -175,7 +181,7 @@ impl Member {
                 if is_passing(error) {
                     self.round.claimed_until = self.round.holds_since;
                 } else if error != ErrorCode::RebalanceInProgress {
-                    self.is_put_out(error);
+                    self.loses_membership(error);
                 }
             }
         }
@@ -184,15 +190,16 @@ impl Member {
 
     fn has_joined(&mut self, answer: &JoinGroupResponse, view: &View, turn: &Turn<'_, '_>) {
         if answer.protocol.as_deref() != Some(self.assignor()) {
-            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+            return self.loses_membership(ErrorCode::InconsistentGroupProtocol);
         }
         self.id = Arc::clone(&answer.member);
-        // KIP-345: a leader may have given its partitions away in a round without it.
+        // KIP-345: the leader may have reassigned the partitions in a rebalance that this member
+        // missed.
         let has_leapt =
             answer.generation > self.round.claimed_until.unwrap_or(-1).saturating_add(1);
         let claims = self.named().instance.is_some() && !self.holding.owned.is_empty();
         if has_leapt && claims && !answer.leader.is_empty() {
-            return self.is_put_out(ErrorCode::IllegalGeneration);
+            return self.loses_membership(ErrorCode::IllegalGeneration);
         }
         (self.generation, self.round.claimed_until) = (answer.generation, Some(answer.generation));
         self.beats = Retry::at(turn.now + turn.settings.consumer.heartbeat_interval);
@@ -201,7 +208,7 @@ impl Member {
         let members = answer.members.iter().filter(|_| leads);
         let subscriptions = members.filter_map(|it| Subscription::read(&it.subscription));
         self.round.wanted = subscriptions.flat_map(|it| it.topics).collect();
-        // KIP-814: the last assignment of a static leader may stand.
+        // KIP-814: a static leader may skip the assignment and keep the previous one.
         self.round.counts = (leads && answer.skip_assignment).then(|| self.counts(view));
         self.stage = match leads && !answer.skip_assignment {
             true => Stage::Assigning(answer.members.clone()),
@@ -212,28 +219,29 @@ impl Member {
     fn has_synced(&mut self, answer: &SyncGroupResponse) {
         let Some(Assignment { partitions, is_interim }) = Assignment::read(&answer.assignment)
         else {
-            return self.is_put_out(ErrorCode::InconsistentGroupProtocol);
+            return self.loses_membership(ErrorCode::InconsistentGroupProtocol);
         };
         let wanted = partitions.iter().filter(|(topic, _)| self.topics.contains(topic));
         let target: Partitions = wanted.cloned().collect();
-        // KIP-429: what it gives up, or does not want, goes to another member in the next round.
+        // KIP-429: partitions that are revoked or not subscribed go to another member in the next
+        // rebalance.
         let leaves_some = !self.holding.owned.is_subset(&target) || target != partitions;
         self.round.must_rejoin |= leaves_some || is_interim;
         self.holding.keeps(&target);
         self.stage = Stage::Reconciling(target);
     }
 
-    /// A commit in the name of its present generation is refused.
+    /// Processes the rejection of a commit from the current generation.
     pub(super) fn commit_refused(&mut self, error: ErrorCode) {
         self.round.must_rejoin |= error == ErrorCode::RebalanceInProgress;
-        if is_put_out(error) || error == ErrorCode::FencedInstanceId {
-            self.is_put_out(error);
+        if loses_membership(error) || error == ErrorCode::FencedInstanceId {
+            self.loses_membership(error);
         }
     }
 
-    fn is_put_out(&mut self, error: ErrorCode) {
+    fn loses_membership(&mut self, error: ErrorCode) {
         self.holding.loses();
-        self.stage = if is_put_out(error) { Stage::Out } else { Stage::Failed(error) };
+        self.stage = if loses_membership(error) { Stage::Out } else { Stage::Failed(error) };
         (self.generation, self.round.holds_since, self.beating) = (-1, None, None);
         if error != ErrorCode::IllegalGeneration {
             self.id = Arc::default();

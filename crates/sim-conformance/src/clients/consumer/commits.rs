@@ -1,5 +1,6 @@
-//! A consumer commits what its application asks for, in order and in the name of its membership,
-//! and tells it what came of that. One that commits by itself does so in time, and no more often.
+//! A consumer commits the offsets that its application requests, in order and with its current
+//! membership, and reports the outcomes. Auto-commits happen on time and no more often than
+//! configured.
 
 use std::sync::Arc;
 
@@ -15,17 +16,17 @@ use crate::clients::turn::{Bound, Retry, Turn, passes};
 
 #[derive(Clone)]
 pub struct Commit {
-    /// None if it is the consumer's own.
+    /// `None` for an auto-commit.
     call: Option<CallId>,
-    /// What is not accepted yet.
+    /// The positions that are not accepted yet.
     positions: Vec<Position>,
-    /// [`super::holding::Holding::losses`] when it was asked for.
+    /// The value of [`super::holding::Holding::losses`] when the commit was requested.
     losses: u64,
     until: Instant,
     retry: Retry,
-    /// The membership that its request names, while that has no answer.
+    /// The membership in the in-flight request, if there is one.
     sent_by: Option<GroupMetadata>,
-    /// A try may have had its effect.
+    /// Whether an attempt may have taken effect.
     is_in_doubt: bool,
 }
 
@@ -43,7 +44,7 @@ impl Consumer {
     }
 
     pub(super) fn queues(&mut self, call: Option<CallId>, mut all: Vec<Position>, until: Instant) {
-        // KIP-320: the next owner has to find out whether the log was truncated.
+        // KIP-320: the next owner needs the epoch to detect log truncation.
         for it in all.iter_mut().filter(|it| it.leader_epoch == LeaderEpoch::NONE) {
             let partition = (it.topic.clone(), it.partition);
             let present = self.readings.get(&partition).and_then(|reading| reading.at());
@@ -73,7 +74,8 @@ impl Consumer {
         }
     }
 
-    /// `auto.commit.interval.ms` counts when the application polls, or else in the background.
+    /// Auto-commits if `auto.commit.interval.ms` has elapsed. A setting selects whether this
+    /// happens in a poll or in the background.
     pub(super) fn commits_in_time(&mut self, is_in_background: bool, now: Instant) {
         let config = &self.config;
         let is_free = self.commits.is_empty() && self.leaving.is_none();
@@ -114,7 +116,7 @@ impl Consumer {
         self.member.hindrance().is_none().then(|| bound.of(first.retry))
     }
 
-    /// Whether it is the request of the first commit.
+    /// Records a commit request, and returns whether it matches the first queued commit.
     pub(super) fn sends_commit(&mut self, request: &OffsetCommitRequest) -> bool {
         let mut by = self.member.named();
         if !self.member.is_subscribed() {
@@ -143,7 +145,7 @@ impl Consumer {
             let accepted = (TopicRef::Name(it.topic.clone()), it.partition, ErrorCode::None);
             !answer.partitions.contains(&accepted)
         });
-        // An error that no retry can mend counts first.
+        // A non-retriable error takes precedence.
         let errors = answer.partitions.iter().map(|it| it.2).filter(|it| !it.is_ok());
         let error = errors.min_by_key(|it| passes(*it)).unwrap_or(ErrorCode::NetworkException);
         let place = self.member.has_place().then(|| self.member.named());
@@ -157,7 +159,7 @@ impl Consumer {
                 self.coordinator.is_denied(node, turn.now);
             }
         } else if error == ErrorCode::StaleMemberEpoch && place.is_some() && place != by {
-            // KIP-848: it tries again with its newer epoch.
+            // KIP-848: the consumer retries with its newer member epoch.
             first.retry.is_due_by(turn.now);
         } else {
             if self.member.is_classic() && place == by {
@@ -170,7 +172,7 @@ impl Consumer {
     pub(super) fn owes_commits(&self, turn: &mut Turn<'_, '_>) {
         let has_timer = self.is_automatic() && self.config.auto_commit_in_background;
         match self.commits.front() {
-            Some(first) if first.sent_by.is_none() => turn.owes(first.until, "give a commit up"),
+            Some(first) if first.sent_by.is_none() => turn.owes(first.until, "time out a commit"),
             None if has_timer && !self.readings.is_empty() && self.leaving.is_none() => {
                 turn.owes(self.auto_at, "commit");
             }

@@ -1,5 +1,5 @@
-//! A member of KIP-848 sends its heartbeats in time, with its epoch, and with just what its
-//! coordinator may not know. It gives partitions up before it takes new ones.
+//! A KIP-848 member sends heartbeats on time, with its epoch and with only the fields that its
+//! coordinator may not have. It revokes partitions before it accepts new ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,23 +17,25 @@ use super::view::View;
 use crate::clients::links::Flight;
 use crate::clients::turn::{Bound, Retry, Turn, is_passing};
 
-/// Then it asks for its whole assignment: a change may have been told to a late heartbeat.
-const BRIEF_IN_A_ROW: u32 = 9;
+/// After this many partial heartbeats, the member requests its full assignment, because a change
+/// may have been sent in the response to a delayed heartbeat.
+const MAX_PARTIAL_HEARTBEATS: u32 = 9;
 
-/// What only a member of KIP-848 keeps.
+/// The member state that is specific to KIP-848.
 #[derive(Clone, Default)]
 pub struct Reports {
-    /// Its assignment, until it has all of it.
+    /// The target assignment, until it is fully reconciled.
     target: Option<TopicPartitions>,
-    /// Of the topics that it holds.
+    /// The ids of the topics with owned partitions.
     ids: BTreeMap<TopicName, TopicId>,
     sent: Option<Report>,
     acknowledged: Option<Report>,
-    /// Heartbeats since the last one with all fields.
+    /// The number of heartbeats since the last one with all fields.
     brief: u32,
-    /// What it has named in the heartbeat under way, if that checks its assignment.
+    /// The partitions listed in the in-flight heartbeat, if it requests the full assignment.
     checked: Option<TopicPartitions>,
-    /// It has found another coordinator since, and so may have forgotten that.
+    /// Whether the member has since found another coordinator, and so may have discarded the
+    /// acknowledged state.
     pub has_strayed: bool,
 }
 
@@ -42,7 +44,8 @@ struct Report {
     epoch: i32,
     topics: BTreeSet<TopicName>,
     owned: Partitions,
-    /// Assigned, and not held yet. It names these too, or its coordinator would give them away.
+    /// Partitions that are assigned but not owned yet. The member lists these too, or the
+    /// coordinator would reassign them.
     untaken: Vec<(TopicId, i32)>,
 }
 
@@ -56,7 +59,7 @@ impl Member {
         self.held_name(id).or_else(|| self.topics.iter().find(has_id))
     }
 
-    /// Whether it misses a topic of its subscription or of its assignment in the metadata.
+    /// Returns whether a subscribed or assigned topic is missing from the metadata.
     pub fn lacks_topic(&self, view: &View) -> bool {
         self.topics.iter().any(|topic| view.topic(topic).is_none())
             || self.reports.target.iter().flatten().any(|(id, _)| self.name(*id, view).is_none())
@@ -89,7 +92,8 @@ impl Member {
         all.filter(|it| !is_held(it)).collect()
     }
 
-    /// A change goes out at once, unless the last heartbeat has failed.
+    /// Returns when the next heartbeat is due. A change is sent immediately, unless the last
+    /// heartbeat failed.
     pub(super) fn report_due(&self, bound: Bound) -> Option<Instant> {
         let joins = self.stage == Stage::Out && self.holding.is_settled();
         let is_known = bound == Bound::Earliest || !self.reports.has_strayed;
@@ -102,16 +106,16 @@ impl Member {
         ((joins || self.stage == Stage::Stable) && self.beating.is_none()).then_some(due)
     }
 
-    /// Whether the heartbeat says what it has to.
+    /// Records a heartbeat, and returns whether it has the expected fields.
     pub(super) fn asks_by_report(&mut self, flight: &Flight, is_confirmed: bool) -> bool {
         let Request::ConsumerGroupHeartbeat(beat) = &*flight.request else { return false };
         let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
         let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
         let has_all = beat.rebalance_timeout.is_some();
-        let checks = self.reports.brief >= BRIEF_IN_A_ROW && self.reports.target.is_none();
+        let checks = self.reports.brief >= MAX_PARTIAL_HEARTBEATS && self.reports.target.is_none();
         let remembers = is_confirmed && !checks && !(self.reports.has_strayed && has_all);
         let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
-        // A late heartbeat with an earlier subscription may be why its epoch has moved.
+        // The epoch may have changed because of a delayed heartbeat with an earlier subscription.
         let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
         let topics = known.is_none_or(|it| it.topics != report.topics || may_be_undone(it));
         let owned = known.is_none_or(|it| it.owned != report.owned || it.untaken != report.untaken);
@@ -138,7 +142,7 @@ impl Member {
         topics.into_iter().map(|(id, all)| (id, all.into_iter().collect())).collect()
     }
 
-    /// A heartbeat is answered, or will not be. True if that confirms the member's partitions.
+    /// Processes the result of a heartbeat. Returns `true` if it confirms the member's partitions.
     pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) -> bool {
         let Reply { of, response, error } = reply;
         if self.beating.take_if(|beating| *beating == of).is_none() {

@@ -1,4 +1,4 @@
-//! Kafka's ConsumerProtocol: the bytes that members of a classic group exchange.
+//! Kafka's ConsumerProtocol: the encoding of the subscriptions and assignments in a classic group.
 
 use std::collections::BTreeSet;
 
@@ -14,16 +14,16 @@ pub struct Subscription {
     pub topics: BTreeSet<TopicName>,
     /// The user data of the sticky assignor: the last assignment and its generation.
     pub memory: Option<(Partitions, i32)>,
-    /// From version 1 on.
+    /// Present since version 1.
     pub owned: Partitions,
-    /// From version 2 on.
+    /// Present since version 2.
     pub generation: i32,
 }
 
 #[derive(Default)]
 pub struct Assignment {
     pub partitions: Partitions,
-    /// Its member has to join again.
+    /// Whether the member must rejoin.
     pub is_interim: bool,
 }
 
@@ -102,11 +102,11 @@ fn partitions(bytes: &mut Bytes) -> Option<Partitions> {
 }
 
 fn put_count(bytes: &mut Vec<u8>, count: usize) {
-    bytes.put_i32(i32::try_from(count).expect("a run has few partitions"));
+    bytes.put_i32(i32::try_from(count).expect("the count fits in i32"));
 }
 
 fn put_name(bytes: &mut Vec<u8>, name: &str) {
-    bytes.put_i16(i16::try_from(name.len()).expect("names are short"));
+    bytes.put_i16(i16::try_from(name.len()).expect("the name length fits in i16"));
     bytes.put_slice(name.as_bytes());
 }
 

@@ -1,5 +1,5 @@
-//! A consumer asks the coordinator that it has looked up, what is due and when it is due. A member
-//! takes committed offsets only from one that has confirmed its partitions.
+//! A consumer sends the expected requests, on time, to the coordinator that it looked up. A member
+//! fetches committed offsets only from a coordinator that has confirmed its partitions.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,25 +18,27 @@ use crate::clients::turn::{Bound, Retry, Turn, is_elsewhere, passes};
 #[derive(Clone, Default)]
 pub struct Coordinator {
     found: Option<NodeId>,
-    /// Where the last request went.
+    /// The destination of the last request.
     line: Option<(ConnId, NodeId)>,
-    /// It surely has the one that it has found, and a connection to it.
+    /// Whether the consumer certainly still has the coordinator that it found, and a connection to
+    /// it.
     is_reached: bool,
-    /// It may have given one up that was out of reach, which counts as a failed lookup.
+    /// Whether the consumer may have dropped an unreachable coordinator, which counts as a failed
+    /// lookup.
     may_have_failed: bool,
     is_asked: bool,
     lookups: Retry,
-    /// The last one that has confirmed the member's partitions.
+    /// The last coordinator that confirmed the member's partitions.
     confirmed: Option<NodeId>,
 }
 
-/// A call to unsubscribe or to close.
+/// An unsubscribe or close call in progress.
 #[derive(Clone, Copy)]
 pub struct Leaving {
     call: CallId,
     until: Instant,
     pub closes: bool,
-    /// Its commits are over, and so is its membership.
+    /// Whether the commits have finished and the membership has ended.
     has_left: bool,
 }
 
@@ -98,7 +100,8 @@ impl Consumer {
         }
     }
 
-    /// Revoked partitions are kept until the last commit for them is answered.
+    /// Returns whether revoked partitions can be released. They are kept until their last commit
+    /// completes.
     fn may_release(&self) -> bool {
         self.member.holding.is_given_up() && self.commits.is_empty() && self.leaving.is_none()
     }
@@ -108,7 +111,8 @@ impl Consumer {
         found.is_some() && found != confirmed && self.leaving.is_none()
     }
 
-    /// A coordinator that was replaced has old offsets, and cannot confirm what it has missed.
+    /// Returns whether offset fetches must wait for a confirmation. A replaced coordinator has
+    /// stale offsets, and cannot confirm an assignment that it missed.
     fn awaits_confirmation(&self) -> bool {
         let member = &self.member;
         let has_generation = member.generation >= 0 && member.stage != Stage::Away;
@@ -127,8 +131,8 @@ impl Consumer {
         let is_reached = own.is_reached;
         self.view.is_doubted |= !is_reached && is_due(self.next_due(Bound::Earliest), now);
         self.member.reports.has_strayed |= self.is_unconfirmed();
-        // It asks for the confirmation at once, unless its last heartbeat has failed, or its next
-        // round will bring one.
+        // The member requests the confirmation immediately, unless its last heartbeat failed or the
+        // next rebalance will provide one.
         let awaits_round = self.member.is_classic() && self.member.round.must_rejoin;
         let hurries = self.member.beats.failures == 0 && !awaits_round;
         if self.is_unconfirmed() && self.member.has_place() && hurries {
@@ -144,7 +148,7 @@ impl Consumer {
         self.member.due(bound).filter(|_| self.leaving.is_none())
     }
 
-    /// When it next has something for its coordinator.
+    /// Returns when the next request to the coordinator is due.
     fn next_due(&self, bound: Bound) -> Option<Instant> {
         let farewell = self.farewell.as_ref().map(|_| Instant::ZERO);
         let all =
@@ -158,13 +162,21 @@ impl Consumer {
         if let Request::FindCoordinator(_) = request {
             let is_needed = is_due(self.next_due(early), now);
             let own = &mut self.coordinator;
-            must!(turn, is_needed && !own.is_reached && !own.is_asked, "needs no {name}");
+            must!(
+                turn,
+                is_needed && !own.is_reached && !own.is_asked,
+                "sent an unnecessary {name}"
+            );
             own.lookups.tries(name, turn);
             (own.found, own.is_asked) = (None, true);
             return;
         }
         let own = &mut self.coordinator;
-        must!(turn, own.found == Some(node), "sends {name} to b{node}, not to its coordinator");
+        must!(
+            turn,
+            own.found == Some(node),
+            "sent {name} to b{node}, which is not the coordinator that it looked up"
+        );
         (own.line, own.is_reached, own.may_have_failed) = (Some((flight.conn, node)), true, false);
         let is_right = if let Request::OffsetCommit(it) = request {
             is_due(self.commit_due(early), now) && self.sends_commit(it)
@@ -179,7 +191,7 @@ impl Consumer {
         } else {
             self.member.asks_by_report(flight, self.coordinator.confirmed == Some(node))
         };
-        must!(turn, is_right, "sends what is not due: {request:?}");
+        must!(turn, is_right, "sent an unexpected request: {request:?}");
     }
 
     pub(super) fn coordinator_ended(&mut self, to: &Flight, reply: Reply<'_>, turn: &Turn<'_, '_>) {
@@ -227,17 +239,17 @@ impl Consumer {
     pub(super) fn owes_group(&self, turn: &mut Turn<'_, '_>) {
         let (own, late, now) = (&self.coordinator, Bound::Latest, turn.now);
         self.owes_commits(turn);
-        self.lookups.iter().for_each(|it| turn.owes(it.until, "give up asking for offsets"));
+        self.lookups.iter().for_each(|it| turn.owes(it.until, "time out an offset lookup"));
         match (self.leaving, self.member.poll_by) {
-            (Some(leaving), _) => turn.owes(leaving.until, "give up leaving its group"),
-            (None, Some(at)) => turn.owes(at, "leave for want of a poll"),
+            (Some(leaving), _) => turn.owes(leaving.until, "time out leaving its group"),
+            (None, Some(at)) => turn.owes(at, "leave its group after max.poll.interval.ms"),
             (None, None) => {}
         }
         if self.may_release() {
-            turn.owes(now, "give revoked partitions up");
+            turn.owes(now, "release revoked partitions");
         }
         if own.is_reached {
-            // A heartbeat that is due with a SyncGroup follows in a later step.
+            // A heartbeat that is due at the same time as a SyncGroup is sent in a later step.
             let has_synced = turn.step.sent().any(|it| matches!(it, Request::SyncGroup(_)));
             let may_ask = !self.awaits_confirmation();
             let all = [
@@ -246,13 +258,15 @@ impl Consumer {
                 self.member_due(late).filter(|_| !has_synced),
                 self.farewell.as_ref().map(|_| now),
             ];
-            all.into_iter().flatten().for_each(|at| turn.sends_by(at, "ask its coordinator"));
+            all.into_iter()
+                .flatten()
+                .for_each(|at| turn.sends_by(at, "send a request to its coordinator"));
         } else if let (None, false, Some(_)) = (own.found, own.is_asked, self.view.line)
             && let Some(due) = self.next_due(late)
         {
             let longest = own.lookups.earliest + turn.settings.longest_backoff();
             let pause = if own.may_have_failed { longest } else { own.lookups.latest };
-            turn.sends_by(due.max(pause), "look its coordinator up");
+            turn.sends_by(due.max(pause), "look up its coordinator");
         }
     }
 }

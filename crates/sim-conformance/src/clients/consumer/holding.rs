@@ -1,4 +1,5 @@
-//! What a member holds, and what its application is told of that: one change a poll, losses first.
+//! The partitions that a member owns, and how changes reach its application: one change per poll,
+//! lost partitions first.
 
 use std::collections::BTreeSet;
 
@@ -11,16 +12,17 @@ pub type Partitions = BTreeSet<Partition>;
 #[derive(Clone, Default)]
 pub struct Holding {
     pub owned: Partitions,
-    /// What the application takes for its own.
+    /// The partitions that the application considers its own.
     known: Partitions,
     revoked: Option<(Partitions, Revocation)>,
-    /// The application does not know it yet.
+    /// Lost partitions that have not been reported to the application yet.
     lost: Partitions,
-    /// It may still work on revoked partitions, which were lost meanwhile.
+    /// Whether the application may still be processing revoked partitions that have since been
+    /// lost.
     may_work: bool,
-    /// The membership that it has yet to be told of.
+    /// The membership that has not been reported to the application yet.
     pub news: Option<GroupMetadata>,
-    /// How often everything was lost.
+    /// The number of times that all partitions were lost.
     pub losses: u64,
 }
 
@@ -33,7 +35,7 @@ enum Revocation {
 }
 
 impl Holding {
-    /// Whether the member waits for no poll.
+    /// Returns whether the member can proceed without waiting for a poll.
     pub fn is_settled(&self) -> bool {
         self.revoked.is_none() && self.lost.is_empty() && !self.may_work
     }
@@ -42,7 +44,8 @@ impl Holding {
         matches!(self.revoked, Some((_, Revocation::GivenUp)))
     }
 
-    /// The others are revoked; at once, if the application has not heard of them.
+    /// Revokes all partitions except `kept`. Those not yet reported to the application are dropped
+    /// immediately.
     pub fn keeps(&mut self, kept: &Partitions) {
         self.owned.retain(|it| kept.contains(it) || self.known.contains(it));
         let revoked = &self.owned - kept;
@@ -62,7 +65,7 @@ impl Holding {
         }
     }
 
-    /// What the application was told to give up is not lost to it.
+    /// Marks all partitions as lost, except those already reported to the application as revoked.
     pub fn loses(&mut self) {
         let (mut lost, mut may_work) = (&self.lost | &self.known, self.may_work);
         if let Some((revoked, state @ (Revocation::Told | Revocation::GivenUp))) = &self.revoked {

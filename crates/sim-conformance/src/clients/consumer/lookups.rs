@@ -1,4 +1,5 @@
-//! A consumer asks for committed offsets: of new partitions, all at once, and for its application.
+//! A consumer fetches committed offsets for all new partitions in one request, and on behalf of its
+//! application.
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{CallId, CorrelationId, LeaderEpoch, Offset, TopicRef};
@@ -12,7 +13,7 @@ use super::{Consumer, Reply};
 use crate::clients::links::Flight;
 use crate::clients::turn::{Bound, Partition, Retry, Turn, passes};
 
-/// A call of the application.
+/// An application call for committed offsets.
 #[derive(Clone)]
 pub struct Lookup {
     call: CallId,
@@ -32,7 +33,7 @@ fn is_about(offset: &FetchedOffset, (topic, partition): &Partition) -> bool {
     offset.partition == *partition && matches!(&offset.topic, TopicRef::Name(it) if it == topic)
 }
 
-/// The offset, unless it is missing or refused.
+/// Returns the offset, or an error if it is missing or was rejected.
 fn given(offset: Option<&FetchedOffset>) -> Result<&FetchedOffset, ErrorCode> {
     let offset = offset.ok_or(ErrorCode::NetworkException)?;
     if offset.error.is_ok() { Ok(offset) } else { Err(offset.error) }
@@ -58,7 +59,8 @@ impl Consumer {
         lookups.map(|it| bound.of(it.retry)).chain(self.starts_due(bound)).min()
     }
 
-    /// Whether something waits for just this request.
+    /// Records an OffsetFetch, and returns whether new partitions or a call were waiting for
+    /// exactly this request.
     pub(super) fn looks_for(&mut self, by: &Flight, it: &OffsetFetchRequest, now: Instant) -> bool {
         let (own, correlation) = (self.member.named(), by.correlation);
         let has_epoch = !self.member.is_classic() && self.member.has_place();
@@ -66,7 +68,7 @@ impl Consumer {
             let all = all.iter().map(|(topic, at)| (TopicRef::Name(topic.clone()), *at));
             let member = has_epoch.then(|| (own.member.clone(), own.generation));
             let (group, partitions) = (own.group.clone(), Some(all.collect()));
-            // KIP-447: a transaction of the last owner may still commit an offset.
+            // KIP-447: a transaction of the previous owner may still commit an offset.
             it.require_stable && it.groups == [OffsetFetchGroup { group, member, partitions }]
         };
         let waiting = self.readings.iter().filter(|(_, it)| waits(it));
@@ -132,7 +134,7 @@ impl Consumer {
                         false => Place::at(found.offset, found.leader_epoch, LeaderEpoch::NONE),
                     });
                 }
-                // It is up to the next heartbeat whether the member is fenced.
+                // The next heartbeat determines whether the member is fenced.
                 Err(
                     E::StaleMemberEpoch
                     | E::UnknownMemberId

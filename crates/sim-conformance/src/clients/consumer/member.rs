@@ -1,5 +1,5 @@
-//! What members of both protocols have in common. One whose application does not poll in time
-//! leaves its group (KIP-62).
+//! The member state that both group protocols share. A member leaves its group if the application
+//! does not poll in time (KIP-62).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,52 +23,53 @@ use crate::clients::turn::{Bound, Retry};
 pub struct Member {
     pub config: Arc<ConsumerConfig>,
     pub group: Option<GroupSetup>,
-    /// Its subscription; empty if it has none.
+    /// The subscribed topics. Empty if there is no subscription.
     pub topics: BTreeSet<TopicName>,
-    /// How often it has subscribed.
+    /// The number of subscribe calls.
     pub subscriptions: u64,
     pub holding: Holding,
     pub stage: Stage,
     pub id: Arc<str>,
-    /// Or its member epoch.
+    /// The generation, or the member epoch with KIP-848.
     pub generation: i32,
-    /// The heartbeat whose answer counts.
+    /// The in-flight heartbeat. Responses to other heartbeats are ignored.
     pub beating: Option<CorrelationId>,
     pub beats: Retry,
     pub round: Round,
     pub reports: Reports,
-    /// When its application has to poll again.
+    /// The deadline for the application's next poll.
     pub poll_by: Option<Instant>,
-    /// Since when its application works, if nothing becomes due meanwhile.
+    /// When the application started processing, if the member sends no heartbeats during
+    /// processing.
     silent: Option<Instant>,
 }
 
-/// Those between `Out` and `Stable` are of the classic protocol.
+/// The stage of a membership. The stages between `Out` and `Stable` belong to the classic protocol.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// It joins when it can.
+    /// The member joins as soon as it can.
     Out,
     Joining(CorrelationId),
-    /// It leads, and waits for the metadata of what the members want.
+    /// The member is the group leader and is waiting for the metadata of the subscribed topics.
     Assigning(Vec<JoinedMember>),
-    /// With what it has to assign; none if that is up to an assignor of the application's.
+    /// Holds the expected assignments, or `None` if the application has a custom assignor.
     Joined(Option<Assignments>),
     Syncing(CorrelationId),
-    /// It takes these once its application has given the others up.
+    /// The member takes these partitions once the application has released the others.
     Reconciling(Partitions),
     Stable,
-    /// It has not subscribed, or has left for want of a poll.
+    /// The member has not subscribed, or left because the application did not poll in time.
     #[default]
     Away,
-    /// Only a new subscription helps it.
+    /// Only a new subscription clears the error.
     Failed(ErrorCode),
 }
 
-/// How a member tells its coordinator that it leaves.
+/// The request with which a member leaves its group.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Farewell {
     LeaveGroup(Arc<str>),
-    /// With this member epoch.
+    /// A heartbeat with this member epoch.
     Heartbeat(i32),
 }
 
@@ -85,12 +86,12 @@ impl Member {
         self.config.group_protocol == GroupProtocol::Classic
     }
 
-    /// The topics of which it needs metadata.
+    /// Returns the topics for which the member needs metadata.
     pub fn needs(&self) -> impl Iterator<Item = &TopicName> {
         self.topics.iter().chain(&self.round.wanted)
     }
 
-    /// It forgets its membership.
+    /// Resets the membership and enters `stage`.
     fn begins(&mut self, stage: Stage) {
         let generation = if self.is_classic() { -1 } else { 0 };
         let Member { config, group, topics, subscriptions, holding, .. } = std::mem::take(self);
@@ -115,7 +116,7 @@ impl Member {
         farewell
     }
 
-    /// A static member keeps its place (KIP-345).
+    /// Returns the expected leave request. A static member keeps its membership (KIP-345).
     fn farewell(&self) -> Option<Farewell> {
         let is_static = self.named().instance.is_some();
         if matches!(self.stage, Stage::Away | Stage::Failed(_)) {
@@ -135,14 +136,14 @@ impl Member {
         }
     }
 
-    /// A poll is answered.
+    /// Records that a poll has returned.
     pub fn lets_work(&mut self, now: Instant) {
         let config = &self.config;
         self.poll_by = self.is_subscribed().then(|| now + config.max_poll_interval);
         self.silent = (!config.heartbeat_while_working).then_some(now);
     }
 
-    /// Takes the steps that need no answer.
+    /// Makes the transitions that need no response.
     pub fn goes_on(&mut self, view: &View, now: Instant) -> Option<Farewell> {
         if self.poll_by.is_some_and(|at| at <= now) {
             let farewell = self.farewell();
@@ -158,13 +159,13 @@ impl Member {
         None
     }
 
-    /// When its next request is due.
+    /// Returns when the member's next request is due.
     pub fn due(&self, bound: Bound) -> Option<Instant> {
         let due = if self.is_classic() { self.round_due(bound) } else { self.report_due(bound) };
         due.filter(|at| self.silent.is_none_or(|since| *at <= since))
     }
 
-    /// As it names itself now.
+    /// Returns the member's current identity.
     pub fn named(&self) -> GroupMetadata {
         let setup = self.group.as_ref();
         GroupMetadata {
@@ -179,7 +180,7 @@ impl Member {
         matches!(self.stage, Stage::Stable | Stage::Reconciling(_))
     }
 
-    /// Why it cannot commit now.
+    /// Returns the error that prevents a commit now, if any.
     pub fn hindrance(&self) -> Option<ErrorCode> {
         if let Stage::Failed(error) = self.stage {
             Some(error)
@@ -190,7 +191,7 @@ impl Member {
         }
     }
 
-    /// The group assigns it just these.
+    /// Sets the owned partitions to exactly `partitions`.
     pub fn takes(&mut self, partitions: Partitions) {
         (self.holding.owned, self.holding.news) = (partitions, Some(self.named()));
     }

@@ -1,5 +1,5 @@
-//! A consumer, as its calls and answers have left it. The model works out the outcome of each call
-//! and the content of each request. Only the times of retries are ranges, for their jitter.
+//! The reference model of a consumer. From the calls and responses so far, it computes the outcome
+//! of each call and the content of each request. Only retry times are ranges, because of jitter.
 
 mod assignments;
 mod classic;
@@ -44,33 +44,33 @@ pub struct Consumer {
     config: Arc<ConsumerConfig>,
     pub view: View,
     readings: BTreeMap<Partition, Reading>,
-    /// Fetches and polls with records so far. With each, another partition comes first.
+    /// The number of fetches and non-empty polls so far. Each one rotates the partition order.
     rotation: usize,
-    /// The newest leader epoch and the highest offset of the records that the application has got.
+    /// The newest leader epoch and the highest offset of the records returned to the application.
     handed: BTreeMap<Partition, (TopicId, LeaderEpoch, Offset)>,
-    /// The connections on which it has asked leaders.
+    /// The connection used for each leader.
     lines: BTreeMap<NodeId, ConnId>,
     poll: Option<Poll>,
     coordinator: Coordinator,
     pub member: Member,
     commits: VecDeque<Commit>,
-    /// When it may next commit by itself.
+    /// The earliest time of the next auto-commit.
     auto_at: Instant,
     lookups: Vec<Lookup>,
     leaving: Option<Leaving>,
     farewell: Option<Farewell>,
-    /// What it has to tell its application in this step.
+    /// The outcomes that the consumer must return to its application in this step.
     outcomes: VecDeque<(CallId, Outcome)>,
-    /// It is done with its group for this step.
+    /// Whether the consumer has finished its group work in this step.
     has_turned: bool,
     pub is_closed: bool,
 }
 
-/// What has come of a request.
+/// The result of a request.
 #[derive(Clone, Copy)]
 struct Reply<'a> {
     of: CorrelationId,
-    /// None if there is no answer, or one to another kind of request.
+    /// `None` if there is no response, or if it belongs to another API.
     response: Option<&'a Response>,
     error: ErrorCode,
 }
@@ -92,7 +92,7 @@ impl Consumer {
             Deed::Returned(call, outcome) => {
                 let due = self.outcomes.pop_front();
                 let is_due = due.as_ref().is_some_and(|(id, it)| *id == call.id && it == outcome);
-                must!(turn, is_due, "answers {:?} with {outcome:?}, not {due:?}", call.op);
+                must!(turn, is_due, "completed {:?} with {outcome:?}; expected {due:?}", call.op);
             }
             Deed::Sent(flight) => self.sent(flight, turn),
             _ if self.is_closed => {}
@@ -103,8 +103,8 @@ impl Consumer {
         }
     }
 
-    /// The outcome, if the call has one at once.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not for a consumer")]
+    /// Applies a call, and returns its outcome if it completes immediately.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other calls are not consumer calls")]
     fn called(&mut self, id: CallId, op: &Op, now: Instant) -> Result<Option<Outcome>, ErrorCode> {
         let (has_group, done) = (self.member.group.is_some(), |()| Some(Outcome::Done));
         if self.is_closed || self.leaving.is_some_and(|it| it.closes) {
@@ -170,7 +170,8 @@ impl Consumer {
         self.is_closed = true;
     }
 
-    /// What follows from the input of a step and from the time, before anything is sent.
+    /// Applies the consequences of the step's input and of elapsed time, before any request is
+    /// sent.
     fn works(&mut self, links: &Links, now: Instant) {
         self.has_turned = false;
         self.goes_on_in_group(now);
@@ -195,7 +196,7 @@ impl Consumer {
         }
     }
 
-    /// A request has this answer, or none.
+    /// Processes the end of a request, with or without a response.
     fn ended(&mut self, flight: &Flight, answer: Option<&Response>, turn: &Turn<'_, '_>) {
         let response = answer.filter(|it| it.api() == flight.request.api());
         let error = response.map_or(Some(ErrorCode::NetworkException), error_of);
@@ -213,7 +214,7 @@ impl Consumer {
         }
     }
 
-    /// In each step the group comes first.
+    /// Ends the group work of the step, which always precedes requests to leaders.
     fn turns_to_leaders(&mut self, turn: &mut Turn<'_, '_>) {
         if !std::mem::replace(&mut self.has_turned, true) {
             self.owes_group(turn);
@@ -222,13 +223,17 @@ impl Consumer {
     }
 
     pub fn settled(&mut self, links: &Links, turn: &mut Turn<'_, '_>) {
-        let untold = self.outcomes.pop_front();
-        must!(turn, untold.is_none(), "does not tell its application {untold:?}");
+        let unreported = self.outcomes.pop_front();
+        must!(turn, unreported.is_none(), "did not return {unreported:?} to its application");
         if self.is_closed {
-            return must!(turn, turn.wake == Instant::FAR, "is closed, and wants to be woken");
+            return must!(
+                turn,
+                turn.wake == Instant::FAR,
+                "scheduled a wake-up after it was closed"
+            );
         }
         if let Some(poll) = self.poll {
-            turn.owes(poll.until, "end a poll");
+            turn.owes(poll.until, "complete a poll");
         }
         self.turns_to_leaders(turn);
         self.owes_leaders(links, turn);

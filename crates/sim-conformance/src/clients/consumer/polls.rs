@@ -1,4 +1,5 @@
-//! A poll gets a change of the assignment, else an error, else records. It waits as long as it may.
+//! A poll returns an assignment change, an error, or records, in that order of priority. Otherwise
+//! it waits until its timeout.
 
 use std::sync::Arc;
 

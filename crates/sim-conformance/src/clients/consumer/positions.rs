@@ -1,5 +1,5 @@
-//! A consumer fetches from where its last answer, its group, a seek or `auto.offset.reset` has put
-//! it, and checks that position with each new leader (KIP-320).
+//! A consumer fetches from the position set by the last response, the committed offset, a seek or
+//! `auto.offset.reset`. It validates that position with each new leader (KIP-320).
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ enum Question {
     Records(Offset),
 }
 
-/// A part of a request, with the leader epoch that it names.
+/// One partition of a request, with its leader epoch.
 type Part = (TopicRef, i32, LeaderEpoch, Question);
 
 impl Question {
@@ -48,7 +48,7 @@ impl Question {
 }
 
 impl Consumer {
-    /// Partitions that stay keep their positions.
+    /// Sets the assigned partitions. Those that remain assigned keep their positions.
     pub(super) fn reads(&mut self, partitions: BTreeSet<Partition>) {
         let has_group = self.member.group.is_some();
         let first = if has_group { Place::Committed } else { Place::reset(&self.config) };
@@ -75,7 +75,7 @@ impl Consumer {
                 continue;
             };
             if let (true, Place::At(at)) = (reading.is_idle(), &mut reading.place) {
-                // A topic that was made anew has another log.
+                // A recreated topic has a different log.
                 if ![topic, TopicId::ZERO].contains(&std::mem::replace(&mut at.topic, topic)) {
                     at.checked = LeaderEpoch::NONE;
                 }
@@ -86,7 +86,7 @@ impl Consumer {
         }
     }
 
-    /// It asks all at once that it has to ask of that leader.
+    /// Checks that a request to a leader covers all partitions that are due for that leader.
     pub(super) fn asks_leader(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
         let (api, sent) = (flight.request.api(), parts(&flight.request));
         let mut due = Vec::new();
@@ -110,15 +110,22 @@ impl Consumer {
             let first = self.rotation.checked_rem(due.len()).unwrap_or(0);
             due.rotate_left(first);
             self.rotation += 1;
-            must!(turn, keeps_settings(fetch, turn), "fetches against its settings");
+            must!(turn, keeps_settings(fetch, turn), "sent a fetch that contradicts its settings");
         }
         let node = flight.node;
-        must!(turn, sent == due && !sent.is_empty(), "asks b{node} for {sent:?}, not for {due:?}");
+        must!(
+            turn,
+            sent == due && !sent.is_empty(),
+            "requested {sent:?} from b{node}; expected {due:?}"
+        );
         self.lines.insert(node, flight.conn);
     }
 
-    /// A partition that an answer leaves out has failed, as if there were none.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are no answers of a leader")]
+    /// Processes a leader's response. A partition that it omits fails as if there were no response.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the other responses do not come from a leader"
+    )]
     pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
         let (view, config) = (&mut self.view, &*self.config);
         for (key, it) in &mut self.readings {
@@ -140,7 +147,7 @@ impl Consumer {
             });
             if error != Some(ErrorCode::None) {
                 it.is_refused(error.unwrap_or(ErrorCode::NetworkException), view, turn);
-                // KIP-951: a new leader is asked at once.
+                // KIP-951: the request goes to a new leader without backoff.
                 if hint.is_some_and(|hint| view.takes_hint(key, hint)) {
                     it.retry.is_due_by(turn.now);
                 }
@@ -158,13 +165,14 @@ impl Consumer {
                 let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
                 turn.owes(reading.retry.latest.max(since), "connect to a leader");
             } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
-                turn.sends_by(reading.retry.latest, "ask a leader");
+                turn.sends_by(reading.retry.latest, "send a request to a leader");
             }
         }
     }
 }
 
-/// Each takes the partition's part of an answer, and gives the error that is left to deal with.
+/// Each method applies one partition of a response, and returns the error that remains to be
+/// handled.
 impl Reading {
     fn is_sent(
         &mut self,
@@ -228,7 +236,7 @@ impl Reading {
     }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others go to no leader")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not go to a leader")]
 fn parts(request: &Request) -> Vec<Part> {
     match request {
         Request::Fetch(all) => Vec::from_iter(all.partitions.iter().map(|it| {

@@ -1,4 +1,4 @@
-//! Where a consumer stands in one partition, and what it has fetched there for its application.
+//! A consumer's position in one partition, and the records that it has fetched but not returned.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -23,42 +23,42 @@ pub struct Reading {
     pub asked: Option<Asked>,
     pub retry: Retry,
     pub fetched: VecDeque<Piece>,
-    /// After a seek to a time: the first record is the first that is not older.
+    /// After a seek to a timestamp, records are skipped until one is at least this recent.
     pub since: Option<Timestamp>,
 }
 
-/// The request whose answer counts.
+/// The in-flight request for a partition. Responses to other requests are ignored.
 #[derive(Clone, Copy)]
 pub struct Asked {
     pub correlation: CorrelationId,
-    /// Of the partition in the request, and so in the answer.
+    /// The index of the partition in the request and in the response.
     pub index: usize,
-    /// The leader epoch that it names.
+    /// The leader epoch in the request.
     pub epoch: LeaderEpoch,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Place {
-    /// It has to ask its group.
+    /// The consumer must fetch the committed offset.
     Committed,
     Reset(OffsetSpec),
     At(At),
-    /// Only a seek helps.
+    /// Only a seek clears the error.
     Failed(ErrorCode),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct At {
-    /// After all that the application has got.
+    /// The offset after the last record returned to the application.
     pub offset: Offset,
-    /// Of the record before.
+    /// The leader epoch of the previous record.
     pub epoch: LeaderEpoch,
-    /// It has that epoch from the record, and not by hearsay.
+    /// Whether `epoch` comes from a fetched record, and not from a lookup.
     pub has_read: bool,
-    /// The leader of this epoch has that record (KIP-320).
+    /// The leader epoch against which the position was validated (KIP-320).
     pub checked: LeaderEpoch,
-    /// Where that leader says that its log goes another way, and its epoch before there. It has not
-    /// yet shown by a commit that it still leads.
+    /// The divergence offset that this leader reported, and the epoch before it. It is not applied
+    /// until the high watermark passes it, which proves that the leader is current.
     pub fork: Option<(Offset, LeaderEpoch)>,
     pub topic: TopicId,
 }
@@ -67,7 +67,7 @@ pub struct At {
 pub enum Piece {
     /// A record or the end of a batch, with the offset after it and the batch's epoch.
     Open(Option<Record>, Offset, LeaderEpoch),
-    /// Its records cannot be read, which shows only when a poll comes to them.
+    /// A batch whose records cannot be decoded. The error appears only when a poll reaches it.
     Sealed(ErrorCode),
     Damaged(ErrorCode),
 }
@@ -96,7 +96,7 @@ impl Reading {
         if let Place::At(at) = self.place { Some(at) } else { None }
     }
 
-    /// Whether it may ask its leader.
+    /// Returns whether the consumer may send a request for this partition to its leader.
     pub fn is_idle(&self) -> bool {
         self.asked.is_none() && !self.is_paused && self.fetched.is_empty()
     }
@@ -121,7 +121,7 @@ impl Reading {
         if is_passing(error) { self.retry.failed(turn) } else { self.place = Place::Failed(error) }
     }
 
-    /// What every poll is told.
+    /// Returns the error that every poll must report, if any.
     pub fn failure(&self) -> Option<ErrorCode> {
         match (self.place, self.fetched.front()) {
             (Place::Failed(error), _) => Some(error),
@@ -130,7 +130,8 @@ impl Reading {
         }
     }
 
-    /// Takes the batches from its position on, up to the first damaged one. The last may be cut.
+    /// Buffers the batches from `next` on, up to the first corrupt one. The last batch may be
+    /// truncated.
     pub fn fills(&mut self, mut next: Offset, answer: &FetchedPartition, config: &ConsumerConfig) {
         let hides_aborted = config.isolation_level == IsolationLevel::ReadCommitted;
         let mut coming: Vec<_> = answer.aborted.iter().filter(|_| hides_aborted).collect();
@@ -146,7 +147,7 @@ impl Reading {
                 Err(BatchError::Truncated) if has_batches => return,
                 Err(error) => return self.fetched.push_back(Piece::Damaged(error.code())),
             };
-            // KIP-98: an aborted transaction reaches from its first offset to its marker.
+            // KIP-98: an aborted transaction extends from its first offset to its marker.
             let begun = coming.extract_if(.., |it| it.first_offset <= header.last_offset());
             aborting.extend(begun.map(|it| it.producer_id));
             if let Some(Control::Abort { .. }) = Control::read(&bytes) {
@@ -157,7 +158,7 @@ impl Reading {
             if !header.is_control() && !is_aborted {
                 self.opens(next, &header, &bytes);
             } else if self.fetched.is_empty() {
-                // It passes over all that is hidden at once, in one leap.
+                // The consumer skips all leading control and aborted batches in one move.
                 self.place = before;
                 self.reaches(end, epoch);
             } else {
@@ -180,7 +181,7 @@ impl Reading {
             let after = record.offset.next();
             self.fetched.push_back(Piece::Open(Some(record), after, epoch));
         }
-        // Compaction may have taken the records at the end of the batch.
+        // Compaction may have removed the records at the end of the batch.
         self.fetched.push_back(Piece::Open(last, header.last_offset().next(), epoch));
     }
 
@@ -192,7 +193,7 @@ impl Reading {
         }
     }
 
-    /// The next record for the application.
+    /// Returns the next record for the application.
     pub fn hands_over(&mut self) -> Option<Record> {
         loop {
             match self.fetched.pop_front()? {

@@ -1,5 +1,5 @@
-//! What a consumer knows of the cluster (KIP-320, KIP-951). It asks for metadata when it has reason
-//! to, after a pause that grows while the answers bring nothing new.
+//! A consumer's view of the cluster (KIP-320, KIP-951). It refreshes its metadata when needed, with
+//! a backoff that grows while the responses contain no changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,22 +19,22 @@ pub struct View {
     pub brokers: BTreeMap<NodeId, Endpoint>,
     pub controller: NodeId,
     topics: BTreeMap<TopicName, Topic>,
-    /// Leader epochs of partitions that it does not know yet.
+    /// Leader epochs of partitions that are not in the metadata yet.
     heard: BTreeMap<Partition, LeaderEpoch>,
     pub refused: BTreeMap<TopicName, ErrorCode>,
     watched: BTreeSet<TopicName>,
-    /// No answer has covered all watched topics, and no request has.
+    /// `is_behind`: no response has covered all watched topics. `has_unasked`: no request has.
     pub is_behind: bool,
     has_unasked: bool,
-    /// It has had no reason to ask since it last did.
+    /// Whether there has been no reason to refresh since the last request.
     pub is_fresh: bool,
-    /// It may have had one: its coordinator was out of reach.
+    /// Whether there may have been a reason, because the coordinator was unreachable.
     pub is_doubted: bool,
     is_asked: bool,
     pause: Retry,
-    /// `metadata.max.age.ms` after the last answer.
+    /// `metadata.max.age.ms` after the last response.
     expires: Option<Instant>,
-    /// Where it last asked, while it can ask there again.
+    /// The destination of the last request, while it is still usable.
     pub line: Option<(ConnId, NodeId)>,
 }
 
@@ -42,7 +42,7 @@ pub struct View {
 pub struct Topic {
     pub id: TopicId,
     pub leaders: Vec<Leader>,
-    /// The last broker that was asked did not know it, but may be behind.
+    /// Whether the last response reported the topic as unknown. That broker may be lagging.
     is_gone: bool,
 }
 
@@ -51,7 +51,7 @@ impl View {
         self.topics.get(name).filter(|topic| !topic.is_gone)
     }
 
-    /// If the partition has a leader with an address; with the id of its topic.
+    /// Returns the partition's leader and topic id, if the leader has a known address.
     pub fn leader(&self, (name, partition): &Partition) -> Option<(Leader, TopicId)> {
         let topic = self.topic(name)?;
         let leader = *topic.leaders.get(usize::try_from(*partition).ok()?)?;
@@ -63,7 +63,8 @@ impl View {
         topic.leaders.get_mut(usize::try_from(*partition).ok()?)
     }
 
-    /// A leader epoch has come with an offset, so that leaders of older ones no longer count.
+    /// Records a leader epoch that came with an offset. Leaders of older epochs are no longer
+    /// valid.
     pub fn hears(&mut self, partition: &Partition, epoch: LeaderEpoch) {
         if let Some(leader) = self.leader_mut(partition) {
             if leader.1 < epoch {
@@ -76,14 +77,15 @@ impl View {
         }
     }
 
-    /// Whether the leader that a former one names is news, and can be asked.
+    /// Applies a leader hint if it is newer and the broker's address is known. Returns whether it
+    /// did.
     pub fn takes_hint(&mut self, partition: &Partition, hint: Leader) -> bool {
         let has_address = self.brokers.contains_key(&hint.0);
         let leader = self.leader_mut(partition).filter(|it| has_address && it.1 < hint.1);
         leader.map(|leader| *leader = hint).is_some()
     }
 
-    /// For a new topic it asks at once.
+    /// Sets the watched topics. A new topic triggers an immediate refresh.
     pub fn watches(&mut self, topics: BTreeSet<TopicName>) {
         if !topics.is_subset(&self.watched) {
             (self.is_behind, self.has_unasked) = (true, true);
@@ -99,11 +101,11 @@ impl View {
     }
 
     pub fn asks(&mut self, flight: &Flight, request: &MetadataRequest, turn: &mut Turn<'_, '_>) {
-        must!(turn, !self.is_fresh || self.is_doubted, "asks for metadata without a reason");
+        must!(turn, !self.is_fresh || self.is_doubted, "requested metadata without a reason");
         self.pause.tries("Metadata", turn);
         let topics = Some(self.watched.iter().cloned().map(TopicRef::Name).collect());
         let is_right = *request == MetadataRequest { topics, allow_auto_topic_creation: false };
-        must!(turn, is_right, "asks for the metadata of other topics than it needs");
+        must!(turn, is_right, "requested metadata for the wrong set of topics");
         (self.is_fresh, self.is_doubted) = (true, false);
         (self.is_asked, self.has_unasked) = (true, false);
         self.line = Some((flight.conn, flight.node));
@@ -114,7 +116,7 @@ impl View {
         if let Some(Response::Metadata(answer)) = response {
             self.is_behind = self.has_unasked;
             self.expires = Some(turn.now + turn.settings.consumer.metadata_max_age);
-            // A broker that names no brokers does not know its cluster yet.
+            // An empty broker list means that the responding broker has no cluster metadata yet.
             if !answer.brokers.is_empty() && self.learns(answer) {
                 self.pause = Retry::default();
             }
@@ -123,7 +125,7 @@ impl View {
         self.pause.failed(turn);
     }
 
-    /// Whether the answer changes anything.
+    /// Applies a response, and returns whether it changed anything.
     fn learns(&mut self, answer: &MetadataResponse) -> bool {
         let brokers = answer.brokers.iter().map(|it| (it.node, it.endpoint.clone())).collect();
         let mut is_news = self.brokers != brokers || self.controller != answer.controller;
@@ -168,7 +170,7 @@ impl View {
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         let since = if self.is_fresh { self.expires } else { Some(Instant::ZERO) };
         if let Some(since) = since.filter(|_| self.line.is_some() && !self.is_asked) {
-            turn.sends_by(since.max(self.pause.latest), "ask for metadata");
+            turn.sends_by(since.max(self.pause.latest), "refresh its metadata");
         }
     }
 }

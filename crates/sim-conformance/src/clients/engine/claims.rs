@@ -1,5 +1,5 @@
-//! Before it works on a partition, it reads the store's newest token, shows by a commit that the
-//! partition is its own, and claims the next token.
+//! Before an application processes a partition, it reads the store's newest fencing token, proves
+//! its ownership with a commit, and claims the next token.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ pub struct Claims {
     stage: Stage,
     not_before: Instant,
     wanted: Vec<Wanted>,
-    /// What it commits for them.
+    /// The offsets of the commit that proves ownership.
     reached: Vec<Reached>,
 }
 
@@ -34,14 +34,14 @@ struct Wanted {
 enum Stage {
     #[default]
     Idle,
-    /// It waits for the store.
+    /// Waiting for the store.
     Calling,
     Seen,
     Committing,
 }
 
 impl Claims {
-    /// Whether it has to show that the partitions are its own.
+    /// Returns whether the application must now prove that it owns the partitions.
     pub fn is_due(&self) -> bool {
         self.stage == Stage::Seen
     }
@@ -54,7 +54,7 @@ impl Claims {
         self.stage = Stage::Seen;
     }
 
-    /// A commit or a transaction has ended.
+    /// Processes the end of a commit or a transaction.
     pub fn ended(&mut self, is_committed: bool, duty: &mut Duty<'_>) {
         if self.stage == Stage::Committing && is_committed {
             let fences = self.wanted.iter().map(|it| it.fence.clone()).collect();
@@ -101,7 +101,8 @@ impl Engine {
         })
     }
 
-    /// What it commits for its claims: where it stands, so that the commit moves nothing.
+    /// Returns the offsets that prove ownership. They are the current positions, so the commit
+    /// moves nothing.
     pub(super) fn confirms(&mut self, duty: &Duty<'_>) -> Vec<Reached> {
         let stands = |it: &Wanted| {
             let lane = self.lanes.get(&it.partition).filter(|own| own.ownership == it.ownership)?;
@@ -123,7 +124,7 @@ impl Engine {
         if is_done {
             self.committed(&reached, true, duty);
         }
-        // What it has to give up anyway is not worth another try.
+        // A partition that is being released is not retried.
         for Wanted { partition, .. } in self.claims.wanted.iter().filter(|_| !is_done) {
             let lacks = self.lanes.get(partition).is_some_and(|lane| lane.token.is_none());
             if lacks && self.leaves(partition) {

@@ -1,5 +1,5 @@
-//! It commits what is done, or with at-most-once what it is about to do, one commit at a time.
-//! Once it cannot tell what is committed, it asks, and goes back there.
+//! An application commits processed records, one commit at a time. With at-most-once, it commits
+//! before processing. When the committed offsets are uncertain, it fetches them and seeks back.
 
 use seedlog::client::app::journal::{Ask, Purpose};
 use seedlog::ids::Offset;
@@ -11,17 +11,17 @@ use super::lane::Lane;
 use super::{Engine, Life};
 use crate::clients::turn::Partition;
 
-/// An offset of a partition, in one of its ownerships.
+/// A partition, the id of one ownership of it, and an offset.
 pub type Reached = (Partition, u64, Offset);
 
 #[derive(Clone, Default)]
 pub struct Commits {
     pub is_in_flight: bool,
     not_before: Instant,
-    /// When it has to ask what is committed.
+    /// When the application must fetch the committed offsets.
     rewind: Option<Instant>,
     is_asking: bool,
-    /// Those without an outcome.
+    /// The number of seeks in progress.
     seeks: usize,
 }
 
@@ -82,7 +82,7 @@ impl Engine {
             let lane = self.lanes.get_mut(partition).filter(|it| it.ownership == *ownership);
             match lane {
                 Some(lane) if is_done => lane.committed = lane.committed.max(Some(*offset)),
-                // The next owner does these records again.
+                // The next owner reprocesses these records.
                 Some(lane) if leaves => lane.done = lane.committed,
                 Some(_) | None => {}
             }
@@ -103,7 +103,7 @@ impl Engine {
         }
     }
 
-    /// It drops the records that it will poll again, and the state that they have made.
+    /// Drops the records that will be polled again, and the state derived from them.
     pub(super) fn forgets(&mut self, duty: &Duty<'_>) {
         for lane in self.lanes.values_mut() {
             lane.held.retain(|it| duty.commits_first() && Some(it.offset) < lane.committed);
@@ -120,14 +120,14 @@ impl Engine {
             self.commits.rewind = Some(duty.later());
             return;
         };
-        // It has had a new reason since it asked, so the answer may be too old.
+        // Another rewind became necessary after the request, so the response may be stale.
         if self.commits.rewind.is_some() {
             return;
         }
         for found in positions.iter() {
             let (topic, partition) = (found.topic.clone(), found.partition);
             let Some(lane) = self.lanes.get_mut(&(topic.clone(), partition)) else { continue };
-            // A coordinator that was replaced does not know of the last transaction.
+            // A replaced coordinator does not have the last transaction.
             let own = lane.committed.filter(|_| duty.app.is_exactly_once());
             let told = Some(found.offset).filter(|offset| *offset != Offset::NONE);
             lane.committed = told.and(told.max(own));

@@ -1,4 +1,4 @@
-//! What is due for one entry of the journal, beside what the application has done.
+//! The expected calls and actions for one journal entry, and their comparison with the actual ones.
 
 use seedlog::client::app::journal::{Ask, Cause, Entry, TaskRef};
 use seedlog::config::Delivery;
@@ -17,40 +17,40 @@ pub struct Duty<'a> {
     pub now: Instant,
     entry: &'a Entry,
     asks: Vec<Ask>,
-    deeds: Vec<Deed>,
-    /// The earliest time that it waits for.
+    actions: Vec<Action>,
+    /// The earliest time that the application waits for.
     pub wake: Option<Instant>,
-    /// Its process has to end.
+    /// Whether the process must exit.
     pub is_fenced: bool,
-    /// How many notes of the entry have been searched for the processor's wishes.
+    /// The number of the entry's notes already searched for processor output.
     read: usize,
 }
 
-/// What an application does with an offset of a partition, apart from calls.
+/// An action of an application on a partition offset, other than a client call.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Deed {
-    /// Its processor gets the record, for that attempt.
+pub enum Action {
+    /// The processor receives the record, with this attempt number.
     Works(Partition, Offset, u32),
     Finishes(Partition, Offset),
     FailsToSend(Partition, Offset),
-    /// It has read its changelog so far.
+    /// The changelog has been restored up to this offset.
     Restores(i32, Offset),
 }
 
-impl Deed {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are the processor's own")]
+impl Action {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other notes belong to the processor")]
     fn of(note: &ApplicationNote) -> Option<Self> {
         Some(match note {
             ApplicationNote::Worked(it) => {
-                Deed::Works((it.topic.clone(), it.partition), it.offset, it.attempt)
+                Action::Works((it.topic.clone(), it.partition), it.offset, it.attempt)
             }
             ApplicationNote::Processed { topic, partition, offset, .. } => {
-                Deed::Finishes((topic.clone(), *partition), *offset)
+                Action::Finishes((topic.clone(), *partition), *offset)
             }
             ApplicationNote::Unsent(it) => {
-                Deed::FailsToSend((it.topic.clone(), it.partition), it.offset)
+                Action::FailsToSend((it.topic.clone(), it.partition), it.offset)
             }
-            ApplicationNote::Restored(it) => Deed::Restores(it.partition, it.upto),
+            ApplicationNote::Restored(it) => Action::Restores(it.partition, it.upto),
             _ => return None,
         })
     }
@@ -58,36 +58,36 @@ impl Deed {
 
 impl<'a> Duty<'a> {
     pub fn new(app: &'a AppTable, now: Instant, entry: &'a Entry) -> Self {
-        let (asks, deeds) = (Vec::new(), Vec::new());
-        Duty { app, now, entry, asks, deeds, wake: None, is_fenced: false, read: 0 }
+        let (asks, actions) = (Vec::new(), Vec::new());
+        Duty { app, now, entry, asks, actions, wake: None, is_fenced: false, read: 0 }
     }
 
     pub fn calls(&mut self, ask: Ask) {
         self.asks.push(ask);
     }
 
-    pub fn does(&mut self, deed: Deed) {
-        self.deeds.push(deed);
+    pub fn does(&mut self, action: Action) {
+        self.actions.push(action);
     }
 
-    /// The processor has to get a record. Gives what it has wished.
+    /// Expects the processor to receive a record, and returns the processor's output.
     pub fn runs(&mut self, task: &TaskRef, attempt: u32) -> Option<&'a WorkedNote> {
-        self.does(Deed::Works(task.partition.clone(), task.offset, attempt));
+        self.does(Action::Works(task.partition.clone(), task.offset, attempt));
         while let Some(note) = self.entry.notes.get(self.read) {
             self.read += 1;
-            if let ApplicationNote::Worked(wishes) = note {
-                return Some(wishes);
+            if let ApplicationNote::Worked(output) = note {
+                return Some(output);
             }
         }
         None
     }
 
-    /// The call that the application has made after all that are due so far.
+    /// Returns the actual call that follows the calls expected so far.
     pub fn next_call(&self) -> Option<&'a Ask> {
         self.entry.asks.get(self.asks.len())
     }
 
-    /// If that time has not come, the application has to wake for it.
+    /// Returns whether `at` has been reached. If not, expects a wake-up at that time.
     pub fn has_come(&mut self, at: Instant) -> bool {
         if at > self.now {
             self.wakes(at);
@@ -99,7 +99,7 @@ impl<'a> Duty<'a> {
         self.wake = earliest([self.wake, Some(at)]);
     }
 
-    /// When it tries again what has failed now.
+    /// Returns the retry time for an operation that fails now.
     pub fn later(&self) -> Instant {
         self.now + self.app.config.retry_backoff
     }
@@ -113,14 +113,23 @@ impl<'a> Duty<'a> {
     }
 
     pub fn judge(self, turn: &mut Turn<'_, '_>) {
-        let deeds: Vec<Deed> = self.entry.notes.iter().filter_map(Deed::of).collect();
-        let (done, due) = first_difference(&deeds, &self.deeds);
-        must!(turn, done == due, "does {done:?} with its records, where {due:?} is due");
+        let actions: Vec<Action> = self.entry.notes.iter().filter_map(Action::of).collect();
+        let (done, due) = first_difference(&actions, &self.actions);
+        must!(turn, done == due, "performed the action {done:?}; expected {due:?}");
         let (made, due) = first_difference(&self.entry.asks, &self.asks);
-        must!(turn, made == due, "makes the call {made:?}, where {due:?} is due");
-        must!(turn, !self.is_fenced, "lives on, though another process has its instance id");
+        must!(turn, made == due, "made the call {made:?}; expected {due:?}");
+        must!(
+            turn,
+            !self.is_fenced,
+            "kept running although another process has its group instance id"
+        );
         if let Cause::Work { wake, .. } = self.entry.cause {
-            must!(turn, wake == self.wake, "wants to go on at {wake:?}, not at {:?}", self.wake);
+            must!(
+                turn,
+                wake == self.wake,
+                "scheduled its next work at {wake:?}; expected {:?}",
+                self.wake
+            );
         }
     }
 }
@@ -130,7 +139,7 @@ fn first_difference<'t, T: PartialEq>(a: &'t [T], b: &'t [T]) -> (Option<&'t T>,
     (a.get(same), b.get(same))
 }
 
-/// As an application hands it to its clients, which add the epochs.
+/// Builds a position as the application passes it to its clients, which add the leader epoch.
 pub fn position((topic, partition): &Partition, offset: Offset) -> Position {
     let (topic, leader_epoch) = (topic.clone(), LeaderEpoch::NONE);
     Position { topic, partition: *partition, offset, leader_epoch, metadata: None }

@@ -1,4 +1,4 @@
-//! The records that an application holds of one partition, and which of them it may work on.
+//! The buffered records of one partition in an application, and which of them may be processed.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -11,16 +11,16 @@ use super::duty::Duty;
 
 #[derive(Clone, Default)]
 pub struct Lane {
-    /// Outcomes that name another one no longer count.
+    /// The id of this ownership. Outcomes with another id are ignored.
     pub ownership: u64,
     pub held: VecDeque<Held>,
-    /// The first offset that it has polled.
+    /// The first polled offset.
     pub start: Option<Offset>,
-    /// All below is done.
+    /// All records below this offset are processed.
     pub done: Option<Offset>,
     pub committed: Option<Offset>,
     pub is_restored: bool,
-    /// What the store has given it, and not refused since.
+    /// The fencing token that the store granted and has not rejected since.
     pub token: Option<i64>,
 }
 
@@ -36,7 +36,7 @@ pub struct Held {
 pub enum Work {
     Waiting(Instant),
     Calling,
-    /// So many sends have no outcome.
+    /// The number of sends in progress.
     Sending(usize),
     Done,
 }
@@ -48,7 +48,7 @@ impl Held {
 }
 
 impl Lane {
-    /// After a truncation of the log, a record takes the place of those that are lost (KIP-320).
+    /// Buffers a record. After a log truncation, it replaces the records that were lost (KIP-320).
     pub fn takes(&mut self, ConsumedRecord { offset, key, .. }: &ConsumedRecord) {
         self.held.truncate(self.held.partition_point(|it| it.offset < *offset));
         self.done = self.done.min(Some(*offset));
@@ -56,7 +56,7 @@ impl Lane {
         self.held.push_back(Held { offset: *offset, key: key.clone(), attempts: 0, work });
     }
 
-    /// The records at its front that are done.
+    /// Returns the offsets of the processed records at the front of the buffer.
     pub fn finished(&self) -> impl Iterator<Item = Offset> {
         self.held.iter().take_while(|it| it.work == Work::Done).map(|it| it.offset)
     }
@@ -71,18 +71,19 @@ impl Lane {
         self.held.iter().filter(|it| !it.waits() && it.work != Work::Done).count()
     }
 
-    /// The last record that it has begun.
+    /// Returns the offset of the last record that was started.
     pub fn begun(&self) -> Option<Offset> {
         self.held.iter().rfind(|it| !it.waits()).map(|it| it.offset)
     }
 
-    /// Whether it must not go yet: a record is begun, or is committed and nobody else will get it.
+    /// Returns whether the partition cannot be released yet: a record is in progress, or is already
+    /// committed and so would reach no other member.
     pub fn has_duties(&self, duty: &Duty<'_>) -> bool {
         let is_committed = |it: &Held| duty.commits_first() && Some(it.offset) < self.committed;
         self.begun().is_some() || self.held.front().is_some_and(is_committed)
     }
 
-    /// The first records below that offset that wait for nothing.
+    /// Returns up to `room` offsets before `below` whose records can start now.
     pub fn startable(&self, below: Offset, room: usize, duty: &mut Duty<'_>) -> Vec<Offset> {
         let (mut found, mut taken) = (Vec::new(), BTreeSet::new());
         let is_serial = duty.app.is_exactly_once();

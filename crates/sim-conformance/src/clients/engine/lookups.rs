@@ -1,5 +1,5 @@
-//! The consumer inside an application tells it what the group has committed, or gives that up when
-//! its time is over, no retry can help, or it closes.
+//! An application's consumer returns the group's committed offsets. The lookup fails only on a
+//! timeout, a non-retriable error, or a close.
 
 use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
 use seedlog::error::ErrorCode;
@@ -11,7 +11,7 @@ use seedlog::time::Instant;
 
 use crate::clients::turn::{Turn, passes};
 
-/// Those without an outcome, each with its timeout.
+/// The lookups in progress, each with its deadline.
 #[derive(Clone, Default)]
 pub struct Lookups(Vec<(Purpose, Instant)>);
 
@@ -30,7 +30,11 @@ impl Lookups {
             } else {
                 matches!(outcome, Outcome::Failed(error) if !passes(*error))
             };
-            must!(turn, is_right, "is told {outcome:?} of its offsets, as no coordinator has said");
+            must!(
+                turn,
+                is_right,
+                "got {outcome:?} from an offset lookup, which no coordinator response justifies"
+            );
         }
         for ask in &entry.asks {
             if let Ask::Consumer(purpose, Op::Committed(_)) = ask {
@@ -40,7 +44,7 @@ impl Lookups {
     }
 
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
-        self.0.iter().for_each(|(_, until)| turn.owes(*until, "give up asking for its offsets"));
+        self.0.iter().for_each(|(_, until)| turn.owes(*until, "time out an offset lookup"));
     }
 }
 

@@ -1,5 +1,6 @@
-//! It polls for as many records as it has room for, and in time if it has none (KIP-62). It gives
-//! revoked partitions up once their work is committed, and lost ones at once.
+//! An application polls for as many records as its buffer can hold, and keeps polling in time when
+//! it is full (KIP-62). It releases revoked partitions once their work is committed, and lost ones
+//! immediately.
 
 use seedlog::client::app::journal::{Ask, Purpose};
 use seedlog::error::ErrorCode;
@@ -18,11 +19,11 @@ pub struct Membership {
     pub place: Option<GroupMetadata>,
     pub revoked: Option<Vec<Partition>>,
     is_subscribed: bool,
-    /// A call to subscribe or to poll has no outcome yet.
+    /// Whether a subscribe or poll call is in progress.
     is_calling: bool,
     is_full: bool,
     not_before: Instant,
-    /// When its last poll ended.
+    /// When the last poll returned.
     polled: Instant,
 }
 
@@ -83,7 +84,7 @@ impl Engine {
         if self.life != Life::Working {
             return;
         }
-        // What it polls while it goes back comes again.
+        // Records polled during a rewind are delivered again.
         let keeps = !self.commits.is_rewinding();
         if !keeps {
             self.membership.not_before = duty.later();
@@ -133,7 +134,7 @@ impl Engine {
         }
     }
 
-    /// Whether nothing is left to do for these partitions, without transactions.
+    /// Returns whether the revoked partitions have no remaining work. Used without transactions.
     fn hands_over(&mut self, revoked: &[Partition], duty: &mut Duty<'_>) -> bool {
         for partition in revoked {
             let Some(lane) = self.lanes.get_mut(partition) else { continue };

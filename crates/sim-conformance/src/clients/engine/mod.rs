@@ -1,8 +1,8 @@
-//! An application calls its clients when their outcomes, its settings and its clock ask for that,
-//! and at no other time.
+//! An application calls its clients exactly when their outcomes, its settings and its clock require
+//! it.
 //!
-//! The model reads the application's journal. For each entry it works out the calls that are due,
-//! from the outcomes so far and from what the processor has wished.
+//! The model reads the application's journal. For each entry, it computes the expected calls from
+//! the earlier outcomes and from the processor's output.
 
 mod claims;
 mod commits;
@@ -38,7 +38,7 @@ use super::turn::{Partition, Turn};
 #[derive(Clone, Default)]
 pub struct Engine {
     lanes: BTreeMap<Partition, Lane>,
-    /// How often a lane was assigned or has dropped its records.
+    /// The number of times that a partition was assigned or dropped its records.
     ownerships: u64,
     membership: Membership,
     commits: Commits,
@@ -48,7 +48,7 @@ pub struct Engine {
     resends: Vec<Resend>,
     lookups: Lookups,
     life: Life,
-    /// Of this step: those that have no notes of their own.
+    /// This step's counters for events that have no note of their own.
     counters: Counters,
 }
 
@@ -56,9 +56,9 @@ pub struct Engine {
 enum Life {
     #[default]
     Working,
-    /// It was called to close, and finishes what it has begun.
+    /// The application received a close call and is finishing the work in progress.
     Draining,
-    /// So many of its clients have not closed yet.
+    /// The number of clients that have not closed yet.
     Closing(usize),
 }
 
@@ -69,15 +69,15 @@ impl Engine {
             let closes = **op == Op::Close && self.life == Life::Working;
             let outcome = Outcome::Failed(ErrorCode::InvalidRequest);
             let is_refused = turn.step.effects.contains(&Effect::Return { call: *call, outcome });
-            must!(turn, closes != is_refused, "takes a wrong call, or refuses a right one");
+            must!(turn, closes != is_refused, "accepted an invalid call or rejected a valid one");
             self.life = if closes { Life::Draining } else { self.life };
         }
-        must!(turn, !was_closed || journal.is_empty(), "works though it is closed");
+        must!(turn, !was_closed || journal.is_empty(), "did work after it was closed");
         let mut wake = None;
         for entry in journal {
             let mut duty = Duty::new(app, turn.now, entry);
             match &entry.cause {
-                Cause::Outcome(purpose, outcome) => self.hears(purpose, outcome, &mut duty),
+                Cause::Outcome(purpose, outcome) => self.on_outcome(purpose, outcome, &mut duty),
                 Cause::Work { restored, .. } => self.works(restored, &mut duty),
             }
             wake = duty.wake;
@@ -87,15 +87,15 @@ impl Engine {
         if !matches!(self.life, Life::Closing(_)) {
             self.lookups.settled(turn);
         }
-        wake.into_iter().for_each(|at| turn.owes(at, "go on with its work"));
+        wake.into_iter().for_each(|at| turn.owes(at, "continue its work"));
         let is_done = |it: &Effect| matches!(it, Effect::Return { outcome: Outcome::Done, .. });
         let closes = !was_closed && self.life == Life::Closing(0);
         let is_true = closes == turn.step.effects.iter().any(is_done);
-        must!(turn, is_true, "does not end a close just when its clients have");
+        must!(turn, is_true, "did not complete a close exactly when its clients had closed");
         self.counts(turn);
     }
 
-    fn hears(&mut self, purpose: &Purpose, outcome: &Outcome, duty: &mut Duty<'_>) {
+    fn on_outcome(&mut self, purpose: &Purpose, outcome: &Outcome, duty: &mut Duty<'_>) {
         let is_done = *outcome == Outcome::Done;
         match purpose {
             Purpose::Subscribe => self.membership.subscribed(is_done, duty),
@@ -154,7 +154,7 @@ impl Engine {
         }
     }
 
-    /// Whether all that it has begun is finished and committed.
+    /// Returns whether all started work is finished and committed.
     fn is_drained(&self, duty: &Duty<'_>) -> bool {
         if duty.app.is_exactly_once() {
             return !self.transaction.is_open();
@@ -165,7 +165,7 @@ impl Engine {
             && self.uncommitted(duty).is_empty()
     }
 
-    /// Whether it is about to give the partition to another member.
+    /// Returns whether the application is about to release the partition to another member.
     fn leaves(&self, partition: &Partition) -> bool {
         self.life == Life::Draining
             || self.membership.revoked.iter().flatten().any(|it| it == partition)
@@ -180,6 +180,11 @@ impl Engine {
         let own = |it: Counters| [it.received, it.published, it.paused, it.busiest];
         let (noted, due) =
             (own(noted.unwrap_or_default()), own(std::mem::take(&mut self.counters)));
-        must!(turn, noted == due, "counts {noted:?} received, published, paused, busy: {due:?}");
+        must!(
+            turn,
+            noted == due,
+            "reported the counters {noted:?} (received, published, paused, busiest); expected \
+             {due:?}"
+        );
     }
 }

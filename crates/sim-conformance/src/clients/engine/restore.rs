@@ -1,5 +1,5 @@
-//! Before it works on a partition, it reads the changelog up to its end, which it learns from no
-//! older leader than the last owner has known.
+//! Before an application processes a partition, it reads the changelog to its end. The end offset
+//! must come from a leader at least as new as the one that the previous owner saw.
 
 use seedlog::client::app::journal::{Ask, Purpose};
 use seedlog::client::metadata::Heard;
@@ -18,10 +18,10 @@ const POLL: Op = Op::Poll { max_records: 500, timeout: Duration::from_millis(100
 
 #[derive(Clone, Default)]
 pub struct Restore {
-    /// Empty unless a restore is under way.
+    /// Empty unless a restore is in progress.
     targets: Vec<Target>,
     not_before: Instant,
-    /// Those without an outcome.
+    /// The number of seeks in progress.
     seeks: usize,
     is_polling: bool,
     poll_not_before: Instant,
@@ -34,7 +34,7 @@ struct Target {
     end: Option<Offset>,
 }
 
-/// What the last owner has committed of the changelog's leader.
+/// Returns the changelog leader epoch that the previous owner stored in the commit metadata.
 fn noted(position: &Position) -> Option<Heard> {
     let (topic, epoch) = position.metadata.as_ref()?.strip_prefix("changelog=")?.split_once('/')?;
     Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
@@ -56,7 +56,7 @@ impl Restore {
             spec: OffsetSpec::Latest,
         };
         let partitions = self.targets.iter().map(asked).collect();
-        // An open transaction has to be decided, too.
+        // The restore must also wait for an open transaction to be decided.
         let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
         duty.calls(Ask::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
     }

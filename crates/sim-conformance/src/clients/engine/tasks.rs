@@ -1,5 +1,5 @@
-//! It works on as many records as it may, does what its processor wishes, and takes a record for
-//! done only when all of that has succeeded.
+//! An application processes as many records as its limits allow and executes the processor's
+//! output. A record is done only when all of that has succeeded.
 
 use seedlog::client::app::journal::{Ask, Purpose, TaskRef};
 use seedlog::config::Delivery;
@@ -13,7 +13,7 @@ use super::duty::{Deed, Duty, answer_of_store};
 use super::lane::{Held, Lane, Work};
 use crate::clients::store::fence_of;
 
-/// A call that has failed, and has to be made again.
+/// A failed call that must be retried.
 #[derive(Clone)]
 pub struct Resend {
     at: Instant,
@@ -55,17 +55,18 @@ impl Engine {
             }
         }
         if has_started {
-            let busy = u64::try_from(busy(self)).expect("a length fits u64");
+            let busy = u64::try_from(busy(self)).expect("a length fits in u64");
             self.counters.busiest = self.counters.busiest.max(busy);
         }
     }
 
-    /// The processor gets a record, or the store's answer for it. True if it is through with it.
+    /// Passes a record, or the store's response for it, to the processor. Returns `true` if the
+    /// processor has finished with the record.
     fn runs(&mut self, task: &TaskRef, duty: &mut Duty<'_>) -> bool {
         let Some(held) = self.held(task) else { return false };
-        let Some(wishes) = duty.runs(task, held.attempts + 1) else { return false };
+        let Some(output) = duty.runs(task, held.attempts + 1) else { return false };
         held.attempts += u32::from(held.waits());
-        if let Some(delay) = wishes.again_after {
+        if let Some(delay) = output.again_after {
             held.work = Work::Waiting(duty.now + delay);
             duty.wakes(duty.now + delay);
             return false;
@@ -77,9 +78,10 @@ impl Engine {
             duty.calls(call(task, request));
             return false;
         }
-        let mut sends = wishes.emitted.len();
-        wishes.emitted.iter().for_each(|record| duty.calls(send(task, record)));
-        // Only the processor knows what it has changed in its state.
+        let mut sends = output.emitted.len();
+        output.emitted.iter().for_each(|record| duty.calls(send(task, record)));
+        // The model cannot predict the processor's state changes, so it accepts the actual
+        // changelog sends.
         while let Some(Ask::Producer(Purpose::Send(own, record), _)) = duty.next_call()
             && own == task
             && duty.changelog() == Some(&record.topic)
@@ -140,7 +142,7 @@ impl Engine {
     ) {
         let Some(held) = self.held(task).filter(|it| it.work == Work::Calling) else { return };
         match answer_of_store(outcome) {
-            // It may have had its effect, so it goes again under the same id.
+            // The request may have taken effect, so it is retried with the same id.
             None | Some(StoreResponse::Failed(_)) => {
                 self.must_repeat(task, call(task, request), duty);
             }

@@ -1,5 +1,6 @@
-//! With exactly-once it commits records with their positions, aborts what lacks a part or a
-//! partition, and takes its id anew once it is fenced or in doubt (KIP-98, KIP-447).
+//! With exactly-once, an application commits output records together with input positions. It
+//! aborts a transaction that lost a record or a partition, and reinitializes its producer when it
+//! is fenced or the outcome is unknown (KIP-98, KIP-447).
 
 use seedlog::client::app::journal::{Ask, Purpose};
 use seedlog::error::ErrorCode;
@@ -15,15 +16,16 @@ use crate::clients::turn::Partition;
 
 #[derive(Clone, Default)]
 pub struct Transaction {
-    /// Its producer has taken the transactional id, so its last transaction is decided.
+    /// Whether the producer has initialized the transactional id, which decides the previous
+    /// transaction.
     pub has_id: bool,
-    /// When a new producer may take it.
+    /// The earliest time at which a new producer may initialize.
     not_before: Instant,
-    /// A call about the transaction has no outcome yet.
+    /// Whether a transaction call is in progress.
     is_calling: bool,
-    /// Until when the open transaction takes records.
+    /// When the open transaction stops accepting records.
     until: Option<Instant>,
-    /// It has lost a record or a partition since it began.
+    /// Whether a record or a partition was lost since the transaction began.
     pub is_doomed: bool,
     pub records: usize,
     offsets: Vec<Reached>,
@@ -133,7 +135,8 @@ impl Engine {
             lane.committed = lane.done;
         }
         self.claims.ended(true, duty);
-        // A partition that has gone and come back meanwhile may have begun before the transaction.
+        // A partition that was lost and reassigned in the meantime may have resumed from before the
+        // transaction.
         let mut is_behind = false;
         for (partition, ownership, offset) in std::mem::take(&mut self.transaction.offsets) {
             let lane = self.lanes.get_mut(&partition).filter(|it| it.ownership != ownership);
@@ -154,7 +157,8 @@ impl Engine {
         self.has_failed(duty);
     }
 
-    /// An abort sets no position back: the application has to (KAFKA-17582).
+    /// Rewinds after a failed transaction. An abort does not reset positions, so the application
+    /// must (KAFKA-17582).
     fn has_failed(&mut self, duty: &mut Duty<'_>) {
         self.transaction.until = None;
         self.claims.ended(false, duty);

@@ -1,5 +1,5 @@
-//! What a producer puts into a request: records that wait for it, each in its partition, neither
-//! too early nor too many at a time.
+//! Checks the content of Produce requests: only pending records, each in the right partition, not
+//! too early, and within the in-flight limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +19,12 @@ use crate::clients::turn::{Partition, Turn};
 
 pub type Session = (ProducerId, ProducerEpoch);
 
-/// The session in which a producer numbers the batches of each partition (KIP-98).
+/// The producer id and epoch under which each partition's batches are sequenced (KIP-98).
 #[derive(Clone, Default)]
 pub struct Sessions {
-    /// With whether a batch of it was accepted.
+    /// Each partition's session, and whether a batch of that session was accepted.
     partitions: BTreeMap<Partition, (Session, bool)>,
-    /// How often something has failed that may leave a gap in the numbers.
+    /// The number of failures that may have left a gap in the sequence numbers.
     pub gaps: i64,
 }
 
@@ -33,27 +33,31 @@ pub fn header_of(chunks: &[Bytes]) -> Option<BatchHeader> {
 }
 
 impl Sessions {
-    /// Gives how many batches of the partition may be in flight with a new one.
+    /// Checks a batch's session, and returns the partition's in-flight limit including a new batch.
     fn sent(&mut self, to: &Partition, header: &BatchHeader, turn: &mut Turn<'_, '_>) -> usize {
         let config = turn.settings.producer;
-        let limit = usize::try_from(config.max_in_flight).expect("32 bits fit");
+        let limit = usize::try_from(config.max_in_flight).expect("u32 fits in usize");
         let is_numbered = header.has_producer();
-        must!(turn, is_numbered == config.is_idempotent(), "numbers batches against its settings");
+        must!(
+            turn,
+            is_numbered == config.is_idempotent(),
+            "used sequence numbers in a way that contradicts enable.idempotence"
+        );
         if !is_numbered {
-            // KAFKA-3197: one in flight keeps the order, also while the leader changes.
+            // KAFKA-3197: a limit of one preserves the order, even across a leader change.
             return if limit == 1 { 1 } else { usize::MAX };
         }
         let session = (header.producer_id, header.producer_epoch);
         let last = self.partitions.get(to).copied();
         if let Some((_, is_accepted)) = last.filter(|(last, _)| *last == session) {
-            // A leader that does not know the session takes any first number (KIP-360).
+            // A leader without state for the session accepts any first sequence number (KIP-360).
             return if is_accepted { limit } else { 1 };
         }
         let is_newer = last.is_none_or(|((id, epoch), _)| id != session.0 || epoch < session.1);
-        must!(turn, is_newer, "goes back to an older epoch");
-        must!(turn, header.base_sequence == 0, "does not begin a new epoch at sequence 0");
+        must!(turn, is_newer, "went back to an older producer epoch");
+        must!(turn, header.base_sequence == 0, "did not start a new producer epoch at sequence 0");
         let has_reason = header.is_transactional() || i64::from(session.1.0) <= self.gaps;
-        must!(turn, has_reason, "takes a new epoch, though its numbers have no gap");
+        must!(turn, has_reason, "bumped its producer epoch without a sequence gap");
         self.partitions.insert(to.clone(), (session, false));
         1
     }
@@ -84,7 +88,7 @@ impl Sends {
     ) {
         let Request::Produce(request) = &*flight.request else { return };
         let may_linger = !self.is_ready(turn) && !transactions.was_called_to_end();
-        must!(turn, !may_linger, "sends records before they have lingered");
+        must!(turn, !may_linger, "sent records before linger.ms had elapsed");
         let mut size = 0;
         for (index, asked) in request.partitions.iter().enumerate() {
             let chunks = asked.records.chunks();
@@ -96,16 +100,17 @@ impl Sends {
             must!(turn, !is_new || before < room, "has too many batches of a partition in flight");
             size += chunks[0].len();
         }
-        let limit = usize::try_from(turn.settings.producer.max_request_size).expect("32 bits fit");
+        let limit =
+            usize::try_from(turn.settings.producer.max_request_size).expect("u32 fits in usize");
         let first = request.partitions.first().and_then(|it| header_of(it.records.chunks()));
         let fits = match (request.partitions.len(), first) {
             (1, Some(header)) => header.record_count > 1 || size <= limit + HEADER_BYTES,
             (_other, _) => size <= limit,
         };
-        must!(turn, fits, "sends {size} bytes, with max.request.size={limit}");
+        must!(turn, fits, "sent {size} bytes, but max.request.size={limit}");
     }
 
-    /// Whether the producer has a reason not to wait for more records.
+    /// Returns whether the producer has a reason not to wait for more records.
     fn is_ready(&self, turn: &Turn<'_, '_>) -> bool {
         let config = turn.settings.producer;
         let has_lingered = |send: &Pending| match send.stage {
@@ -130,7 +135,7 @@ impl Sends {
         requests.collect::<BTreeSet<_>>().len()
     }
 
-    /// Follows the records of a batch. True if none of them was sent before.
+    /// Tracks the records of a batch. Returns `true` if none of them was sent before.
     fn batch(
         &mut self,
         (flight, batch): (&Flight, usize),
@@ -147,11 +152,17 @@ impl Sends {
             let waits =
                 |it: &&mut Pending| matches!(it.stage, Stage::Unsent | Stage::Again | Stage::Open);
             let Some(send) = send.filter(waits) else {
-                must!(turn, false, "sends a record that does not wait for that");
+                must!(turn, false, "sent a record that was not waiting to be sent");
                 continue;
             };
             let is_right = send.record().key == record.key && belongs(send, to, leaders, turn);
-            must!(turn, is_right, "puts a record into {}-{}, not where it belongs", to.0, to.1);
+            must!(
+                turn,
+                is_right,
+                "sent a record to {}-{}, which is the wrong partition",
+                to.0,
+                to.1
+            );
             send.retry.tries("a batch", turn);
             is_new &= send.first.is_none();
             since = since.min(send.since);

@@ -1,4 +1,4 @@
-//! A producer: its records, and its transactions.
+//! The reference model of a producer: its sends and its transactions.
 
 mod batches;
 mod keys;
@@ -20,13 +20,13 @@ use super::turn::{Deed, Turn};
 pub struct Producer {
     sends: Sends,
     transactions: Transactions,
-    /// When it last got an answer, for which a send may have waited.
+    /// The time of the last response, which a send may have been waiting for.
     heard: Instant,
-    /// How many brokers it was last told of.
+    /// The number of brokers in the last metadata response.
     brokers: usize,
 }
 
-/// Whether each record can be followed: only those of the workload are unique.
+/// Returns whether individual records can be tracked. Only the workload's records are unique.
 fn shows_records(turn: &Turn<'_, '_>) -> bool {
     let is_plain = turn.settings.producer.compression_type == ProducerCompression::None;
     turn.role == Role::Producer && is_plain
@@ -47,7 +47,11 @@ impl Producer {
         {
             let codec = turn.settings.producer.compression_type.into();
             let mut all = request.partitions.iter().filter_map(|it| header_of(it.records.chunks()));
-            must!(turn, all.all(|it| it.compression() == codec), "compresses against its settings");
+            must!(
+                turn,
+                all.all(|it| it.compression() == codec),
+                "used a compression that contradicts its settings"
+            );
         }
         if shows_records(turn) {
             self.sends.take(deed, known, &self.transactions, turn);
@@ -55,7 +59,7 @@ impl Producer {
         self.transactions.take(deed, &known.leaders, turn);
     }
 
-    /// Whether its application waits for a coordinator.
+    /// Returns whether an application call is waiting for a coordinator.
     pub fn is_called(&self) -> bool {
         self.transactions.is_called()
     }
@@ -64,11 +68,12 @@ impl Producer {
         self.sends.settled(turn);
         self.transactions.settled(turn);
         let Some(troubled) = known.links.idle().filter(|_| shows_records(turn)) else { return };
-        // With nothing in flight and nothing unknown, only lingering and back-offs hold it up.
+        // With nothing in flight and complete metadata, only linger and backoff can delay the
+        // producer.
         let (what, due) = match self.sends.due(&known.leaders, self.heard, &self.transactions, turn)
         {
             Some(due) => ("send a batch", due),
-            None if self.transactions.is_called() => ("go on with its transaction", turn.now),
+            None if self.transactions.is_called() => ("continue its transaction", turn.now),
             None => return,
         };
         if known.leaders.is_complete(turn) {

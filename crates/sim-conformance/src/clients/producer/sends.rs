@@ -1,4 +1,5 @@
-//! A send ends as its batch was answered, and is given up only for a reason.
+//! The outcome of a send matches the response for its batch, and a send fails only for a valid
+//! reason.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,29 +19,29 @@ use crate::clients::leaders::Leaders;
 use crate::clients::links::Flight;
 use crate::clients::turn::{Deed, Retry, Turn, passes};
 
-/// What a record takes beside its key and value, with a batch of its own, at most.
+/// The maximum size of a single-record batch, excluding the key and value.
 const OVERHEAD: usize = 100;
 
 #[derive(Clone, Default)]
 pub struct Sends {
-    /// In the order of their calls.
+    /// The pending sends, in call order.
     pub(super) sends: BTreeMap<CallId, Pending>,
-    /// The flushes under way, each with the last send before it.
+    /// The flushes in progress, each with the last send that preceded it.
     pub(super) flushes: BTreeMap<CallId, Option<CallId>>,
     pub(super) sessions: Sessions,
-    /// How many have to be returned in this step.
+    /// The number of sends that must complete in this step.
     pub(super) owed: usize,
-    /// When a send last timed out. Others of its batch go with it.
+    /// When a send last timed out. The other sends in its batch time out with it.
     expired: Option<Instant>,
 }
 
 #[derive(Clone)]
 pub(super) struct Pending {
     pub op: Arc<Op>,
-    /// When the oldest send of its batch was called.
+    /// The call time of the oldest send in the batch.
     pub since: Instant,
     pub stage: Stage,
-    /// When it was first sent, and to which partition.
+    /// The time and partition of the first attempt.
     pub first: Option<(Instant, i32)>,
     pub retry: Retry,
     effect: Appended,
@@ -50,16 +51,16 @@ pub(super) struct Pending {
 pub(super) enum Stage {
     Unsent,
     InFlight(Place),
-    /// The last try has failed, and the producer has to make another.
+    /// The last attempt failed, and the producer must retry.
     Again,
-    /// It may do either.
+    /// The producer may either retry or fail the send.
     Open,
-    /// It must not try again.
+    /// The producer must not retry.
     Refused,
     Accepted(Outcome),
 }
 
-/// Where a record is in a request.
+/// The location of a record in a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Place {
     pub correlation: CorrelationId,
@@ -70,28 +71,28 @@ pub(super) struct Place {
     pub epoch: LeaderEpoch,
 }
 
-/// What the tries that have failed may have done.
+/// Whether the failed attempts may have appended the record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Appended {
     No,
-    /// Clients differ on what the error says.
+    /// Kafka clients interpret the error differently.
     Disputed,
     Maybe,
 }
 
 impl Pending {
     pub fn record(&self) -> &SendRecord {
-        let Op::Send(record) = &*self.op else { panic!("only sends are kept") };
+        let Op::Send(record) = &*self.op else { panic!("only send calls are tracked") };
         record
     }
 
-    /// The bytes that it takes at most.
+    /// Returns an upper bound of the record's size in bytes.
     pub fn size(&self) -> usize {
         let SendRecord { key, value, .. } = self.record();
         OVERHEAD + key.iter().chain(value).map(|bytes| bytes.len()).sum::<usize>()
     }
 
-    /// A try has failed; with none, it has no answer.
+    /// Records a failed attempt. `error` is `None` if there was no response.
     fn failed(&mut self, error: Option<ErrorCode>, place: Place, turn: &Turn<'_, '_>) {
         use ErrorCode as E;
         self.effect = self.effect.max(match error {
@@ -105,7 +106,7 @@ impl Pending {
         });
         self.retry.failed(turn);
         self.stage = match error {
-            // The batch is split, and its halves begin anew.
+            // The batch is split, and each half starts with a fresh retry count.
             Some(E::MessageTooLarge) if !place.is_alone => {
                 self.retry = Retry::default();
                 Stage::Again
@@ -151,7 +152,7 @@ impl Sends {
         }
     }
 
-    /// A request has these answers, or none.
+    /// Processes the end of a request. `answers` is empty if there was no response.
     fn ended(
         &mut self,
         flight: &Flight,
@@ -172,7 +173,7 @@ impl Sends {
                 continue;
             }
             send.failed(answer.map(|answer| answer.error), place, turn);
-            // KIP-951: a new leader is asked at once.
+            // KIP-951: the request goes to a new leader without backoff.
             let partition = (send.record().topic.clone(), partition.partition);
             if leaders.newest(&partition) != Some(place.epoch) {
                 send.retry.earliest = turn.now;
@@ -182,27 +183,39 @@ impl Sends {
 
     fn returned(&mut self, call: &Call, outcome: &Outcome, is_over: bool, turn: &mut Turn<'_, '_>) {
         if let (Some(last), Outcome::Done) = (self.flushes.remove(&call.id), outcome) {
-            must!(turn, !self.has_sends_up_to(last), "ends a flush before a send that came first");
+            must!(turn, !self.has_sends_up_to(last), "completed a flush before an earlier send");
         }
         let Some(send) = self.sends.remove(&call.id) else { return };
         if let Stage::Accepted(due) = &send.stage {
             self.owed -= 1;
-            return must!(turn, outcome == due, "tells its application {outcome:?}, not {due:?}");
+            return must!(
+                turn,
+                outcome == due,
+                "returned {outcome:?} to its application; expected {due:?}"
+            );
         }
         let (Outcome::Failed(error) | Outcome::Unknown(error)) = *outcome else {
-            return must!(turn, false, "tells its application {outcome:?}, as no broker has said");
+            return must!(
+                turn,
+                false,
+                "returned {outcome:?} to its application, but no broker accepted the record"
+            );
         };
         self.sessions.gaps += 1;
         let effect =
             if let Stage::InFlight(_) = send.stage { Appended::Maybe } else { send.effect };
         let wrong = if let Outcome::Failed(_) = outcome { Appended::Maybe } else { Appended::No };
-        must!(turn, effect != wrong, "tells its application {outcome:?}, against its answers");
+        must!(
+            turn,
+            effect != wrong,
+            "returned {outcome:?} to its application, which contradicts the responses"
+        );
         let config = turn.settings.producer;
-        let patience = match send.first {
+        let timeout = match send.first {
             Some(_) => config.delivery_timeout,
             None => config.delivery_timeout.min(config.max_block),
         };
-        if turn.now.since(send.since) >= patience {
+        if turn.now.since(send.since) >= timeout {
             self.expired = Some(turn.now);
         }
         let limit = u64::from(config.max_request_size).min(config.buffer_memory / 2);
@@ -211,10 +224,11 @@ impl Sends {
             || send.stage == Stage::Refused
             || (error == ErrorCode::RequestTimedOut && self.expired == Some(turn.now))
             || (error == ErrorCode::MessageTooLarge && is_large)
-            // After a gap, what may be in the log under its old number gets no new one.
+            // After a gap, a record that may be in the log under its old sequence number gets no
+            // new one.
             || (error == ErrorCode::OutOfOrderSequenceNumber && effect != Appended::No)
             || (transactions_exist(turn) && (send.stage == Stage::Open || turn.brings(call.id)));
-        must!(turn, has_reason, "gives a send up with {error:?}, without a reason");
+        must!(turn, has_reason, "failed a send with {error:?} without a reason");
     }
 
     fn has_sends_up_to(&self, last: Option<CallId>) -> bool {
@@ -222,15 +236,15 @@ impl Sends {
     }
 
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
-        must!(turn, self.owed == 0, "does not tell its application of a send that was accepted");
+        must!(turn, self.owed == 0, "did not report an accepted send to its application");
         let config = turn.settings.producer;
         let oldest = self.sends.values().next();
         if let Some((at, _)) = oldest.and_then(|send| send.first) {
-            turn.owes(at + config.delivery_timeout, "give a send up");
+            turn.owes(at + config.delivery_timeout, "time out a send");
         }
     }
 
-    /// When the first record has lingered enough; none if there is no record.
+    /// Returns when the first record's linger time ends, or `None` if there is no record.
     pub fn due(
         &self,
         leaders: &Leaders,
@@ -243,7 +257,7 @@ impl Sends {
             let index = usize::try_from(send.record().partition.unwrap_or(0)).unwrap_or(0);
             leaders.counts(&send.record().topic).is_some_and(|counts| index < *counts.start())
         };
-        let limit = usize::try_from(turn.settings.producer.batch_size).expect("32 bits fit");
+        let limit = usize::try_from(turn.settings.producer.batch_size).expect("u32 fits in usize");
         let is_full = |send: &Pending| send.size() - OVERHEAD >= limit;
         let hurries = self.flushes.values().any(|last| Some(*id) <= *last)
             || self.sends.values().any(is_full);
@@ -259,7 +273,7 @@ fn transactions_exist(turn: &Turn<'_, '_>) -> bool {
     turn.step.scenario.transactions.is_some()
 }
 
-/// What the application is told of a record; with acks=0 there is no answer.
+/// Returns the outcome of an accepted record. With `acks=0` there is no response.
 pub(super) fn accepted(
     place: Place,
     partition: i32,

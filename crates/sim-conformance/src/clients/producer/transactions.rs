@@ -1,5 +1,5 @@
-//! A transactional producer writes only into its open transaction, commits only a whole one, and
-//! tells its application what its coordinator has said (KIP-98, KIP-890).
+//! A transactional producer writes only to its open transaction, commits only a complete one, and
+//! reports the coordinator's result to its application (KIP-98, KIP-890).
 
 use std::collections::BTreeSet;
 
@@ -19,12 +19,12 @@ use crate::clients::turn::{Deed, Partition, Retry, Turn, passes};
 
 #[derive(Clone, Default)]
 pub struct Transactions {
-    /// As its coordinator has last given it.
+    /// The latest producer id and epoch from the coordinator.
     session: Option<Session>,
     is_fenced: bool,
-    /// It waits for a coordinator.
+    /// Whether a request to a coordinator is in flight.
     is_asking: bool,
-    /// Of the requests that take an id or end a transaction.
+    /// The backoff of InitProducerId and EndTxn.
     retry: Retry,
     open: Requests,
     calls: Calls,
@@ -32,38 +32,38 @@ pub struct Transactions {
     waiting: Vec<(CallId, Instant)>,
 }
 
-/// What was sent for the present transaction.
+/// The requests sent for the current transaction.
 #[derive(Clone, Default)]
 struct Requests {
     is_begun: bool,
-    /// Before KIP-890: what the coordinator knows to be in it.
+    /// The partitions that the coordinator has added. Used only before KIP-890.
     added: BTreeSet<Partition>,
     has_group: bool,
-    /// Batches that no leader has accepted, by their first sequence numbers.
+    /// The batches that no leader has accepted, by partition and base sequence.
     unaccepted: BTreeSet<(Partition, i32)>,
     lacks_offsets: bool,
-    /// Whether the EndTxn that is under way commits.
+    /// Whether the EndTxn in progress is a commit.
     ending: Option<bool>,
 }
 
-/// What the application has called since it began the transaction, and what came of it.
+/// The application's calls since the transaction began, and their results.
 #[derive(Clone, Default)]
 struct Calls {
-    /// Whether its last call to end it was to commit.
+    /// Whether the last call to end the transaction was a commit.
     ending: Option<bool>,
-    /// It was told of a failure, or has reason to be.
+    /// Whether a failure was reported to the application, or would be justified.
     is_doomed: bool,
     lacks_records: bool,
-    /// Something is written that only the coordinator can end.
+    /// Whether the transaction has writes, so that only the coordinator can end it.
     is_written: bool,
-    /// Whether the coordinator has said that it is committed.
+    /// Whether the coordinator confirmed a commit (`true`) or an abort (`false`).
     ended: Option<bool>,
-    /// An EndTxn may have had its effect without an answer.
+    /// Whether an EndTxn may have taken effect without a response.
     is_in_doubt: bool,
 }
 
-/// The session that a request to a coordinator names; none if it is no such request.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about transactions")]
+/// Returns the session in a transactional request to a coordinator, or `None` for other requests.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are not transactional")]
 fn session_of(request: &Request) -> Option<Session> {
     match request {
         Request::InitProducerId(it) if it.transactional_id.is_some() => {
@@ -109,13 +109,17 @@ impl Transactions {
 
     fn writes(&mut self, request: &ProduceRequest, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
         let may = !self.is_fenced && self.open.ending.is_none();
-        must!(turn, may, "writes to a transaction that has come to its end");
+        must!(turn, may, "wrote to a transaction after it was fenced or sent EndTxn");
         (self.open.is_begun, self.calls.is_written) = (true, true);
         for (session, batch) in batches(request, leaders) {
-            must!(turn, Some(session) == self.session, "writes with another epoch than it has");
+            must!(
+                turn,
+                Some(session) == self.session,
+                "wrote with a producer epoch other than its current one"
+            );
             let may =
                 request.version == TransactionVersion::V2 || self.open.added.contains(&batch.0);
-            must!(turn, may, "writes to a partition that it has not added to its transaction");
+            must!(turn, may, "wrote to a partition that it had not added to its transaction");
             self.open.unaccepted.insert(batch);
         }
     }
@@ -124,9 +128,9 @@ impl Transactions {
         let Some(session) = session_of(request) else { return };
         let (name, own) = (request.api().name(), self.session);
         let own = own.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
-        must!(turn, session == own, "sends {name} with another epoch than it has");
-        must!(turn, !self.is_fenced, "sends {name}, though it is fenced");
-        must!(turn, !self.is_asking, "sends {name} while it waits for a coordinator");
+        must!(turn, session == own, "sent {name} with a producer epoch other than its current one");
+        must!(turn, !self.is_fenced, "sent {name} after it was fenced");
+        must!(turn, !self.is_asking, "sent {name} while another coordinator request was in flight");
         self.is_asking = true;
         self.retry.tries(name, turn);
         if let Request::EndTxn(end) = request {
@@ -134,31 +138,35 @@ impl Transactions {
         }
         if let Request::TxnOffsetCommit(commit) = request {
             let may = commit.version == TransactionVersion::V2 || self.open.has_group;
-            must!(turn, may, "commits offsets of a group that it has not added");
+            must!(
+                turn,
+                may,
+                "committed offsets for a group that it had not added to its transaction"
+            );
             (self.open.lacks_offsets, self.calls.is_written) = (true, true);
         }
         if request.api() != Api::InitProducerId {
-            must!(turn, self.open.ending.is_none(), "sends {name} after EndTxn");
+            must!(turn, self.open.ending.is_none(), "sent {name} after EndTxn");
             self.open.is_begun = true;
         }
     }
 
     fn ends(&mut self, end: &EndTxnRequest, turn: &mut Turn<'_, '_>) {
         let open = &mut self.open;
-        must!(turn, open.is_begun, "ends a transaction that nobody can know of");
+        must!(turn, open.is_begun, "sent EndTxn for a transaction without any earlier request");
         let is_whole =
             open.unaccepted.is_empty() && !open.lacks_offsets && !self.calls.lacks_records;
-        must!(
-            turn,
-            is_whole || !end.commit,
-            "commits a transaction of which a part may be missing"
-        );
+        must!(turn, is_whole || !end.commit, "committed a transaction that may be incomplete");
         let is_same = open.ending.replace(end.commit).is_none_or(|first| first == end.commit);
         let is_wanted = !turn.shows_calls() || self.calls.ending.unwrap_or(false) == end.commit;
-        must!(turn, is_same && is_wanted, "ends a transaction otherwise than was decided");
+        must!(
+            turn,
+            is_same && is_wanted,
+            "sent an EndTxn that contradicts the earlier commit or abort decision"
+        );
     }
 
-    /// A request has this answer, or none.
+    /// Processes the end of a request, with or without a response.
     fn ended(&mut self, request: &Request, response: Option<&Response>, turn: &Turn<'_, '_>) {
         if session_of(request).is_none() {
             return;
@@ -219,27 +227,35 @@ impl Transactions {
         match (&*call.op, outcome) {
             (Op::BeginTransaction, Outcome::Done) => *calls = Calls::default(),
             (Op::InitTransactions, Outcome::Done) => {
-                must!(turn, self.session.is_some(), "begins without a producer id");
+                must!(
+                    turn,
+                    self.session.is_some(),
+                    "completed transaction initialization without a producer id"
+                );
             }
             (Op::CommitTransaction | Op::AbortTransaction, Outcome::Done) => {
                 let commits = *call.op == Op::CommitTransaction;
                 let is_so = calls.ended.map_or(!calls.is_written, |ended| ended == commits);
                 let is_whole = !(commits && calls.lacks_records);
-                must!(turn, is_so && is_whole, "tells of the end of a transaction what is not so");
+                must!(
+                    turn,
+                    is_so && is_whole,
+                    "reported a commit or abort that does not match the transaction's outcome"
+                );
             }
             (Op::CommitTransaction, Outcome::Failed(_)) if is_at_once => calls.ending = None,
             (Op::CommitTransaction, Outcome::Failed(_)) => {
                 let may = !calls.is_in_doubt && calls.ended != Some(true);
-                must!(turn, may, "says that a commit has failed, which may have succeeded");
+                must!(turn, may, "reported a commit as failed, but it may have succeeded");
                 calls.ending = None;
             }
             (Op::Send(_), Outcome::Failed(error) | Outcome::Unknown(error)) => {
-                // A send outside of a transaction is no part of one.
+                // A send outside a transaction does not belong to one.
                 calls.lacks_records |= !is_at_once || *error == ErrorCode::MessageTooLarge;
             }
             (_, Outcome::Unknown(ErrorCode::RequestTimedOut)) => {
                 let is_up = until.is_none_or(|(_, until)| until <= turn.now);
-                must!(turn, is_up, "gives a call about a transaction up before its time");
+                must!(turn, is_up, "timed out a transaction call before its deadline");
             }
             (_other, _) => {}
         }
@@ -249,16 +265,16 @@ impl Transactions {
 
     pub fn settled(&self, turn: &mut Turn<'_, '_>) {
         if let Some((_, until)) = self.waiting.first() {
-            turn.owes(*until, "give a call about a transaction up");
+            turn.owes(*until, "time out a transaction call");
         }
     }
 
-    /// Whether the producer has reason to drop the records that it has not sent.
+    /// Returns whether the producer may drop its unsent records.
     pub fn is_doomed(&self) -> bool {
         self.calls.is_doomed
     }
 
-    /// Whether the application waits for a coordinator.
+    /// Returns whether an application call is waiting for a coordinator.
     pub fn is_called(&self) -> bool {
         !self.waiting.is_empty()
     }
@@ -272,7 +288,7 @@ impl Transactions {
     }
 }
 
-/// Each batch with its session, its partition and its first sequence number.
+/// Returns the session, partition and base sequence of each batch.
 fn batches<'a>(
     request: &'a ProduceRequest,
     leaders: &'a Leaders,

@@ -1,5 +1,5 @@
-//! Answers to a consumer that are made up: most are plausible, some are refusals, and some are odd
-//! in ways that only a foreign or a damaged broker is.
+//! Generated responses for a consumer. Most are plausible, some are errors, and some have anomalies
+//! that only another implementation or a faulty broker would produce.
 
 use bytes::Bytes;
 use seedlog::error::ErrorCode as E;
@@ -21,7 +21,7 @@ use crate::clients::Scene;
 use crate::clients::consumer::Consumer;
 use crate::clients::consumer::embedded::{Assignment, Subscription};
 
-const OF_LEADER: [E; 6] = [
+const LEADER_ERRORS: [E; 6] = [
     E::NotLeaderOrFollower,
     E::FencedLeaderEpoch,
     E::OffsetNotAvailable,
@@ -29,7 +29,7 @@ const OF_LEADER: [E; 6] = [
     E::UnknownServerError,
     E::TopicAuthorizationFailed,
 ];
-const OF_COORDINATOR: [E; 14] = [
+const COORDINATOR_ERRORS: [E; 14] = [
     E::NotCoordinator,
     E::NotCoordinator,
     E::CoordinatorLoadInProgress,
@@ -45,19 +45,19 @@ const OF_COORDINATOR: [E; 14] = [
     E::UnknownServerError,
     E::GroupAuthorizationFailed,
 ];
-const OF_TOPIC: [E; 4] = [
+const TOPIC_ERRORS: [E; 4] = [
     E::UnknownTopicOrPartition,
     E::UnknownTopicOrPartition,
     E::LeaderNotAvailable,
     E::TopicAuthorizationFailed,
 ];
 
-/// The cluster of a walk.
+/// The generated cluster of a random walk.
 pub struct Brokers {
     nodes: Vec<(NodeId, Endpoint)>,
-    /// One of the run, and one that is made up.
+    /// One topic of the run and one fictitious topic.
     pub topics: Vec<TopicName>,
-    /// One of so many answers, or parts of them, is refused or odd.
+    /// One in this many responses, or parts of them, is an error or an anomaly.
     odds: u64,
 }
 
@@ -71,7 +71,7 @@ impl Brokers {
         }
     }
 
-    /// None if the connection breaks instead.
+    /// Generates a response, or returns `None` if the connection breaks instead.
     pub fn answer(
         &self,
         request: &Request,
@@ -79,34 +79,34 @@ impl Brokers {
         double: &mut Double,
     ) -> Option<Response> {
         let node = self.nodes.get(double.rng.index(self.nodes.len().max(1)))?;
-        let dice = &mut Dice { double, brokers: self, model };
-        let error = dice.error(&OF_COORDINATOR);
+        let generator = &mut ResponseGenerator { double, brokers: self, model };
+        let error = generator.error(&COORDINATOR_ERRORS);
         let mut response = bare_answer(request, error)?;
         match (request, &mut response) {
-            (_, Response::Metadata(answer)) => dice.metadata(answer),
-            _ if dice.is_odd() && dice.double.rng.chance(1, 4) => {
+            (_, Response::Metadata(answer)) => generator.metadata(answer),
+            _ if generator.is_odd() && generator.double.rng.chance(1, 4) => {
                 return Some(Response::LeaveGroup(LeaveGroupResponse {
                     error,
                     members: Vec::new(),
                 }));
             }
-            (_, Response::FindCoordinator(answer)) if !dice.is_odd() => {
+            (_, Response::FindCoordinator(answer)) if !generator.is_odd() => {
                 let found = answer.coordinators.first_mut()?;
                 (found.node, found.endpoint) = (node.0, Some(node.1.clone()));
             }
-            (_, response) => dice.coordinated(request, response),
+            (_, response) => generator.coordinated(request, response),
         }
         Some(response)
     }
 }
 
-struct Dice<'a> {
+struct ResponseGenerator<'a> {
     double: &'a mut Double,
     brokers: &'a Brokers,
     model: &'a Consumer,
 }
 
-impl Dice<'_> {
+impl ResponseGenerator<'_> {
     fn is_odd(&mut self) -> bool {
         self.double.rng.chance(1, self.brokers.odds)
     }
@@ -119,8 +119,8 @@ impl Dice<'_> {
         self.brokers.nodes[self.double.rng.index(self.brokers.nodes.len())].0
     }
 
-    /// An odd answer lacks a part, or has its parts in another order.
-    fn spoil<T>(&mut self, parts: &mut Vec<T>) {
+    /// Occasionally removes or reorders parts of a response.
+    fn perturb<T>(&mut self, parts: &mut Vec<T>) {
         if self.is_odd() && !parts.is_empty() {
             let index = self.double.rng.index(parts.len());
             if self.double.rng.chance(1, 2) {
@@ -136,7 +136,7 @@ impl Dice<'_> {
         if self.is_odd() { bytes.slice(..self.double.rng.pick(&lengths)) } else { bytes }
     }
 
-    /// An odd topic was made anew.
+    /// Returns the topic's id, or occasionally a different one as if the topic had been recreated.
     fn id(&mut self, topic: &TopicName) -> TopicId {
         let made_up = Uuid([0, 0, seedlog::record::crc32c(topic.as_bytes()), 1]);
         let mut id = self.model.view.topic(topic).map_or(made_up, |it| it.id);
@@ -144,7 +144,7 @@ impl Dice<'_> {
         id
     }
 
-    /// Near the one that the consumer knows.
+    /// Picks an epoch close to the one that the consumer has.
     fn epoch(&mut self, topic: &TopicRef, partition: i32) -> LeaderEpoch {
         let TopicRef::Name(name) = topic else { return LeaderEpoch::NONE };
         let leaders = self.model.view.topic(name).map(|it| &it.leaders);
@@ -162,11 +162,11 @@ impl Dice<'_> {
         let info = |(node, endpoint)| BrokerInfo { node, endpoint, rack: None, fenced: false };
         answer.brokers = nodes.map(info).collect();
         answer.controller = if self.is_odd() { self.node() } else { self.model.view.controller };
-        self.spoil(&mut answer.brokers);
+        self.perturb(&mut answer.brokers);
         answer.brokers.truncate(if self.is_odd() { 0 } else { usize::MAX });
         for topic in &mut answer.topics {
             let Some(name) = topic.name.clone() else { continue };
-            (topic.error, topic.id) = (self.error(&OF_TOPIC), self.id(&name));
+            (topic.error, topic.id) = (self.error(&TOPIC_ERRORS), self.id(&name));
             let known = self.model.view.topic(&name).map_or(&[][..], |it| &it.leaders);
             let count = known.len().max(3) + usize::from(self.is_odd());
             for (index, partition) in (0..count).zip(0..) {
@@ -185,7 +185,7 @@ impl Dice<'_> {
                 last.partition = 2 * last.partition + self.double.rng.pick(&[1, 2]);
             }
             topic.partitions.truncate(8);
-            self.spoil(&mut topic.partitions);
+            self.perturb(&mut topic.partitions);
         }
     }
 
@@ -217,9 +217,9 @@ impl Dice<'_> {
                     answer.partitions.iter_mut().for_each(|it| it.2 = error);
                 }
                 if let Some(last) = answer.partitions.last_mut().filter(|_| self.is_odd()) {
-                    last.2 = self.double.rng.pick(&OF_TOPIC);
+                    last.2 = self.double.rng.pick(&TOPIC_ERRORS);
                 }
-                self.spoil(&mut answer.partitions);
+                self.perturb(&mut answer.partitions);
             }
             (_, Response::OffsetFetch(answer)) => {
                 let partitions = &mut answer.groups[0].partitions;
@@ -228,15 +228,16 @@ impl Dice<'_> {
                     it.leader_epoch = self.epoch(&it.topic, it.partition);
                 }
                 if let Some(last) = partitions.last_mut() {
-                    last.error = self.error(&OF_COORDINATOR);
+                    last.error = self.error(&COORDINATOR_ERRORS);
                 }
-                self.spoil(partitions);
+                self.perturb(partitions);
             }
             (_, response) => self.led(request, response),
         }
     }
 
-    /// The other members are of any client, and claim what they like.
+    /// Fills in a JoinGroup response. The other members may use any client and claim any
+    /// partitions.
     fn joined(&mut self, join: &JoinGroupRequest, answer: &mut JoinGroupResponse) {
         answer.member = if join.member.is_empty() { "given".into() } else { join.member.clone() };
         if join.member.is_empty() && self.double.rng.chance(1, 2) {
@@ -274,35 +275,35 @@ impl Dice<'_> {
             (Request::Fetch(fetch), Response::Fetch(answer)) => {
                 answer.error = self.error(&[E::None, E::None, E::FetchSessionIdNotFound]);
                 for (asked, it) in fetch.partitions.iter().zip(&mut answer.partitions) {
-                    it.error = self.error(&OF_LEADER);
+                    it.error = self.error(&LEADER_ERRORS);
                     let epoch = LeaderEpoch(asked.current_leader_epoch.0.saturating_add(1));
                     it.current_leader = Some((self.node(), self.near(epoch)));
                     self.records(asked.fetch_offset, asked.current_leader_epoch, it);
                 }
-                self.spoil(&mut answer.partitions);
+                self.perturb(&mut answer.partitions);
             }
             (_, Response::ListOffsets(answer)) => {
                 for it in &mut answer.partitions {
-                    it.error = self.error(&OF_LEADER);
+                    it.error = self.error(&LEADER_ERRORS);
                     it.offset =
                         self.double.rng.pick(&[Offset::NONE, Offset(0), Offset(2), Offset(4)]);
                     it.leader_epoch = self.epoch(&it.topic, it.partition);
                 }
-                self.spoil(&mut answer.partitions);
+                self.perturb(&mut answer.partitions);
             }
             (Request::OffsetForLeaderEpoch(asked), Response::OffsetForLeaderEpoch(answer)) => {
                 for (asked, it) in asked.partitions.iter().zip(&mut answer.partitions) {
-                    it.error = self.error(&OF_LEADER);
+                    it.error = self.error(&LEADER_ERRORS);
                     it.end_offset = Offset(self.double.rng.pick(&[-1, 2, 4, 4, 1 << 20, 1 << 20]));
                     it.leader_epoch = self.near(asked.leader_epoch);
                 }
-                self.spoil(&mut answer.partitions);
+                self.perturb(&mut answer.partitions);
             }
             (_other, _) => {}
         }
     }
 
-    /// Batches of two producers. The first may begin, or even end, before that offset.
+    /// Generates batches of two producers. The first batch may start, or even end, before `from`.
     fn records(&mut self, from: Offset, epoch: LeaderEpoch, answer: &mut FetchedPartition) {
         let (mut next, mut chunk) =
             ((from.0 - self.double.rng.pick(&[0, 0, 1, 2])).max(0), Vec::new());
@@ -325,7 +326,7 @@ impl Dice<'_> {
                 true => marker(id, ProducerEpoch(0), self.double.rng.chance(1, 2), 0, Timestamp(0)),
                 false => builder.build(),
             };
-            let header = BatchHeader::parse(&batch).expect("it was just built");
+            let header = BatchHeader::parse(&batch).expect("the batch was just built");
             let damage = self.is_odd().then(|| self.double.rng.index(6));
             if damage == Some(0) {
                 batch = repack(&header, Compression::None, b"no records");

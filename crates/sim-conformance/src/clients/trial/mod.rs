@@ -1,5 +1,5 @@
-//! Now and then a copy of a client that has just sent a request meets what simulated brokers and
-//! applications seldom or never do. The run goes on as it would without.
+//! Occasionally probes a clone of a client that has just sent a request, with inputs that simulated
+//! brokers and applications rarely or never produce. The run is not affected.
 
 mod answers;
 mod reader;
@@ -26,16 +26,16 @@ use super::{Clients, Scene};
 use crate::calls::Calls;
 use crate::court::Court;
 
-/// One of so many requests has a trial; fewer of those that go out all the time.
-const SELDOM: u64 = 8;
-const ROUTINE: u64 = 64;
+/// One in this many requests triggers a probe. Frequent requests use the lower rate below.
+const PROBE_ODDS: u64 = 8;
+const FREQUENT_PROBE_ODDS: u64 = 64;
 
-/// A copy of a process.
+/// A clone of a process.
 struct Double {
     machine: Process,
     now: Now,
     rng: Rng,
-    /// The last call that it was given.
+    /// The id of the last call passed to the clone.
     call: CallId,
 }
 
@@ -50,7 +50,8 @@ impl Clients {
         for effect in scene.step.effects {
             let Effect::Send { conn, correlation, request } = effect else { continue };
             let routine = [Api::Fetch, Api::Heartbeat, Api::ConsumerGroupHeartbeat, Api::Metadata];
-            let odds = if routine.contains(&request.api()) { ROUTINE } else { SELDOM };
+            let odds =
+                if routine.contains(&request.api()) { FREQUENT_PROBE_ODDS } else { PROBE_ODDS };
             let seed = FxBuildHasher.hash_one((now.mono, correlation));
             let client = self.spaces.get(&conn.space()).filter(|_| seed.is_multiple_of(odds));
             let Some(client) = client else { continue };
@@ -61,7 +62,7 @@ impl Clients {
                 let (rng, call) = (Rng::from_number(seed), CallId(u64::MAX));
                 Double { machine: machine.clone(), now, rng, call }
             };
-            let name = format!("a copy of {}, after {},", court.name, request.api().name());
+            let name = format!("a clone of {}, probed after {},", court.name, request.api().name());
             let court = &mut Court { name: &name, checkers: court.checkers, debts: court.debts };
             let is_open = !client.known.links.is_closing();
             if let Process::App(app) = machine {
@@ -91,7 +92,7 @@ impl Double {
         Input::Call { call: self.call, op: Arc::new(op) }
     }
 
-    /// The outcome of a call, if that comes at once.
+    /// Makes a call, and returns its outcome if it completes immediately.
     fn call(&mut self, op: Op) -> Option<Outcome> {
         let input = self.calling(op);
         self.step(input).into_iter().find_map(|effect| {
@@ -101,7 +102,7 @@ impl Double {
     }
 }
 
-/// An answer that has nothing but this code in each of its parts.
+/// Builds a response that has only `error` in each of its parts.
 fn bare_answer(request: &Request, error: ErrorCode) -> Option<Response> {
     served(request, error).or_else(|| coordinated(request, error))
 }

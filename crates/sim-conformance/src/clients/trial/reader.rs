@@ -1,5 +1,5 @@
-//! A consumer's application makes any call at any time, its requests are answered at random, its
-//! connections break and its time passes. Whatever comes of that, it has to keep to its model.
+//! A random walk of a consumer clone: arbitrary calls, random responses, broken connections and
+//! clock advances. The clone must match its model at every step.
 
 use std::sync::Arc;
 
@@ -64,7 +64,7 @@ impl Double {
         } else if deadline <= self.now.mono && self.rng.chance(7, 8) {
             return Input::Wake;
         } else if self.rng.chance(1, 48) {
-            // As after a pause, what comes next comes late.
+            // Simulate a process pause, so that the next input arrives late.
             let config = at.consumer;
             let pause = self.rng.pick(&[config.heartbeat_interval, config.request_timeout]);
             self.now.mono += pause;
@@ -134,8 +134,9 @@ impl Double {
                 Op::Commit(Some(self.some(&own).into_iter().map(position).collect()))
             }
             _ => {
-                // A partition of its own tells its request from all others.
-                let mark = i32::try_from(u64::MAX - self.call.0).expect("a walk is short") + 100;
+                // A unique partition number distinguishes this call's request from all others.
+                let mark =
+                    i32::try_from(u64::MAX - self.call.0).expect("a walk makes few calls") + 100;
                 let mut partitions = self.partitions(&brokers.topics);
                 partitions.push((topic, mark));
                 Op::Committed(partitions)
@@ -144,7 +145,7 @@ impl Double {
         self.calling(op)
     }
 
-    /// Most of them, in any order.
+    /// Picks most of the items, in a rotated order and occasionally with a duplicate.
     pub(super) fn some<T: Clone>(&mut self, of: &[T]) -> Vec<T> {
         let mut some: Vec<T> = of.iter().filter(|_| self.rng.chance(2, 3)).cloned().collect();
         let first = self.rng.index(some.len() + 1);

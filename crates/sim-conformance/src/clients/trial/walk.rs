@@ -1,5 +1,6 @@
-//! While one request of an application waits, its other requests are answered at random, its
-//! connections break and its time passes. Whatever comes of that, it has to keep to its model.
+//! A random walk of an application clone. One request is delayed while the others get random
+//! responses, connections break and the clock advances. The clone must match its model at every
+//! step.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -24,11 +25,11 @@ use crate::court::{Court, Step};
 
 const STEPS: usize = 24;
 
-/// The last good answers of those kinds that cannot be made up from their requests.
+/// The last successful response of each API whose responses cannot be generated from the request.
 #[derive(Clone, Default)]
 pub struct Memories(BTreeMap<Api, Arc<Response>>);
 
-const REMEMBERED: [Api; 5] = [
+const CACHED_APIS: [Api; 5] = [
     Api::Metadata,
     Api::JoinGroup,
     Api::SyncGroup,
@@ -40,7 +41,7 @@ impl Memories {
     pub fn take(&mut self, response: &Arc<Response>) {
         let says_nothing =
             matches!(&**response, Response::ConsumerGroupHeartbeat(it) if it.assignment.is_none());
-        if REMEMBERED.contains(&response.api()) && error_of(response).is_none() && !says_nothing {
+        if CACHED_APIS.contains(&response.api()) && error_of(response).is_none() && !says_nothing {
             self.0.insert(response.api(), Arc::clone(response));
         }
     }
@@ -49,7 +50,7 @@ impl Memories {
 struct Walk<'a> {
     double: Double,
     memories: &'a Memories,
-    /// Oldest first.
+    /// The in-flight requests, oldest first.
     requests: Vec<(ConnId, CorrelationId, Arc<Request>)>,
     dials: Vec<ConnId>,
 }
@@ -106,10 +107,10 @@ impl Walk<'_> {
         }
     }
 
-    /// The late connection is silent until its turn.
+    /// Picks the next input. The connection `late` gets no response before its turn.
     fn next(&mut self, late: ConnId, turn: Ordering) -> Input {
         let may_answer = |conn: &ConnId| turn.is_gt() || (*conn == late) == turn.is_eq();
-        // A fetch would only be followed by the next.
+        // A response to a fetch would only trigger the next fetch.
         let waiting = self.requests.iter().filter(|(.., request)| request.api() != Api::Fetch);
         let conns: Vec<ConnId> = waiting.map(|(conn, ..)| *conn).filter(may_answer).collect();
         if self.double.rng.chance(1, 32) {
@@ -126,7 +127,8 @@ impl Walk<'_> {
         }
         let conn = self.double.rng.pick(&conns);
         let first = self.requests.iter().position(|(other, ..)| *other == conn);
-        let (_, correlation, request) = self.requests.remove(first.expect("it was just seen"));
+        let (_, correlation, request) =
+            self.requests.remove(first.expect("the connection has an in-flight request"));
         let Some(response) = self.answer(&request) else {
             self.follows(&Effect::Close { conn });
             return Input::Closed { conn };
@@ -134,7 +136,7 @@ impl Walk<'_> {
         Input::Response { conn, correlation, response }
     }
 
-    /// None if the connection breaks instead.
+    /// Generates a response, or returns `None` if the connection breaks instead.
     fn answer(&mut self, request: &Request) -> Option<Arc<Response>> {
         let (api, double) = (request.api(), &mut self.double);
         if let Request::Store(request) = request {
@@ -144,14 +146,14 @@ impl Walk<'_> {
             let error = double.rng.pick(errors(api)?);
             return bare_answer(request, error).map(Arc::new);
         }
-        if REMEMBERED.contains(&api) {
+        if CACHED_APIS.contains(&api) {
             return self.memories.0.get(&api).cloned();
         }
         let mut response = bare_answer(request, E::None)?;
         if let Response::FindCoordinator(answer) = &mut response {
             answer.coordinators.iter_mut().for_each(|it| it.node = NodeId(1));
         } else if let Response::OffsetFetch(answer) = &mut response {
-            // As from a coordinator that was replaced, and has missed commits.
+            // Simulate a replaced coordinator that has missed commits.
             for it in answer.groups.iter_mut().flat_map(|group| &mut group.partitions) {
                 it.offset = double.rng.pick(&[Offset::NONE, Offset::ZERO]);
             }
@@ -179,8 +181,11 @@ fn of_store(request: &StoreRequest, double: &mut Double) -> Option<StoreResponse
     })
 }
 
-/// Refusals that reach the application, or put it out of its group.
-#[expect(clippy::wildcard_enum_match_arm, reason = "its clients repeat the others by themselves")]
+/// Returns the errors that reach the application or remove it from its group.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the clients retry the other requests on their own"
+)]
 fn errors(api: Api) -> Option<&'static [E]> {
     Some(match api {
         Api::Produce => &[E::InvalidRecord, E::InvalidProducerEpoch, E::NotEnoughReplicas],

@@ -1,4 +1,4 @@
-//! The requests of members to a classic group.
+//! Member requests to a classic group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use seedlog::time::Duration;
 use super::rounds::{elected, join_refused, sync_refused};
 use super::{Id, Model, Verdict};
 
-/// The session of a member whose first JoinGroup is not answered yet.
-const NEWCOMER: Duration = Duration::from_secs(300);
+/// The session timeout of a member whose first JoinGroup has no response yet.
+const NEW_MEMBER_TIMEOUT: Duration = Duration::from_secs(300);
 
 pub fn require(holds: bool, otherwise: ErrorCode) -> Result<(), ErrorCode> {
     if holds { Ok(()) } else { Err(otherwise) }
@@ -35,7 +35,7 @@ fn take_over(member: &mut ClassicMember, asked: &JoinGroupRequest) {
 }
 
 impl Model<'_> {
-    /// KIP-345: an instance id belongs to the member that has joined with it last.
+    /// Validates a member. An instance id belongs to the member that last joined with it (KIP-345).
     pub(super) fn identify(&self, id: &Id, instance: Option<&Id>) -> Result<(), ErrorCode> {
         let members = &self.classic.members;
         let Some(instance) = instance else {
@@ -67,7 +67,7 @@ impl Model<'_> {
         let id = self.new_id.clone();
         let holder = asked.instance.as_ref().and_then(|it| self.classic.statics.get(it));
         if let Some(old) = holder.cloned() {
-            return self.come_back(to, asked, &old);
+            return self.replace_static_member(to, asked, &old);
         }
         if asked.instance.is_some() || !asked.knows_member_id_required {
             return self.add(to, asked, id);
@@ -78,7 +78,8 @@ impl Model<'_> {
         Ok(Some(join_refused(id, ErrorCode::MemberIdRequired)))
     }
 
-    /// In a rebalance only those count that have joined.
+    /// Returns whether the group has room for `id`. During a rebalance, only members that have
+    /// rejoined count.
     fn has_room(&self, id: &Id) -> bool {
         let is_preparing = self.classic.state == State::PreparingRebalance;
         let members = self.classic.members.iter();
@@ -101,7 +102,7 @@ impl Model<'_> {
     }
 
     fn add(&mut self, to: Requester, asked: &JoinGroupRequest, id: Id) -> Verdict {
-        self.set(self.session(&id), NEWCOMER);
+        self.set(self.session(&id), NEW_MEMBER_TIMEOUT);
         let group = &mut self.classic;
         group.first_round.iter_mut().for_each(|first| first.grew = true);
         group.protocol_type = Some(asked.protocol_type.clone());
@@ -132,7 +133,8 @@ impl Model<'_> {
             return self.add(to, asked, id.clone());
         }
         self.identify(id, asked.instance.as_ref())?;
-        // Who has only missed the answer gets it again; a leader's join is a wish to assign anew.
+        // A member that only missed the response gets it again. A join from the leader requests a
+        // new assignment.
         let leads = self.classic.leader.as_ref() == Some(id);
         let has_generation = self.classic.state == State::CompletingRebalance
             || (self.classic.state == State::Stable && !leads);
@@ -144,7 +146,7 @@ impl Model<'_> {
     }
 
     fn await_round(&mut self, to: Requester, asked: &JoinGroupRequest, id: &Id) -> Verdict {
-        let member = self.classic.members.get_mut(id).expect("it was identified");
+        let member = self.classic.members.get_mut(id).expect("the member was validated");
         take_over(member, asked);
         if let Some(earlier) = member.joining.replace(to).filter(|earlier| *earlier != to) {
             self.answers.push((earlier, join_refused(id.clone(), ErrorCode::RebalanceInProgress)));
@@ -154,10 +156,16 @@ impl Model<'_> {
         Ok(None)
     }
 
-    /// KIP-345: a static member gets a new id, and a stable group goes on without a rebalance.
-    fn come_back(&mut self, to: Requester, asked: &JoinGroupRequest, old: &Id) -> Verdict {
+    /// Replaces a static member under a new id. A stable group continues without a rebalance
+    /// (KIP-345).
+    fn replace_static_member(
+        &mut self,
+        to: Requester,
+        asked: &JoinGroupRequest,
+        old: &Id,
+    ) -> Verdict {
         let (id, mut next) = (self.new_id.clone(), self.classic.clone());
-        let former = next.members.remove(old).expect("an instance id is a member's");
+        let former = next.members.remove(old).expect("every instance id maps to a member");
         let mut member = ClassicMember { joining: None, syncing: None, ..former.clone() };
         take_over(&mut member, asked);
         next.members.insert(id.clone(), member);
@@ -176,7 +184,7 @@ impl Model<'_> {
         self.classic = next;
         self.timers.remove(&self.session(old));
         self.renew(&id);
-        // KIP-814: the leader need not assign.
+        // KIP-814: the leader skips the assignment.
         self.durable(self.joined(&id, leads))
     }
 
@@ -192,7 +200,7 @@ impl Model<'_> {
         require(agrees, ErrorCode::InconsistentGroupProtocol)?;
         require(group.state != State::PreparingRebalance, ErrorCode::RebalanceInProgress)?;
         let is_stable = group.state == State::Stable;
-        let member = group.members.get_mut(id).expect("it was identified");
+        let member = group.members.get_mut(id).expect("the member was validated");
         member.synced = true;
         let earlier = std::mem::replace(&mut member.syncing, (!is_stable).then_some(to));
         if let Some(earlier) = earlier.filter(|earlier| *earlier != to) {
@@ -215,7 +223,7 @@ impl Model<'_> {
         let given: BTreeMap<_, _> = asked.assignments.iter().cloned().collect();
         let part = |id: &Id| (id.clone(), given.get(id).cloned().unwrap_or_default());
         let assignments = Arc::new(self.classic.members.keys().map(part).collect());
-        // A generation has one assignment.
+        // A generation has only one assignment.
         let is_second = self.assigning.values().any(|it| {
             matches!(it, Waiting::Assigned { generation, assignments: first, .. }
                 if *generation == asked.generation && *first != assignments)

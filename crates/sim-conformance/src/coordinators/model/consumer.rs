@@ -1,4 +1,4 @@
-//! The heartbeats of KIP-848, and the timers of such a group.
+//! The heartbeats and timers of a KIP-848 group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,14 +18,14 @@ use super::classic::{is_below, require};
 use super::reconcile::{by_topic, forget_patterns, index, member_mut};
 use super::{Id, Model, Partitions, Verdict};
 
-/// The epoch of a static member that will come back.
-const AWAY: i32 = -2;
-/// After the log has refused to remove a member.
+/// The member epoch of a static member that leaves temporarily.
+const STATIC_LEAVE_EPOCH: i32 = -2;
+/// The backoff after the log rejected a member's removal.
 const RETRY: Duration = Duration::from_millis(500);
-/// Between two look-ups of patterns.
+/// The interval at which subscription patterns are resolved.
 const REFRESH: Duration = Duration::from_secs(10);
 
-/// Whether it has all fields that a member need not repeat.
+/// Returns whether a heartbeat has all the fields that a member may omit when they are unchanged.
 fn is_full(asked: &Beat) -> bool {
     let subscribes = asked.subscribed_topics.is_some() || asked.subscribed_regex.is_some();
     subscribes && asked.rebalance_timeout.is_some() && asked.owned.is_some()
@@ -36,8 +36,8 @@ fn is_valid(asked: &Beat) -> bool {
         [Some(&asked.group), Some(&asked.member), asked.instance.as_ref(), asked.rack.as_ref()];
     let fits_epoch = match asked.member_epoch {
         0 => is_full(asked) && asked.owned.as_ref().is_some_and(Vec::is_empty),
-        AWAY => asked.instance.is_some(),
-        epoch => epoch > AWAY,
+        STATIC_LEAVE_EPOCH => asked.instance.is_some(),
+        epoch => epoch > STATIC_LEAVE_EPOCH,
     };
     fits_epoch && names.into_iter().flatten().all(|name| !name.is_empty())
 }
@@ -69,9 +69,9 @@ pub(super) fn identify(
     require(group.members.contains_key(id), ErrorCode::UnknownMemberId)
 }
 
-/// A static member's successor has its partitions, and begins in epoch 0.
+/// Replaces a static member. The successor keeps its partitions and starts in epoch 0.
 pub(super) fn succeed(group: &mut ConsumerGroup, old: &Id, id: &Id) {
-    let member = group.members.remove(old).expect("an instance id is a member's");
+    let member = group.members.remove(old).expect("every instance id maps to a member");
     group.members.insert(id.clone(), member);
     let current = &mut member_mut(group, id).current;
     (current.epoch, current.previous_epoch) = (0, 0);
@@ -80,7 +80,7 @@ pub(super) fn succeed(group: &mut ConsumerGroup, old: &Id, id: &Id) {
     }
 }
 
-/// Whether the member takes the place of another.
+/// Validates a heartbeat's member and epoch. Returns whether the member replaces another one.
 fn admit(
     group: &mut ConsumerGroup,
     asked: &Beat,
@@ -91,7 +91,7 @@ fn admit(
         let holder = asked.instance.as_ref().and_then(|it| group.statics.get(it));
         let Some(old) = holder.cloned() else { return Ok(false) };
         let former = &group.members[&old];
-        let is_free = former.about.classic.is_some() || former.current.epoch == AWAY;
+        let is_free = former.about.classic.is_some() || former.current.epoch == STATIC_LEAVE_EPOCH;
         require(is_free, ErrorCode::UnreleasedInstanceId)?;
         succeed(group, &old, id);
         return Ok(true);
@@ -162,7 +162,7 @@ impl Model<'_> {
         require(has_room || group.members.contains_key(id), ErrorCode::GroupMaxSizeReached)
     }
 
-    /// Writes the group if it has changed, or if a member has taken the place of another.
+    /// Writes the group if it has changed, or if a member has replaced another one.
     pub(super) fn store(
         &mut self,
         group: ConsumerGroup,
@@ -186,12 +186,16 @@ impl Model<'_> {
     fn consumer_leave(&mut self, mut group: ConsumerGroup, asked: &Beat) -> Verdict {
         let id = &asked.member;
         identify(&group, id, asked.instance.as_ref())?;
-        if asked.member_epoch == AWAY {
+        if asked.member_epoch == STATIC_LEAVE_EPOCH {
             self.write()?;
             let now = &mut member_mut(&mut group, id).current;
             let (assigned, previous_epoch) = (now.assigned.clone(), now.epoch);
-            *now =
-                CurrentValue { epoch: AWAY, previous_epoch, assigned, ..CurrentValue::default() };
+            *now = CurrentValue {
+                epoch: STATIC_LEAVE_EPOCH,
+                previous_epoch,
+                assigned,
+                ..CurrentValue::default()
+            };
             index(&mut group);
             self.consumer = Some(group);
             self.timers.remove(&self.revoke(id));

@@ -1,4 +1,4 @@
-//! Kafka's ConsumerProtocol, which classic members put into their requests.
+//! Kafka's ConsumerProtocol, which classic members embed in their requests.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub fn subscription(bytes: &[u8]) -> Result<Subscription, Corrupt> {
     })
 }
 
-/// The partitions of an assignment; none if KIP-848 cannot hold it.
+/// Returns the partitions of an assignment, or `None` if KIP-848 cannot represent it.
 pub fn assigned(bytes: &[u8]) -> Option<Vec<(TopicName, i32)>> {
     let from = &mut Reader::new(bytes);
     if from.i16().is_err() {

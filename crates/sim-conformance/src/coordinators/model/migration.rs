@@ -1,4 +1,4 @@
-//! A group changes its protocol, and its members keep their partitions (KIP-848).
+//! Migrates a group between protocols while its members keep their partitions (KIP-848).
 
 use std::collections::BTreeMap;
 
@@ -17,15 +17,16 @@ use super::reconcile::{by_topic, index, member_mut, name_of};
 use super::rounds::{elected, subscription};
 
 impl Model<'_> {
-    /// Whether so many members, at least one, may go that way.
+    /// Returns whether a group with `members` members, at least one, may migrate in direction
+    /// `way`.
     fn may_migrate(&self, way: MigrationPolicy, members: usize, limit: u32) -> bool {
         let policy = self.config.group_consumer_migration_policy;
         [way, MigrationPolicy::Bidirectional].contains(&policy)
             && members.checked_sub(1).is_some_and(|others| is_below(others, limit))
     }
 
-    /// The classic group as one of KIP-848, if it can be one. A partition goes to the member that
-    /// is assigned it, or else to the one whose JoinGroup has the newest claim.
+    /// Converts the classic group to KIP-848, if possible. A partition goes to the member that it
+    /// is assigned to, or else to the member whose JoinGroup has the newest claim.
     pub(super) fn upgraded(&self) -> Option<ConsumerGroup> {
         let ClassicGroup { members, generation, protocol_type, protocol, .. } = &self.classic;
         let mut group = ConsumerGroup { epoch: *generation, ..ConsumerGroup::default() };
@@ -41,8 +42,8 @@ impl Model<'_> {
         let protocol = protocol.clone().or_else(|| elected(&self.classic));
         let mut claims = Vec::new();
         for (id, old) in members {
-            let said = embedded::subscription(&subscription(old, protocol.as_ref())).ok()?;
-            claims.extend(said.owned.into_iter().map(|it| (said.generation, id, it)));
+            let decoded = embedded::subscription(&subscription(old, protocol.as_ref())).ok()?;
+            claims.extend(decoded.owned.into_iter().map(|it| (decoded.generation, id, it)));
             claims.extend(
                 embedded::assigned(&old.assignment)?.into_iter().map(|it| (i32::MAX, id, it)),
             );
@@ -52,7 +53,7 @@ impl Model<'_> {
                 instance: old.instance.clone(),
                 client_id: old.client_id.clone(),
                 client_host: old.client_host.clone(),
-                topics: said.topics,
+                topics: decoded.topics,
                 rebalance_timeout: old.rebalance_timeout,
                 classic: Some(ClassicMetadata { session_timeout, protocols }),
                 ..MemberValue::default()
@@ -71,7 +72,7 @@ impl Model<'_> {
         Some(group)
     }
 
-    /// Nobody waits for a round any more.
+    /// Cancels the classic rebalance and fails the requests that wait for it.
     pub(super) fn leave_classic_protocol(&mut self) {
         self.timers.remove(&Timer::Join(self.name.clone()));
         self.timers.remove(&Timer::Sync(self.name.clone()));
@@ -85,20 +86,23 @@ impl Model<'_> {
         self.remove_group();
     }
 
-    /// In the version of the member's subscription.
+    /// Encodes a member's assignment in the version of its subscription.
     pub(super) fn classic_assignment(
         &self,
         group: &ConsumerGroup,
         member: &ConsumerMember,
     ) -> Bytes {
         let first = member.about.classic.as_ref().and_then(|it| it.protocols.first());
-        let said = first.and_then(|(_, bytes)| embedded::subscription(bytes).ok());
+        let decoded = first.and_then(|(_, bytes)| embedded::subscription(bytes).ok());
         let topics = by_topic(member.current.assigned.keys()).into_iter();
         let named = topics.filter_map(|(id, all)| Some((name_of(id, group, self.image)?, all)));
-        embedded::assignment(said.map_or(0, |said| said.version), &named.collect::<Vec<_>>())
+        embedded::assignment(
+            decoded.map_or(0, |decoded| decoded.version),
+            &named.collect::<Vec<_>>(),
+        )
     }
 
-    /// A group that has only classic members left becomes a classic one.
+    /// Converts the group to the classic protocol if only classic members remain.
     pub(super) fn downgrade(&mut self) {
         let Some(group) = &self.consumer else { return };
         let Some(classic) = self.downgraded(group) else { return };
@@ -126,14 +130,14 @@ impl Model<'_> {
             return None;
         }
         let members = group.members.iter().map(|(id, member)| {
-            let (about, said) = (&member.about, member.about.classic.as_ref()?);
+            let (about, decoded) = (&member.about, member.about.classic.as_ref()?);
             let member = ClassicMember {
                 instance: about.instance.clone(),
                 client_id: about.client_id.clone(),
                 client_host: about.client_host.clone(),
-                session_timeout: said.session_timeout,
+                session_timeout: decoded.session_timeout,
                 rebalance_timeout: about.rebalance_timeout,
-                protocols: said.protocols.clone(),
+                protocols: decoded.protocols.clone(),
                 assignment: self.classic_assignment(group, member),
                 joining: None,
                 syncing: None,

@@ -1,4 +1,4 @@
-//! The requests of classic members to a KIP-848 group.
+//! Requests from classic members to a KIP-848 group.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ impl Model<'_> {
         let owned = subscription.owned.iter();
         let owned: Partitions =
             owned.filter_map(|(name, at)| Some((*self.image.names.get(name)?, *at))).collect();
-        // Who has partitions from before it was put out has to learn that.
+        // A removed member that still claims partitions must receive an error.
         if !is_new && (asked.instance.is_some() || !owned.is_empty()) {
             identify(&group, &id, asked.instance.as_ref())?;
         }
@@ -95,7 +95,7 @@ impl Model<'_> {
         Ok((Arc::clone(member), classic))
     }
 
-    /// To be told so again gives a member no more time.
+    /// Starts the deadline for a member to rejoin. Repeating the instruction does not extend it.
     fn expect_join(&mut self, id: &Id, member: &ConsumerMember) {
         let until = self.now.mono + member.about.rebalance_timeout;
         self.timers.entry(self.revoke(id)).or_insert(until);
@@ -124,7 +124,7 @@ impl Model<'_> {
         }))
     }
 
-    /// A member is told to join again when that brings it closer to its target.
+    /// Handles a classic heartbeat. The member must rejoin if that brings it closer to its target.
     pub(super) fn heartbeat_mixed(&mut self, asked: &HeartbeatRequest) -> Verdict {
         let id = &asked.member;
         let (member, classic) =

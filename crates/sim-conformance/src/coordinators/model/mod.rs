@@ -1,8 +1,7 @@
-//! What becomes of one group by the protocol. It has the coordinator's data types, but calls
-//! nothing of the coordinator.
+//! The reference model of one group. It uses the coordinator's data types, but none of its logic.
 //!
-//! Where a coordinator may choose, a new member id or a target assignment, the model takes what it
-//! has chosen, and asks only that it is allowed.
+//! Where the coordinator has a choice, such as a new member id or a target assignment, the model
+//! adopts that choice and only checks that it is valid.
 
 mod classic;
 mod consumer;
@@ -36,7 +35,7 @@ use super::{Turn, refused};
 
 pub type Partitions = BTreeSet<(TopicId, i32)>;
 type Id = Arc<str>;
-/// None: the request waits for other members.
+/// The result of a request. `Ok(None)` means that it waits for other members.
 type Verdict = Result<Option<Response>, ErrorCode>;
 
 pub struct Model<'a> {
@@ -47,29 +46,30 @@ pub struct Model<'a> {
     image: &'a Image,
     /// The coordinator after the step.
     after: Inside<'a>,
-    /// Empty while the group is one of KIP-848.
+    /// Empty while the group uses KIP-848.
     classic: ClassicGroup,
     consumer: Option<ConsumerGroup>,
     offsets: Offsets,
     had_offsets: bool,
-    /// The offset after the last record about the group, or after all if there is no group.
+    /// The offset after the group's last record, or the log end offset if the group does not exist.
     end: Offset,
     timers: BTreeMap<Timer, Instant>,
     /// The assignments of classic generations that are not committed yet.
     assigning: BTreeMap<(Offset, u64), Waiting>,
-    /// The id that the coordinator has made in this step.
+    /// The member id that the coordinator generated in this step.
     new_id: Id,
-    /// To requests that have waited for other members.
+    /// The expected responses to requests that were waiting for other members.
     pub answers: Vec<(Requester, Response)>,
-    /// What has to be committed before the request of this step is answered.
+    /// The offset that must be committed before this step's request gets its response.
     pub rests_on: Offset,
     pub has_written: bool,
-    /// A choice of the coordinator cannot be seen any more after the step.
+    /// Whether a choice of the coordinator is no longer observable after the step.
     pub is_blind: bool,
     flaw: Option<String>,
 }
 
-/// The member of that group whom a timer is for, if any; none for the timers of others.
+/// Returns `None` if a timer does not belong to group `name`, and otherwise the member that it is
+/// for, if any.
 fn owner<'a>(timer: &'a Timer, name: &str) -> Option<Option<&'a Id>> {
     match timer {
         Timer::Expire | Timer::Write(..) => None,
@@ -96,7 +96,7 @@ fn ids(group: &Group) -> Vec<&Id> {
 }
 
 fn differs<T: PartialEq + Debug>(what: &str, found: T, due: T) -> Option<String> {
-    (found != due).then(|| format!("has {what} {found:?}, not {due:?}"))
+    (found != due).then(|| format!("it has {what} {found:?}; expected {due:?}"))
 }
 
 impl<'a> Model<'a> {
@@ -141,7 +141,7 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// An id that an answer names is the new one, unless somebody had it before.
+    /// Adopts an id from a response as the new member id, unless it is already in use.
     pub fn learn_id(&mut self, id: &Id) {
         if !id.is_empty() && !self.has(id) {
             self.new_id = id.clone();
@@ -176,7 +176,7 @@ impl<'a> Model<'a> {
         Timer::Revoke(self.name.clone(), id.clone())
     }
 
-    /// Appends what is decided. A log that refuses leaves all as it was.
+    /// Models an append. If the log rejects it, nothing changes.
     fn write(&mut self) -> Result<(), ErrorCode> {
         if !self.turn.can_write() {
             return Err(ErrorCode::CoordinatorNotAvailable);
@@ -185,26 +185,27 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    /// An answer that tells of the group's records, and so waits until they are committed.
+    /// Returns a response that depends on the group's records, and so must wait until they are
+    /// committed.
     fn durable(&mut self, response: Response) -> Verdict {
         self.rests_on = self.end;
         Ok(Some(response))
     }
 
-    /// The group's records get tombstones; its offsets are another matter.
+    /// Removes the group's records. Its offsets are handled separately.
     fn remove_group(&mut self) {
         self.had_offsets &= self.offsets != Offsets::default();
         (self.classic, self.consumer) = (ClassicGroup::default(), None);
     }
 
-    /// The answer, unless the request has to wait for other members.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no group")]
+    /// Returns the expected response, or `None` if the request must wait for other members.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not change a group")]
     pub fn serve(&mut self, to: Requester, request: &Request) -> Option<Response> {
         let verdict = match request {
             Request::ConsumerGroupHeartbeat(asked) => self.consumer_heartbeat(asked),
             Request::OffsetCommit(asked) => self.offset_commit(asked),
             Request::DeleteGroups(_) => self.delete(),
-            // A group without a name has only the offsets of old clients.
+            // A group with an empty id only stores the offsets of old clients.
             _ if self.name.is_empty() => Err(ErrorCode::InvalidGroupId),
             Request::TxnOffsetCommit(asked) => self.txn_offset_commit(asked),
             Request::OffsetDelete(asked) => self.offset_delete(asked),
@@ -220,7 +221,7 @@ impl<'a> Model<'a> {
         verdict.unwrap_or_else(|error| Some(refused(request, error)))
     }
 
-    /// Does what is due, the earliest first.
+    /// Fires the expired timers, earliest first.
     pub fn wake(&mut self) {
         loop {
             let first = self.timers.iter().map(|(timer, at)| (*at, timer)).min();
@@ -242,12 +243,12 @@ impl<'a> Model<'a> {
         }
     }
 
-    /// The timers of a coordinator that has just read the group from the log.
+    /// Sets the timers of a coordinator that has just loaded the group from the log.
     pub fn lead(&mut self) {
         self.timers.clear();
         self.classic.members.clone().keys().for_each(|id| self.renew(id));
         if self.turn.can_write() && !self.of_deleted_topics().is_empty() {
-            self.flaw = Some("keeps offsets of deleted topics".into());
+            self.flaw = Some("it kept offsets of deleted topics".into());
         }
         let Some(mut group) = self.consumer.take() else { return };
         for (id, member) in &group.members {
@@ -265,7 +266,7 @@ impl<'a> Model<'a> {
         self.expect_patterns();
     }
 
-    /// How the coordinator's group differs from this one.
+    /// Describes how the coordinator's group differs from the model, if at all.
     pub fn difference(&self) -> Option<String> {
         let found = self.after.groups.get(self.name);
         let none = Arc::default();
@@ -274,10 +275,11 @@ impl<'a> Model<'a> {
             (Kind::Classic(found), None) => differs("the group", found, &self.classic),
             (Kind::Consumer(found), Some(due)) => differs("the group", found, due),
             (Kind::Classic(_), Some(_)) | (Kind::Consumer(_), None) => {
-                Some("has the other protocol".into())
+                Some("it uses the other group protocol".into())
             }
         };
-        // The timers of former members do nothing, so they may end sooner, but no later.
+        // The timers of former members have no effect, so they may be removed earlier, but not
+        // later.
         let timers = |all: &BTreeMap<Timer, Instant>| -> Vec<(Timer, Instant)> {
             let counts = |it: &Timer| {
                 let is_left = |id: &Id| !self.has(id) && self.timers.contains_key(it);
@@ -289,8 +291,8 @@ impl<'a> Model<'a> {
         let assigning: [Vec<_>; 2] = [&assigning, &self.assigning].map(|it| it.values().collect());
         (self.flaw.clone().or(members))
             .or_else(|| differs("the offsets", &group.offsets, &self.offsets))
-            .or_else(|| differs("an entry:", found.is_some(), self.exists()))
+            .or_else(|| differs("an entry for the group:", found.is_some(), self.exists()))
             .or_else(|| differs("the timers", timers(self.after.timers), timers(&self.timers)))
-            .or_else(|| differs("to commit", &assigning[0], &assigning[1]))
+            .or_else(|| differs("the uncommitted assignments", &assigning[0], &assigning[1]))
     }
 }

@@ -1,4 +1,4 @@
-//! Who may commit and delete a group's offsets, and when they expire.
+//! The rules for committing, deleting and expiring a group's offsets.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use super::{Model, Verdict, stale, subscription};
 
 type Named = (TopicName, i32);
 
-/// The id and the name of a partition's topic.
+/// Returns the id and the name of a partition's topic, or an error if the partition does not exist.
 pub fn existing(
     image: &Image,
     topic: &TopicRef,
@@ -48,7 +48,8 @@ impl Model<'_> {
         self.classic.protocol_type.as_deref() == Some(CONSUMER)
     }
 
-    /// A subscription that cannot be read may be one to any topic.
+    /// Returns whether a member subscribes to `topic`. An undecodable subscription counts for every
+    /// topic.
     fn is_subscribed(&self, topic: &TopicName) -> bool {
         if let Some(group) = &self.consumer {
             return group.subscribed.contains_key(topic);
@@ -64,14 +65,15 @@ impl Model<'_> {
         self.offsets.committed.iter().chain(self.offsets.pending.values().flatten())
     }
 
-    /// Producers from before KIP-447 name no member.
+    /// Validates a committer. Producers from before KIP-447 send no member id.
     fn may_commit(
         &self,
         by: &Committer,
         partitions: &[CommittedPartition],
         in_transaction: bool,
     ) -> Result<(), ErrorCode> {
-        // As in Kafka, a classic group takes any negative generation for none, and others only -1.
+        // As in Kafka, any negative generation means "none" in a classic group, but only -1 does in
+        // other groups.
         let has_none =
             if self.consumer.is_some() { by.generation == -1 } else { by.generation < 0 };
         let is_unnamed = has_none && by.member.is_empty() && by.instance.is_none();
@@ -88,7 +90,8 @@ impl Model<'_> {
         require(in_transaction || !is_assigning, ErrorCode::RebalanceInProgress)
     }
 
-    /// KIP-1251: an older epoch will do for partitions that the member has had since then.
+    /// Validates a KIP-848 committer. An older epoch is valid for partitions that the member has
+    /// owned since that epoch (KIP-1251).
     fn owns(
         &self,
         group: &ConsumerGroup,
@@ -113,8 +116,9 @@ impl Model<'_> {
                 others.flat_map(|(_, it)| it.current.assigned.iter().chain(&it.current.revoking));
             held.any(|(it, since)| *it == named && *since > by.generation)
         };
-        // Behind its group, it may have had this epoch in a life before, if its hands are empty.
-        // Or it has given up in this epoch what another has got since.
+        // A member that is behind the group epoch is suspect in two cases. If it owns no
+        // partitions, it may have had this epoch in an earlier membership. Or it may have released,
+        // in this epoch, a partition that another member now owns.
         let is_empty = now.assigned.is_empty() && now.revoking.is_empty();
         let is_suspect =
             now.epoch < group.epoch && ((in_transaction && is_empty) || named.any(is_taken));
@@ -129,9 +133,9 @@ impl Model<'_> {
     }
 
     pub(super) fn txn_offset_commit(&mut self, asked: &TxnOffsetCommitRequest) -> Verdict {
-        let unheard_of = [ErrorCode::StaleMemberEpoch, ErrorCode::GroupIdNotFound];
+        let unsupported = [ErrorCode::StaleMemberEpoch, ErrorCode::GroupIdNotFound];
         self.may_commit(&asked.committer, &asked.partitions, true).map_err(|error| {
-            if unheard_of.contains(&error) { ErrorCode::IllegalGeneration } else { error }
+            if unsupported.contains(&error) { ErrorCode::IllegalGeneration } else { error }
         })?;
         let partitions = self.take_offsets(Some(asked.producer_id), &asked.partitions)?;
         Ok(Some(Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions })))
@@ -155,7 +159,7 @@ impl Model<'_> {
             self.write()?;
             (self.rests_on, self.had_offsets) = (self.end, true);
         }
-        let first = -i64::try_from(taken.len()).expect("a request is small");
+        let first = -i64::try_from(taken.len()).expect("the partition count fits in i64");
         for (back, (asked, (topic_id, topic))) in (first..).zip(taken) {
             let commit = Commit {
                 topic_id,
@@ -175,7 +179,8 @@ impl Model<'_> {
         Ok(partitions.iter().map(outcome).collect())
     }
 
-    /// KAFKA-14505: the later record counts, wherever the marker is.
+    /// Applies a marker. The later offset record wins, regardless of the marker's position
+    /// (KAFKA-14505).
     pub fn end_transaction(&mut self, producer: ProducerId, commits: bool) {
         let staged = self.offsets.pending.remove(&producer).filter(|_| commits);
         for (partition, commit) in staged.into_iter().flatten() {
@@ -185,7 +190,7 @@ impl Model<'_> {
         }
     }
 
-    /// Also what open transactions are about to commit.
+    /// Deletes the offsets of `partitions`, including those pending in open transactions.
     fn forget(&mut self, partitions: &BTreeSet<Named>) -> Result<(), ErrorCode> {
         if self.all_commits().any(|(partition, _)| partitions.contains(partition)) {
             self.write()?;
@@ -228,21 +233,21 @@ impl Model<'_> {
         self.durable(Response::DeleteGroups(DeleteGroupsResponse { groups }))
     }
 
-    /// The partitions that have offsets, and none for the topic that has their name now.
+    /// Returns the partitions whose offsets all belong to deleted topics.
     pub fn of_deleted_topics(&self) -> BTreeSet<Named> {
-        let lives = |partition: &Named| {
+        let exists = |partition: &Named| {
             self.all_commits()
                 .any(|(its, it)| its == partition && is_of_living_topic(it, self.image))
         };
         self.all_commits()
             .map(|(partition, _)| partition)
-            .filter(|it| !lives(it))
+            .filter(|it| !exists(it))
             .cloned()
             .collect()
     }
 
-    /// KIP-211: the offsets of an empty classic group age from when its last member left, others
-    /// from their commit; those of subscribed topics stay.
+    /// Expires offsets (KIP-211). In an empty classic group they age from when the last member
+    /// left, and otherwise from their commit. Offsets of subscribed topics are kept.
     pub(super) fn expire(&mut self) {
         if !self.exists() || !self.turn.can_write() {
             return;

@@ -1,4 +1,5 @@
-//! The epochs and assignments of a KIP-848 group, and the way of a member to its target.
+//! The epochs and assignments of a KIP-848 group, and the reconciliation of a member with its
+//! target.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,10 +16,10 @@ use super::super::pattern;
 use super::rounds::winner;
 use super::{Id, Model, Partitions};
 
-/// Partitions, each with the epoch since which a member has it (KIP-1251).
+/// Partitions, each with the epoch since which the member has owned it (KIP-1251).
 type Held = BTreeMap<(TopicId, i32), i32>;
 
-/// Works out what a group keeps only to find it faster.
+/// Rebuilds the group's derived lookup tables.
 pub(super) fn index(group: &mut ConsumerGroup) {
     group.statics.clear();
     group.subscribed.clear();
@@ -51,7 +52,7 @@ pub fn assignor(group: &ConsumerGroup) -> Id {
     winner(&votes).unwrap_or_else(|| "uniform".into())
 }
 
-/// The error for another epoch than the member's.
+/// Returns the error for a request whose epoch is not the member's.
 pub fn stale(member: &ConsumerMember) -> ErrorCode {
     match member.about.classic {
         Some(_) => ErrorCode::IllegalGeneration,
@@ -65,7 +66,7 @@ pub fn by_topic<'a>(all: impl Iterator<Item = &'a (TopicId, i32)>) -> Vec<(Topic
     topics.into_iter().collect()
 }
 
-/// A group may remember a topic that is deleted.
+/// Returns a topic's name. The group may still have the name of a deleted topic.
 pub fn name_of(topic: TopicId, group: &ConsumerGroup, image: &Image) -> Option<TopicName> {
     let remembered = || group.topics.iter().find(|(_, it)| it.0 == topic).map(|(name, _)| name);
     image.topics.get(&topic).map(|it| &it.name).or_else(remembered).cloned()
@@ -78,8 +79,8 @@ fn wants(group: &ConsumerGroup, about: &MemberValue) -> BTreeSet<TopicId> {
     group.topics.iter().filter(|(name, _)| is_wanted(*name)).map(|(_, (id, _))| *id).collect()
 }
 
-/// A member gives up what it has too much of before it enters the target's epoch, and gets only
-/// what nobody else has.
+/// Computes a member's next assignment. It revokes surplus partitions before it enters the target
+/// epoch, and receives only partitions that no other member owns.
 fn advance(
     group: &ConsumerGroup,
     id: &Id,
@@ -127,7 +128,7 @@ fn advance(
 }
 
 impl Model<'_> {
-    /// A new epoch begins when the members, their subscriptions or the topics have changed.
+    /// Bumps the group epoch if the members, their subscriptions or the topics have changed.
     pub(super) fn renew_epoch(&self, group: &mut ConsumerGroup, has_changed: bool) {
         index(group);
         let topics = group.subscribed.keys().filter_map(|name| {
@@ -140,8 +141,8 @@ impl Model<'_> {
         group.topics = topics;
     }
 
-    /// A member says what it subscribes to and what it has. Tells whether the group gets a new
-    /// target by that.
+    /// Applies a member's subscription and owned partitions. Returns whether the group gets a new
+    /// target assignment.
     pub(super) fn reconcile(
         &mut self,
         group: &mut ConsumerGroup,
@@ -160,7 +161,7 @@ impl Model<'_> {
             forget_patterns(group);
         }
         self.renew_epoch(group, has_topics || (has_pattern && is_looked_up));
-        // KIP-1263: a target stands for a while.
+        // KIP-1263: a target assignment is kept for a minimum interval.
         let until = self.timers.get(&Timer::Assigned(self.name.clone()));
         let stands = group.target_epoch > 0 && until.is_some_and(|until| *until > self.now.mono);
         let assigns = group.target_epoch != group.epoch && !stands;
@@ -185,7 +186,7 @@ impl Model<'_> {
         let none = Partitions::new();
         let target = |id: &Id| chosen.members.get(id).map_or(&none, |member| &member.target);
         let shares = group.members.iter().map(|(id, member)| Share {
-            place: member.about.instance.as_ref().unwrap_or(id),
+            sort_key: member.about.instance.as_ref().unwrap_or(id),
             wants: wants(group, &member.about),
             had: &member.target,
             has: target(id),
@@ -193,7 +194,8 @@ impl Model<'_> {
         let (mut shares, topics) =
             (shares.collect::<Vec<_>>(), group.topics.values().copied().collect());
         let flaw = assignors::flaw(&assignor(group), &mut shares, &topics);
-        self.flaw = flaw.map(|flaw| format!("the target of epoch {} {flaw}", group.epoch));
+        self.flaw =
+            flaw.map(|flaw| format!("the target assignment of epoch {} {flaw}", group.epoch));
         for (id, member) in &mut group.members {
             Arc::make_mut(member).target.clone_from(target(id));
         }

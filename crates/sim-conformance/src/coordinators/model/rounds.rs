@@ -1,4 +1,4 @@
-//! The rebalances of a classic group, and its timers.
+//! The rebalances and timers of a classic group.
 
 use std::cmp::Reverse;
 
@@ -14,19 +14,19 @@ use seedlog::time::Duration;
 
 use super::{Id, Model};
 
-/// What a member has sent for an assignor.
+/// Returns the subscription that a member sent for an assignor.
 pub fn subscription(member: &ClassicMember, protocol: Option<&Id>) -> Bytes {
     let own = member.protocols.iter().find(|(name, _)| Some(name) == protocol);
     own.map(|(_, bytes)| bytes.clone()).unwrap_or_default()
 }
 
-/// The name with the most votes, and of those the first.
+/// Returns the name with the most votes. Ties go to the first name in sort order.
 pub(super) fn winner(votes: &[&Id]) -> Option<Id> {
     let count = |name: &Id| votes.iter().filter(|vote| **vote == name).count();
     votes.iter().copied().min_by_key(|name| (Reverse(count(name)), *name)).cloned()
 }
 
-/// Each member votes for its first assignor that all have.
+/// Selects the assignor. Each member votes for its first assignor that all members support.
 pub(super) fn elected(group: &ClassicGroup) -> Option<Id> {
     let members = || group.members.values();
     let is_shared = |name: &&Id| members().all(|it| it.protocols.iter().any(|it| it.0 == **name));
@@ -62,7 +62,7 @@ pub(super) fn sync_refused(error: ErrorCode) -> Response {
 }
 
 impl Model<'_> {
-    /// Only the leader is told of the other members.
+    /// Builds a JoinGroup response. Only the leader receives the member list.
     pub(super) fn joined(&self, id: &Id, skip_assignment: bool) -> Response {
         let group = &self.classic;
         let members = group.members.iter().filter(|_| group.leader.as_ref() == Some(id));
@@ -102,16 +102,16 @@ impl Model<'_> {
         self.answers.extend(member.syncing.map(|to| (to, sync_refused(error))));
     }
 
-    fn patience(&self) -> Duration {
+    fn rebalance_timeout(&self) -> Duration {
         self.classic.members.values().map(|it| it.rebalance_timeout).max().unwrap_or_default()
     }
 
-    fn those(&self, is_meant: impl Fn(&ClassicMember) -> bool) -> Vec<Id> {
+    fn members_where(&self, is_meant: impl Fn(&ClassicMember) -> bool) -> Vec<Id> {
         let members = self.classic.members.iter();
         members.filter(|(_, member)| is_meant(member)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// The members have changed.
+    /// Starts or continues a rebalance after a membership change.
     pub(super) fn rebalance(&mut self) {
         let state = self.classic.state;
         if state == State::CompletingRebalance {
@@ -120,7 +120,7 @@ impl Model<'_> {
         if state != State::PreparingRebalance {
             self.classic.state = State::PreparingRebalance;
             self.timers.remove(&Timer::Sync(self.name.clone()));
-            let mut wait = self.patience();
+            let mut wait = self.rebalance_timeout();
             if state == State::Empty {
                 // KIP-134.
                 let delay = self.config.group_initial_rebalance_delay;
@@ -133,7 +133,7 @@ impl Model<'_> {
     }
 
     fn take_assignments_back(&mut self, error: ErrorCode) {
-        self.those(|member| member.syncing.is_some()).iter().for_each(|id| self.renew(id));
+        self.members_where(|member| member.syncing.is_some()).iter().for_each(|id| self.renew(id));
         for member in self.classic.members.values_mut() {
             member.assignment = Bytes::new();
             self.answers.extend(member.syncing.take().map(|to| (to, sync_refused(error))));
@@ -143,7 +143,10 @@ impl Model<'_> {
     fn end_round_if_complete(&mut self) {
         let group = &self.classic;
         let is_open = group.state == State::PreparingRebalance && group.first_round.is_none();
-        if is_open && group.pending.is_empty() && self.those(|it| it.joining.is_none()).is_empty() {
+        if is_open
+            && group.pending.is_empty()
+            && self.members_where(|it| it.joining.is_none()).is_empty()
+        {
             self.end_round();
         }
     }
@@ -161,15 +164,17 @@ impl Model<'_> {
         }
     }
 
-    /// Static members stay without joining (KIP-345), but the leader is one that has joined.
+    /// Completes the join phase. Static members stay without rejoining (KIP-345), but the leader
+    /// must have rejoined.
     fn end_round(&mut self) {
         self.timers.remove(&Timer::Join(self.name.clone()));
-        for id in self.those(|member| member.joining.is_none() && member.instance.is_none()) {
-            self.put_out(&id);
+        for id in self.members_where(|member| member.joining.is_none() && member.instance.is_none())
+        {
+            self.evict(&id);
         }
-        let joined = self.those(|member| member.joining.is_some());
+        let joined = self.members_where(|member| member.joining.is_some());
         if joined.is_empty() && !self.classic.members.is_empty() {
-            return self.set(Timer::Join(self.name.clone()), self.patience());
+            return self.set(Timer::Join(self.name.clone()), self.rebalance_timeout());
         }
         let group = &mut self.classic;
         group.leader = group.leader.take().filter(|it| joined.contains(it));
@@ -182,9 +187,10 @@ impl Model<'_> {
             return;
         }
         group.state = State::CompletingRebalance;
-        self.set(Timer::Sync(self.name.clone()), self.patience());
-        for id in self.those(|_| true) {
-            let member = self.classic.members.get_mut(&id).expect("just listed");
+        self.set(Timer::Sync(self.name.clone()), self.rebalance_timeout());
+        for id in self.members_where(|_| true) {
+            let member =
+                self.classic.members.get_mut(&id).expect("the id comes from the member list");
             (member.synced, member.is_new) = (false, false);
             if let Some(to) = member.joining.take() {
                 self.answers.push((to, self.joined(&id, false)));
@@ -193,8 +199,8 @@ impl Model<'_> {
         }
     }
 
-    /// Whether that was a member, and not only an id that was given out.
-    fn put_out(&mut self, id: &Id) -> bool {
+    /// Removes `id`. Returns whether it was a member, and not only a pending member id.
+    fn evict(&mut self, id: &Id) -> bool {
         self.timers.remove(&self.session(id));
         let group = &mut self.classic;
         group.pending.remove(id);
@@ -208,7 +214,7 @@ impl Model<'_> {
     }
 
     pub(super) fn remove(&mut self, id: &Id) {
-        if self.put_out(id) {
+        if self.evict(id) {
             self.rebalance();
         }
         self.end_round_if_complete();
@@ -217,7 +223,8 @@ impl Model<'_> {
         }
     }
 
-    /// A member that waits for an answer sends no heartbeats.
+    /// Handles a session timeout. A member that is waiting for a response sends no heartbeats and
+    /// is kept.
     pub(super) fn session_ended(&mut self, id: &Id) {
         let waits = |it: &ClassicMember| !it.is_new && it.joining.or(it.syncing).is_some();
         if self.has(id) && !self.classic.members.get(id).is_some_and(waits) {
@@ -226,9 +233,9 @@ impl Model<'_> {
     }
 
     pub(super) fn sync_timed_out(&mut self) {
-        let late = self.those(|member| !member.synced);
+        let late = self.members_where(|member| !member.synced);
         for id in &late {
-            self.put_out(id);
+            self.evict(id);
         }
         if !late.is_empty() {
             self.rebalance();
@@ -252,7 +259,7 @@ impl Model<'_> {
         }
     }
 
-    /// Members get their assignments once these are committed.
+    /// Sends the members their assignments once these are committed.
     pub fn commit(&mut self, high_watermark: Offset) {
         while let Some(first) =
             self.assigning.first_entry().filter(|it| it.key().0 <= high_watermark)
@@ -264,8 +271,9 @@ impl Model<'_> {
                 continue;
             }
             self.classic.state = State::Stable;
-            for id in self.those(|_| true) {
-                let member = self.classic.members.get_mut(&id).expect("just listed");
+            for id in self.members_where(|_| true) {
+                let member =
+                    self.classic.members.get_mut(&id).expect("the id comes from the member list");
                 member.assignment = assignments.get(&id).cloned().unwrap_or_default();
                 if let Some(to) = member.syncing.take() {
                     self.answers.push((to, self.synced(&id)));

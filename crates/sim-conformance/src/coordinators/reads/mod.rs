@@ -1,5 +1,5 @@
-//! Who asks about groups, offsets or transactions is told what their coordinators have, once that
-//! is committed. A request about several keys is answered for each.
+//! A read of groups, offsets or transactions returns the coordinators' state, once that state is
+//! committed. A request with several keys gets a result for each key.
 
 mod told;
 
@@ -18,7 +18,7 @@ use super::{Cause, answer_to};
 use crate::court::{Court, Step};
 use crate::requests::Requests;
 
-/// The answers that are due, until they are given.
+/// The expected responses that have not been sent yet.
 #[derive(Clone, Default)]
 pub struct Reads(Vec<Read>);
 
@@ -66,12 +66,12 @@ impl Reads {
                 }
                 _ => continue,
             };
-            rule!(court, JustCoordinator, named, "answers a part of {:?}", answer.request);
+            rule!(court, JustCoordinator, named, "responded to only part of {:?}", answer.request);
         }
     }
 }
 
-/// Why a broker cannot serve the keys of a partition.
+/// Returns the error for a key whose coordinator is not active on this broker.
 fn absence(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
     match shard.and_then(|id| broker.replica(id)).is_some_and(|own| own.leads()) {
         true => ErrorCode::CoordinatorLoadInProgress,
@@ -79,7 +79,8 @@ fn absence(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
     }
 }
 
-/// A broker without the coordinator says whether to look for it, or to wait.
+/// Checks that a broker without the active coordinator returns NOT_COORDINATOR or
+/// COORDINATOR_LOAD_IN_PROGRESS, as appropriate.
 fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mut Court<'_>) {
     let Some((kind, keys)) = subject(request) else { return };
     let ([key], false) = (&keys[..], matches!(request, Request::TxnOffsetCommit(_))) else {
@@ -93,7 +94,12 @@ fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mu
     if !serves && !key.is_empty() {
         let due = absence(broker, shard);
         let is_right = errors(response).iter().all(|error| *error == due);
-        rule!(court, JustCoordinator, is_right, "answers {response:?} for {key}, not {due:?}");
+        rule!(
+            court,
+            JustCoordinator,
+            is_right,
+            "responded with {response:?} for {key}; expected {due:?}"
+        );
     }
 }
 
@@ -102,17 +108,23 @@ impl Read {
         let Read { request, due, .. } = self;
         let failures = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
         let has_failed = errors(given).iter().any(|error| failures.contains(error));
-        // A list has only the first error of all its coordinators, which may hide such a failure.
+        // A list response has only the first error of all coordinators, which may hide such a
+        // failure.
         let is_list = matches!(due, Response::ListGroups(_) | Response::ListTransactions(_));
         let may_hide = is_list && errors(due) != [ErrorCode::None] && errors(given) == errors(due);
         if !at_once && (has_failed || may_hide) {
             return;
         }
         let is_right = given == due;
-        rule!(court, JustCoordinator, is_right, "answers {request:?} with {given:?}, not {due:?}");
+        rule!(
+            court,
+            JustCoordinator,
+            is_right,
+            "responded to {request:?} with {given:?}; expected {due:?}"
+        );
         let is_committed = self.rests_on.iter().all(|(id, end)| {
             broker.replica(*id).is_none_or(|own| !own.leads() || *end <= own.high_watermark())
         });
-        rule!(court, JustCoordinator, is_committed, "tells what is not committed: {given:?}");
+        rule!(court, JustCoordinator, is_committed, "returned uncommitted state: {given:?}");
     }
 }

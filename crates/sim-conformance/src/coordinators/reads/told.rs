@@ -1,4 +1,4 @@
-//! The answers to requests that change nothing.
+//! Computes the expected responses to read-only requests.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::absence;
 pub(super) struct Reader<'a> {
     pub broker: &'a Broker,
     pub now: Now,
-    /// What has to be committed before the answer.
+    /// The offsets that must be committed before the response is sent.
     pub rests_on: Vec<(PartitionId, Offset)>,
 }
 
@@ -40,8 +40,9 @@ fn state(group: &ConsumerGroup) -> &'static str {
 }
 
 impl<'a> Reader<'a> {
-    /// Begins with an answer that has a blank for each key, and fills these in.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change something")]
+    /// Returns the expected response, or `None` if the request is not a read. Starts with an empty
+    /// entry for each key and fills it in.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are not reads")]
     pub fn read(&mut self, request: &Request) -> Option<Response> {
         let mut due = match request {
             Request::OffsetFetch(_)

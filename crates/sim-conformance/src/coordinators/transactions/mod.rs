@@ -1,5 +1,5 @@
-//! Holds each step of a transaction coordinator against the protocol: every record has a cause, is
-//! the one that this cause asks for, and is written in time.
+//! Checks each step of a transaction coordinator: every record has a cause, has the content that
+//! the cause requires, and is written in time.
 
 mod rules;
 mod sweeps;
@@ -27,14 +27,15 @@ use crate::requests::Requests;
 pub struct TransactionShard {
     pub epoch: LeaderEpoch,
     before: TransactionCoordinator,
-    /// Has replayed all that was appended since it was a copy; its transitions are stale.
+    /// A clone that has replayed everything appended since it was made. Its pending transitions are
+    /// stale.
     replayed: TransactionCoordinator,
-    /// The ids that `replayed` has a record of this coordinator for.
+    /// The transactional ids for which `replayed` has a record from this coordinator.
     written: Vec<Arc<str>>,
     sweeps: Sweeps,
 }
 
-/// A record of this step, and the one before it of its transactional id.
+/// A record written in this step, and the previous record of the same transactional id.
 struct Written<'a> {
     note: &'a TransactionNote,
     old: Option<Entry>,
@@ -42,19 +43,19 @@ struct Written<'a> {
 }
 
 impl Written<'_> {
-    /// No request asks for that, and any step may bring it: a marker whose next try is due counts
-    /// as written if its partition has been deleted.
+    /// Returns whether the record completes a transaction. That needs no request and can happen in
+    /// any step, because a marker that is due counts as written if its partition was deleted.
     fn completes(&self) -> bool {
         matches!(self.note.to, TransactionState::CompleteCommit | TransactionState::CompleteAbort)
     }
 }
 
-/// The entry with what is pending.
+/// Returns an id's entry, including any pending transition.
 fn newest<'a>(coordinator: &'a TransactionCoordinator, id: &str) -> Option<&'a Entry> {
     coordinator.transition(id).map_or(coordinator.entry(id).map(|it| &**it), |it| it.entry)
 }
 
-/// The log does not keep the epoch before the present one.
+/// Returns an entry as the log stores it, without the last producer epoch.
 fn logged(entry: Option<&Entry>) -> Option<Entry> {
     entry.map(|entry| Entry { last_producer_epoch: ProducerEpoch::NONE, ..entry.clone() })
 }
@@ -96,7 +97,12 @@ impl TransactionShard {
         {
             let (own, read) = (logged(newest(now, id)), self.replayed.entry(id).map(|it| &**it));
             let is_same = own.as_ref() == read;
-            rule!(court, JustCoordinator, is_same, "has {own:?} for {id}, and in its log {read:?}");
+            rule!(
+                court,
+                JustCoordinator,
+                is_same,
+                "has {own:?} for {id} in memory, but {read:?} in its log"
+            );
         }
         if let Cause::Request(to, request) = turn.cause {
             for id in turn.keys(CoordinatorKind::Transaction, request) {
@@ -108,7 +114,7 @@ impl TransactionShard {
             }
         }
         if !matches!(turn.cause, Cause::Unknown) {
-            records.iter().for_each(|record| unasked(turn, record, court));
+            records.iter().for_each(|record| check_unrequested(turn, record, court));
         }
         if turn.step.is_audit && turn.can_write() && !turn.broker.is_shutting_down() {
             audit(turn, now, court);
@@ -130,7 +136,7 @@ impl TransactionShard {
         let at_once = answer_to(turn.step, to);
         let written = record.as_ref().and_then(|record| record.new.as_ref());
         let is_whole = subject(request).is_some_and(|(_, keys)| keys.len() == 1);
-        // A broker may have run out of producer ids.
+        // The broker may have run out of producer ids.
         let lacks_id =
             at_once.is_some_and(|it| errors(it) == [ErrorCode::CoordinatorLoadInProgress]);
         let new_id = written.map(new_producer_id).or((!lacks_id).then_some(ProducerId::NONE));
@@ -144,11 +150,16 @@ impl TransactionShard {
             court,
             JustCoordinator,
             is_right,
-            "writes {written:?} for {request:?}, not {entry:?}"
+            "wrote {written:?} for {request:?}; expected {entry:?}"
         );
         let kept = newest(now, id).map(|it| it.last_producer_epoch);
         let remembers = entry.as_ref().is_none_or(|it| Some(it.last_producer_epoch) == kept);
-        rule!(court, JustCoordinator, remembers, "has {kept:?} as the last epoch of {id}");
+        rule!(
+            court,
+            JustCoordinator,
+            remembers,
+            "has the wrong last producer epoch {kept:?} for {id}"
+        );
         if !is_whole {
             return;
         }
@@ -158,12 +169,17 @@ impl TransactionShard {
             false => at_once,
         };
         let is_right = given == Some(&due);
-        rule!(court, JustCoordinator, is_right, "answers {request:?} with {given:?}, not {due:?}");
+        rule!(
+            court,
+            JustCoordinator,
+            is_right,
+            "responded to {request:?} with {given:?}; expected {due:?}"
+        );
     }
 }
 
-/// A request waits only for a record that it has caused. Its client may hang up long before the
-/// broker's own timeout, which would hide an answer that is never given.
+/// Checks that a request waits only for a record that it caused. The client may disconnect long
+/// before the broker's timeout, which would hide a missing response.
 pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
     let is_written = |id: &Arc<str>| {
         let shard = shard_of(broker.image(), CoordinatorKind::Transaction, id);
@@ -173,7 +189,12 @@ pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court
     for (_, request) in requests.waiting() {
         let Some((CoordinatorKind::Transaction, ids)) = subject(request) else { continue };
         let may = ids.into_iter().any(is_written);
-        rule!(court, JustCoordinator, may, "lets {request:?} wait for nothing");
+        rule!(
+            court,
+            JustCoordinator,
+            may,
+            "delayed its response to {request:?} without a pending write"
+        );
     }
 }
 
@@ -181,8 +202,13 @@ fn new_producer_id(entry: &Entry) -> ProducerId {
     Some(entry.next_producer_id).filter(|id| *id != ProducerId::NONE).unwrap_or(entry.producer_id)
 }
 
-/// Without a request a coordinator completes what is decided, and ends what has had its time.
-fn unasked(turn: Turn<'_>, Written { note, old, new }: &Written<'_>, court: &mut Court<'_>) {
+/// Checks a record that no request caused. It must complete a decided transaction, abort a
+/// timed-out one, or expire an unused id.
+fn check_unrequested(
+    turn: Turn<'_>,
+    Written { note, old, new }: &Written<'_>,
+    court: &mut Court<'_>,
+) {
     let new_id = new.as_ref().map(new_producer_id);
     let rules = Rules { turn, entry: old.as_ref(), is_busy: false, new_id };
     let is_woken = matches!(turn.step.input, Input::Wake);
@@ -195,14 +221,14 @@ fn unasked(turn: Turn<'_>, Written { note, old, new }: &Written<'_>, court: &mut
         None => false,
     };
     let id = &note.transactional_id;
-    rule!(court, JustCoordinator, may, "has no cause to move {id} from {old:?} to {new:?}");
+    rule!(court, JustCoordinator, may, "moved {id} from {old:?} to {new:?} without a reason");
 }
 
 fn audit(turn: Turn<'_>, now: &TransactionCoordinator, court: &mut Court<'_>) {
     let config = &turn.step.scenario.broker;
     let rules = Rules { turn, entry: None, is_busy: false, new_id: None };
     for (id, entry) in now.entries().filter(|(id, _)| now.transition(id).is_none()) {
-        // An abort in the last epoch may have to wait for a producer id.
+        // An abort in the last producer epoch may have to wait for a new producer id.
         let interval = if rules.is_overdue(entry) && !rules.is_last(entry.producer_epoch) {
             config.transaction_timeout_sweep_interval
         } else if rules.is_unused(entry) {
@@ -210,8 +236,8 @@ fn audit(turn: Turn<'_>, now: &TransactionCoordinator, court: &mut Court<'_>) {
         } else {
             continue;
         };
-        let debt = (id, entry.last_update.0, turn.replica.partition_epoch());
-        let (may, state) = (court.may_owe(debt, interval), entry.state.name());
-        rule!(court, JustCoordinator, may, "keeps {id} in {state}, though its time is over");
+        let obligation = (id, entry.last_update.0, turn.replica.partition_epoch());
+        let (may, state) = (court.may_owe(obligation, interval), entry.state.name());
+        rule!(court, JustCoordinator, may, "kept {id} in state {state} after its timeout");
     }
 }

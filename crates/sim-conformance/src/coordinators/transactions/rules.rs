@@ -1,4 +1,4 @@
-//! What becomes of one transactional id by the protocol (KIP-98, KIP-360, KIP-890).
+//! The reference model of one transactional id (KIP-98, KIP-360, KIP-890).
 
 use std::sync::Arc;
 
@@ -21,16 +21,16 @@ use super::super::{Turn, refused};
 
 type Session = (ProducerId, ProducerEpoch);
 type Named = (TopicName, i32);
-/// The session that the client is told, and the entry to write before that.
+/// The session to return to the client, and the entry to write first.
 type Verdict = Result<(Session, Option<Entry>), ErrorCode>;
 
 pub(super) struct Rules<'a> {
     pub turn: Turn<'a>,
-    /// As it is committed.
+    /// The committed entry.
     pub entry: Option<&'a Entry>,
-    /// A record of the id is not committed yet.
+    /// Whether the id has an uncommitted record.
     pub is_busy: bool,
-    /// The producer id that the coordinator has taken, if it needs one and has any.
+    /// The new producer id that the coordinator took. `None` if it has run out of ids.
     pub new_id: Option<ProducerId>,
 }
 
@@ -43,7 +43,7 @@ fn claim(entry: &Entry, (id, epoch): Session) -> Result<(), ErrorCode> {
     require(epoch == entry.producer_epoch, ErrorCode::ProducerFenced)
 }
 
-/// The session after a decided transaction.
+/// Returns the session that follows a decided transaction.
 fn next_session(entry: &Entry) -> Session {
     match entry.next_producer_id {
         ProducerId::NONE => session(entry),
@@ -52,8 +52,8 @@ fn next_session(entry: &Entry) -> Session {
 }
 
 impl<'a> Rules<'a> {
-    /// The answer to a request, and the record that it causes; none if it only reads.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing")]
+    /// Returns the expected response and the record to write, or `None` for a read-only request.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests change nothing")]
     pub fn serve(&self, id: &Arc<str>, request: &Request) -> Option<(Response, Option<Entry>)> {
         let error = ErrorCode::None;
         let verdict = match request {
@@ -92,7 +92,8 @@ impl<'a> Rules<'a> {
         Ok((told, entry))
     }
 
-    /// The greatest epoch is kept for the end of a transaction.
+    /// Returns whether `epoch` is the last usable one. The maximum epoch is reserved for ending a
+    /// transaction.
     pub fn is_last(&self, epoch: ProducerEpoch) -> bool {
         epoch.0.saturating_add(1) >= self.turn.step.scenario.broker.producer_epoch_max
     }
@@ -111,7 +112,7 @@ impl<'a> Rules<'a> {
         is_idle && self.wall().saturating_sub(expiration) >= entry.last_update
     }
 
-    /// The entry that follows, as far as every record changes it.
+    /// Returns the next entry with only the changes that every record makes.
     fn next(&self, entry: &Entry, state: State) -> Entry {
         let (previous_producer_id, last_update) = (entry.producer_id, self.wall());
         Entry { state, previous_producer_id, last_update, ..entry.clone() }
@@ -121,7 +122,7 @@ impl<'a> Rules<'a> {
         self.new_id.ok_or(ErrorCode::CoordinatorLoadInProgress)
     }
 
-    /// The entry, unless it is about to change.
+    /// Returns the entry, or an error if it is missing or about to change.
     fn settled(&self) -> Result<&'a Entry, ErrorCode> {
         require(!self.is_busy, ErrorCode::ConcurrentTransactions)?;
         let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;
@@ -129,8 +130,8 @@ impl<'a> Rules<'a> {
         Ok(entry)
     }
 
-    /// The entry that an InitProducerId may act on; none for a new transactional id.
-    fn initialised(&self, asked: &InitProducerIdRequest) -> Result<Option<&'a Entry>, ErrorCode> {
+    /// Returns the entry that an InitProducerId may act on, or `None` for a new transactional id.
+    fn initialized(&self, asked: &InitProducerIdRequest) -> Result<Option<&'a Entry>, ErrorCode> {
         let (timeout, config) = (asked.transaction_timeout, &self.turn.step.scenario.broker);
         let fits = !timeout.is_zero() && timeout <= config.transaction_max_timeout;
         require(fits, ErrorCode::InvalidTransactionTimeout)?;
@@ -144,15 +145,16 @@ impl<'a> Rules<'a> {
         require(is_own, ErrorCode::ProducerFenced).map(|()| Some(entry))
     }
 
-    /// A new producer has to wait until the transaction of the last one is aborted.
+    /// Returns the abort record that an InitProducerId causes. The new producer must wait until the
+    /// previous producer's transaction is aborted.
     fn fenced_by(&self, request: &Request) -> Option<Entry> {
         let Request::InitProducerId(asked) = request else { return None };
-        let entry = self.initialised(asked).ok()??;
+        let entry = self.initialized(asked).ok()??;
         self.aborted(entry).filter(|_| entry.state == State::Ongoing && self.turn.can_write())
     }
 
     fn init(&self, asked: &InitProducerIdRequest) -> Verdict {
-        let known = self.initialised(asked)?;
+        let known = self.initialized(asked)?;
         let begun = |(producer_id, producer_epoch), last_producer_epoch| {
             let entry = Entry {
                 producer_id,
@@ -177,7 +179,7 @@ impl<'a> Rules<'a> {
         let given = (asked.producer_id != ProducerId::NONE).then_some(asked.producer_epoch);
         let last = given.unwrap_or(ProducerEpoch::NONE);
         match given {
-            // KIP-360: the producer has missed the answer.
+            // KIP-360: the producer missed the response.
             Some(given) if given != epoch => {
                 require(given == entry.last_producer_epoch, ErrorCode::ProducerFenced)?;
                 if entry.state == State::Empty {
@@ -210,7 +212,7 @@ impl<'a> Rules<'a> {
         self.add((asked.producer_id, asked.producer_epoch), &[(kind.topic().into(), partition)])
     }
 
-    /// All partitions are added, or none.
+    /// Adds either all partitions or none.
     fn add_partitions(&self, asked: &AddedTransaction) -> (Response, Option<Entry>) {
         let given = (asked.producer_id, asked.producer_epoch);
         let fault = |(topic, index): &Named| {
@@ -259,7 +261,7 @@ impl<'a> Rules<'a> {
             return require(agrees, ErrorCode::InvalidTxnState).map(|()| (session(entry), None));
         }
         claim(entry, (id, epoch))?;
-        // KIP-890: a client cannot know whether a send has begun the transaction that it aborts.
+        // KIP-890: a client that aborts cannot know whether a send has started the transaction.
         let is_open = entry.state == State::Ongoing;
         require(is_open || (bumps && !asked.commit), ErrorCode::InvalidTxnState)?;
         let mut next = self.decided(entry, asked.commit, bumps)?;
@@ -283,8 +285,8 @@ impl<'a> Rules<'a> {
         Ok(next)
     }
 
-    /// On the coordinator's own account, with an epoch that fences the producer. None if that needs
-    /// a producer id which the coordinator has not taken.
+    /// Returns the entry for an abort by the coordinator, with an epoch that fences the producer.
+    /// Returns `None` if that needs a producer id that the coordinator has not taken.
     pub fn aborted(&self, entry: &Entry) -> Option<Entry> {
         let has_id = self.new_id.is_some_and(|id| id != ProducerId::NONE);
         self.decided(entry, false, true)

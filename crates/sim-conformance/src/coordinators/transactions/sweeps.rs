@@ -1,5 +1,5 @@
-//! A transaction coordinator looks for transactions and ids whose time is over by the clock, each
-//! at its own interval.
+//! A transaction coordinator sweeps for timed-out transactions and for expired ids, each at its own
+//! interval.
 
 use seedlog::coordinator::Coordinator as _;
 use seedlog::coordinator::transaction::TransactionCoordinator;
@@ -8,7 +8,7 @@ use seedlog::time::{Duration, Instant};
 
 use crate::court::{Court, Step};
 
-/// When each is due, and its interval.
+/// The due time and the interval of each sweep.
 #[derive(Clone)]
 pub struct Sweeps([(Instant, Duration); 2]);
 
@@ -20,7 +20,8 @@ impl Sweeps {
         Sweeps(intervals.map(|interval| (step.now.mono + interval, interval)))
     }
 
-    /// One that comes early puts off the next, and so shows as late.
+    /// Checks the sweep deadlines. An early sweep postpones the next one, and so is detected as
+    /// late.
     pub fn step(&mut self, step: &Step<'_>, own: &TransactionCoordinator, court: &mut Court<'_>) {
         if !matches!(step.input, Input::Wake) {
             return;
@@ -30,7 +31,7 @@ impl Sweeps {
                 *due = step.now.mono + *interval;
             }
             let wakes = own.deadline().is_some_and(|deadline| deadline <= *due);
-            rule!(court, JustCoordinator, wakes, "does not sweep transactions every {interval:?}");
+            rule!(court, JustCoordinator, wakes, "did not sweep transactions every {interval:?}");
         }
     }
 }

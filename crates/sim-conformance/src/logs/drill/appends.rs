@@ -1,4 +1,4 @@
-//! Batches of a few producers, which come as to a leader or as to a follower.
+//! Appends batches from a few producers, as a leader or as a follower.
 
 use bytes::Bytes;
 use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
@@ -22,14 +22,15 @@ impl Drill {
     }
 
     fn append_one(&mut self, batch: &Bytes) -> Verdict {
-        // Its leader's compaction has left a gap. That keeps the first batch of each epoch.
+        // Simulate a gap from the leader's compaction. Compaction keeps the first batch of each
+        // epoch.
         let is_first = self.model.epochs.last().is_some_and(|it| it.epoch == self.epoch)
             && self.model.last().is_some_and(|last| last.leader_epoch != self.epoch);
         let gap = if !is_first && self.rng.chance(1, 12) { 2 } else { 0 };
         let stored = Stored::of(&stamp(batch, self.model.end + gap, self.epoch));
-        let (stored, before) = (stored.expect("a good batch"), self.log.producers().clone());
+        let (stored, before) = (stored.expect("the batch is valid"), self.log.producers().clone());
         let (header, chunks) = (stored.header, std::slice::from_ref(&stored.bytes));
-        // A producer that had expired has begun anew, and a replay has both its sessions.
+        // An expired producer has started again, and a replay contains both of its sessions.
         let sent = before.get(header.producer_id).map_or(&[][..], |it| it.batches());
         let may_repeat = sent.iter().any(|it| it.first_sequence == header.base_sequence);
         let (log, out) = (&mut self.log, &mut self.out);
@@ -47,7 +48,7 @@ impl Drill {
         self.write()
     }
 
-    /// `before`: the producers that it knew before that batch.
+    /// Applies an appended batch to the model. `before` is the producer state before that batch.
     fn took(&mut self, batch: Stored, before: Producers) {
         let (topic, header) = (self.topic(), batch.header);
         self.model.begin_epoch(header.leader_epoch, header.base_offset);
@@ -62,7 +63,7 @@ impl Drill {
         self.memory.before.push((header.last_offset(), before));
     }
 
-    /// A producer's next batch or its marker, or a batch of nobody.
+    /// Builds a producer's next batch or marker, or a batch without a producer.
     fn draw_batch(&mut self) -> Bytes {
         if self.rng.chance(if self.is_anonymous { 7 } else { 1 }, 8) {
             let timestamp = if self.rng.chance(1, 8) { Timestamp::NONE } else { self.now.wall };
@@ -99,7 +100,7 @@ impl Drill {
             return batch;
         }
         let records = (CODECS.compress)(Compression::Lz4, None, &batch[HEADER_BYTES..]);
-        repack(&BatchHeader::parse(&batch).expect("a good batch"), Compression::Lz4, &records)
+        repack(&BatchHeader::parse(&batch).expect("the batch is valid"), Compression::Lz4, &records)
     }
 
     pub(super) fn begin_epoch(&mut self) -> Verdict {
@@ -111,8 +112,8 @@ impl Drill {
         Ok(())
     }
 
-    /// A follower takes a batch that begins before its end only if it has no records, and its
-    /// leader's log starts within that batch.
+    /// Checks that a follower accepts a batch that starts before its log end only if it has no
+    /// records and the leader's log starts within that batch.
     pub(super) fn meet_misfit(&mut self) -> Verdict {
         self.refuses_damage()?;
         let (start, end) = (self.model.start, self.model.end);
@@ -121,23 +122,29 @@ impl Drill {
         }
         self.elect();
         let batch = stamp(&self.fill(Builder::new(), self.now.wall), end + -1, self.epoch);
-        let stored = Stored::of(&batch).expect("a good batch");
+        let stored = Stored::of(&batch).expect("the batch is valid");
         let (was, is_exact) = (self.producers_at(end + -1), self.is_exact(end + -1));
         let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
         let is_replaced = sent.any(|it| it.last >= end + -1);
         drop(sent);
         let is_taken = self.log.append_as_follower(self.now, &[batch], &mut self.out).is_ok();
         let is_empty = start == end || self.model.batches.is_empty();
-        expect(is_taken == (is_empty && stored.header.last_offset() >= end), "what fits")?;
+        expect(
+            is_taken == (is_empty && stored.header.last_offset() >= end),
+            "its handling of an overlapping batch",
+        )?;
         if is_taken {
             if !self.model.batches.is_empty() {
                 self.recalls(&was, is_exact)?;
                 self.model.reset(end, self.has_producers());
                 self.compacted = Offset::ZERO;
             } else if is_replaced {
-                // It had begun anew with a producer whose batch was at that offset.
+                // The log had been reset with a producer whose batch was at that offset.
                 let mut sent = self.log.producers().iter().flat_map(|(_, known)| known.batches());
-                expect(sent.all(|it| it.last < end + -1), "batches that were replaced")?;
+                expect(
+                    sent.all(|it| it.last < end + -1),
+                    "the producer state of replaced batches",
+                )?;
                 self.model.reset(end, self.has_producers());
                 self.compacted = Offset::ZERO;
             }
@@ -150,7 +157,8 @@ impl Drill {
         Ok(())
     }
 
-    /// Nothing is appended of a damaged batch, or behind a write that has failed (KAFKA-10778).
+    /// Checks that the log rejects corrupt batches, and any append after a failed write
+    /// (KAFKA-10778).
     fn refuses_damage(&mut self) -> Verdict {
         let (now, epoch, out) = (self.now, self.epoch, &mut Effects::new());
         let batch = self.fill(Builder::new(), now.wall);
@@ -164,7 +172,7 @@ impl Drill {
         let mut log = self.log.clone();
         let damaged = [rotten.into(), next.slice(..next.len() - 1), unled];
         let is_taken = damaged.into_iter().any(|batch| takes(&mut log, batch, out));
-        expect(!is_taken && out.is_empty(), "a damaged batch")?;
+        expect(!is_taken && out.is_empty(), "its handling of a corrupt batch")?;
         log.lost();
         if self.rng.chance(1, 2) {
             log.reset(self.model.end, &mut Effects::new());
@@ -172,7 +180,7 @@ impl Drill {
         let is_taken = takes(&mut log, next, out)
             || log.append_own(epoch, &batch, out).is_ok()
             || log.append_as_leader(now, epoch, &batch, out).is_ok();
-        expect(!is_taken && out.is_empty(), "its lost disk")
+        expect(!is_taken && out.is_empty(), "its handling of a disk failure")
     }
 
     pub(super) fn complete_flush(&mut self) -> Verdict {

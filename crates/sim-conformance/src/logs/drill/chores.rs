@@ -1,4 +1,4 @@
-//! Deletions, retention, expiry and compaction, with settings right at their edges.
+//! Deletion, retention, producer expiration and compaction, with settings at their boundaries.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ impl Drill {
         self.log.set_topic_config(Arc::new(topic));
     }
 
-    /// The time since then, or a moment more or less.
+    /// Returns the time since `then`, plus or minus at most one millisecond.
     fn age(&mut self, then: Timestamp) -> Duration {
         Duration::from_millis(
             (self.now.wall.0 - then.0 + self.rng.pick(&[-1, 0, 1])).unsigned_abs(),
@@ -67,10 +67,10 @@ impl Drill {
         let oldest = self.now.wall.saturating_sub(silence);
         let stays = |it: &Producer| it.transaction_start.is_some() || it.last_timestamp > oldest;
         let left = was.iter().filter(|(_, it)| stays(it));
-        expect(left.eq(self.log.producers().iter()), "which producers are silent")
+        expect(left.eq(self.log.producers().iter()), "the set of expired producers")
     }
 
-    /// It compacts what is sealed and stable, once.
+    /// Checks that the log compacts its sealed and stable data exactly once.
     pub(super) fn compact(&mut self) -> Verdict {
         use CleanupPolicy::{Compact, CompactDelete, Delete, Keep};
         let policy =
@@ -80,7 +80,7 @@ impl Drill {
         let unstable = self.log.producers().first_unstable(self.committed);
         self.log.high_watermark_moved(self.committed);
         let left = self.log.producers().first_unstable(Offset::ZERO);
-        expect(left == unstable, "transactions that are over")?;
+        expect(left == unstable, "its completed transactions")?;
         let stable = self.model.active().min(self.log.last_stable_offset(self.committed));
         let upto = whole_below(&self.model.batches, stable);
         let first = self.model.since(self.model.start).first().map(|it| it.header);
@@ -89,8 +89,11 @@ impl Drill {
             && first.is_some_and(|first| first.base_offset < upto);
         let (mut copy, out) = (self.log.clone(), &mut Effects::new());
         copy.compact(self.committed, out);
-        expect(copy.is_compacting() == is_due && out.len() == usize::from(is_due), "its turn")?;
-        // A deleted first batch and a last one before a gap are no longer as the model takes them.
+        expect(
+            copy.is_compacting() == is_due && out.len() == usize::from(is_due),
+            "its decision to start a compaction",
+        )?;
+        // The model does not cover a deleted first batch, or a last batch before a gap.
         let is_plain = first == self.model.first()
             && self.model.last().is_some_and(|last| last.last_offset().next() == self.model.end);
         if !is_due || !is_plain {

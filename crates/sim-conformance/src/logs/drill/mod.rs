@@ -1,5 +1,6 @@
-//! A test: a log with tiny settings meets a long row of changes, and is held to a plain model after
-//! each. A run seldom has three of them in one log, or a thousand batches.
+//! A model test: a log with tiny limits goes through a long sequence of random changes, and is
+//! compared with the reference model after each one. A run rarely has three such changes in one
+//! log, or a thousand batches.
 
 mod appends;
 mod chores;
@@ -27,21 +28,21 @@ use super::model::{self, Model, Write};
 const CHANGES: usize = 48;
 const ID: LogId = LogId(1);
 
-/// The error says what the log is wrong about.
+/// The error names the state in which the log differs from the model.
 type Verdict = Result<(), String>;
 type Change = fn(&mut Drill) -> Verdict;
 
-/// Each with its words and its weight.
+/// All changes, each with its description and its weight.
 const ALL: [(&str, usize, Change); 12] = [
     ("appends", 12, Drill::append),
     ("a new epoch", 2, Drill::begin_epoch),
-    ("a batch that does not continue it", 1, Drill::meet_misfit),
-    ("a client's batch", 2, Drill::validate),
+    ("a batch that does not continue the log", 1, Drill::meet_misfit),
+    ("a client batch", 2, Drill::validate),
     ("a flush", 2, Drill::complete_flush),
     ("a truncation", 4, Drill::truncate),
     ("a deletion", 2, Drill::trim),
     ("retention", 2, Drill::retain),
-    ("an expiry of producers", 1, Drill::expire),
+    ("a producer expiration", 1, Drill::expire),
     ("a compaction", 3, Drill::compact),
     ("a reset", 1, Drill::reset),
     ("a restart", 4, Drill::restart),
@@ -54,39 +55,42 @@ struct Drill {
     now: Now,
     out: Effects,
     files: BTreeMap<FileKey, Bytes>,
-    /// What a crash may leave of files whose later saves are still under way.
+    /// The file contents that a crash may leave while later saves are in progress.
     older: Vec<(FileKey, Bytes)>,
     flushes: Flushes,
-    /// Of the next batch, and the highest so far.
+    /// The leader epoch of the next batch, and the highest epoch so far.
     epoch: LeaderEpoch,
     highest_epoch: LeaderEpoch,
     committed: Offset,
-    /// Up to where it was compacted in this life.
+    /// The offset up to which the log was compacted since it was opened.
     compacted: Offset,
     memory: restarts::Memory,
-    /// Whether few of its batches have a producer.
+    /// Whether few of the batches have a producer id.
     is_anonymous: bool,
-    /// Of four batches that may begin a transaction, how many do.
+    /// Out of four batches that could begin a transaction, the number that do.
     transactions: u64,
-    /// The most batches that come at once.
+    /// The maximum number of batches appended at once.
     burst: usize,
 }
 
 #[test]
-fn a_log_keeps_to_its_model_through_any_changes() {
-    assert_eq!((0..2_048).try_for_each(hold), Ok(()));
+fn log_matches_its_model_through_random_changes() {
+    assert_eq!((0..2_048).try_for_each(run_case), Ok(()));
 }
 
-fn hold(number: u64) -> Verdict {
+fn run_case(number: u64) -> Verdict {
     let mut drill = Drill::new(number);
-    // Some changes are left out, so that the others get further.
+    // Omit some kinds of change, so that the others reach deeper states.
     let drawn = ALL.iter().enumerate().filter(|(at, _)| *at == 0 || drill.rng.chance(2, 3));
     let changes: Vec<_> = drawn.flat_map(|(_, it)| std::iter::repeat_n(it, it.1)).collect();
     for turn in 0..CHANGES {
         let (words, _, change) = drill.rng.pick(&changes);
         let verdict = change(&mut drill).and_then(|()| drill.compare()).and_then(|()| drill.ask());
         verdict.map_err(|what| {
-            format!("is wrong about {what} after {words} (drill {number}, change {turn})")
+            format!(
+                "the log differs from the model in {what} after {words} (case {number}, change \
+                 {turn})"
+            )
         })?;
     }
     Ok(())
@@ -130,7 +134,7 @@ impl Drill {
         }
     }
 
-    /// An offset of the log, or one next to where something begins or ends.
+    /// Picks an offset within the log, or next to a log or segment boundary.
     fn offset(&mut self) -> Offset {
         let (start, end) = (self.model.start, self.model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
@@ -139,7 +143,7 @@ impl Drill {
         (offset + self.rng.pick(&[-1, 0, 0, 1])).max(Offset::ZERO)
     }
 
-    /// A high watermark, which lies between two batches.
+    /// Picks a high watermark at a batch boundary.
     fn high_watermark(&mut self) -> Offset {
         let open = self.model.between(self.committed, Offset::MAX);
         open.get(self.rng.index(2 * open.len() + 1))
@@ -154,7 +158,7 @@ impl Drill {
         !self.log.producers().is_empty()
     }
 
-    /// Another leader writes from here on. Odd epochs are left for those who come late.
+    /// Starts a new leader epoch. Odd epochs are reserved for unclean elections.
     fn elect(&mut self) {
         self.highest_epoch.0 += 2;
         self.epoch = self.highest_epoch;
@@ -173,17 +177,18 @@ impl Drill {
         self.files.get(&FileKey::Producers(ID)).and_then(|file| Producers::decode(file))
     }
 
-    /// Carries out what the log has written, if that is what it had to write.
+    /// Checks the log's writes against the model, then applies them.
     fn write(&mut self) -> Verdict {
         let writes: Vec<Write> = self.out.as_slice().iter().filter_map(Write::of).collect();
         let due = std::mem::take(&mut self.model.writes);
         if writes != due {
-            return Err(format!("what it writes: {writes:?} for {due:?}"));
+            return Err(format!("its writes: {writes:?}; expected {due:?}"));
         }
         for effect in self.out.drain() {
             self.flushes.effect(&effect);
             if let Effect::Save { file, value } = effect {
-                // A log has to make do even if a driver removes batches before it saves that.
+                // A log must also recover if a driver removes batches before it saves the producer
+                // snapshot.
                 let is_overtaken = !self.memory.is_snapshot_stale
                     && due.iter().any(|it| matches!(it, Write::Trim(_)));
                 let may_lag = file == FileKey::LeaderEpochs(ID)
@@ -201,14 +206,17 @@ impl Drill {
         let is_saved = |it: Epochs| it.entries() == self.model.epochs;
         let has_epochs = !due.contains(&Write::Epochs) || self.saved_epochs().is_some_and(is_saved);
         let has_start = !due.contains(&Write::Start) || self.saved_start() == self.model.start;
-        expect(has_epochs && has_start, "what it saves")
+        expect(has_epochs && has_start, "the content of its saved files")
     }
 
     fn compare(&mut self) -> Verdict {
         self.write()?;
         let (log, model) = (&self.log, &self.model);
         let offsets = [log.start_offset(), log.end_offset(), log.flushed_offset()];
-        expect(offsets == [model.start, model.end, model.flushed], "its start, end or flush")?;
+        expect(
+            offsets == [model.start, model.end, model.flushed],
+            "its start, end or flushed offset",
+        )?;
         expect(Stored::are_indexed(&model.batches, log), "its batches")?;
         expect(log.size() == model::size(&model.batches), "its size")?;
         expect(log.epochs().entries() == model.epochs, "its leader epochs")?;
@@ -217,7 +225,7 @@ impl Drill {
         let active = model.between(model.active(), Offset::MAX).iter();
         let newest = active.map(|it| it.header.max_timestamp).max().unwrap_or(Timestamp::NONE);
         let is_timed = log.segments().last().is_some_and(|it| it.max_timestamp == newest);
-        expect(is_timed || model.is_active_trimmed(), "the time of its active segment")?;
+        expect(is_timed || model.is_active_trimmed(), "the timestamp of its active segment")?;
         misplaced(log).map_or(Ok(()), Err)
     }
 }

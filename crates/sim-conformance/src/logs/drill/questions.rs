@@ -1,4 +1,4 @@
-//! What readers ask of a log, answered by a walk over all its batches.
+//! Checks read queries on a log against a linear scan of its batches.
 
 use std::collections::BTreeMap;
 
@@ -42,12 +42,12 @@ impl Drill {
         });
         let due = range(&later[..fit.count()]);
         let limit = u32::try_from(limit).unwrap_or(u32::MAX);
-        expect(self.log.read(from, upper, limit, at_least_one) == due, "a read")?;
+        expect(self.log.read(from, upper, limit, at_least_one) == due, "the result of a read")?;
         let several = later.get(..1).and_then(range).filter(|it| it.to - it.from > 1);
-        expect(self.log.batch_of_several(from) == several, "the batch of an offset")
+        expect(self.log.batch_of_several(from) == several, "the batch that contains an offset")
     }
 
-    /// By time (KIP-734) and by leader epoch (KIP-279).
+    /// Checks lookups by timestamp (KIP-734) and by leader epoch (KIP-279).
     fn search(&mut self, from: Offset) -> Verdict {
         let near = self.offset();
         let near = self.model.since(near).first().map(|it| it.header);
@@ -61,7 +61,7 @@ impl Drill {
         let newest = model.since(model.start).iter().map(|it| it.header.max_timestamp).max();
         let is_found = log.offset_for_time(Timestamp(time), from) == find(Timestamp(time), from)
             && log.max_timestamp() == newest.and_then(|newest| find(newest, model.start));
-        expect(is_found, "the offset of a time")?;
+        expect(is_found, "the offset for a timestamp")?;
         let asked =
             LeaderEpoch(near.map_or(0, |it| it.leader_epoch.0) + self.rng.pick(&[-1, 0, 1]));
         let (begun, later) =
@@ -76,14 +76,15 @@ impl Drill {
         expect(log.end_offset_for(asked) == due, "the end of a leader epoch")
     }
 
-    /// KIP-98: a reader skips a batch just if its producer's next marker aborts it.
+    /// Checks that a consumer skips a batch exactly if the producer's next marker aborts it
+    /// (KIP-98).
     fn aborted(&self, from: Offset, upper: Offset) -> Verdict {
         let all: Vec<_> = self.log.aborted(Offset::ZERO, Offset::MAX).collect();
         let near = all.iter().filter(|it| it.last >= from && it.first < upper).copied();
         let first = self.model.first().map_or(self.model.end, |it| it.base_offset);
         let is_listed = near.eq(self.log.aborted(from, upper))
             && all.iter().all(|it| (first..self.model.end).contains(&it.last));
-        expect(is_listed, "the transactions that were aborted")?;
+        expect(is_listed, "its aborted transactions")?;
         let mut aborts = BTreeMap::new();
         for Stored { header, bytes } in self.model.since(self.model.start).iter().rev() {
             let (id, base) = (header.producer_id, header.base_offset);
@@ -94,13 +95,17 @@ impl Drill {
                 let later = &all[all.partition_point(|it| it.last < base)..];
                 let next = later.iter().find(|it| it.producer_id == id);
                 let marker = next.filter(|it| it.first <= base).map(|it| it.last);
-                expect(marker == aborts.get(&id).copied().flatten(), "an aborted batch")?;
+                expect(
+                    marker == aborts.get(&id).copied().flatten(),
+                    "the abort marker of a batch",
+                )?;
             }
         }
         Ok(())
     }
 
-    /// The last stable offset, and the producers for a replica that begins at its start.
+    /// Checks the last stable offset, and the producer state for a replica that starts at the log
+    /// start offset.
     fn stable(&mut self) -> Verdict {
         let (committed, start) = (self.high_watermark(), self.model.start);
         let stable = |producers: &Producers, below: Offset| {
@@ -119,6 +124,6 @@ impl Drill {
             let is_sure = self.is_exact(start) && !is_in_gap;
             at.offset == start && (!is_sure || are_same(&was, &told))
         });
-        expect(is_told, "the producers at its start")
+        expect(is_told, "the producer state at its log start")
     }
 }

@@ -1,4 +1,5 @@
-//! Truncations, resets and restarts: a log goes back, and knows its producers as it did then.
+//! Truncations, resets and restarts: a log that goes back must restore the producer state that it
+//! had at that point.
 
 use seedlog::ids::{LeaderEpoch, Offset};
 use seedlog::log::{Epochs, Producer, Producers, decode_offset};
@@ -10,36 +11,36 @@ use super::{Drill, ID, Verdict, expect};
 use crate::logs::flushes::Flushes;
 use crate::logs::restart::{End, Image, draw, is_same};
 
-/// What a log can know of the producers that it had.
+/// Tracks how much of its earlier producer state a log can recover.
 #[derive(Default)]
-pub struct Memory {
-    /// Those before each batch, with its last offset.
+pub struct ProducerHistory {
+    /// The producer state before each batch, with the batch's last offset.
     pub before: Vec<(Offset, Producers)>,
-    /// Whether it knows more than its batches show.
+    /// Whether the log has state that its batches do not show.
     pub has_lost_batches: bool,
-    /// Whether its snapshot and the batches behind it may give others than it has.
+    /// Whether the snapshot and the batches after it may yield a state other than the current one.
     pub is_snapshot_stale: bool,
-    /// None as long as it can know all.
-    told: Option<Told>,
+    /// `None` while the log can recover all of its state.
+    told: Option<SnapshotOffsets>,
 }
 
-/// What a snapshot has told a log of batches that are gone: where they began.
+/// The base offsets of the deleted batches and transactions that a snapshot still records.
 #[derive(Debug, Default)]
-struct Told {
+struct SnapshotOffsets {
     batches: Vec<Offset>,
     transactions: Vec<Offset>,
 }
 
-impl Memory {
+impl ProducerHistory {
     pub fn wrote(&mut self, writes: &[Write]) {
         self.has_lost_batches |= writes.iter().any(|it| matches!(it, Write::Trim(_)));
         self.is_snapshot_stale &=
             !writes.iter().any(|it| matches!(it, Write::Producers | Write::NoProducers));
     }
 
-    /// From now on it need know only what its batches show.
+    /// From now on, requires only the state that the log's batches show.
     pub fn forget(&mut self) {
-        (self.told, self.has_lost_batches) = (Some(Told::default()), true);
+        (self.told, self.has_lost_batches) = (Some(SnapshotOffsets::default()), true);
     }
 }
 
@@ -59,7 +60,7 @@ impl Drill {
         then.map_or(self.log.producers(), |(_, producers)| producers).clone()
     }
 
-    /// Whether it has to know all that it knew at that offset.
+    /// Returns whether the log must recover its exact state at `offset`.
     pub(super) fn is_exact(&self, offset: Offset) -> bool {
         self.memory.told.is_none() && offset >= self.compacted
     }
@@ -67,9 +68,9 @@ impl Drill {
     pub(super) fn recalls(&self, was: &Producers, is_exact: bool) -> Verdict {
         let known = self.log.producers();
         if is_exact {
-            return expect(are_same(was, known), "the producers that it had");
+            return expect(are_same(was, known), "its earlier producer state");
         }
-        let nothing = Told::default();
+        let nothing = SnapshotOffsets::default();
         let told = self.memory.told.as_ref().unwrap_or(&nothing);
         let has_all = was.iter().all(|(id, old)| {
             let is_sure = |base: &Offset, told: &[Offset]| {
@@ -89,7 +90,7 @@ impl Drill {
         expect(has_all && has_no_more, "the batches and transactions of its producers")
     }
 
-    /// The log ends earlier now.
+    /// Updates the test state after the log end moved back.
     fn went_back(&mut self) {
         let end = self.log.end_offset();
         self.memory.before.retain(|(last, _)| *last < end);
@@ -102,9 +103,9 @@ impl Drill {
         let mut was = self.log.producers().clone();
         let cut = self.log.truncate(to, &mut self.out);
         self.model.truncate(to, self.has_producers());
-        expect(cut == self.model.end, "its end")?;
+        expect(cut == self.model.end, "its end offset")?;
         if self.model.batches.is_empty() && first.is_some_and(|first| first.base_offset > cut) {
-            // What it knew at its first batch may be of batches between the two.
+            // The state at the first batch may come from batches between the cut and that batch.
             self.memory.forget();
         } else if cut < self.compacted {
             self.memory.told.get_or_insert_default();
@@ -116,7 +117,8 @@ impl Drill {
             self.recalls(&was, self.is_exact(cut))?;
         }
         self.went_back();
-        // After an unclean election the next batch may be of an epoch before a deleted one.
+        // After an unclean election, the next batch may have an epoch before that of a deleted
+        // batch.
         if let Some(last) = self.model.last().filter(|last| last.leader_epoch.0 > 0)
             && self.model.epochs.is_empty()
         {
@@ -125,20 +127,21 @@ impl Drill {
         Ok(())
     }
 
-    /// It begins again behind its end with the producers of its leader, or anywhere without.
+    /// Resets the log after its end with the leader's producer state, or anywhere without it.
     pub(super) fn reset(&mut self) -> Verdict {
         let (to, was) = match self.rng.chance(3, 4) {
             true => (self.model.end + self.rng.pick(&[0, 1, 3]), self.log.producers().clone()),
             false => (self.offset(), Producers::default()),
         };
         let file = was.encode(self.log.end_point());
-        let (_, told) = Producers::decode(&file).ok_or("the file of its producers")?;
+        let (_, told) = Producers::decode(&file).ok_or("its producer snapshot")?;
         match told.is_empty() {
             true => self.log.reset(to, &mut self.out),
             false => self.log.reset_with(to, told, &mut self.out),
         }
         self.model.reset(to, !was.is_empty());
-        self.memory = Memory { has_lost_batches: !was.is_empty(), ..Memory::default() };
+        self.memory =
+            ProducerHistory { has_lost_batches: !was.is_empty(), ..ProducerHistory::default() };
         (self.committed, self.compacted) = (to, Offset::ZERO);
         self.elect();
         self.recalls(&was, true)
@@ -169,13 +172,17 @@ impl Drill {
         let last = if end == End::Shutdown { self.model.end } else { last.unwrap_or(start) };
         let was = self.producers_at(last);
         let is_exact = self.reads_snapshot(start, last);
-        // Its batches give the epochs, but for those that begin in a gap or in a deleted batch.
+        // The batches determine the epochs, except for those that start in a gap or in a deleted
+        // batch.
         let has_epochs = self.saved_epochs().is_some_and(|it| it.entries() == self.model.epochs)
             && self.model.first().is_none_or(|first| first.last_offset() >= start);
         let saved_at = self.saved_producers().map(|(at, _)| at.offset);
         self.log = image.open(&self.log, self.now, &mut self.out);
         if start > last {
-            self.memory = Memory { has_lost_batches: self.has_producers(), ..Memory::default() };
+            self.memory = ProducerHistory {
+                has_lost_batches: self.has_producers(),
+                ..ProducerHistory::default()
+            };
         } else {
             self.recalls(&was, is_exact)?;
         }
@@ -189,7 +196,8 @@ impl Drill {
         Ok(())
     }
 
-    /// A file with a good checksum counts only if it is of this version and makes sense.
+    /// Checks that a file with a valid checksum is accepted only if its version and its content are
+    /// valid.
     fn refuses_nonsense(&mut self) -> Verdict {
         let version = self.rng.pick(&[1, 1, 1, 2]);
         let file = |body: &[u8]| [&[version][..], &crc32c(body).to_be_bytes(), body].concat();
@@ -199,10 +207,11 @@ impl Drill {
         let are_read =
             [Epochs::decode(&file(&epochs)).is_some(), decode_offset(&file(&start)).is_some()];
         let are_good = [epoch > 0 && offset > 0, offset >= 0 && start.len() == 8];
-        expect(are_read == are_good.map(|it| it && version == 1), "a file that makes no sense")
+        expect(are_read == are_good.map(|it| it && version == 1), "its handling of an invalid file")
     }
 
-    /// Notes what the snapshot tells a log that is opened with these ends. True if that is all.
+    /// Records what a log opened with these bounds recovers from the snapshot. Returns `true` if
+    /// that is its complete state.
     fn reads_snapshot(&mut self, start: Offset, end: Offset) -> bool {
         let (snapshot, first) = (self.saved_producers(), self.model.first());
         let is_its_own = snapshot.as_ref().is_some_and(|(at, _)| {
@@ -217,7 +226,7 @@ impl Drill {
             return true;
         }
         let first = first.map_or(end, |first| first.base_offset);
-        let mut told = Told::default();
+        let mut told = SnapshotOffsets::default();
         if let Some((at, producers)) = snapshot {
             for (_, producer) in producers.iter() {
                 let open = producer.transaction_start.filter(|_| at.offset >= first);

@@ -1,4 +1,4 @@
-//! A client's batch under any setting of a topic: what is stored, byte for byte, or why nothing is.
+//! Appends a client batch under random topic configs, and checks the stored bytes or the error.
 
 use std::sync::Arc;
 
@@ -14,8 +14,9 @@ use seedlog_sim_check::codecs::CODECS;
 
 use super::{Drill, ID, Verdict, expect};
 
-/// The simulator's codecs, with the level in front, so that it shows who has compressed.
-const LEVELLED: Codecs = Codecs {
+/// The simulator's codecs with the level as a prefix, which shows whether the client or the broker
+/// compressed a batch.
+const LEVEL_PREFIXED: Codecs = Codecs {
     compress: |compression, level, records| {
         let level = level.unwrap_or(0).to_be_bytes();
         [&level[..], &(CODECS.compress)(compression, None, records)].concat()
@@ -23,17 +24,18 @@ const LEVELLED: Codecs = Codecs {
     open: |compression, packed, limit| (CODECS.open)(compression, &packed[4..], limit),
 };
 const CLIENT_LEVEL: Option<i32> = Some(1);
-/// In a short first record: behind its length, its attributes and its time.
+/// The position in a short first record, after its length, attributes and timestamp delta.
 const OFFSET_DELTA: usize = 3;
 
 fn packed(header: &BatchHeader, how: Compression, level: Option<i32>, records: &[u8]) -> Bytes {
     match how == Compression::None {
         true => repack(header, how, records),
-        false => repack(header, how, &(LEVELLED.compress)(how, level, records)),
+        false => repack(header, how, &(LEVEL_PREFIXED.compress)(how, level, records)),
     }
 }
 
-/// KIP-390: the level counts only if the topic names the codec.
+/// Returns the codec and level to store with. The level applies only if the topic names the codec
+/// (KIP-390).
 fn target(topic: &TopicConfig, source: Compression) -> (Compression, Option<i32>) {
     match topic.compression_type {
         BrokerCompression::Producer => (source, None),
@@ -73,10 +75,10 @@ impl Drill {
         for value in [&b"v"[..], self.rng.pick(&[&b"w"[..], &[b'w'; 40]])] {
             builder.append(Timestamp(now.wall.0 + ahead), None, Some(value));
         }
-        // It is in a transaction, and names no producer.
+        // A transactional batch without a producer id.
         let is_nameless = self.rng.chance(1, 16);
         let plain = if is_nameless { builder.transactional() } else { builder }.build();
-        let header = BatchHeader::parse(&plain).expect("a good batch");
+        let header = BatchHeader::parse(&plain).expect("the batch is valid");
         let source = self.rng.pick(&[Compression::None, Compression::Gzip, Compression::Lz4]);
         let (mut records, is_numbered) = (plain[HEADER_BYTES..].to_vec(), self.rng.chance(3, 4));
         records[OFFSET_DELTA] = if is_numbered { 0 } else { 2 };
@@ -100,14 +102,17 @@ impl Drill {
             (sizes[1] > topic.max_message_bytes, ErrorCode::MessageTooLarge),
             (sizes[1] > topic.segment_bytes, ErrorCode::RecordListTooLarge),
         ];
-        let refusal = causes.into_iter().find_map(|(is_so, error)| is_so.then_some(error));
+        let rejection = causes.into_iter().find_map(|(is_so, error)| is_so.then_some(error));
 
         let (topic, out) = (Arc::new(topic), &mut Effects::new());
-        let config = LogConfig { topic, codecs: Some(LEVELLED), ..self.log.config().clone() };
+        let config = LogConfig { topic, codecs: Some(LEVEL_PREFIXED), ..self.log.config().clone() };
         let mut log = Log::create(ID, Arc::clone(self.log.name()), config, out);
         let error = log.append_as_leader(now, self.epoch, &sent, out).err();
         let append = Effect::Append { log: ID, base: Offset::ZERO, batch: stored };
         let is_stored = out.as_slice().contains(&append);
-        expect(error == refusal && is_stored == refusal.is_none(), "what it stores or refuses")
+        expect(
+            error == rejection && is_stored == rejection.is_none(),
+            "the stored batch or the error",
+        )
     }
 }

@@ -1,4 +1,5 @@
-//! A follower, whose leader answers anything. A second log goes through what has to follow.
+//! A follower that receives arbitrary responses from its leader. A second log receives the expected
+//! changes.
 
 use bytes::Bytes;
 use seedlog::error::ErrorCode;
@@ -16,7 +17,7 @@ use super::{BEAT, CHANGES, ID, ME, OTHERS, Stage, Verdict, batch, expect};
 struct Drill {
     stage: Stage,
     log: Log,
-    /// What that log has written in this change.
+    /// The second log's writes in the current operation.
     out: Effects,
     high_watermark: Offset,
     rests_until: Option<Instant>,
@@ -25,19 +26,19 @@ struct Drill {
 pub fn hold(stage: Stage) -> Verdict {
     let (log, out) = (stage.own.log().clone(), Effects::new());
     let mut drill = Drill { stage, log, out, high_watermark: Offset::ZERO, rests_until: None };
-    drill.hear(true);
+    drill.update_metadata(true);
     for _ in 0..CHANGES {
         drill.compare()?;
         match drill.stage.rng.below(16) {
             0..=9 => drill.fetch()?,
             10..=12 => drill.tick(),
             13 => drill.stage.mislead(),
-            _ => drill.hear(!drill.follows()),
+            _ => drill.update_metadata(!drill.follows()),
         }
     }
     let Stage { own, world, .. } = &mut drill.stage;
     own.log_mut().lost();
-    expect(own.fetch_request(&world.ctx()).is_none(), "its lost disk")
+    expect(own.fetch_request(&world.ctx()).is_none(), "its handling of a disk failure")
 }
 
 impl Drill {
@@ -45,7 +46,7 @@ impl Drill {
         self.stage.state.leader != NodeId::NONE && self.stage.state.replicas.contains(&ME)
     }
 
-    fn hear(&mut self, must_follow: bool) {
+    fn update_metadata(&mut self, must_follow: bool) {
         let (followed, stage) = (self.follows(), &mut self.stage);
         let is_elected = must_follow || stage.rng.chance(2, 3);
         stage.state.partition_epoch.0 += 1;
@@ -124,7 +125,10 @@ impl Drill {
             return Ok(());
         }
         let due = if is_stale { Fetched::Stale } else { due };
-        expect(own.fetched(&world.ctx(), &sent, &told, out) == due, "what an answer means")
+        expect(
+            own.fetched(&world.ctx(), &sent, &told, out) == due,
+            "the result of a fetch response",
+        )
     }
 
     fn rest(&mut self, error: ErrorCode) -> Fetched {
@@ -150,7 +154,8 @@ impl Drill {
         Fetched::Truncated
     }
 
-    /// KIP-279: where that epoch ends in the shorter log, or else its own epoch before that.
+    /// Truncates to the end of the epoch in the shorter log, or else to the end of the follower's
+    /// preceding epoch (KIP-279).
     fn diverge(&mut self, told: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         told.diverging = Some(leader);
         let (before, own) = (self.log.end_point(), self.log.end_offset_for(leader.epoch));
@@ -163,7 +168,8 @@ impl Drill {
         if is_stuck { self.rest(ErrorCode::UnknownServerError) } else { Fetched::Truncated }
     }
 
-    /// Its leader's log begins behind all its records, or ends before it (KIP-106).
+    /// Handles a leader log that starts after all of the follower's records, or ends before them
+    /// (KIP-106).
     fn go_out_of_range(&mut self, told: &mut FetchedPartition, leader: LogPoint) -> Fetched {
         told.error = ErrorCode::OffsetOutOfRange;
         told.diverging = Some(leader).filter(|_| self.stage.rng.chance(7, 8));
@@ -178,7 +184,7 @@ impl Drill {
         let mut leaders = self.log.clone();
         let marker = record::marker(ProducerId(0), ProducerEpoch(0), true, 0, Timestamp(0));
         let epoch = self.stage.state.leader_epoch;
-        leaders.append_own(epoch, &marker, &mut Effects::new()).expect("its disk is not lost");
+        leaders.append_own(epoch, &marker, &mut Effects::new()).expect("the disk has not failed");
         let file = |offset| leaders.producers().encode(LogPoint { epoch, offset });
         let files =
             [file(start), file(start), Bytes::new(), file(start + 1), file(start).slice(1..)];
@@ -197,8 +203,8 @@ impl Drill {
         Fetched::Truncated
     }
 
-    /// KAFKA-18723: no checksum covers the leader epoch of a batch. One that is out of turn spoils
-    /// the whole answer.
+    /// Appends batches. The checksum does not cover the leader epoch, so one out-of-order epoch
+    /// invalidates the whole response (KAFKA-18723).
     fn copy(&mut self, told: &mut FetchedPartition) -> Fetched {
         let (end, present) = (self.log.end_offset(), self.stage.state.leader_epoch);
         let epochs: Vec<_> = (0..self.stage.rng.index(3)).map(|_| self.epoch()).collect();
@@ -228,16 +234,16 @@ impl Drill {
     fn compare(&mut self) -> Verdict {
         let due = std::mem::take(&mut self.out);
         let writes = self.stage.out.as_slice().iter().filter(|it| !matches!(it, Effect::Note(_)));
-        expect(writes.eq(due.as_slice()), "what it copies, truncates or deletes")?;
+        expect(writes.eq(due.as_slice()), "its appends, truncations or deletions")?;
         self.stage.settle()?;
         let (own, world) = (&self.stage.own, &self.stage.world);
-        expect(own.high_watermark() == self.high_watermark, "its leader's high watermark")?;
-        expect(own.deadline() == self.rests_until, "the end of its back-off")?;
+        expect(own.high_watermark() == self.high_watermark, "its high watermark")?;
+        expect(own.deadline() == self.rests_until, "the end of its backoff")?;
         let mut ctx = world.ctx();
         let ask = self.follows().then(|| self.ask());
         let is_asked =
             own.fetch_request(&ctx) == ask.clone().filter(|_| self.rests_until.is_none());
         ctx.now.mono = self.rests_until.unwrap_or(ctx.now.mono);
-        expect(is_asked && own.fetch_request(&ctx) == ask, "what it fetches")
+        expect(is_asked && own.fetch_request(&ctx) == ask, "its next fetch")
     }
 }

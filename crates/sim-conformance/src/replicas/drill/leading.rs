@@ -1,4 +1,4 @@
-//! A leader: who keeps up, what is committed, and which writes it takes.
+//! A leader: which followers are in sync, what is committed, and which writes it accepts.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub fn hold(stage: Stage) -> Verdict {
         high_watermark: Offset::ZERO,
         check_at: Instant::ZERO,
     };
-    drill.hear(true);
+    drill.update_metadata(true);
     for _ in 0..CHANGES {
         drill.compare()?;
         match drill.stage.rng.below(32) {
@@ -57,7 +57,7 @@ pub fn hold(stage: Stage) -> Verdict {
             19..=27 => drill.talk()?,
             28 => drill.stage.mislead(),
             29 => drill.change_broker(),
-            _ => drill.hear(false),
+            _ => drill.update_metadata(false),
         }
     }
     drill.compare()
@@ -68,7 +68,8 @@ impl Drill {
         self.stage.own.log().end_offset()
     }
 
-    /// KIP-966: no more are asked for than there are replicas.
+    /// Returns whether `members` satisfies `min.insync.replicas`, capped at the replica count
+    /// (KIP-966).
     fn is_enough(&self, members: usize) -> bool {
         let configured = self.stage.own.log().config().topic.min_insync_replicas;
         usize::try_from(configured).is_ok_and(|least| members >= least)
@@ -81,14 +82,16 @@ impl Drill {
             || follower.caught_up.is_some_and(|at| self.stage.now().since(at) <= max_lag)
     }
 
-    /// KIP-841, KIP-903.
+    /// Returns whether the follower is active and fetched with its current broker epoch (KIP-841,
+    /// KIP-903).
     fn is_eligible(&self, node: NodeId) -> bool {
         let broker = &self.stage.world.image.brokers[&node];
         let is_its = |last: Fetch| [BrokerEpoch::NONE, broker.epoch].contains(&last.life);
         broker.is_active() && self.followers[&node].last.is_some_and(is_its)
     }
 
-    /// KIP-497, and KAFKA-7128: it also waits for those who are about to join.
+    /// Advances the high watermark (KIP-497). It also waits for followers that are about to join
+    /// the ISR (KAFKA-7128).
     pub fn commit(&mut self) {
         let (world, state) = (&self.stage.world, &self.stage.state);
         let has_heard = world.image.partition(ID).is_some_and(|it| **it == *state);
@@ -107,8 +110,9 @@ impl Drill {
         self.high_watermark = self.high_watermark.max(replicated);
     }
 
-    /// The metadata catches up with an answer, or brings another ISR, assignment or leader epoch.
-    fn hear(&mut self, is_first: bool) {
+    /// Publishes metadata that catches up with a response, or that has a new ISR, assignment or
+    /// leader epoch.
+    fn update_metadata(&mut self, is_first: bool) {
         let (end, stage) = (self.end(), &mut self.stage);
         let is_elected = is_first || stage.rng.chance(1, 4);
         if is_elected || stage.rng.chance(1, 2) {
@@ -138,7 +142,8 @@ impl Drill {
 
     fn change_broker(&mut self) {
         let (node, change) = (self.stage.rng.pick(&OTHERS), self.stage.rng.below(4));
-        let broker = self.stage.world.image.brokers.get_mut(&node).expect("all are registered");
+        let broker =
+            self.stage.world.image.brokers.get_mut(&node).expect("all brokers are registered");
         (broker.fenced, broker.in_controlled_shutdown) = (change == 0, change == 1);
         broker.epoch.0 += i64::from(change == 2);
     }
@@ -165,7 +170,10 @@ impl Drill {
             self.stage.changes.end_offset = true;
             self.commit();
         }
-        expect(error == (!is_taken).then_some(ErrorCode::NotEnoughReplicas), "the writes it takes")
+        expect(
+            error == (!is_taken).then_some(ErrorCode::NotEnoughReplicas),
+            "the writes that it accepts",
+        )
     }
 
     fn fetch(&mut self) -> Verdict {
@@ -197,7 +205,10 @@ impl Drill {
             (Reader::Replica(node, life), Budget { bytes: 0, at_least_one: false });
         let told = stage.own.fetch(&stage.world.ctx(), &ask, reader, budget, &mut stage.out);
         if life != BrokerEpoch::NONE && life < newest {
-            return expect(told.error == ErrorCode::NotLeaderOrFollower, "an earlier life");
+            return expect(
+                told.error == ErrorCode::NotLeaderOrFollower,
+                "its handling of a stale broker epoch",
+            );
         }
         let (at, last) = (stage.now(), follower.last);
         let then = last.filter(|last| end >= last.leader_end).map(|last| last.at);
@@ -210,7 +221,7 @@ impl Drill {
             self.propose(isr, Some(node));
         }
         self.commit();
-        expect(told.error.is_ok() && told.high_watermark == mark, "its answer to a follower")
+        expect(told.error.is_ok() && told.high_watermark == mark, "its response to a follower")
     }
 
     fn tick(&mut self) {
@@ -236,13 +247,16 @@ impl Drill {
         let has_isr = own.isr_view().is_some_and(|isr| {
             isr.committed == self.stage.state.isr && *isr.maximal == self.maximal()
         });
-        expect(has_isr && own.epoch_start() == Some(self.began), "its ISR or its epoch's start")?;
+        expect(
+            has_isr && own.epoch_start() == Some(self.began),
+            "its ISR or its epoch start offset",
+        )?;
         let deadline = self.rests_until().map_or(self.check_at, |at| at.min(self.check_at));
         expect(own.deadline() == Some(deadline), "its deadline")?;
         let is_enough = self.is_enough(self.maximal().len());
         let outcome = if is_enough { Ok(()) } else { Err(ErrorCode::NotEnoughReplicasAfterAppend) };
         let told = [mark, mark.next()].map(|required| own.acked(&world.ctx(), required));
-        expect(told == [Some(outcome), None], "what is acknowledged")?;
+        expect(told == [Some(outcome), None], "the writes that it acknowledges")?;
         let alive = self.followers.iter().filter(|(node, _)| !world.image.brokers[node].fenced);
         let starts = alive.map(|(_, it)| it.last.map_or(Offset::NONE, |last| last.start));
         let lowest = starts.fold(Offset::ZERO, Offset::min);

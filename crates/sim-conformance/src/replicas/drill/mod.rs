@@ -1,5 +1,6 @@
-//! A test: a replica meets any answer, fetch and metadata, right at the edges of its timeouts, and
-//! is held to a plain model after each. Peers of a run send few of these.
+//! A model test: a replica receives arbitrary responses, fetches and metadata at the boundaries of
+//! its timeouts, and is compared with a reference model after each one. Peers in a run produce few
+//! of these inputs.
 
 mod following;
 mod leading;
@@ -26,21 +27,22 @@ const CHANGES: usize = 64;
 const ID: PartitionId = PartitionId { topic: TopicId::ZERO, partition: 0 };
 const ME: NodeId = NodeId(1);
 const OTHERS: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
-/// The broker epoch with which all begin.
+/// The initial broker epoch of all brokers.
 const LIFE: BrokerEpoch = BrokerEpoch(10);
-/// All timeouts are multiples of it, and a leader rests as long before it proposes again.
+/// All timeouts are multiples of this. It is also the leader's backoff before it resends a
+/// proposal.
 const BEAT: Duration = Duration::from_millis(50);
 
-/// The error says what the replica is wrong about.
+/// The error names the state in which the replica differs from the model.
 type Verdict = Result<(), String>;
 
 /// A broker with one replica.
 struct Stage {
     own: Replica,
     world: World,
-    /// The newest state of the partition that it was told.
+    /// The newest partition state that the replica has received.
     state: PartitionImage,
-    /// What it has to report of the present change.
+    /// The changes that the replica must report for the current operation.
     changes: Changes,
     rng: Rng,
     out: Effects,
@@ -60,14 +62,14 @@ impl World {
 }
 
 #[test]
-fn a_replica_keeps_to_its_model_whatever_it_is_told() {
+fn replica_matches_its_model_for_random_inputs() {
     assert_eq!((0..2_048).try_for_each(hold), Ok(()));
 }
 
 fn hold(number: u64) -> Verdict {
     let rng = &mut Rng::from_number(number);
     let verdict = leading::hold(Stage::new(rng)).and_then(|()| following::hold(Stage::new(rng)));
-    verdict.map_err(|what| format!("is wrong about {what} (drill {number})"))
+    verdict.map_err(|what| format!("the replica differs from the model in {what} (case {number})"))
 }
 
 fn expect(holds: bool, what: &str) -> Verdict {
@@ -132,14 +134,14 @@ impl Stage {
         self.world.now.mono
     }
 
-    /// Mostly whole beats pass, so that what is due is just due.
+    /// Advances the clock, usually by whole ticks so that deadlines are hit exactly.
     fn pass(&mut self) {
         let moment = Duration::from_nanos(1);
         let time = self.rng.pick(&[BEAT, BEAT, BEAT, BEAT, 2 * BEAT, BEAT - moment, moment]);
         self.world.now.mono += time;
     }
 
-    /// Its broker's metadata comes to the newest state.
+    /// Publishes the newest partition state to the broker's metadata and to the replica.
     fn publish(&mut self) {
         let partitions = vec![Arc::new(self.state.clone())];
         let topic = TopicImage { name: "drill".into(), partitions, config: Arc::default() };
@@ -147,7 +149,7 @@ impl Stage {
         self.own.apply(&self.world.ctx(), &self.state, &mut self.out);
     }
 
-    /// Older metadata changes nothing, nor does any that is meant for another life of its broker.
+    /// Applies metadata that is outdated or meant for another broker epoch. It must change nothing.
     fn mislead(&mut self) {
         let mut ctx = self.world.ctx();
         let mut state = PartitionImage { leader: NodeId::NONE, ..self.state.clone() };
@@ -160,13 +162,13 @@ impl Stage {
         self.own.apply(&ctx, &state, &mut self.out);
     }
 
-    /// After each change.
+    /// Checks the replica after each operation.
     fn settle(&mut self) -> Verdict {
         self.own.check();
         self.out = Effects::new();
         let (changes, due) = (self.own.take_changes(), std::mem::take(&mut self.changes));
         if changes != due {
-            return Err(format!("what has changed: {changes:?} for {due:?}"));
+            return Err(format!("its reported changes: {changes:?}; expected {due:?}"));
         }
         let (own, state) = (&self.own, &self.state);
         let is_told = (own.leader(), own.leader_epoch()) == (state.leader, state.leader_epoch)

@@ -1,4 +1,4 @@
-//! A leader's proposals, and each answer that a controller may give (KIP-497).
+//! A leader's ISR proposals, and every response that a controller may send (KIP-497).
 
 use seedlog::error::ErrorCode;
 use seedlog::ids::{BrokerEpoch, NodeId, PartitionEpoch};
@@ -15,7 +15,8 @@ pub struct Proposal {
     request: AlterPartition,
     joins: Option<NodeId>,
     phase: Phase,
-    /// When the last copy got no answer, until one is sent that it cannot come after.
+    /// When the last attempt got no response. Cleared once an attempt is sent that it can no longer
+    /// arrive after.
     unanswered: Option<Instant>,
 }
 
@@ -28,13 +29,13 @@ enum Phase {
 }
 
 impl Drill {
-    /// With the one who may have joined.
+    /// Returns the ISR including the follower that may have joined.
     pub fn maximal(&self) -> Vec<NodeId> {
         let joins = self.proposal.as_ref().and_then(|it| it.joins);
         self.stage.state.isr.iter().copied().chain(joins).collect()
     }
 
-    /// Unless a proposal is under way.
+    /// Makes a proposal, unless one is in progress.
     pub fn propose(&mut self, stay: Vec<NodeId>, joins: Option<NodeId>) {
         let life = |node| match self.followers.get(&node) {
             Some(follower) => follower.last.map_or(BrokerEpoch::NONE, |last| last.life),
@@ -60,7 +61,7 @@ impl Drill {
         if let Phase::RestsUntil(at) = self.proposal.as_ref()?.phase { Some(at) } else { None }
     }
 
-    /// Whether a rest ends now.
+    /// Ends an expired backoff, and returns whether there was one.
     pub fn wake(&mut self) -> bool {
         let is_over = self.rests_until().is_some_and(|at| at <= self.stage.now());
         if let Some(proposal) = self.proposal.as_mut().filter(|_| is_over) {
@@ -69,7 +70,7 @@ impl Drill {
         is_over
     }
 
-    /// It sends what is due, and may get an answer.
+    /// Checks that the leader sends the proposal that is due, and may respond to it.
     pub fn talk(&mut self) -> Verdict {
         if self.rests_until().is_some() && self.stage.rng.chance(1, 2) {
             self.stage.pass();
@@ -81,7 +82,7 @@ impl Drill {
             proposal.unanswered = proposal.unanswered.filter(|at| now.since(*at) <= timeout);
             proposal.request.clone()
         });
-        expect(self.stage.own.isr_proposal(&self.stage.world.ctx()) == due, "what it proposes")?;
+        expect(self.stage.own.isr_proposal(&self.stage.world.ctx()) == due, "its ISR proposal")?;
         if let Some(proposal) = self.proposal.take_if(|it| it.phase == Phase::Sent) {
             self.proposal = self.answer(proposal);
             if self.proposal.is_none() {
@@ -91,7 +92,7 @@ impl Drill {
         Ok(())
     }
 
-    /// Gives the proposal back, unless that is over.
+    /// Responds to a proposal. Returns the proposal unless it has ended.
     fn answer(&mut self, mut proposal: Proposal) -> Option<Proposal> {
         let (stage, mut sent) = (&mut self.stage, proposal.request.clone());
         let (now, other) = (stage.now(), [ErrorCode::NotController, ErrorCode::RequestTimedOut]);
@@ -121,7 +122,7 @@ impl Drill {
         stage.own.isr_answer(&stage.world.ctx(), &sent, answer, &mut stage.out);
         let is_current =
             told.leader_epoch == sent.leader_epoch && told.partition_epoch >= sent.partition_epoch;
-        // A copy that got no answer may yet let somebody in.
+        // An attempt without a response may still add the follower.
         let is_alive = proposal.joins.and(proposal.unanswered).is_some();
         if sent != proposal.request {
             return Some(proposal);
