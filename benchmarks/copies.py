@@ -33,7 +33,7 @@ def arguments():
     parser = argparse.ArgumentParser(
         description=about, epilog=usage, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("--binaries", default="target/release", help="directory of `seedlog` and `copy`")
+    parser.add_argument("--binaries", default="target/release", help="directory of the binaries")
     parser.add_argument("--pairs", type=int, default=3, help="pairs of runs (default 3)")
     parser.add_argument("--records", type=int, default=600_000, help="per run (default 600000)")
     parser.add_argument("--size", type=int, default=100, help="value size in bytes (default 100)")

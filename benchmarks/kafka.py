@@ -47,10 +47,10 @@ def arguments():
         description=about, epilog=usage, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("kafka", help="directory of Kafka's jars (`libs` in a release)")
-    parser.add_argument("seedlog", nargs="?", default="target/release/seedlog", help="the binary")
+    parser.add_argument("seedlog", nargs="?", default="target/release/seedlog", help="binary")
     parser.add_argument("--brokers", type=int, default=3, help="default 3")
     parser.add_argument("--turns", type=int, default=3, help="runs of each system (default 3)")
-    parser.add_argument("--port", type=int, default=21_900, help="first broker port (default 21900)")
+    parser.add_argument("--port", type=int, default=21_900, help="first port (default 21900)")
     parser.add_argument("--in-process", action="store_true", help="run seedlog in one process")
     return parser.parse_args()
 
@@ -80,7 +80,7 @@ def children(parent):
 
 @contextlib.contextmanager
 def apache_kafka(options, directory):
-    """Starts Kafka in combined mode, with default settings except for internal topic replication."""
+    """Starts Kafka in combined mode, with defaults except for internal topic replication."""
     jars, nodes = f"{options.kafka}/*", range(1, options.brokers + 1)
     replicas = min(options.brokers, 3)
     voters = ",".join(f"{node}@127.0.0.1:{options.port + 100 + node}" for node in nodes)

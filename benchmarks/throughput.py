@@ -45,7 +45,7 @@ def arguments():
     parser.add_argument("--pairs", type=int, default=5, help="pairs of runs (default 5)")
     parser.add_argument("--times", type=int, default=1, help="data size multiplier (default 1)")
     parser.add_argument("--brokers", type=int, default=1, help="default 1")
-    parser.add_argument("--port", type=int, default=21_900, help="first broker port (default 21900)")
+    parser.add_argument("--port", type=int, default=21_900, help="first port (default 21900)")
     return parser.parse_args()
 
 
@@ -115,7 +115,8 @@ def produce(bootstrap, topic, codec, samples, count):
     for number in range(count):
         while True:
             try:
-                producer.produce(topic, samples[number % len(samples)], on_delivery=report, partition=0)
+                value = samples[number % len(samples)]
+                producer.produce(topic, value, on_delivery=report, partition=0)
                 break
             except BufferError:
                 producer.poll(0.05)

@@ -1,4 +1,4 @@
-"""Runs an Apache Kafka release on loopback: one controller and several brokers, behind the proxy."""
+"""Runs an Apache Kafka release on loopback: one controller and its brokers, behind the proxy."""
 import os
 import pathlib
 import shutil
@@ -108,7 +108,7 @@ class Kafka:
             return self.spawn(f"format {node}", self.java("ERROR", 100, *command), stdout=log)
 
     def spawn(self, name, command, **pipes):
-        # Use a new session, so that Ctrl-C reaches only this process, which then stops the children.
+        # In a new session, Ctrl-C reaches only this process, which then stops the children.
         process = subprocess.Popen(command, start_new_session=True, cwd=self.run, **pipes)
         self.processes[name] = process
         return process

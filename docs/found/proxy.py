@@ -40,7 +40,7 @@ class Proxy:
         self.wait(self.rule(node, prefix, "cut"))
 
     def hold(self, node, prefix):
-        """Forwards requests but holds responses, which are lost if the node closes the connection."""
+        """Forwards requests but holds responses. They are lost if the node disconnects."""
         self.wait(self.rule(node, prefix, "hold"))
 
     def free(self, node, prefix):
