@@ -46,9 +46,11 @@ fn entries(
         ConfigResource::Topic(name) => topic(image, name),
         ConfigResource::Broker(None) => Ok(of_all_brokers(image)),
         ConfigResource::Broker(Some(node)) if *node == own => Ok(broker(setup, image)),
-        ConfigResource::Broker(Some(node)) => wrong(format!("broker {own} was asked about {node}")),
+        ConfigResource::Broker(Some(node)) => {
+            wrong(format!("broker {own} cannot describe the settings of broker {node}"))
+        }
         ConfigResource::Group(name) | ConfigResource::ClientMetrics(name) if name.is_empty() => {
-            wrong("it needs a name".to_string())
+            wrong("the resource name must not be empty".to_string())
         }
         ConfigResource::Group(_) => Ok(group(image, resource)),
         ConfigResource::ClientMetrics(_) => Ok(client_metrics(image, resource)),
@@ -57,9 +59,11 @@ fn entries(
             let detail = ConfigDetail::default();
             Ok(vec![ConfigEntry { name: "root".into(), value: "INFO".into(), source, detail }])
         }
-        ConfigResource::Logger(name) => wrong(format!("broker {own} was asked about {name:?}")),
+        ConfigResource::Logger(name) => {
+            wrong(format!("broker {own} cannot describe the loggers of broker {name:?}"))
+        }
         ConfigResource::Other(kind, name) => {
-            wrong(format!("{name:?} is no resource of type {kind} that has settings"))
+            wrong(format!("{name:?}: resource type {kind} has no settings"))
         }
     }
 }
@@ -207,8 +211,8 @@ fn client_metrics(image: &Image, resource: &ConfigResource) -> Vec<ConfigEntry> 
     let own = image.configs.get(resource);
     let names = [
         ("interval.ms", Kind::Int, "300000", "How often clients send their metrics."),
-        ("match", Kind::List, "", "Which clients send them."),
-        ("metrics", Kind::List, "", "Which metrics they send."),
+        ("match", Kind::List, "", "Which clients send metrics."),
+        ("metrics", Kind::List, "", "Which metrics clients send."),
     ];
     let entry = |(name, kind, default, about)| {
         let (reach, rule) = (Reach::Dynamic, Rule::Any);

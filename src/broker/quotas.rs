@@ -49,14 +49,19 @@ fn check(filters: &[QuotaFilter]) -> Result<(), (ErrorCode, String)> {
             return wrong(format!("two filters for {kind:?}"));
         }
         if kind.is_empty() || *names == QuotaNames::Invalid {
-            return wrong(format!("a filter for {kind:?} that says nothing"));
+            return wrong(format!(
+                "the filter for {kind:?} has an empty entity type or an invalid match"
+            ));
         }
         if !KINDS.contains(&&**kind) {
-            return Err((ErrorCode::UnsupportedVersion, format!("{kind:?} have no quotas")));
+            return Err((
+                ErrorCode::UnsupportedVersion,
+                format!("unknown quota entity type {kind:?}"),
+            ));
         }
     }
     if filters.len() > 1 && filters.iter().any(|filter| &*filter.kind == IP) {
-        return wrong("addresses have quotas of their own".into());
+        return wrong("an ip filter cannot be combined with user or client-id filters".into());
     }
     Ok(())
 }

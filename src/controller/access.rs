@@ -41,18 +41,20 @@ pub(super) fn create_acls(
 
 fn check_acl(acl: Option<&Acl>) -> Result<&Acl, String> {
     let acl = acl.ok_or(
-        "a rule names one type of resource, literally or by prefix, one operation, and whether it \
-         allows or denies that",
+        "an ACL must have a specific resource type and operation, a literal or prefixed pattern, \
+         and a permission of allow or deny",
     )?;
     let (pattern, principal) = (&acl.pattern, &acl.principal);
     if pattern.name.is_empty() {
-        return Err("a rule needs the name of a resource".into());
+        return Err("an ACL needs a resource name".into());
     }
     if pattern.kind == ResourceType::Cluster && *pattern.name != *CLUSTER_NAME {
         return Err(format!("{:?}: the cluster's name is {CLUSTER_NAME}", pattern.name));
     }
     if !principal.contains(':') {
-        return Err(format!("{principal:?}: a principal has a type, as User:ann has"));
+        return Err(format!(
+            "{principal:?}: a principal must have the form TYPE:NAME, as in User:ann"
+        ));
     }
     Ok(acl)
 }
@@ -66,7 +68,7 @@ pub(super) fn delete_acls(
     let before = draft.state().acls.clone();
     let delete = |filter: &Option<AclFilter>| {
         let Some(filter) = filter else {
-            let message = "the filter has a part that is unknown here".into();
+            let message = "the ACL filter contains an unknown value".into();
             return (ErrorCode::InvalidRequest, Some(message), Vec::new());
         };
         let found: Vec<Acl> = before.iter().filter(|acl| filter.matches(acl)).cloned().collect();
@@ -93,7 +95,7 @@ pub(super) fn alter_credentials(
     users.dedup();
     let users = users.into_iter().map(|user| {
         let result = if all.iter().filter(|other| **other == user).count() > 1 {
-            let message = "one password of a user can be changed at a time".into();
+            let message = "a request can change only one credential per user".into();
             Err((ErrorCode::DuplicateResource, Some(message)))
         } else {
             alter(draft, request, user)
@@ -139,7 +141,7 @@ fn check_user(user: &str, mechanism: Option<ScramMechanism>) -> Result<ScramMech
     }
     mechanism.ok_or_else(|| {
         let known = ScramMechanism::ALL.map(ScramMechanism::name).join(" and ");
-        (ErrorCode::UnsupportedSaslMechanism, Some(format!("{known} are known here")))
+        (ErrorCode::UnsupportedSaslMechanism, Some(format!("only {known} are supported")))
     })
 }
 

@@ -27,7 +27,7 @@ pub(super) fn validate_topic_config(name: &str, value: &str) -> Result<(), Strin
     if name == "remote.storage.enable"
         && known::of_topic(name).is_some_and(|it| it.shown(value) == "true")
     {
-        return Err(format!("{name} = {value:?}: these brokers have no remote tier"));
+        return Err(format!("{name} = {value:?}: tiered storage is not supported"));
     }
     Ok(())
 }
@@ -60,7 +60,7 @@ pub(super) fn alter_configs(
     };
     let resources = request.resources.iter().map(|(resource, changes)| {
         let planned = if twice(resource) {
-            Err((ErrorCode::InvalidRequest, "the request names it twice".into()))
+            Err((ErrorCode::InvalidRequest, "the request names the resource twice".into()))
         } else {
             plan(draft.state(), rules, resource, changes)
         };
@@ -178,7 +178,7 @@ fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), ApiErr
             wrong(&format!("no broker {node}"))
         }
         ConfigResource::Group(name) | ConfigResource::ClientMetrics(name) if name.is_empty() => {
-            wrong("there are no defaults for all of them")
+            wrong("the resource name must not be empty")
         }
         ConfigResource::Logger(name)
             if !name.parse().is_ok_and(|id| image.brokers.contains_key(&NodeId(id))) =>
@@ -186,7 +186,7 @@ fn check_resource(image: &Image, resource: &ConfigResource) -> Result<(), ApiErr
             wrong(&format!("no broker {name:?}"))
         }
         ConfigResource::Other(kind, name) => {
-            wrong(&format!("{name:?} is no resource of type {kind} that can be set"))
+            wrong(&format!("{name:?}: resource type {kind} has no settings"))
         }
         ConfigResource::Topic(_)
         | ConfigResource::Broker(_)
@@ -210,7 +210,7 @@ fn check_minimum(record: &MetadataRecord) -> Result<(), ApiError> {
     match (node, value) {
         _ if **name != *MIN_ISR => Ok(()),
         (Some(_), _) => refuse("cannot be set for one broker"),
-        (None, None) => refuse("of all brokers cannot be removed"),
+        (None, None) => refuse("cannot be removed from the cluster-wide settings"),
         (None, Some(_)) => Ok(()),
     }
 }
@@ -240,7 +240,7 @@ fn check(
         ConfigResource::Logger(_) => {
             let levels = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
             let known = levels.contains(&value);
-            known.then_some(()).ok_or_else(|| wrong(format!("{value:?} is no level of logs")))
+            known.then_some(()).ok_or_else(|| wrong(format!("{value:?} is not a log level")))
         }
         ConfigResource::Other(..) => Ok(()),
     }
@@ -256,10 +256,10 @@ fn check_broker(node: Option<NodeId>, name: &str, value: &str) -> Result<(), Api
             return refuse(format!("{name} cannot be changed while a broker runs"));
         }
         Reach::PerBroker if name.starts_with("ssl.") => {
-            return refuse(format!("{name} can be changed for one listener only"));
+            return refuse(format!("{name} can only be changed per listener"));
         }
         Reach::PerBroker if node.is_none() => {
-            return refuse(format!("{name} can be changed for one broker only"));
+            return refuse(format!("{name} can only be changed per broker"));
         }
         Reach::PerBroker | Reach::Dynamic => {}
     }
@@ -303,7 +303,7 @@ fn edit_list(
         | ConfigResource::Other(..) => None,
     };
     let Some(known) = known.filter(|known| known.kind == known::Kind::List) else {
-        return Err((ErrorCode::InvalidConfig, format!("{name} is no list")));
+        return Err((ErrorCode::InvalidConfig, format!("{name} is not a list setting")));
     };
     let set = image.configs.get(resource).and_then(|configs| configs.get(name));
     let old = set.map_or(known.default.unwrap_or_default(), |value| value);

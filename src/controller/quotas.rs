@@ -19,7 +19,11 @@ pub(super) fn alter_quotas(
 ) -> AlterClientQuotasResponse {
     let entries = request.entries.iter().map(|(entity, changes)| {
         let twice = request.entries.iter().filter(|(other, _)| other == entity).count() > 1;
-        let checked = if twice { Err("it is named twice".into()) } else { check(entity, changes) };
+        let checked = if twice {
+            Err("the request names the entity twice".into())
+        } else {
+            check(entity, changes)
+        };
         if let Err(message) = checked {
             return (entity.clone(), ErrorCode::InvalidRequest, Some(message));
         }
@@ -38,14 +42,14 @@ pub(super) fn alter_quotas(
 fn check(entity: &QuotaEntity, changes: &[QuotaChange]) -> Result<(), String> {
     let unknown = entity.keys().find(|kind| !KINDS.contains(&&***kind));
     if let Some(kind) = unknown {
-        return Err(format!("{kind:?} have no quotas"));
+        return Err(format!("unknown quota entity type {kind:?}"));
     }
     if entity.is_empty() || entity.values().flatten().any(|name| name.is_empty()) {
-        return Err("a quota needs somebody whom it binds".into());
+        return Err("a quota needs an entity, and entity names must not be empty".into());
     }
     let by_address = entity.contains_key(IP);
     if by_address && entity.len() > 1 {
-        return Err("addresses have quotas of their own".into());
+        return Err("an ip entity cannot be combined with user or client-id".into());
     }
     for (at, QuotaChange { name, value }) in changes.iter().enumerate() {
         if changes[..at].iter().any(|other| other.name == *name) {

@@ -28,7 +28,7 @@ pub(in crate::broker) fn acls(
         return refused(ErrorCode::SecurityDisabled, "No Authorizer is configured.");
     }
     let Some(filter) = &request.filter else {
-        return refused(ErrorCode::InvalidRequest, "the filter has a part that is unknown here");
+        return refused(ErrorCode::InvalidRequest, "the ACL filter contains an unknown value");
     };
     let acls = image.acls.iter().filter(|acl| filter.matches(acl)).cloned().collect();
     DescribeAclsResponse { error: ErrorCode::None, message: None, acls }

@@ -2,194 +2,194 @@
 
 known! { COORDINATION:
     "add.partitions.to.txn.retry.backoff.max.ms" Int("100") From(0), ReadOnly,
-        "The longest rest before the broker asks again to enrol partitions in a transaction.";
+        "The maximum backoff before the broker retries adding partitions to a transaction.";
     "add.partitions.to.txn.retry.backoff.ms" Int("20") From(1), ReadOnly,
-        "The rest before the broker asks again to enrol partitions in a transaction.";
+        "The backoff before the broker retries adding partitions to a transaction.";
     "group.consumer.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of a consumer group.";
+        "The minimum time between assignment updates in a consumer group.";
     "group.consumer.assignors" List("uniform,range") Any, ReadOnly,
-        "How partitions can be shared out in consumer groups; the first is the default.";
+        "The server-side assignors for consumer groups. The first is the default.";
     "group.consumer.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "How often members of consumer groups report.";
+        "The heartbeat interval for members of consumer groups.";
     "group.consumer.max.assignment.interval.ms" Int("15000") From(0), ReadOnly,
-        "The longest `consumer.assignment.interval.ms` that a group may have.";
+        "The maximum `consumer.assignment.interval.ms` that a group can set.";
     "group.consumer.max.heartbeat.interval.ms" Int("15000") From(1), ReadOnly,
-        "The longest `consumer.heartbeat.interval.ms` that a group may have.";
+        "The maximum `consumer.heartbeat.interval.ms` that a group can set.";
     "group.consumer.max.session.timeout.ms" Int("60000") From(1), ReadOnly,
-        "The longest `consumer.session.timeout.ms` that a group may have.";
+        "The maximum `consumer.session.timeout.ms` that a group can set.";
     "group.consumer.max.size" Int("2147483647") From(1), ReadOnly,
-        "The most members that a consumer group takes.";
+        "The maximum number of members in a consumer group.";
     "group.consumer.migration.policy" String("bidirectional") Any, ReadOnly,
-        "Which way groups may change between the classic and the consumer protocol.";
+        "The directions in which groups can convert between the classic and consumer protocols.";
     "group.consumer.min.assignment.interval.ms" Int("0") From(0), ReadOnly,
-        "The shortest `consumer.assignment.interval.ms` that a group may have.";
+        "The minimum `consumer.assignment.interval.ms` that a group can set.";
     "group.consumer.min.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "The shortest `consumer.heartbeat.interval.ms` that a group may have.";
+        "The minimum `consumer.heartbeat.interval.ms` that a group can set.";
     "group.consumer.min.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "The shortest `consumer.session.timeout.ms` that a group may have.";
+        "The minimum `consumer.session.timeout.ms` that a group can set.";
     "group.consumer.regex.refresh.interval.ms" Int("600000") From(10000), Internal,
-        "How often subscriptions by pattern are matched anew.";
+        "How often regex subscriptions are matched against the topics again.";
     "group.consumer.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "After that silence a member has left its consumer group.";
+        "A member of a consumer group is removed after this long without a heartbeat.";
     "group.coordinator.append.linger.ms" Int("-1") From(-1), ReadOnly,
-        "How long a group coordinator waits for more records before it writes; -1 as long as \
-         it takes.";
+        "How long a group coordinator collects records before writing; -1 adapts to the load.";
     "group.coordinator.background.threads" Int("2") From(1), ReadOnly,
-        "Threads for the group coordinator's slow work.";
+        "The number of threads for the group coordinator's background tasks.";
     "group.coordinator.cached.buffer.max.bytes" Int("1048588") From(524288), Dynamic,
-        "The largest buffer that a group coordinator keeps for its next write.";
+        "The maximum size of the write buffer that a group coordinator reuses.";
     "group.coordinator.rebalance.protocols" List("classic,consumer,streams")
         OneOf(&["consumer", "classic", "share", "streams"]), ReadOnly,
-        "The kinds of groups that are served.";
-    "group.coordinator.threads" Int("4") From(1), ReadOnly, "Threads of the group coordinator.";
+        "The enabled group protocols.";
+    "group.coordinator.threads" Int("4") From(1), ReadOnly,
+        "The number of threads in the group coordinator.";
     "group.initial.rebalance.delay.ms" Int("3000") Any, ReadOnly,
         "How long a new classic group waits for more members.";
     "group.max.session.timeout.ms" Int("1800000") Any, ReadOnly,
-        "The longest session that members of classic groups may ask for.";
+        "The maximum session timeout that members of classic groups can request.";
     "group.max.size" Int("2147483647") From(1), ReadOnly,
-        "The most members that a classic group takes.";
+        "The maximum number of members in a classic group.";
     "group.min.session.timeout.ms" Int("6000") Any, ReadOnly,
-        "The shortest session that members of classic groups may ask for.";
+        "The minimum session timeout that members of classic groups can request.";
     "group.share.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of a share group.";
+        "The minimum time between assignment updates in a share group.";
     "group.share.assignors" List("simple") Any, ReadOnly,
-        "How partitions can be shared out in share groups.";
+        "The server-side assignors for share groups.";
     "group.share.delivery.count.limit" Int("5") Within(2, 10), ReadOnly,
-        "How often a record is handed to a share group at most.";
+        "The maximum number of times that a record is delivered to a share group.";
     "group.share.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "How often members of share groups report.";
+        "The heartbeat interval for members of share groups.";
     "group.share.initialize.retry.interval.ms" Int("30000") From(1), Internal,
-        "The rest before the state of a share group is set up again.";
+        "The backoff before initialization of a share group's state is retried.";
     "group.share.max.assignment.interval.ms" Int("15000") From(0), ReadOnly,
-        "The longest `share.assignment.interval.ms` that a group may have.";
+        "The maximum `share.assignment.interval.ms` that a group can set.";
     "group.share.max.delivery.count.limit" Int("10") Within(5, 25), ReadOnly,
-        "The highest `share.delivery.count.limit` that a group may have.";
+        "The maximum `share.delivery.count.limit` that a group can set.";
     "group.share.max.heartbeat.interval.ms" Int("15000") From(1), ReadOnly,
-        "The longest `share.heartbeat.interval.ms` that a group may have.";
+        "The maximum `share.heartbeat.interval.ms` that a group can set.";
     "group.share.max.partition.max.record.locks" Int("4000") Within(2000, 10000), ReadOnly,
-        "The highest `share.partition.max.record.locks` that a group may have.";
+        "The maximum `share.partition.max.record.locks` that a group can set.";
     "group.share.max.record.lock.duration.ms" Int("60000") Within(30000, 3600000), ReadOnly,
-        "The longest `share.record.lock.duration.ms` that a group may have.";
+        "The maximum `share.record.lock.duration.ms` that a group can set.";
     "group.share.max.session.timeout.ms" Int("60000") From(1), ReadOnly,
-        "The longest `share.session.timeout.ms` that a group may have.";
+        "The maximum `share.session.timeout.ms` that a group can set.";
     "group.share.max.share.sessions" Int("2000") From(1), ReadOnly,
-        "The most sessions of share groups on a broker.";
+        "The maximum number of share sessions per broker.";
     "group.share.max.size" Int("200") Within(1, 1000), ReadOnly,
-        "The most members that a share group takes.";
+        "The maximum number of members in a share group.";
     "group.share.min.assignment.interval.ms" Int("0") From(0), ReadOnly,
-        "The shortest `share.assignment.interval.ms` that a group may have.";
+        "The minimum `share.assignment.interval.ms` that a group can set.";
     "group.share.min.delivery.count.limit" Int("2") Within(2, 5), ReadOnly,
-        "The lowest `share.delivery.count.limit` that a group may have.";
+        "The minimum `share.delivery.count.limit` that a group can set.";
     "group.share.min.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "The shortest `share.heartbeat.interval.ms` that a group may have.";
+        "The minimum `share.heartbeat.interval.ms` that a group can set.";
     "group.share.min.partition.max.record.locks" Int("100") Within(100, 2000), ReadOnly,
-        "The lowest `share.partition.max.record.locks` that a group may have.";
+        "The minimum `share.partition.max.record.locks` that a group can set.";
     "group.share.min.record.lock.duration.ms" Int("15000") Within(1000, 30000), ReadOnly,
-        "The shortest `share.record.lock.duration.ms` that a group may have.";
+        "The minimum `share.record.lock.duration.ms` that a group can set.";
     "group.share.min.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "The shortest `share.session.timeout.ms` that a group may have.";
+        "The minimum `share.session.timeout.ms` that a group can set.";
     "group.share.partition.max.record.locks" Int("2000") Within(100, 10000), ReadOnly,
-        "The most records of a partition that a share group holds at a time.";
+        "The maximum number of records that a share group can lock per partition.";
     "group.share.persister.class.name"
         String("org.apache.kafka.server.share.persister.DefaultStatePersister")
         Any, Internal,
-        "The class that keeps the state of share groups.";
+        "The class that stores share group state.";
     "group.share.record.lock.duration.ms" Int("30000") Within(1000, 3600000), ReadOnly,
-        "How long a member of a share group holds a record.";
+        "How long a record stays locked for the share group member that acquired it.";
     "group.share.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "After that silence a member has left its share group.";
+        "A member of a share group is removed after this long without a heartbeat.";
     "group.streams.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of a streams group.";
+        "The minimum time between assignment updates in a streams group.";
     "group.streams.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "How often members of streams groups report.";
+        "The heartbeat interval for members of streams groups.";
     "group.streams.initial.rebalance.delay.ms" Int("3000") From(0), ReadOnly,
         "How long a new streams group waits for more members.";
     "group.streams.max.assignment.interval.ms" Int("15000") From(0), ReadOnly,
-        "The longest `streams.assignment.interval.ms` that a group may have.";
+        "The maximum `streams.assignment.interval.ms` that a group can set.";
     "group.streams.max.heartbeat.interval.ms" Int("15000") From(1), ReadOnly,
-        "The longest `streams.heartbeat.interval.ms` that a group may have.";
+        "The maximum `streams.heartbeat.interval.ms` that a group can set.";
     "group.streams.max.session.timeout.ms" Int("60000") From(1), ReadOnly,
-        "The longest `streams.session.timeout.ms` that a group may have.";
+        "The maximum `streams.session.timeout.ms` that a group can set.";
     "group.streams.max.size" Int("2147483647") From(1), ReadOnly,
-        "The most members that a streams group takes.";
+        "The maximum number of members in a streams group.";
     "group.streams.max.standby.replicas" Int("2") From(0), ReadOnly,
-        "The highest `streams.num.standby.replicas` that a group may have.";
+        "The maximum `streams.num.standby.replicas` that a group can set.";
     "group.streams.min.assignment.interval.ms" Int("0") From(0), ReadOnly,
-        "The shortest `streams.assignment.interval.ms` that a group may have.";
+        "The minimum `streams.assignment.interval.ms` that a group can set.";
     "group.streams.min.heartbeat.interval.ms" Int("5000") From(1), ReadOnly,
-        "The shortest `streams.heartbeat.interval.ms` that a group may have.";
+        "The minimum `streams.heartbeat.interval.ms` that a group can set.";
     "group.streams.min.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "The shortest `streams.session.timeout.ms` that a group may have.";
+        "The minimum `streams.session.timeout.ms` that a group can set.";
     "group.streams.num.standby.replicas" Int("0") From(0), ReadOnly,
-        "Spare copies of the state of each task of a streams group.";
+        "The number of standby replicas for each task in a streams group.";
     "group.streams.session.timeout.ms" Int("45000") From(1), ReadOnly,
-        "After that silence a member has left its streams group.";
+        "A member of a streams group is removed after this long without a heartbeat.";
     "offset.metadata.max.bytes" Int("4096") Any, ReadOnly,
-        "The longest text that can be committed beside an offset.";
+        "The maximum size of the metadata in an offset commit.";
     "offsets.commit.timeout.ms" Int("5000") From(1), ReadOnly,
-        "How long a commit of offsets waits for replicas.";
+        "How long an offset commit waits for replication.";
     "offsets.load.buffer.size" Int("5242880") From(1), ReadOnly,
-        "The size of the reads by which a group coordinator loads its state.";
+        "The read size that a group coordinator uses to load its state.";
     "offsets.retention.check.interval.ms" Long("600000") From(1), ReadOnly,
-        "How often the broker looks for offsets that have expired.";
+        "How often the broker checks for expired offsets.";
     "offsets.retention.minutes" Int("10080") From(1), ReadOnly,
         "How long the offsets of an empty group are kept.";
     "offsets.topic.compression.codec" Int("0") Any, ReadOnly,
-        "How the offsets topic is compressed; 0 is not.";
+        "The compression codec of the offsets topic; 0 means none.";
     "offsets.topic.num.partitions" Int("50") From(1), ReadOnly,
-        "Partitions of the offsets topic when it is made.";
+        "The initial number of partitions of the offsets topic.";
     "offsets.topic.replication.factor" Short("3") From(1), ReadOnly,
-        "Replicas of the offsets topic when it is made.";
+        "The initial replication factor of the offsets topic.";
     "offsets.topic.segment.bytes" Int("104857600") From(1), ReadOnly,
-        "The size of the offsets topic's segments.";
+        "The segment size of the offsets topic.";
     "share.coordinator.append.linger.ms" Int("-1") From(-1), ReadOnly,
-        "How long a share coordinator waits for more records before it writes; -1 as long as \
-         it takes.";
+        "How long a share coordinator collects records before writing; -1 adapts to the load.";
     "share.coordinator.cached.buffer.max.bytes" Int("1048588") From(524288), Dynamic,
-        "The largest buffer that a share coordinator keeps for its next write.";
+        "The maximum size of the write buffer that a share coordinator reuses.";
     "share.coordinator.cold.partition.snapshot.interval.ms" Int("300000") From(1), Internal,
-        "How often quiet partitions of share groups are written down whole.";
+        "How often the state of idle share partitions is snapshotted.";
     "share.coordinator.load.buffer.size" Int("5242880") From(1), ReadOnly,
-        "The size of the reads by which a share coordinator loads its state.";
+        "The read size that a share coordinator uses to load its state.";
     "share.coordinator.snapshot.update.records.per.snapshot" Int("500") Within(0, 500), ReadOnly,
-        "Changes of a share group's state between two whole records of it.";
+        "The number of share group state updates between snapshots.";
     "share.coordinator.state.topic.compression.codec" Int("0") Any, ReadOnly,
-        "How the topic of share groups' state is compressed; 0 is not.";
+        "The compression codec of the share group state topic; 0 means none.";
     "share.coordinator.state.topic.min.isr" Short("2") From(1), ReadOnly,
-        "Replicas of that topic that must be in sync for a write.";
+        "The minimum number of in-sync replicas for writes to the share group state topic.";
     "share.coordinator.state.topic.num.partitions" Int("50") From(1), ReadOnly,
-        "Partitions of that topic when it is made.";
+        "The initial number of partitions of the share group state topic.";
     "share.coordinator.state.topic.prune.interval.ms" Int("300000") From(1), Internal,
-        "How often that topic is trimmed.";
+        "How often the share group state topic is trimmed.";
     "share.coordinator.state.topic.replication.factor" Short("3") From(1), ReadOnly,
-        "Replicas of that topic when it is made.";
+        "The initial replication factor of the share group state topic.";
     "share.coordinator.state.topic.segment.bytes" Int("104857600") From(1), ReadOnly,
-        "The size of that topic's segments.";
-    "share.coordinator.threads" Int("1") From(1), ReadOnly, "Threads of the share coordinator.";
+        "The segment size of the share group state topic.";
+    "share.coordinator.threads" Int("1") From(1), ReadOnly,
+        "The number of threads in the share coordinator.";
     "share.coordinator.write.timeout.ms" Int("5000") From(1), ReadOnly,
-        "How long a write of the share coordinator waits for replicas.";
+        "How long a share coordinator write waits for replication.";
     "share.fetch.purgatory.purge.interval.requests" Int("1000") Any, ReadOnly,
-        "After so many finished fetches of share groups their remains are cleared.";
+        "The number of completed share fetches between purges of the purgatory.";
     "transaction.abort.timed.out.transaction.cleanup.interval.ms" Int("10000") From(1), ReadOnly,
-        "How often the broker looks for transactions that took too long.";
+        "How often the broker checks for timed-out transactions and aborts them.";
     "transaction.max.timeout.ms" Int("900000") From(1), ReadOnly,
-        "The longest that producers may ask for a transaction.";
+        "The maximum transaction timeout that a producer can request.";
     "transaction.partition.verification.enable" Boolean("true") Any, Dynamic,
-        "Whether a write in a transaction is checked with its coordinator.";
+        "Whether transactional writes are verified with the transaction coordinator.";
     "transaction.remove.expired.transaction.cleanup.interval.ms" Int("3600000") From(1), ReadOnly,
-        "How often the broker looks for transactional ids to forget.";
+        "How often the broker removes expired transactional ids.";
     "transaction.state.log.load.buffer.size" Int("5242880") From(1), ReadOnly,
-        "The size of the reads by which a transaction coordinator loads its state.";
+        "The read size that a transaction coordinator uses to load its state.";
     "transaction.state.log.min.isr" Int("2") From(1), ReadOnly,
-        "Replicas of the transaction topic that must be in sync for a write.";
+        "The minimum number of in-sync replicas for writes to the transaction topic.";
     "transaction.state.log.num.partitions" Int("50") From(1), ReadOnly,
-        "Partitions of the transaction topic when it is made.";
+        "The initial number of partitions of the transaction topic.";
     "transaction.state.log.replication.factor" Short("3") From(1), ReadOnly,
-        "Replicas of the transaction topic when it is made.";
+        "The initial replication factor of the transaction topic.";
     "transaction.state.log.segment.bytes" Int("104857600") From(1), ReadOnly,
-        "The size of the transaction topic's segments.";
+        "The segment size of the transaction topic.";
     "transaction.two.phase.commit.enable" Boolean("false") Any, ReadOnly,
-        "Whether transactions may wait for an outside decision.";
+        "Whether transactions can take part in an external two-phase commit.";
     "transactional.id.expiration.ms" Int("604800000") From(1), ReadOnly,
-        "After that silence a transactional id is forgotten.";
+        "A transactional id expires after this long without activity.";
 }

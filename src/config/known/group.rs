@@ -2,38 +2,38 @@
 
 known! { GROUP:
     "consumer.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of this consumer group.";
+        "The minimum time between assignment updates in this consumer group.";
     "consumer.heartbeat.interval.ms" Int("5000") From(1), Dynamic,
-        "How often members of this consumer group report.";
+        "The heartbeat interval for members of this consumer group.";
     "consumer.session.timeout.ms" Int("45000") From(1), Dynamic,
-        "After that silence a member has left this consumer group.";
+        "A member of this consumer group is removed after this long without a heartbeat.";
     "share.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of this share group.";
+        "The minimum time between assignment updates in this share group.";
     "share.auto.offset.reset" String("latest") Any, Dynamic,
-        "Where a share group begins to read: earliest, latest, or so long ago.";
+        "Where this share group starts reading: earliest, latest, or by_duration:DURATION.";
     "share.delivery.count.limit" Int("5") From(2), Dynamic,
-        "How often a record is handed out at most.";
+        "The maximum number of times that a record is delivered.";
     "share.heartbeat.interval.ms" Int("5000") From(1), Dynamic,
-        "How often members of this share group report.";
+        "The heartbeat interval for members of this share group.";
     "share.isolation.level" String("read_uncommitted")
         OneOf(&["read_committed", "read_uncommitted"]), Dynamic,
-        "Whether a share group gets records of open and aborted transactions.";
+        "Whether this share group receives records of open and aborted transactions.";
     "share.partition.max.record.locks" Int("2000") From(100), Dynamic,
-        "The most records of a partition that are held at a time.";
+        "The maximum number of locked records per partition.";
     "share.record.lock.duration.ms" Int("30000") From(1000), Dynamic,
-        "How long a member holds a record.";
+        "How long a record stays locked for the member that acquired it.";
     "share.renew.acknowledge.enable" Boolean("true") Any, Dynamic,
-        "Whether a member can hold a record for longer.";
+        "Whether a member can renew its lock on a record.";
     "share.session.timeout.ms" Int("45000") From(1), Dynamic,
-        "After that silence a member has left this share group.";
+        "A member of this share group is removed after this long without a heartbeat.";
     "streams.assignment.interval.ms" Int("1000") From(0), Dynamic,
-        "The least time between two assignments of this streams group.";
+        "The minimum time between assignment updates in this streams group.";
     "streams.heartbeat.interval.ms" Int("5000") From(1), Dynamic,
-        "How often members of this streams group report.";
+        "The heartbeat interval for members of this streams group.";
     "streams.initial.rebalance.delay.ms" Int("3000") From(0), Dynamic,
         "How long this streams group waits for more members when it is new.";
     "streams.num.standby.replicas" Int("0") From(0), Dynamic,
-        "Spare copies of the state of each task.";
+        "The number of standby replicas of each task.";
     "streams.session.timeout.ms" Int("45000") From(1), Dynamic,
-        "After that silence a member has left this streams group.";
+        "A member of this streams group is removed after this long without a heartbeat.";
 }

@@ -2,16 +2,16 @@
 
 known! { OF_CLIENTS:
     "consumer_byte_rate" Long("9223372036854775807") From(1), Dynamic,
-        "The most bytes that it reads in a second.";
+        "The maximum bytes per second that the client can fetch.";
     "controller_mutation_rate" Double("2147483647") Any, Dynamic,
-        "The most partitions that it makes or deletes in a second.";
+        "The maximum number of partitions per second that the client can create or delete.";
     "producer_byte_rate" Long("9223372036854775807") From(1), Dynamic,
-        "The most bytes that it writes in a second.";
+        "The maximum bytes per second that the client can produce.";
     "request_percentage" Double("2147483647") Any, Dynamic,
-        "The most of a broker's time that its requests take.";
+        "The maximum percentage of a broker thread's time that the client's requests can use.";
 }
 
 known! { OF_ADDRESSES:
     "connection_creation_rate" Int("2147483647") From(1), Dynamic,
-        "The most connections that are opened from it in a second.";
+        "The maximum number of new connections per second from the IP address.";
 }
