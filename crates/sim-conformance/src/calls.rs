@@ -11,7 +11,7 @@ use seedlog::record::BatchHeader;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_cluster::cluster::Process;
 
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 
 /// The calls that a process has not completed yet.
 #[derive(Clone, Default)]
@@ -36,26 +36,26 @@ impl Calls {
         self.0.get(&id)
     }
 
-    pub fn step(&mut self, step: &mut Step<'_>, machine: &Process, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &mut Step<'_>, machine: &Process, cx: &mut CheckContext<'_>) {
         for effect in step.effects {
             let Effect::Return { call, outcome } = effect else { continue };
             let known = self.0.remove(call);
-            rule!(court, JustClient, known.is_some(), "completed a call twice");
+            rule!(cx, JustClient, known.is_some(), "completed a call twice");
             let Some(Call { op, since, .. }) = known else { continue };
             if !matches!((&*op, outcome), (Op::Poll { .. }, Outcome::Polled(_))) {
                 step.longest_call = step.longest_call.max(step.now.mono.since(since));
             }
         }
         if let Process::Producer(_) = machine {
-            step.sent().for_each(|request| batches(request, step, court));
+            step.sent().for_each(|request| batches(request, step, cx));
         }
         // Checking the oldest calls is enough.
         for (call, Call { op, .. }) in self.0.iter().take(if step.is_audit { 4 } else { 0 }) {
             let Some((what, limit)) = limit(op, step) else { continue };
             rule!(
-                court,
+                cx,
                 JustClient,
-                court.may_owe(call, limit),
+                cx.may_be_pending(call, limit),
                 "did not complete {what} within {limit:?}"
             );
         }
@@ -80,7 +80,7 @@ fn limit(op: &Op, step: &Step<'_>) -> Option<(&'static str, Duration)> {
     })
 }
 
-fn batches(request: &Request, step: &Step<'_>, court: &mut Court<'_>) {
+fn batches(request: &Request, step: &Step<'_>, cx: &mut CheckContext<'_>) {
     let Request::Produce(request) = request else { return };
     let limit = usize::try_from(step.scenario.producer.batch_size).unwrap_or(usize::MAX);
     for batch in request.partitions.iter().flat_map(|it| it.records.chunks()) {
@@ -88,12 +88,6 @@ fn batches(request: &Request, step: &Step<'_>, court: &mut Court<'_>) {
             it.record_count == 1 || it.compression() != seedlog::record::Compression::None
         };
         let may = batch.len() <= limit || BatchHeader::parse(batch).is_ok_and(is_exempt);
-        rule!(
-            court,
-            JustClient,
-            may,
-            "sent a batch of {} bytes, but batch.size={limit}",
-            batch.len()
-        );
+        rule!(cx, JustClient, may, "sent a batch of {} bytes, but batch.size={limit}", batch.len());
     }
 }

@@ -27,26 +27,26 @@
 /// Reports a violation of `$check` unless `$holds` is true. The message is prefixed with the name
 /// of the process, so it starts with a verb.
 macro_rules! rule {
-    ($court:expr, $check:ident, $holds:expr, $($words:tt)+) => {{
+    ($cx:expr, $check:ident, $holds:expr, $($words:tt)+) => {{
         let holds = $holds;
-        $court.expect(seedlog_sim_check::Check::$check, holds, || format!($($words)+))
+        $cx.expect(seedlog_sim_check::Check::$check, holds, || format!($($words)+))
     }};
 }
 
-mod answers;
 mod brokers;
 mod calls;
-mod calm;
 mod clients;
+mod context;
 mod controller;
 mod coordinators;
-mod court;
-mod leftovers;
+mod liveness;
 mod logs;
 mod operators;
 mod quorum;
 mod replicas;
 mod requests;
+mod responses;
+mod stabilization;
 mod writes;
 
 use std::sync::Arc;
@@ -58,26 +58,29 @@ use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::{ProcessId, World};
 
-use self::brokers::{Moment, Server};
+use self::brokers::{Server, StepView};
 use self::calls::Calls;
 use self::clients::Clients;
-use self::controller::Decisions;
+use self::context::{CheckContext, PendingObligations, Step};
+use self::controller::ControllerModel;
 use self::coordinators::Coordinators;
-use self::court::{Court, Debts, Step};
-use self::leftovers::Wakes;
+use self::liveness::Wakes;
 use self::logs::Logs;
 use self::quorum::Voter;
 use self::replicas::Leaderships;
 use self::requests::Requests;
 use self::writes::Writes;
 
-pub use self::calm::unsettled;
+pub use self::stabilization::unsettled;
+/// Former name of [`Conformance`].
+#[doc(hidden)]
+pub use Conformance as Conduct;
 
 /// The conformance checks of one run, with the reference models of every process.
 #[derive(Clone)]
-pub struct Conduct {
+pub struct Conformance {
     scenario: Arc<Scenario>,
-    processes: Vec<Seen>,
+    processes: Vec<ProcessModel>,
     /// The input of the current step, or `None` if the process is starting.
     input: Option<Input>,
     /// The time and description of the latest sign of instability. `None` until the stabilization
@@ -87,8 +90,8 @@ pub struct Conduct {
 
 /// The reference models of one incarnation of a process.
 #[derive(Clone, Default)]
-struct Seen {
-    debts: Debts,
+struct ProcessModel {
+    obligations: PendingObligations,
     requests: Requests,
     wakes: Wakes,
     calls: Calls,
@@ -99,14 +102,14 @@ struct Seen {
     logs: Logs,
     coordinators: Coordinators,
     writes: Writes,
-    decisions: Decisions,
+    decisions: ControllerModel,
 }
 
-impl Conduct {
+impl Conformance {
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, world: &World<Process>) -> Self {
-        let processes = world.processes().map(|_| Seen::default()).collect();
-        Conduct { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
+        let processes = world.processes().map(|_| ProcessModel::default()).collect();
+        Conformance { scenario: Arc::clone(scenario), processes, input: None, unrest: None }
     }
 
     /// Returns the settings that the models expect. Tests change them to make a check fail.
@@ -132,7 +135,7 @@ impl Conduct {
             &mut self.processes[usize::try_from(process.0).expect("a process id fits in usize")];
         let is_start = self.input.is_none();
         let input = self.input.take().unwrap_or_else(|| {
-            *seen = Seen::default();
+            *seen = ProcessModel::default();
             Input::Wake
         });
         let halts = effects.contains(&Effect::Halt);
@@ -141,45 +144,45 @@ impl Conduct {
             return;
         }
         let (name, now) = (world.name(process), world.clock(process));
-        let is_audit = !halts && seen.debts.is_audit(now.mono);
+        let is_audit = !halts && seen.obligations.is_audit(now.mono);
         let mut step = Step::new(&self.scenario, now, &input, effects, is_audit);
         if step.is_audit {
             step.logs_on_disk = world.disk(process).logs().count();
         }
-        let court = &mut Court { name, checkers, debts: &mut seen.debts };
+        let cx = &mut CheckContext { name, checkers, obligations: &mut seen.obligations };
         seen.requests.has_left = seen.server.has_left();
-        seen.requests.step(&mut step, court);
-        seen.wakes.step(&step, machine, court);
+        seen.requests.step(&mut step, cx);
+        seen.wakes.step(&step, machine, cx);
         if let Some(broker) = machine.broker() {
             let (at, disk) =
-                (Moment { step: &step, broker, requests: &seen.requests }, world.disk(process));
+                (StepView { step: &step, broker, requests: &seen.requests }, world.disk(process));
             if halts {
-                return seen.server.halts(at, court);
+                return seen.server.halts(at, cx);
             } else if is_start {
-                seen.server.starts(at, disk, court);
+                seen.server.starts(at, disk, cx);
             }
-            seen.server.step(at, disk, court);
+            seen.server.step(at, disk, cx);
         }
         seen.calls.take(&step);
         if machine.broker().is_none() && machine.controller().is_none() {
             let who = Cluster::of(&self.scenario).who(process);
-            seen.clients.step(&step, (who, machine), &seen.calls, court);
+            seen.clients.step(&step, (who, machine), &seen.calls, cx);
         }
-        seen.calls.step(&mut step, machine, court);
+        seen.calls.step(&mut step, machine, cx);
         if let Some(broker) = machine.broker() {
-            seen.voter.step(&step, broker.raft(), &seen.requests, court);
-            answers::step(&step, broker, &seen.requests, court);
-            seen.leaderships.step(&step, broker, &seen.requests, court);
-            seen.writes.step(&step, broker, court);
-            seen.coordinators.step(&step, broker, &seen.requests, court);
-            seen.logs.step(&step, broker, court);
+            seen.voter.step(&step, broker.raft(), &seen.requests, cx);
+            responses::step(&step, broker, &seen.requests, cx);
+            seen.leaderships.step(&step, broker, &seen.requests, cx);
+            seen.writes.step(&step, broker, cx);
+            seen.coordinators.step(&step, broker, &seen.requests, cx);
+            seen.logs.step(&step, broker, cx);
         } else if let Some(controller) = machine.controller() {
-            leftovers::answers_nobody_in_vain(&step, court);
-            seen.voter.step(&step, controller.raft(), &seen.requests, court);
-            seen.decisions.step(&step, controller, &seen.requests, court);
+            liveness::check_no_response_after_close(&step, cx);
+            seen.voter.step(&step, controller.raft(), &seen.requests, cx);
+            seen.decisions.step(&step, controller, &seen.requests, cx);
         }
         if let Some(unrest) = &mut self.unrest
-            && let Some(what) = calm::unrest(&step)
+            && let Some(what) = stabilization::unrest(&step)
         {
             *unrest = (world.now(), format!("{name} {what}"));
         }

@@ -11,8 +11,8 @@ use seedlog::message::{Api, Request};
 use seedlog::op::Op;
 use seedlog::time::{Duration, Instant};
 
-use super::calm::error_of;
-use super::court::{Answer, Court, Step};
+use super::context::{Answer, CheckContext, Step};
+use super::stabilization::error_of;
 
 /// The requests that a process has received or sent and that have no response yet.
 #[derive(Clone, Default)]
@@ -104,7 +104,7 @@ impl Requests {
         !self.connecting.is_empty() || self.sent.values().any(|request| request.api() == api)
     }
 
-    pub fn step(&mut self, step: &mut Step<'_>, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &mut Step<'_>, cx: &mut CheckContext<'_>) {
         self.begun.clear();
         self.answered.clear();
         self.take(step);
@@ -112,7 +112,7 @@ impl Requests {
             if let Effect::Respond { to, correlation, .. } | Effect::Served { to, correlation } =
                 effect
             {
-                self.answered((*to, *correlation), effect, step, court);
+                self.answered((*to, *correlation), effect, step, cx);
             } else if let Effect::Send { conn, correlation, request } = effect {
                 self.sends((*conn, *correlation), request);
             } else if let Effect::Connect { conn, .. } = effect {
@@ -142,10 +142,10 @@ impl Requests {
             }
         }
         if self.sent.len() > IN_FLIGHT {
-            rule!(court, NoFlood, false, "has more than {IN_FLIGHT} requests in flight");
+            rule!(cx, NoFlood, false, "has more than {IN_FLIGHT} requests in flight");
         }
         if step.is_audit {
-            self.audit(step, court);
+            self.audit(step, cx);
         }
     }
 
@@ -202,17 +202,12 @@ impl Requests {
         (conn, correlation): (ConnId, CorrelationId),
         effect: &'a Effect,
         step: &mut Step<'a>,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         // The client has disconnected.
         let Some(queue) = self.queues.get_mut(&conn) else { return };
         let first = queue.requests.pop_front_if(|(first, _)| *first == correlation);
-        rule!(
-            court,
-            AnsweredInTime,
-            first.is_some(),
-            "responded to a request twice or out of order"
-        );
+        rule!(cx, AnsweredInTime, first.is_some(), "responded to a request twice or out of order");
         let Some((_, request)) = first else { return };
         if let Effect::Respond { response, .. } = effect {
             let is_new = self.begun.contains(&queue.turn);
@@ -224,13 +219,13 @@ impl Requests {
         self.begin(conn, step);
     }
 
-    fn audit(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
+    fn audit(&mut self, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         for (conn, queue) in self.queues.iter().filter(|it| !it.1.is_dropped && !self.has_left) {
             let Some((correlation, request)) = queue.requests.front() else { continue };
             let Some(limit) = longest_wait(request, step) else { continue };
-            let may = court.may_owe((conn, correlation, queue.since), limit);
+            let may = cx.may_be_pending((conn, correlation, queue.since), limit);
             rule!(
-                court,
+                cx,
                 AnsweredInTime,
                 may,
                 "did not respond to {} within {limit:?}",
@@ -239,9 +234,9 @@ impl Requests {
         }
         let flood = FLOOD + TRIES * self.admin_calls.len();
         for (api, count) in std::mem::take(&mut self.rare) {
-            let may = count < flood || court.may_owe(("flood", api), Duration::ZERO);
+            let may = count < flood || cx.may_be_pending(("flood", api), Duration::ZERO);
             let what = api.map_or("to connect", Api::name);
-            rule!(court, NoFlood, may, "kept retrying {what} without backoff");
+            rule!(cx, NoFlood, may, "kept retrying {what} without backoff");
         }
     }
 }

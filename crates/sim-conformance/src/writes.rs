@@ -15,8 +15,8 @@ use seedlog::record::{self, BatchHeader, Compression};
 use seedlog::replica::Replica;
 use seedlog::time::millis;
 
-use super::answers::{is_valid, min_isr, replica, replica_of};
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
+use super::responses::{is_valid, min_isr, replica, replica_of};
 
 /// The state of the tail of each of a broker's logs.
 #[derive(Clone, Default)]
@@ -35,17 +35,17 @@ impl Writes {
         clippy::wildcard_enum_match_arm,
         reason = "the other effects do not change a log's end"
     )]
-    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         for effect in step.effects {
             match effect {
                 Effect::Append { log, batch, .. } if let Some(own) = replica_of(broker, *log) => {
-                    self.0.entry(*log).or_default().appended(batch, own, court);
-                    reads_back(batch, own, broker, court);
+                    self.0.entry(*log).or_default().appended(batch, own, cx);
+                    reads_back(batch, own, broker, cx);
                     if let [request] = &step.begun[..]
                         && let Request::Produce(request) = &**request
                         && matches!(step.input, Input::Request { .. })
                     {
-                        stores(request, batch, own, (step, broker), court);
+                        stores(request, batch, own, (step, broker), cx);
                     }
                 }
                 Effect::Flush { log, .. } if let Some(end) = self.0.get_mut(log) => {
@@ -69,14 +69,14 @@ impl Writes {
                 let log = own.log();
                 let may = *from >= first.base_offset
                     && log.end_offset() - *from < log.config().topic.flush_messages;
-                rule!(court, LogKeeping, may, "did not flush {} from offset {from} on", own.id());
+                rule!(cx, LogKeeping, may, "did not flush {} from offset {from} on", own.id());
             }
         }
     }
 }
 
 impl End {
-    fn appended(&mut self, batch: &Bytes, own: &Replica, court: &mut Court<'_>) {
+    fn appended(&mut self, batch: &Bytes, own: &Replica, cx: &mut CheckContext<'_>) {
         let Ok(header) = BatchHeader::parse(batch) else { return };
         self.unflushed.get_or_insert(header.base_offset);
         let (first, bytes) = self.segment.get_or_insert((header, 0));
@@ -87,7 +87,7 @@ impl End {
         let fits = u32::try_from(*bytes).is_ok_and(|bytes| bytes <= segment_bytes)
             && header.last_offset() - first.base_offset < i64::from(segment_records)
             && (!begins || header.max_timestamp.0 - first.max_timestamp.0 <= millis(segment_age));
-        rule!(court, LogKeeping, is_first || fits, "appended to a full segment of {}", own.id());
+        rule!(cx, LogKeeping, is_first || fits, "appended to a full segment of {}", own.id());
     }
 }
 
@@ -97,7 +97,7 @@ fn stores(
     batch: &Bytes,
     own: &Replica,
     (step, broker): (&Step<'_>, &Broker),
-    court: &mut Court<'_>,
+    cx: &mut CheckContext<'_>,
 ) {
     let is_own = |ask: &&ProducePartition| {
         replica(broker, &ask.topic, ask.partition).is_some_and(|it| it.id() == own.id())
@@ -113,7 +113,7 @@ fn stores(
     let may = has_isr
         && is_valid(ask.records.chunks(), own)
         && header.max_timestamp.0 - step.now.wall.0 <= topic.message_timestamp_after_max_ms;
-    rule!(court, TrueAnswer, may, "appended a batch to {id} that it should have rejected");
+    rule!(cx, TrueAnswer, may, "appended a batch to {id} that it should have rejected");
     let is_stamped = topic.message_timestamp_type == TimestampType::LogAppendTime;
     let is_plain = header.compression() == Compression::None;
     let is_stored = header.is_log_append_time() == is_stamped
@@ -121,16 +121,16 @@ fn stores(
         && (topic.compression_type == BrokerCompression::Producer
             || is_plain == (topic.compression_type == BrokerCompression::Uncompressed));
     rule!(
-        court,
+        cx,
         LogKeeping,
         is_stored,
         "stored a batch of {id} with a timestamp or compression that contradicts the topic config"
     );
 }
 
-fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'_>) {
+fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, cx: &mut CheckContext<'_>) {
     let header = record::verify(batch);
-    rule!(court, LogKnowledge, header.is_ok(), "appended a corrupt batch to {}", own.id());
+    rule!(cx, LogKnowledge, header.is_ok(), "appended a corrupt batch to {}", own.id());
     let is_of_groups =
         own.leads() && kind_of(broker.image(), own.id()) == Some(CoordinatorKind::Group);
     if is_of_groups && header.is_ok_and(|header| !header.is_control()) {
@@ -138,7 +138,7 @@ fn reads_back(batch: &Bytes, own: &Replica, broker: &Broker, court: &mut Court<'
             let is_read =
                 group::reads_back(&record.key.unwrap_or_default(), record.value.as_deref());
             rule!(
-                court,
+                cx,
                 LogKnowledge,
                 is_read,
                 "wrote a record at {} offset {} that the next coordinator would read back \

@@ -13,8 +13,8 @@ use seedlog::record;
 use seedlog::rng::Rng;
 use seedlog_sim_world::Disk;
 
-use super::Moment;
-use crate::court::Court;
+use super::StepView;
+use crate::context::CheckContext;
 
 /// The position of the last byte of a batch's leader epoch, which the checksum does not cover.
 const LEADER_EPOCH_END: usize = 15;
@@ -39,7 +39,7 @@ struct Shard {
 
 /// A wrong result that a log read may return instead of the requested batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Misread {
+enum BadRead {
     Nothing,
     Damaged,
     /// This variant and the next are stale results of earlier reads.
@@ -52,10 +52,10 @@ fn serves(broker: &Broker, id: PartitionId) -> bool {
 }
 
 impl Shards {
-    pub fn step(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+    pub fn step(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         self.begun.clear();
         if at.step.applies_metadata() {
-            self.follow(at, court);
+            self.follow(at, cx);
         }
         if let Input::Loaded { log, .. } = at.step.input
             && let Some(place) = self.loads.iter().position(|it| it == log)
@@ -78,7 +78,7 @@ impl Shards {
             if shard.is_serving {
                 self.begun.push(id);
                 rule!(
-                    court,
+                    cx,
                     JustCoordinator,
                     is_committed,
                     "started a coordinator before {id} was committed"
@@ -87,7 +87,7 @@ impl Shards {
             }
             let waits = !is_committed || self.loads.contains(&log);
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 waits,
                 "is neither loading {id} nor serving as its coordinator"
@@ -96,7 +96,7 @@ impl Shards {
             let is_own = |it: &Effect| matches!(it, Effect::Append { log: to, .. } if *to == log);
             let appends = at.step.effects.iter().any(is_own) && is_of_groups(id, at);
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 !appends,
                 "appended to {id} before its coordinator was loaded"
@@ -104,7 +104,7 @@ impl Shards {
         }
     }
 
-    fn follow(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+    fn follow(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let (image, before) = (at.broker.image(), std::mem::take(&mut self.led));
         for (id, _) in image.partitions() {
             if !CoordinatorKind::owns(&image.topics[&id.topic].name) {
@@ -113,7 +113,7 @@ impl Shards {
             let Some(own) = at.broker.replica(id).filter(|own| own.leads()) else {
                 let may = !serves(at.broker, id);
                 rule!(
-                    court,
+                    cx,
                     JustCoordinator,
                     may,
                     "has a coordinator for {id}, but is not its leader"
@@ -125,7 +125,7 @@ impl Shards {
             let is_serving = before.contains(&serving);
             let may = !is_serving || serves(at.broker, id);
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 may,
                 "dropped the coordinator of {id} without a leader epoch change"
@@ -136,33 +136,33 @@ impl Shards {
 
     /// Sends a wrong read result to a clone of a broker whose coordinator has started loading. The
     /// clone must halt on corrupt data and must ignore the results of other reads.
-    pub fn try_loads(&self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
+    pub fn try_loads(&self, at: StepView<'_>, disk: &Disk, cx: &mut CheckContext<'_>) {
         if self.loads.is_empty() || !at.step.begun.is_empty() {
             return;
         }
         for shard in self.led.iter().filter(|shard| begins_to_lead(shard.id, at)) {
             let Some((from, batch)) = first_read(shard.log, at, disk) else { continue };
             let all =
-                [Misread::Nothing, Misread::Damaged, Misread::OtherOffset, Misread::OtherEpoch];
-            let misread = all[Rng::from_number(at.now().as_nanos()).index(all.len())];
+                [BadRead::Nothing, BadRead::Damaged, BadRead::OtherOffset, BadRead::OtherEpoch];
+            let bad_read = all[Rng::from_number(at.now().as_nanos()).index(all.len())];
             let (mut copy, out) = (at.broker.clone(), &mut Effects::new());
-            copy.step(at.step.now, misread.input(shard.log, from, batch), out);
+            copy.step(at.step.now, bad_read.input(shard.log, from, batch), out);
             let is_read = |it: &Effect| matches!(it, Effect::Load { .. });
             let goes_on = serves(&copy, shard.id) || out.as_slice().iter().any(is_read);
-            let has_to_halt = matches!(misread, Misread::Nothing | Misread::Damaged);
+            let has_to_halt = matches!(bad_read, BadRead::Nothing | BadRead::Damaged);
             let is_right = !goes_on && out.as_slice().contains(&Effect::Halt) == has_to_halt;
             let id = shard.id;
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 is_right,
-                "failed a probe: its clone mishandled a wrong read of {id}: {misread:?}"
+                "failed a probe: its clone mishandled a wrong read of {id}: {bad_read:?}"
             );
         }
     }
 }
 
-impl Misread {
+impl BadRead {
     fn input(self, log: LogId, from: Offset, batch: &Bytes) -> Input {
         let flipped = |place: usize| {
             let mut bytes = batch.to_vec();
@@ -170,29 +170,29 @@ impl Misread {
             Arc::from([Bytes::from(bytes)])
         };
         let (from, batches): (Offset, Arc<[Bytes]>) = match self {
-            Misread::Nothing => (from, Arc::from([])),
-            Misread::Damaged => (from, flipped(batch.len() - 1)),
-            Misread::OtherOffset => (Offset::NONE, Arc::from([batch.clone()])),
-            Misread::OtherEpoch => (from, flipped(LEADER_EPOCH_END)),
+            BadRead::Nothing => (from, Arc::from([])),
+            BadRead::Damaged => (from, flipped(batch.len() - 1)),
+            BadRead::OtherOffset => (Offset::NONE, Arc::from([batch.clone()])),
+            BadRead::OtherEpoch => (from, flipped(LEADER_EPOCH_END)),
         };
         Input::Loaded { log, from, batches }
     }
 }
 
-fn is_of_groups(id: PartitionId, at: Moment<'_>) -> bool {
+fn is_of_groups(id: PartitionId, at: StepView<'_>) -> bool {
     at.broker.image().names.get(CoordinatorKind::Group.topic()) == Some(&id.topic)
 }
 
 /// Returns whether the broker became the leader of `id` in this step, unless a compaction is also
 /// reading the log.
-fn begins_to_lead(id: PartitionId, at: Moment<'_>) -> bool {
+fn begins_to_lead(id: PartitionId, at: StepView<'_>) -> bool {
     let mut notes = at.step.notes();
     notes.any(|note| matches!(note, Event::LeaderStarted { partition, .. } if *partition == id))
         && at.broker.replica(id).is_some_and(|own| !own.log().is_compacting())
 }
 
 /// Returns the first batch of the log that the step reads.
-fn first_read<'a>(own: LogId, at: Moment<'_>, disk: &'a Disk) -> Option<(Offset, &'a Bytes)> {
+fn first_read<'a>(own: LogId, at: StepView<'_>, disk: &'a Disk) -> Option<(Offset, &'a Bytes)> {
     let from = at.step.effects.iter().find_map(|effect| {
         let Effect::Load { log, from, .. } = effect else { return None };
         (*log == own).then_some(*from)

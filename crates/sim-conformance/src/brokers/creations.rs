@@ -9,16 +9,16 @@ use seedlog::message::Request;
 use seedlog::message::admin::CreatableTopic;
 use seedlog::message::coordinator::CoordinatorKind;
 
-use super::Moment;
+use super::StepView;
 use super::links::{CONTROLLER, Links, Purpose, RequestId};
-use crate::court::Court;
+use crate::context::CheckContext;
 
 /// The topics with an automatic creation request in flight.
 #[derive(Clone, Default)]
 pub struct Creations(Vec<(RequestId, TopicName)>);
 
 impl Creations {
-    pub fn step(&mut self, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+    pub fn step(&mut self, at: StepView<'_>, links: &Links, cx: &mut CheckContext<'_>) {
         self.0.retain(|(id, _)| !links.is_answered(*id) && !links.is_lost(*id));
         let wanted: Vec<_> = at.step.begun.iter().flat_map(|it| missing(it, at)).collect();
         for effect in at.step.effects {
@@ -30,12 +30,12 @@ impl Creations {
                 continue;
             }
             let topic = wanted.iter().find(|topic| creates(request, topic) && !self.has(topic));
-            rule!(court, TrueAnswer, topic.is_some(), "sent {request:?}, which no client needs");
+            rule!(cx, TrueAnswer, topic.is_some(), "sent {request:?}, which no client needs");
             self.0.extend(topic.map(|topic| ((*conn, *correlation), topic.name.clone())));
         }
         for topic in &wanted {
             let may = self.has(topic) || links.ready(Purpose::Work).next().is_none();
-            rule!(court, TrueAnswer, may, "did not request the creation of {}", topic.name);
+            rule!(cx, TrueAnswer, may, "did not request the creation of {}", topic.name);
         }
     }
 
@@ -52,7 +52,7 @@ fn creates(request: &Request, topic: &CreatableTopic) -> bool {
 }
 
 /// Returns the missing topics that a request needs and that may be created automatically.
-fn missing(request: &Request, at: Moment<'_>) -> Vec<CreatableTopic> {
+fn missing(request: &Request, at: StepView<'_>) -> Vec<CreatableTopic> {
     let (config, mut needed) = (at.config(), Vec::new());
     if let Request::FindCoordinator(find) = request {
         needed.extend(find.kind.map(|kind| internal(kind, at)));
@@ -77,7 +77,7 @@ fn missing(request: &Request, at: Moment<'_>) -> Vec<CreatableTopic> {
 }
 
 /// Returns the definition of an internal topic, with its configs sorted by name.
-fn internal(kind: CoordinatorKind, at: Moment<'_>) -> CreatableTopic {
+fn internal(kind: CoordinatorKind, at: StepView<'_>) -> CreatableTopic {
     let config = at.config();
     let mut settings = vec![("cleanup.policy", "compact".to_string())];
     let (num_partitions, replication_factor) = match kind {

@@ -10,11 +10,11 @@ use seedlog::message::{Request, Response};
 use seedlog::replica::Replica;
 use seedlog::time::{Duration, Instant};
 
-use super::Moment;
-use super::links::{Asked, LEADERS, Links};
-use crate::answers::replica;
-use crate::court::Court;
+use super::StepView;
+use super::links::{LEADERS, Links, SentRequest};
+use crate::context::CheckContext;
 use crate::quorum::backoff;
+use crate::responses::replica;
 
 /// The initial and the maximum backoff after a connection failure.
 const RECONNECT: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -31,38 +31,38 @@ struct Failures {
 }
 
 impl Fetchers {
-    pub fn step(&mut self, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+    pub fn step(&mut self, at: StepView<'_>, links: &Links, cx: &mut CheckContext<'_>) {
         let applies_metadata = at.step.applies_metadata();
         for link in links.ended.iter().filter(|link| link.conn.space() == LEADERS) {
             let failures = self.0.entry(link.to.clone()).or_default();
             let (_, longest) = backoff(RECONNECT.0, RECONNECT.1, failures.count);
             *failures = Failures { count: failures.count + 1, until: at.now() + longest };
-            link.asked.iter().filter(|_| !applies_metadata).for_each(|it| pauses(it, at, court));
+            link.asked.iter().filter(|_| !applies_metadata).for_each(|it| pauses(it, at, cx));
         }
         if let Some(asked) = &links.answered
-            && let Some((Request::Fetch(fetch), Response::Fetch(told))) = at.step.heard()
+            && let Some((Request::Fetch(fetch), Response::Fetch(reply))) = at.step.received()
         {
             if let Some(leader) = links.peer(asked.id.0) {
                 self.0.remove(leader);
             }
-            if !told.error.is_ok() || told.partitions.len() != fetch.partitions.len() {
-                pauses(asked, at, court);
+            if !reply.error.is_ok() || reply.partitions.len() != fetch.partitions.len() {
+                pauses(asked, at, cx);
             }
         }
         let is_news =
             matches!(at.step.input, Input::Wake | Input::Opened { .. } | Input::Closed { .. });
         if is_news || applies_metadata || at.step.is_audit {
-            self.audit(at, links, court);
+            self.audit(at, links, cx);
         }
     }
 
-    fn audit(&self, at: Moment<'_>, links: &Links, court: &mut Court<'_>) {
+    fn audit(&self, at: StepView<'_>, links: &Links, cx: &mut CheckContext<'_>) {
         for (node, leader) in &at.broker.image().brokers {
             let link =
                 links.all.iter().find(|it| it.conn.space() == LEADERS && it.to == leader.endpoint);
             if followers(*node, at).next().is_none() {
                 rule!(
-                    court,
+                    cx,
                     JustReplica,
                     link.is_none(),
                     "stayed connected to b{node}, but follows none of its partitions"
@@ -74,7 +74,7 @@ impl Fetchers {
                     Some(link) => !link.is_open || !link.asked.is_empty(),
                     None => pause.is_some_and(rests),
                 };
-                rule!(court, JustReplica, is_busy, "did not fetch from b{node} although it could");
+                rule!(cx, JustReplica, is_busy, "did not fetch from b{node} although it could");
             }
             for effect in at.step.effects {
                 if let Effect::Send { conn, request, .. } = effect
@@ -83,7 +83,7 @@ impl Fetchers {
                 {
                     let is_whole = is_whole(fetch, *node, at);
                     rule!(
-                        court,
+                        cx,
                         JustReplica,
                         is_whole,
                         "fetched the wrong set of partitions from b{node}"
@@ -94,18 +94,18 @@ impl Fetchers {
     }
 }
 
-fn followers(leader: NodeId, at: Moment<'_>) -> impl Iterator<Item = &Replica> {
+fn followers(leader: NodeId, at: StepView<'_>) -> impl Iterator<Item = &Replica> {
     at.broker.replicas().map(|(_, own)| own).filter(move |own| own.follows() == Some(leader))
 }
 
-fn is_whole(fetch: &FetchRequest, leader: NodeId, at: Moment<'_>) -> bool {
+fn is_whole(fetch: &FetchRequest, leader: NodeId, at: StepView<'_>) -> bool {
     let ready = followers(leader, at).filter(|own| own.deadline().is_none_or(|it| it <= at.now()));
     let asked = fetch.partitions.iter().map(|ask| replica(at.broker, &ask.topic, ask.partition));
     !fetch.partitions.is_empty()
         && asked.map(|own| own.map(Replica::id)).eq(ready.map(|own| Some(own.id())))
 }
 
-fn pauses(failed: &Asked, at: Moment<'_>, court: &mut Court<'_>) {
+fn pauses(failed: &SentRequest, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     let Request::Fetch(fetch) = &*failed.request else { return };
     for ask in &fetch.partitions {
         let Some(own) = replica(at.broker, &ask.topic, ask.partition) else { continue };
@@ -115,6 +115,6 @@ fn pauses(failed: &Asked, at: Moment<'_>, court: &mut Court<'_>) {
             && own.log().end_point() == end;
         let until = at.now() + at.config().replica_fetch_backoff;
         let may = !would_ask_again || own.deadline() == Some(until);
-        rule!(court, NoFlood, may, "did not back off after a failed fetch of {}", own.id());
+        rule!(cx, NoFlood, may, "did not back off after a failed fetch of {}", own.id());
     }
 }

@@ -9,11 +9,11 @@ use seedlog::machine::{Effect, FileKey};
 use seedlog::time::Instant;
 use seedlog_sim_world::Disk;
 
-use super::life::Life;
+use super::incarnation::Incarnation;
 use super::shutdown::Shutdown;
-use super::{METADATA_LOG, Moment};
-use crate::court::Court;
-use crate::logs::Found;
+use super::{METADATA_LOG, StepView};
+use crate::context::CheckContext;
+use crate::logs::StartupCheckpoints;
 
 #[derive(Clone, Default)]
 pub struct Files {
@@ -23,22 +23,22 @@ pub struct Files {
     saved: Bytes,
     due: Instant,
     /// The state found on disk at startup. Kept until the broker hosts its partitions.
-    found: Option<Found>,
+    found: Option<StartupCheckpoints>,
 }
 
 impl Files {
-    pub fn begin(at: Moment<'_>, disk: &Disk) -> Self {
+    pub fn begin(at: StepView<'_>, disk: &Disk) -> Self {
         let due = at.now() + at.config().high_watermark_checkpoint_interval;
         let last_log = disk.logs().map(|(log, _)| log).max();
-        Files { last_log, saved: Bytes::new(), due, found: Some(Found::on(disk)) }
+        Files { last_log, saved: Bytes::new(), due, found: Some(StartupCheckpoints::on(disk)) }
     }
 
     pub fn step(
         &mut self,
-        at: Moment<'_>,
-        life: &Life,
+        at: StepView<'_>,
+        incarnation: &Incarnation,
         shutdown: &Shutdown,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let is_time = at.is_woken() && at.now() >= self.due && !shutdown.has_left();
         if is_time {
@@ -46,8 +46,8 @@ impl Files {
         }
         // Until the broker hosts its partitions, the previous incarnation's checkpoint is more
         // accurate.
-        let is_due = life.is_published && (is_time || shutdown.leaves_now);
-        let found = self.found.take_if(|_| life.is_published);
+        let is_due = incarnation.is_published && (is_time || shutdown.leaves_now);
+        let found = self.found.take_if(|_| incarnation.is_published);
         let is_wrong =
             found.is_some_and(|it| at.broker.replicas().any(|(_, own)| it.is_wrong_about(own)));
         for effect in at.step.effects {
@@ -55,7 +55,7 @@ impl Files {
                 let is_new = std::mem::replace(&mut self.saved, value.clone()) != *value;
                 let may = (is_due || is_wrong) && is_new;
                 rule!(
-                    court,
+                    cx,
                     LogKeeping,
                     may,
                     "saved a high watermark checkpoint that was not due or had not changed"
@@ -64,16 +64,16 @@ impl Files {
                 && *log != METADATA_LOG
             {
                 let is_new = self.last_log.replace(*log) < Some(*log);
-                rule!(court, LogKeeping, is_new, "reused the id of an earlier log");
+                rule!(cx, LogKeeping, is_new, "reused the id of an earlier log");
             } else if let Effect::Remove { log } = effect
                 && *log != METADATA_LOG
             {
-                deletes_files(*log, at, court);
+                deletes_files(*log, at, cx);
             }
         }
         let is_kept = is_wrong && self.saved.is_empty();
         rule!(
-            court,
+            cx,
             LogKeeping,
             !is_kept,
             "kept a high watermark checkpoint that covers batches that reappeared after a crash"
@@ -81,20 +81,15 @@ impl Files {
         let moves = || at.step.notes().any(|note| matches!(note, Event::HighWatermark { .. }));
         if is_due && !moves() && !at.step.applies_metadata() {
             let (saved, due) = (&self.saved, checkpoint(at.broker));
-            rule!(
-                court,
-                LogKeeping,
-                *saved == due,
-                "has the checkpoint {saved:?}; expected {due:?}"
-            );
+            rule!(cx, LogKeeping, *saved == due, "has the checkpoint {saved:?}; expected {due:?}");
         }
     }
 }
 
-fn deletes_files(log: LogId, at: Moment<'_>, court: &mut Court<'_>) {
+fn deletes_files(log: LogId, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     for file in [FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)] {
         let deletes = at.step.effects.contains(&Effect::Delete { file });
-        rule!(court, LogKeeping, deletes, "removed a log, but kept {file:?}");
+        rule!(cx, LogKeeping, deletes, "removed a log, but kept {file:?}");
     }
 }
 

@@ -10,7 +10,7 @@ use seedlog::message::refusal::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 
-use crate::court::{Answer, Court, Step};
+use crate::context::{Answer, CheckContext, Step};
 use crate::quorum::closed;
 use crate::requests::{Requests, Turn};
 
@@ -85,7 +85,7 @@ fn timeout(request: &Request, step: &Step<'_>) -> Option<Duration> {
 }
 
 impl Forwards {
-    pub fn step(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         let now = step.now.mono;
         let (old_ids, wanted) = (self.ids, self.wanted_ids());
         let decided = self.on_response(step);
@@ -110,7 +110,7 @@ impl Forwards {
             let is_decided = decided.is_some_and(|it| it == (turn, answer.response));
             let may = is_late || is_decided || self.gives_id(answer);
             rule!(
-                court,
+                cx,
                 AnsweredInTime,
                 may,
                 "responded with {:?} without a controller response or a timeout",
@@ -119,9 +119,9 @@ impl Forwards {
         }
         self.waiting.retain(|it| requests.is_waiting(it.turn));
         if let Some(count) = new_ids.filter(|_| step.begun.is_empty()) {
-            self.uses_block(wanted.saturating_sub(count.try_into().unwrap_or(0)), step, court);
+            self.uses_block(wanted.saturating_sub(count.try_into().unwrap_or(0)), step, cx);
         }
-        step.effects.iter().for_each(|effect| self.sends(effect, now, court));
+        step.effects.iter().for_each(|effect| self.sends(effect, now, cx));
         for Waiting { turn, request, until, attempts } in &self.waiting {
             let wants_id = matches!(**request, Request::InitProducerId(_));
             let attempts = if wants_id { &self.block } else { attempts };
@@ -129,7 +129,7 @@ impl Forwards {
             let is_late = *step.input == Input::Wake && now >= *until;
             let may = !is_idle && !is_late && decided.is_none_or(|(of, _)| of != *turn);
             rule!(
-                court,
+                cx,
                 AnsweredInTime,
                 may,
                 "neither responded to {request:?} nor forwarded it to the controller"
@@ -144,10 +144,10 @@ impl Forwards {
 
     /// Checks that a new block goes to the waiting producers, and that another block is requested
     /// only if some are `left`.
-    fn uses_block(&self, left: usize, step: &Step<'_>, court: &mut Court<'_>) {
+    fn uses_block(&self, left: usize, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         let asks = step.sent().any(|it| matches!(it, Request::AllocateProducerIds(_)));
         let may = self.wanted_ids() == left && (left > 0 || !asks);
-        rule!(court, AnsweredInTime, may, "did not use its new block of producer ids");
+        rule!(cx, AnsweredInTime, may, "did not use its new block of producer ids");
     }
 
     /// Processes a controller response, and returns it if it is final for a forwarded request.
@@ -155,12 +155,12 @@ impl Forwards {
         let Input::Response { conn, correlation, response } = step.input else { return None };
         let (is_meant, now) = (|id| id == (*conn, *correlation), step.now.mono);
         if self.block.ends(is_meant, now)
-            && let Response::AllocateProducerIds(told) = &**response
-            && told.error.is_ok()
-            && told.first.0 >= 0
-            && told.count > 0
+            && let Response::AllocateProducerIds(reply) = &**response
+            && reply.error.is_ok()
+            && reply.first.0 >= 0
+            && reply.count > 0
         {
-            self.ids = (told.first, ProducerId(told.first.0 + i64::from(told.count)));
+            self.ids = (reply.first, ProducerId(reply.first.0 + i64::from(reply.count)));
             self.block.due = now;
         }
         let mut all = self.waiting.iter_mut();
@@ -171,13 +171,13 @@ impl Forwards {
     /// Returns whether a response has an unused id from the block. Coordinators also take ids, so
     /// there may be gaps.
     fn gives_id(&mut self, answer: &Answer<'_>) -> bool {
-        let Response::InitProducerId(told) = answer.response else { return false };
-        let is_new = (self.ids.0..self.ids.1).contains(&told.producer_id);
-        self.ids.0 = self.ids.0.max(ProducerId(told.producer_id.0 + 1));
-        is_new && told.producer_epoch.0 == 0
+        let Response::InitProducerId(reply) = answer.response else { return false };
+        let is_new = (self.ids.0..self.ids.1).contains(&reply.producer_id);
+        self.ids.0 = self.ids.0.max(ProducerId(reply.producer_id.0 + 1));
+        is_new && reply.producer_epoch.0 == 0
     }
 
-    fn sends(&mut self, effect: &Effect, now: Instant, court: &mut Court<'_>) {
+    fn sends(&mut self, effect: &Effect, now: Instant, cx: &mut CheckContext<'_>) {
         let Effect::Send { conn, correlation, request } = effect else { return };
         let attempts = if matches!(**request, Request::AllocateProducerIds(_)) {
             Some(&mut self.block)
@@ -188,7 +188,7 @@ impl Forwards {
         };
         let Some(attempts) = attempts else { return };
         let what = request.api().name();
-        rule!(court, NoFlood, attempts.is_due(now), "resent {what} without backoff");
+        rule!(cx, NoFlood, attempts.is_due(now), "resent {what} without backoff");
         (attempts.in_flight, self.conn) = (Some((*conn, *correlation)), Some(*conn));
     }
 }

@@ -9,8 +9,8 @@ use seedlog::machine::{Effect, Input};
 use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
 
-use super::Moment;
-use crate::court::Court;
+use super::StepView;
+use crate::context::CheckContext;
 use crate::quorum::controller_at;
 
 /// The id spaces of a broker's outbound connections: to the leaders that it follows, to the active
@@ -33,7 +33,7 @@ pub enum Purpose {
     IsrChanges,
     Work,
     Markers,
-    Enrolments,
+    Verifications,
 }
 
 #[derive(Clone, Default)]
@@ -42,7 +42,7 @@ pub struct Links {
     /// The connections that closed in this step.
     pub ended: Vec<Link>,
     /// The request whose response is this step's input.
-    pub answered: Option<Asked>,
+    pub answered: Option<SentRequest>,
     /// The connections that the broker needed in this step but did not have.
     pub wanted: Vec<(Endpoint, Purpose)>,
 }
@@ -52,14 +52,14 @@ pub struct Link {
     pub conn: ConnId,
     pub to: Endpoint,
     pub is_open: bool,
-    pub asked: Vec<Asked>,
+    pub asked: Vec<SentRequest>,
     started_at: Instant,
     /// `None` until the purpose can be inferred.
     purpose: Option<Purpose>,
 }
 
 #[derive(Clone)]
-pub struct Asked {
+pub struct SentRequest {
     pub id: RequestId,
     pub request: Arc<Request>,
     /// The response deadline, or `None` if it depends on a client's timeout.
@@ -74,18 +74,18 @@ impl Purpose {
             Request::BrokerRegistration(_) | Request::BrokerHeartbeat(_) => Purpose::Reports,
             Request::AlterPartition(_) => Purpose::IsrChanges,
             Request::WriteTxnMarkers(_) => Purpose::Markers,
-            Request::AddPartitionsToTxn(_) => Purpose::Enrolments,
+            Request::AddPartitionsToTxn(_) => Purpose::Verifications,
             _ => Purpose::Work,
         }
     }
 
-    fn timeout(self, at: Moment<'_>) -> Option<Duration> {
+    fn timeout(self, at: StepView<'_>) -> Option<Duration> {
         match self {
             Purpose::Reports => Some(2 * at.config().broker_heartbeat_interval),
             Purpose::Fetches | Purpose::IsrChanges | Purpose::Markers => {
                 Some(at.config().request_timeout)
             }
-            Purpose::Work | Purpose::Enrolments => None,
+            Purpose::Work | Purpose::Verifications => None,
         }
     }
 }
@@ -99,7 +99,7 @@ impl Link {
     }
 
     /// Returns whether the broker has a reason to close the connection in this step.
-    fn may_end(&self, at: Moment<'_>, controller: Option<NodeId>, has_left: bool) -> bool {
+    fn may_end(&self, at: StepView<'_>, controller: Option<NodeId>, has_left: bool) -> bool {
         let may_be_late =
             self.is_overdue(at.now()) || self.asked.iter().any(|it| it.until.is_none());
         let is_needless = match self.conn.space() {
@@ -121,17 +121,17 @@ fn is_new_role(note: &Event) -> bool {
 impl Links {
     pub fn step(
         &mut self,
-        at: Moment<'_>,
+        at: StepView<'_>,
         controller: Option<NodeId>,
         has_left: bool,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         self.ended.clear();
         self.wanted.clear();
         self.takes(at.step.input);
         for effect in at.step.effects {
             if let Effect::Send { conn, correlation, request } = effect {
-                self.sends((*conn, *correlation), request, at, court);
+                self.sends((*conn, *correlation), request, at, cx);
             } else if let Effect::Connect { conn, to } = effect
                 && (LEADERS..=PEERS).contains(&conn.space())
             {
@@ -141,7 +141,7 @@ impl Links {
                 && let Some(link) = self.end(*conn)
             {
                 let (may, to) = (link.may_end(at, controller, has_left), &link.to.host);
-                rule!(court, NoFlood, may, "closed a connection to {to} without a reason");
+                rule!(cx, NoFlood, may, "closed a connection to {to} without a reason");
             }
         }
         for link in self.all.iter().filter(|_| at.is_woken() || at.step.is_audit) {
@@ -152,7 +152,7 @@ impl Links {
             };
             let may = !(is_stale || (at.is_woken() && link.is_overdue(at.now())));
             rule!(
-                court,
+                cx,
                 AnsweredInTime,
                 may,
                 "kept a stale or timed-out connection to {}",
@@ -181,23 +181,23 @@ impl Links {
         &mut self,
         id: RequestId,
         request: &Arc<Request>,
-        at: Moment<'_>,
-        court: &mut Court<'_>,
+        at: StepView<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let Some(link) = self.of(id.0) else { return };
         let purpose = Purpose::of(request);
         let is_own = link.purpose.replace(purpose).is_none_or(|known| known == purpose);
         let is_alone = link.asked.is_empty()
-            || matches!(purpose, Purpose::Work | Purpose::Markers | Purpose::Enrolments);
+            || matches!(purpose, Purpose::Work | Purpose::Markers | Purpose::Verifications);
         let what = request.api().name();
         rule!(
-            court,
+            cx,
             NoFlood,
             is_own && is_alone,
             "sent {what} on a connection that other requests are using"
         );
         let until = purpose.timeout(at).map(|timeout| at.now() + timeout);
-        link.asked.push(Asked { id, request: Arc::clone(request), until });
+        link.asked.push(SentRequest { id, request: Arc::clone(request), until });
     }
 
     fn of(&mut self, conn: ConnId) -> Option<&mut Link> {
@@ -230,7 +230,7 @@ impl Links {
 
     /// Infers the purpose of each new connection to another broker, if exactly one purpose needed
     /// it.
-    pub fn attribute(&mut self, at: Moment<'_>) {
+    pub fn attribute(&mut self, at: StepView<'_>) {
         if self.wanted.is_empty() {
             return;
         }

@@ -4,19 +4,19 @@
 //! The models receive the broker's inputs and effects. Periodically, a `probe` runs clones of the
 //! broker and the models through rare situations.
 
+mod controller_requests;
 mod coordinators;
 mod creations;
-mod deliveries;
-mod enrolments;
-mod errands;
 mod fetchers;
 mod files;
 mod forwards;
-mod life;
+mod incarnation;
 mod links;
+mod markers;
 mod peers;
+mod probe;
 mod shutdown;
-mod trial;
+mod verifications;
 mod waits;
 
 use seedlog::broker::Broker;
@@ -26,19 +26,19 @@ use seedlog::machine::{Input, Machine as _};
 use seedlog::time::Instant;
 use seedlog_sim_world::Disk;
 
+use self::controller_requests::ControllerRequests;
 use self::coordinators::Shards;
 use self::creations::Creations;
-use self::deliveries::Deliveries;
-use self::enrolments::Enrolments;
-use self::errands::Errands;
 use self::fetchers::Fetchers;
 use self::files::Files;
-use self::life::Life;
+use self::incarnation::Incarnation;
 use self::links::Links;
+use self::markers::Markers;
+use self::probe::ProbeSchedule;
 use self::shutdown::Shutdown;
-use self::trial::Trials;
+use self::verifications::Verifications;
 use self::waits::Waits;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 use super::requests::Requests;
 
 const METADATA_LOG: LogId = LogId(0);
@@ -46,29 +46,29 @@ const METADATA_LOG: LogId = LogId(0);
 /// The reference model of one incarnation of a broker.
 #[derive(Clone, Default)]
 pub struct Server {
-    life: Life,
+    incarnation: Incarnation,
     shutdown: Shutdown,
     files: Files,
     links: Links,
-    errands: Errands,
+    controller_requests: ControllerRequests,
     creations: Creations,
     fetchers: Fetchers,
     shards: Shards,
-    deliveries: Deliveries,
-    enrolments: Enrolments,
-    trials: Trials,
+    markers: Markers,
+    verifications: Verifications,
+    probes: ProbeSchedule,
     waits: Waits,
 }
 
 /// A step, with the state of the broker after it.
 #[derive(Clone, Copy)]
-pub struct Moment<'a> {
+pub struct StepView<'a> {
     pub step: &'a Step<'a>,
     pub broker: &'a Broker,
     pub requests: &'a Requests,
 }
 
-impl<'a> Moment<'a> {
+impl<'a> StepView<'a> {
     fn now(self) -> Instant {
         self.step.now.mono
     }
@@ -88,16 +88,16 @@ impl<'a> Moment<'a> {
 
 impl Server {
     /// Checks the first step of an incarnation. Its effects have not reached the disk yet.
-    pub fn starts(&mut self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
-        self.life = Life::begin(at, disk, court);
+    pub fn starts(&mut self, at: StepView<'_>, disk: &Disk, cx: &mut CheckContext<'_>) {
+        self.incarnation = Incarnation::begin(at, disk, cx);
         self.files = Files::begin(at, disk);
     }
 
-    pub fn step(&mut self, at: Moment<'_>, disk: &Disk, court: &mut Court<'_>) {
-        self.judge(at, court);
-        self.shards.try_loads(at, disk, court);
-        if self.trials.is_due(at) {
-            trial::try_on_copy(self, at, court);
+    pub fn step(&mut self, at: StepView<'_>, disk: &Disk, cx: &mut CheckContext<'_>) {
+        self.judge(at, cx);
+        self.shards.try_loads(at, disk, cx);
+        if self.probes.is_due(at) {
+            probe::probe_clone(self, at, cx);
         }
     }
 
@@ -106,39 +106,39 @@ impl Server {
     }
 
     /// Checks the last step of an incarnation.
-    pub fn halts(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
-        self.shutdown.step(at, &self.life, court);
+    pub fn halts(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+        self.shutdown.step(at, &self.incarnation, cx);
     }
 
-    fn judge(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+    fn judge(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         // A request that is only queued triggers no work in the broker, not even overdue work.
         if matches!(at.step.input, Input::Request { .. }) && at.step.begun.is_empty() {
             return;
         }
-        self.errands.step(at.step, at.requests, court);
-        self.shutdown.step(at, &self.life, court);
+        self.controller_requests.step(at.step, at.requests, cx);
+        self.shutdown.step(at, &self.incarnation, cx);
         let has_left = self.shutdown.has_left();
-        self.links.step(at, self.errands.controller(), has_left, court);
-        self.life.step(at, &self.links, has_left, court);
-        self.files.step(at, &self.life, &self.shutdown, court);
-        self.waits.step(at, has_left, court);
+        self.links.step(at, self.controller_requests.controller(), has_left, cx);
+        self.incarnation.step(at, &self.links, has_left, cx);
+        self.files.step(at, &self.incarnation, &self.shutdown, cx);
+        self.waits.step(at, has_left, cx);
         if has_left {
             return;
         }
-        if let Some(due) = self.errands.next_report().filter(|_| at.step.is_audit) {
+        if let Some(due) = self.controller_requests.next_report().filter(|_| at.step.is_audit) {
             rule!(
-                court,
+                cx,
                 JustController,
                 at.wakes_by(due),
                 "has no wake-up scheduled for its next heartbeat"
             );
         }
-        self.creations.step(at, &self.links, court);
-        self.fetchers.step(at, &self.links, court);
-        self.shards.step(at, court);
-        self.deliveries.step(at, &self.shards, &mut self.links, court);
-        self.enrolments.step(at, &mut self.links, court);
-        if !self.enrolments.is_blind() {
+        self.creations.step(at, &self.links, cx);
+        self.fetchers.step(at, &self.links, cx);
+        self.shards.step(at, cx);
+        self.markers.step(at, &self.shards, &mut self.links, cx);
+        self.verifications.step(at, &mut self.links, cx);
+        if !self.verifications.is_blind() {
             self.links.attribute(at);
         }
     }

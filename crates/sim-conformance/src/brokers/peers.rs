@@ -4,7 +4,7 @@ use seedlog::ids::Endpoint;
 use seedlog::machine::Input;
 use seedlog::time::{Duration, Instant};
 
-use super::Moment;
+use super::StepView;
 use super::links::{Links, PEERS, Purpose, RequestId};
 
 /// The backoff between two attempts.
@@ -19,11 +19,11 @@ pub enum Attempt {
 }
 
 impl Attempt {
-    pub fn again(at: Moment<'_>) -> Self {
+    pub fn again(at: StepView<'_>) -> Self {
         Attempt::Due(at.now() + RETRY_BACKOFF)
     }
 
-    pub fn is_due(self, at: Moment<'_>) -> bool {
+    pub fn is_due(self, at: StepView<'_>) -> bool {
         matches!(self, Attempt::Due(due) if due <= at.now())
     }
 
@@ -36,7 +36,7 @@ impl Attempt {
     }
 
     /// Makes the attempt due now if a connection to a peer opened, because the attempt may need it.
-    pub fn hurry(&mut self, at: Moment<'_>) {
+    pub fn hurry(&mut self, at: StepView<'_>) {
         if let (Attempt::Due(due), Input::Opened { conn }) = (self, at.step.input)
             && conn.space() == PEERS
         {
@@ -49,7 +49,7 @@ impl Attempt {
     pub fn put_off(
         &mut self,
         (to, purpose): (&Endpoint, Purpose),
-        at: Moment<'_>,
+        at: StepView<'_>,
         links: &mut Links,
     ) -> bool {
         *self = Attempt::again(at);
@@ -58,7 +58,7 @@ impl Attempt {
     }
 
     /// Returns whether the broker has a wake-up scheduled for the attempt.
-    pub fn is_timed(self, at: Moment<'_>) -> bool {
+    pub fn is_timed(self, at: StepView<'_>) -> bool {
         if let Attempt::Due(due) = self { at.wakes_by(due) } else { true }
     }
 }

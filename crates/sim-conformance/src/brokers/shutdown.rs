@@ -9,10 +9,10 @@ use seedlog::message::Response;
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
-use super::life::Life;
+use super::incarnation::Incarnation;
 use super::links::LEADERS;
-use super::{METADATA_LOG, Moment};
-use crate::court::Court;
+use super::{METADATA_LOG, StepView};
+use crate::context::CheckContext;
 
 #[derive(Clone, Default)]
 pub struct Shutdown {
@@ -46,9 +46,9 @@ impl Shutdown {
         self.stage == Stage::Marking
     }
 
-    pub fn step(&mut self, at: Moment<'_>, life: &Life, court: &mut Court<'_>) {
+    pub fn step(&mut self, at: StepView<'_>, incarnation: &Incarnation, cx: &mut CheckContext<'_>) {
         let had_left = self.has_left();
-        self.takes(at, court);
+        self.takes(at, cx);
         self.leaves_now = self.has_left() && !had_left;
         self.flushes.extend(at.step.effects.iter().filter_map(|effect| {
             let Effect::Flush { log, upto } = effect else { return None };
@@ -57,38 +57,38 @@ impl Shutdown {
         let Some(call) = self.call else { return };
         if let Stage::Waiting { until } = self.stage {
             rule!(
-                court,
+                cx,
                 JustController,
                 at.wakes_by(until),
                 "has no wake-up scheduled for its controlled shutdown timeout"
             );
         } else if self.leaves_now {
-            saves_logs(at, court);
+            saves_logs(at, cx);
         } else if let Some(effect) =
             at.step.effects.iter().find(|it| touches_partition(it, at.step.input))
         {
-            rule!(court, LogKeeping, false, "had this effect after its final flush: {effect:?}");
+            rule!(cx, LogKeeping, false, "had this effect after its final flush: {effect:?}");
         }
-        self.ends(call, at, life, court);
+        self.ends(call, at, incarnation, cx);
     }
 
-    fn takes(&mut self, at: Moment<'_>, court: &mut Court<'_>) {
+    fn takes(&mut self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         if let Input::Call { call, op } = at.step.input {
-            self.called(*call, op, at, court);
+            self.called(*call, op, at, cx);
         } else if let Input::Flushed { log, upto } = at.step.input
             && let Some(index) = self.flushes.iter().position(|it| *it == (*log, *upto))
         {
             self.flushes.remove(index);
         } else if let Stage::Waiting { until } = self.stage {
-            let is_let_go = matches!(at.step.heard(), Some((_, Response::BrokerHeartbeat(told)))
-                if told.error.is_ok() && told.should_shutdown);
+            let is_let_go = matches!(at.step.received(), Some((_, Response::BrokerHeartbeat(reply)))
+                if reply.error.is_ok() && reply.should_shutdown);
             if is_let_go || (at.is_woken() && at.now() >= until) {
                 self.stage = Stage::Flushing;
             }
         }
     }
 
-    fn called(&mut self, call: CallId, op: &Op, at: Moment<'_>, court: &mut Court<'_>) {
+    fn called(&mut self, call: CallId, op: &Op, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         if *op == Op::Close && self.call.is_none() {
             let asks = at.config().controlled_shutdown && at.broker.epoch() != BrokerEpoch::NONE;
             let until = at.now() + at.config().request_timeout;
@@ -99,37 +99,43 @@ impl Shutdown {
         let rejection = Outcome::Failed(ErrorCode::InvalidRequest);
         let outcome = if *op == Op::Close { Outcome::Done } else { rejection };
         let returns = at.step.effects.contains(&Effect::Return { call, outcome });
-        rule!(court, AnsweredInTime, returns, "did not complete the call {op:?} immediately");
+        rule!(cx, AnsweredInTime, returns, "did not complete the call {op:?} immediately");
     }
 
-    fn ends(&mut self, call: CallId, at: Moment<'_>, life: &Life, court: &mut Court<'_>) {
+    fn ends(
+        &mut self,
+        call: CallId,
+        at: StepView<'_>,
+        incarnation: &Incarnation,
+        cx: &mut CheckContext<'_>,
+    ) {
         let effects = at.step.effects;
         let is_flushing = self.stage == Stage::Flushing;
         let mut from_mark =
             effects.iter().skip_while(|it| saved(it) != Some(FileKey::CleanShutdown));
         if let Some(Effect::Save { value, .. }) = from_mark.next() {
             let may = is_flushing
-                && life.is_recovered()
+                && incarnation.is_recovered()
                 && *value == at.broker.epoch().to_string()
                 && from_mark.all(|it| saved(it).is_none_or(|file| !is_of_logs(file)));
             rule!(
-                court,
+                cx,
                 LogKeeping,
                 may,
                 "wrote the clean shutdown marker {value:?} at the wrong time or with the wrong \
                  epoch"
             );
             self.stage = Stage::Marking;
-        } else if is_flushing && life.is_recovered() && !effects.contains(&Effect::Halt) {
+        } else if is_flushing && incarnation.is_recovered() && !effects.contains(&Effect::Halt) {
             let waits = !self.flushes.is_empty();
             rule!(
-                court,
+                cx,
                 LogKeeping,
                 waits,
                 "has no flush in progress, but did not write the clean shutdown marker"
             );
         }
-        let is_over = (is_flushing && !life.is_recovered())
+        let is_over = (is_flushing && !incarnation.is_recovered())
             || *at.step.input == Input::Saved { file: FileKey::CleanShutdown };
         let done = Effect::Return { call, outcome: Outcome::Done };
         let mut from_return = effects.iter().skip_while(|it| **it != done);
@@ -137,7 +143,7 @@ impl Shutdown {
             Some(_) => is_over && from_return.any(|it| *it == Effect::Halt),
             None => !is_over,
         };
-        rule!(court, JustController, is_right, "did not exit exactly when its shutdown completed");
+        rule!(cx, JustController, is_right, "did not exit exactly when its shutdown completed");
     }
 }
 
@@ -149,13 +155,13 @@ fn is_of_logs(file: FileKey) -> bool {
     !matches!(file, FileKey::QuorumState | FileKey::Snapshot)
 }
 
-fn saves_logs(at: Moment<'_>, court: &mut Court<'_>) {
+fn saves_logs(at: StepView<'_>, cx: &mut CheckContext<'_>) {
     for (id, own) in at.broker.replicas() {
         let log = own.log().id();
         let files = [FileKey::LeaderEpochs(log), FileKey::Producers(log), FileKey::LogStart(log)];
         let is_saved = |file: &FileKey| at.step.effects.iter().any(|it| saved(it) == Some(*file));
         let saves = files.iter().all(is_saved);
-        rule!(court, LogKeeping, saves, "stopped serving without saving the checkpoints of {id}");
+        rule!(cx, LogKeeping, saves, "stopped serving without saving the checkpoints of {id}");
     }
 }
 

@@ -3,9 +3,9 @@
 use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
 
-use super::Moment;
-use crate::court::Court;
-use crate::leftovers::answers_nobody_in_vain;
+use super::StepView;
+use crate::context::CheckContext;
+use crate::liveness::check_no_response_after_close;
 use crate::requests::Turn;
 
 #[derive(Clone, Default)]
@@ -15,15 +15,15 @@ pub struct Waits {
 }
 
 impl Waits {
-    pub fn step(&mut self, at: Moment<'_>, has_left: bool, court: &mut Court<'_>) {
-        answers_nobody_in_vain(at.step, court);
+    pub fn step(&mut self, at: StepView<'_>, has_left: bool, cx: &mut CheckContext<'_>) {
+        check_no_response_after_close(at.step, cx);
         if has_left {
             return;
         }
         self.timed.retain(|(turn, _)| at.requests.is_waiting(*turn));
         if at.is_woken() && !self.timed.is_empty() {
             let may = self.timed.iter().all(|(_, until)| at.now() < *until && at.wakes_by(*until));
-            rule!(court, AnsweredInTime, may, "did not respond to a request at its timeout");
+            rule!(cx, AnsweredInTime, may, "did not respond to a request at its timeout");
         }
         for (turn, request) in at.requests.begun(at.step) {
             self.timed.extend(timeout(request, at).map(|timeout| (turn, at.now() + timeout)));
@@ -32,7 +32,7 @@ impl Waits {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the D1 audits cover the other requests")]
-fn timeout(request: &Request, at: Moment<'_>) -> Option<Duration> {
+fn timeout(request: &Request, at: StepView<'_>) -> Option<Duration> {
     match request {
         Request::DeleteRecords(delete) => Some(delete.timeout),
         Request::ListOffsets(_) | Request::WriteTxnMarkers(_) => Some(at.config().request_timeout),

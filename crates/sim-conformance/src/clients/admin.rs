@@ -10,10 +10,10 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
-use super::links::Flight;
-use super::turn::{Deed, Retry, Turn, is_elsewhere};
+use super::context::{ClientContext, ClientEvent, Retry, is_elsewhere};
+use super::links::InFlight;
 use crate::calls::Call;
-use crate::calm::error_of;
+use crate::stabilization::error_of;
 
 #[derive(Clone, Default)]
 pub struct Admin {
@@ -57,7 +57,7 @@ impl Task {
             && matches!(&*self.op, Op::Admin(own) if !UNTRACEABLE.contains(&own.api()))
     }
 
-    fn tries(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    fn tries(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         self.unanswered += 1;
         if self.is_followed() {
             let name = flight.request.api().name();
@@ -68,7 +68,7 @@ impl Task {
     }
 
     /// Records the end of an attempt. Unless the call completes now, the attempt failed.
-    fn ended(&mut self, flight: &Flight, turn: &Turn<'_, '_>) {
+    fn ended(&mut self, flight: &InFlight, turn: &ClientContext<'_, '_>) {
         if self.flight.take_if(|own| *own == (flight.conn, flight.correlation)).is_some() {
             self.retry.failed(turn);
         }
@@ -76,9 +76,9 @@ impl Task {
 }
 
 impl Admin {
-    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Called(id, op) => {
+    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+        match event {
+            ClientEvent::Called(id, op) => {
                 let duplicates = self.tasks.values_mut().filter(|task| task.op == *op);
                 let has_duplicate = duplicates.fold(false, |_, duplicate| {
                     duplicate.has_duplicate = true;
@@ -89,24 +89,24 @@ impl Admin {
                 let task = Task { op, until, unanswered: 0, has_duplicate, flight: None, retry };
                 self.tasks.insert(id, task);
             }
-            Deed::Sent(flight) => {
+            ClientEvent::Sent(flight) => {
                 let tasks = self.tasks.values_mut().filter(|task| task.asks(&flight.request));
                 tasks.for_each(|task| task.tries(flight, turn));
             }
-            Deed::Answered(flight, _) => {
+            ClientEvent::Answered(flight, _) => {
                 let tasks = self.tasks.values_mut().filter(|task| task.asks(&flight.request));
                 tasks.for_each(|task| task.unanswered = task.unanswered.saturating_sub(1));
                 self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
             }
-            Deed::Unanswered(flight) => {
+            ClientEvent::Unanswered(flight) => {
                 self.tasks.values_mut().for_each(|task| task.ended(flight, turn));
             }
-            Deed::Returned(call, outcome) => self.returned(call, outcome, turn),
-            Deed::Woken | Deed::Disconnected => {}
+            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, turn),
+            ClientEvent::Woken | ClientEvent::Disconnected => {}
         }
     }
 
-    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut Turn<'_, '_>) {
+    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut ClientContext<'_, '_>) {
         let (Some(task), Op::Admin(request)) = (self.tasks.remove(&call.id), &*call.op) else {
             return;
         };
@@ -136,13 +136,13 @@ impl Admin {
         self.tasks.keys().copied()
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         if let Some(due) = self.tasks.values().map(|task| task.until).min() {
-            turn.owes(due, "time out a call");
+            turn.must_wake_by(due, "time out a call");
         }
         let now = turn.now;
         for task in self.tasks.values().filter(|it| it.is_followed() && now < it.retry.earliest) {
-            turn.owes(task.retry.latest, "retry a request");
+            turn.must_wake_by(task.retry.latest, "retry a request");
         }
     }
 }

@@ -13,11 +13,11 @@ use seedlog::message::{Request, Response};
 use seedlog::op::Rebalance;
 use seedlog_sim_cluster::app::AppTable;
 
+use super::context::{ClientContext, ClientEvent, Partition};
 use super::leaders::Leaders;
 use super::store::fence_of;
-use super::turn::{Deed, Partition, Turn};
-use crate::calm::error_of;
-use crate::court::Court;
+use crate::context::CheckContext;
+use crate::stabilization::error_of;
 
 #[derive(Clone, Default)]
 pub struct Application {
@@ -40,11 +40,11 @@ pub struct Application {
 }
 
 impl Application {
-    pub fn noted(&mut self, note: &ApplicationNote, court: &mut Court<'_>) {
+    pub fn noted(&mut self, note: &ApplicationNote, cx: &mut CheckContext<'_>) {
         if let ApplicationNote::Processed { topic, partition, .. } = note {
             let is_own = self.assigned.contains(&(topic.clone(), *partition));
             rule!(
-                court,
+                cx,
                 JustClient,
                 is_own,
                 "processed a record of {topic}-{partition}, which is not assigned to it"
@@ -61,14 +61,14 @@ impl Application {
 
     pub fn take(
         &mut self,
-        deed: Deed<'_>,
+        event: ClientEvent<'_>,
         app: &AppTable,
         leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut ClientContext<'_, '_>,
     ) {
-        if let Deed::Sent(flight) = deed {
+        if let ClientEvent::Sent(flight) = event {
             self.sent(&flight.request, app, leaders, turn);
-        } else if let Deed::Answered(flight, response) = deed {
+        } else if let ClientEvent::Answered(flight, response) = event {
             self.answered(&flight.request, response, app);
         }
     }
@@ -82,7 +82,7 @@ impl Application {
         request: &Request,
         app: &AppTable,
         leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut ClientContext<'_, '_>,
     ) {
         match request {
             Request::OffsetCommit(commit) => {
@@ -132,7 +132,7 @@ impl Application {
 
     /// Checks that a commit has the leader epochs of the input (KIP-320) and the changelog, so that
     /// the next owner can ignore older leaders.
-    fn commits(&self, position: &CommittedPartition, turn: &mut Turn<'_, '_>) {
+    fn commits(&self, position: &CommittedPartition, turn: &mut ClientContext<'_, '_>) {
         let CommittedPartition { topic: TopicRef::Name(topic), partition, .. } = position else {
             return;
         };

@@ -5,9 +5,9 @@ use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 
-use super::links::Flight;
-use super::turn::{Deed, Retry, Turn, is_elsewhere};
-use crate::calm::error_of;
+use super::context::{ClientContext, ClientEvent, Retry, is_elsewhere};
+use super::links::InFlight;
+use crate::stabilization::error_of;
 
 #[derive(Clone, Default)]
 pub struct Coordinators {
@@ -22,20 +22,24 @@ struct Coordinator {
 }
 
 impl Coordinators {
-    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Sent(flight) => self.of(flight).into_iter().for_each(|it| it.sent(flight, turn)),
-            Deed::Answered(flight, response) => {
+    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+        match event {
+            ClientEvent::Sent(flight) => {
+                self.of(flight).into_iter().for_each(|it| it.sent(flight, turn))
+            }
+            ClientEvent::Answered(flight, response) => {
                 self.of(flight).into_iter().for_each(|it| it.answered(flight, response, turn));
             }
-            Deed::Unanswered(flight) if matches!(*flight.request, Request::FindCoordinator(_)) => {
+            ClientEvent::Unanswered(flight)
+                if matches!(*flight.request, Request::FindCoordinator(_)) =>
+            {
                 self.of(flight).into_iter().for_each(|it| it.lookups.failed(turn));
             }
-            Deed::Called(..)
-            | Deed::Woken
-            | Deed::Disconnected
-            | Deed::Unanswered(_)
-            | Deed::Returned(..) => {}
+            ClientEvent::Called(..)
+            | ClientEvent::Woken
+            | ClientEvent::Disconnected
+            | ClientEvent::Unanswered(_)
+            | ClientEvent::Returned(..) => {}
         }
     }
 
@@ -44,7 +48,7 @@ impl Coordinators {
         clippy::wildcard_enum_match_arm,
         reason = "the other requests do not go to a coordinator"
     )]
-    fn of(&mut self, flight: &Flight) -> Option<&mut Coordinator> {
+    fn of(&mut self, flight: &InFlight) -> Option<&mut Coordinator> {
         let kind = match &*flight.request {
             Request::FindCoordinator(find) => find.kind?,
             Request::InitProducerId(init) if init.transactional_id.is_some() => {
@@ -64,7 +68,7 @@ impl Coordinators {
 }
 
 impl Coordinator {
-    fn sent(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         let (name, node) = (flight.request.api().name(), flight.node);
         if let Request::FindCoordinator(_) = *flight.request {
             self.found = None;
@@ -77,7 +81,7 @@ impl Coordinator {
         );
     }
 
-    fn answered(&mut self, flight: &Flight, response: &Response, turn: &Turn<'_, '_>) {
+    fn answered(&mut self, flight: &InFlight, response: &Response, turn: &ClientContext<'_, '_>) {
         let error = error_of(response).unwrap_or_default();
         if let Response::FindCoordinator(answer) = response {
             self.found = answer.coordinators.first().filter(|_| error.is_ok()).map(|it| it.node);

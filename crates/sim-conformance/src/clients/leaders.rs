@@ -10,8 +10,8 @@ use seedlog::message::metadata::{MetadataRequest, MetadataResponse, TopicInfo};
 use seedlog::message::{Request, Response};
 use seedlog::time::Instant;
 
-use super::links::{Flight, Links};
-use super::turn::{Deed, Kind, Partition, Turn, is_outdated};
+use super::context::{ClientContext, ClientEvent, Kind, Partition, is_outdated};
+use super::links::{InFlight, Links};
 
 #[derive(Clone, Default)]
 pub struct Leaders {
@@ -39,26 +39,29 @@ struct Led {
     /// The newest epoch that the client has certainly seen.
     epoch: LeaderEpoch,
     /// The leaders reported to the client for this epoch and later ones.
-    told: Vec<(LeaderEpoch, NodeId)>,
+    reported: Vec<(LeaderEpoch, NodeId)>,
 }
 
 impl Leaders {
-    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Sent(flight) => self.sent(flight, turn),
-            Deed::Answered(flight, response) => self.answered(flight, response, turn),
-            Deed::Disconnected => self.is_outdated = true,
-            Deed::Called(..) | Deed::Woken | Deed::Unanswered(_) | Deed::Returned(..) => {}
+    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+        match event {
+            ClientEvent::Sent(flight) => self.sent(flight, turn),
+            ClientEvent::Answered(flight, response) => self.answered(flight, response, turn),
+            ClientEvent::Disconnected => self.is_outdated = true,
+            ClientEvent::Called(..)
+            | ClientEvent::Woken
+            | ClientEvent::Unanswered(_)
+            | ClientEvent::Returned(..) => {}
         }
     }
 
-    fn sent(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         let mut asks = |topic: &TopicRef, partition: i32, epoch: Option<LeaderEpoch>| {
             let is_it = |(since, node): &(LeaderEpoch, NodeId)| {
                 *node == flight.node && epoch.is_none_or(|epoch| epoch == *since)
             };
             let led = self.partition(topic, partition).and_then(|it| self.led(&it));
-            let (may, node) = (led.is_some_and(|led| led.told.iter().any(is_it)), flight.node);
+            let (may, node) = (led.is_some_and(|led| led.reported.iter().any(is_it)), flight.node);
             must!(
                 turn,
                 may,
@@ -86,7 +89,7 @@ impl Leaders {
         }
     }
 
-    fn refreshes(&mut self, request: &MetadataRequest, turn: &mut Turn<'_, '_>) {
+    fn refreshes(&mut self, request: &MetadataRequest, turn: &mut ClientContext<'_, '_>) {
         let asked = request.topics.as_ref().map_or(0, Vec::len);
         // A producer only adds topics, and it requests metadata for a new topic immediately.
         if let Some((.., at)) = self.refreshed.take().filter(|_| turn.kind == Kind::Producer) {
@@ -97,7 +100,7 @@ impl Leaders {
         (self.asked, self.is_outdated) = (asked, false);
     }
 
-    fn answered(&mut self, flight: &Flight, response: &Response, turn: &Turn<'_, '_>) {
+    fn answered(&mut self, flight: &InFlight, response: &Response, turn: &ClientContext<'_, '_>) {
         if let Response::Metadata(metadata) = response {
             self.refreshed = Some((flight.conn, flight.node, turn.now));
             self.update(metadata);
@@ -145,12 +148,12 @@ impl Leaders {
         if std::mem::replace(&mut topic.id, info.id) != info.id {
             topic.partitions.clear();
         }
-        topic.partitions.resize(count, Led { epoch: LeaderEpoch::NONE, told: Vec::new() });
+        topic.partitions.resize(count, Led { epoch: LeaderEpoch::NONE, reported: Vec::new() });
         for (led, info) in topic.partitions.iter_mut().zip(&info.partitions) {
             if info.leader_epoch >= led.epoch {
                 led.epoch = info.leader_epoch;
-                led.told.retain(|(epoch, _)| *epoch > info.leader_epoch);
-                led.told.push((info.leader_epoch, info.leader));
+                led.reported.retain(|(epoch, _)| *epoch > info.leader_epoch);
+                led.reported.push((info.leader_epoch, info.leader));
             }
         }
     }
@@ -159,7 +162,7 @@ impl Leaders {
         let Some((node, epoch)) = hint else { return };
         let led = self.partition(topic, partition).and_then(|it| self.led_mut(&it));
         if let Some(led) = led.filter(|led| epoch > led.epoch) {
-            led.told.push((epoch, node));
+            led.reported.push((epoch, node));
         }
     }
 
@@ -169,9 +172,9 @@ impl Leaders {
             return;
         };
         for (own, other) in own.partitions.iter_mut().zip(&other.partitions) {
-            for told in &other.told {
-                if told.0 > own.epoch && !own.told.contains(told) {
-                    own.told.push(*told);
+            for reported in &other.reported {
+                if reported.0 > own.epoch && !own.reported.contains(reported) {
+                    own.reported.push(*reported);
                 }
             }
         }
@@ -194,11 +197,11 @@ impl Leaders {
     pub fn heard(&mut self, partition: &Partition, epoch: LeaderEpoch) {
         if let Some(led) = self.led_mut(partition).filter(|led| epoch > led.epoch) {
             led.epoch = epoch;
-            led.told.retain(|(since, _)| *since >= epoch);
+            led.reported.retain(|(since, _)| *since >= epoch);
         }
     }
 
-    pub fn settled(&self, links: &Links, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, links: &Links, turn: &mut ClientContext<'_, '_>) {
         let Some((conn, node, at)) = self.refreshed else { return };
         if !links.is_open(conn) || !self.knows(node) || turn.kind == Kind::Admin {
             return;
@@ -210,7 +213,7 @@ impl Leaders {
         };
         let pause = settings.longest_backoff();
         let due = at + if self.is_outdated { pause } else { pause.max(age) };
-        turn.owes(due, "refresh its metadata");
+        turn.must_wake_by(due, "refresh its metadata");
     }
 
     pub fn knows(&self, node: NodeId) -> bool {
@@ -219,9 +222,9 @@ impl Leaders {
 
     /// Returns whether the client's metadata has all brokers, and a leader for each partition of
     /// its topics.
-    pub fn is_complete(&self, turn: &Turn<'_, '_>) -> bool {
+    pub fn is_complete(&self, turn: &ClientContext<'_, '_>) -> bool {
         let has_leader = |led: &Led| {
-            led.told.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
+            led.reported.iter().any(|(epoch, node)| *epoch == led.epoch && self.knows(*node))
         };
         // A lagging broker may have omitted a new partition for which records are waiting.
         let is_whole = |topic: &Topic| topic.partitions.len() == *topic.counts.end();
@@ -253,7 +256,7 @@ impl Leaders {
 
     /// Returns the newest epoch that the client may have seen.
     pub fn newest(&self, partition: &Partition) -> Option<LeaderEpoch> {
-        self.led(partition)?.told.iter().map(|(epoch, _)| *epoch).max()
+        self.led(partition)?.reported.iter().map(|(epoch, _)| *epoch).max()
     }
 
     fn led(&self, (topic, partition): &Partition) -> Option<&Led> {

@@ -11,8 +11,8 @@ use seedlog::message::{Api, Request};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::{Duration, Instant};
 
-use super::turn::{Deed, Kind, Turn};
-use crate::calm::error_of;
+use super::context::{ClientContext, ClientEvent, Kind};
+use crate::stabilization::error_of;
 
 /// `socket.connection.setup.timeout.ms`
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 
 /// An in-flight request.
 #[derive(Clone)]
-pub struct Flight {
+pub struct InFlight {
     pub conn: ConnId,
     pub node: NodeId,
     pub correlation: CorrelationId,
@@ -34,7 +34,7 @@ pub struct Flight {
 #[derive(Clone, Default)]
 pub struct Links {
     links: BTreeMap<ConnId, Link>,
-    flights: Vec<Flight>,
+    flights: Vec<InFlight>,
     /// The time of the last failure.
     troubled: Instant,
     is_closing: bool,
@@ -62,14 +62,14 @@ impl Links {
         &mut self,
         (conn, correlation): (ConnId, CorrelationId),
         request: &Arc<Request>,
-        turn: &mut Turn<'_, '_>,
-    ) -> Option<Flight> {
+        turn: &mut ClientContext<'_, '_>,
+    ) -> Option<InFlight> {
         let link = self.links.get(&conn).filter(|link| link.until.is_none());
         must!(turn, link.is_some(), "sent a request on a connection that is not open");
         must!(turn, keeps_settings(request, turn), "sent a request that contradicts its settings");
         let until = turn.now + timeout_of(request, turn);
         let flight =
-            Flight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
+            InFlight { conn, node: link?.node, correlation, request: Arc::clone(request), until };
         if let (Kind::Producer, Request::Produce(produce)) = (turn.kind, &**request) {
             let limit = turn.settings.producer.max_in_flight;
             let before = self.flights.iter().filter(|other| other.conn == conn).count();
@@ -80,7 +80,7 @@ impl Links {
             }
         }
         if turn.kind != Kind::Admin && matches!(request.api(), Api::Metadata | Api::Fetch) {
-            let is_duplicate = |other: &Flight| {
+            let is_duplicate = |other: &InFlight| {
                 other.request.api() == request.api()
                     && (other.conn == conn || request.api() == Api::Metadata)
             };
@@ -95,8 +95,8 @@ impl Links {
         Some(flight)
     }
 
-    pub fn answered(&mut self, conn: ConnId, correlation: CorrelationId) -> Option<Flight> {
-        let is_it = |it: &Flight| it.conn == conn && it.correlation == correlation;
+    pub fn answered(&mut self, conn: ConnId, correlation: CorrelationId) -> Option<InFlight> {
+        let is_it = |it: &InFlight| it.conn == conn && it.correlation == correlation;
         Some(self.flights.remove(self.flights.iter().position(is_it)?))
     }
 
@@ -107,7 +107,7 @@ impl Links {
     }
 
     /// Checks that the client has a reason to close a connection.
-    pub fn hangs_up(&self, conn: ConnId, turn: &mut Turn<'_, '_>) {
+    pub fn hangs_up(&self, conn: ConnId, turn: &mut ClientContext<'_, '_>) {
         let is_overdue = self.is_overdue(conn, turn.now);
         must!(turn, self.is_open(conn), "closed a connection that it does not have");
         let may = is_overdue || self.is_closing || !turn.shows_calls();
@@ -115,44 +115,49 @@ impl Links {
     }
 
     /// Removes a connection and returns its in-flight requests. Returns `None` if it is unknown.
-    pub fn closed(&mut self, conn: ConnId) -> Option<Vec<Flight>> {
+    pub fn closed(&mut self, conn: ConnId) -> Option<Vec<InFlight>> {
         self.links.remove(&conn)?;
         Some(self.flights.extract_if(.., |flight| flight.conn == conn).collect())
     }
 
-    pub fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
-            Deed::Answered(_, response) if error_of(response).is_none() => {}
-            Deed::Answered(..)
-            | Deed::Disconnected
-            | Deed::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => self.trouble(turn),
-            Deed::Returned(call, _) if matches!(*call.op, Op::Close) => {
+    pub fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
+        match event {
+            ClientEvent::Called(_, op) => self.is_closing |= matches!(**op, Op::Close),
+            ClientEvent::Answered(_, response) if error_of(response).is_none() => {}
+            ClientEvent::Answered(..)
+            | ClientEvent::Disconnected
+            | ClientEvent::Returned(_, Outcome::Failed(_) | Outcome::Unknown(_)) => {
+                self.trouble(turn)
+            }
+            ClientEvent::Returned(call, _) if matches!(*call.op, Op::Close) => {
                 must!(turn, self.is_shut(), "kept a connection after it was closed");
             }
-            Deed::Woken | Deed::Sent(_) | Deed::Unanswered(_) | Deed::Returned(..) => {}
+            ClientEvent::Woken
+            | ClientEvent::Sent(_)
+            | ClientEvent::Unanswered(_)
+            | ClientEvent::Returned(..) => {}
         }
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         let dials = self.links.values().filter_map(|link| link.until);
         if let Some(due) = self.flights.iter().map(|flight| flight.until).chain(dials).min() {
-            turn.owes(due, "time out a request or a connection attempt");
+            turn.must_wake_by(due, "time out a request or a connection attempt");
         }
     }
 
     /// Records a failure after which the client may back off.
-    pub fn trouble(&mut self, turn: &Turn<'_, '_>) {
+    pub fn trouble(&mut self, turn: &ClientContext<'_, '_>) {
         self.troubled = turn.now;
     }
 
     /// Returns the in-flight requests, oldest first.
-    pub fn flights(&self) -> &[Flight] {
+    pub fn flights(&self) -> &[InFlight] {
         &self.flights
     }
 
     /// Returns the connections that are not open yet.
-    pub fn dialled(&self) -> impl Iterator<Item = ConnId> {
+    pub fn connecting(&self) -> impl Iterator<Item = ConnId> {
         self.links.iter().filter(|(_, link)| link.until.is_some()).map(|(conn, _)| *conn)
     }
 
@@ -182,7 +187,7 @@ impl Links {
 }
 
 /// Returns whether the fields of a request match the client's settings.
-fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
+fn keeps_settings(request: &Request, turn: &ClientContext<'_, '_>) -> bool {
     let (producer, consumer) = (turn.settings.producer, turn.settings.consumer);
     match (turn.kind, request) {
         (Kind::Producer, Request::Produce(it)) => {
@@ -209,7 +214,7 @@ fn keeps_settings(request: &Request, turn: &Turn<'_, '_>) -> bool {
 }
 
 /// Returns the client's timeout for a request.
-fn timeout_of(request: &Request, turn: &Turn<'_, '_>) -> Duration {
+fn timeout_of(request: &Request, turn: &ClientContext<'_, '_>) -> Duration {
     let (timeout, consumer) = (turn.settings.request_timeout, turn.settings.consumer);
     match (turn.kind, request) {
         (Kind::Consumer, Request::JoinGroup(_) | Request::SyncGroup(_)) => {

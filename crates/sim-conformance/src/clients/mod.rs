@@ -9,21 +9,21 @@
 /// process.
 macro_rules! must {
     ($turn:expr, $holds:expr, $($words:tt)+) => {
-        rule!($turn.court, JustClient, $holds, $($words)+)
+        rule!($turn.cx, JustClient, $holds, $($words)+)
     };
 }
 
 mod admin;
 mod application;
 mod consumer;
+mod context;
 mod coordinators;
 mod engine;
 mod leaders;
 mod links;
+mod probe;
 mod producer;
 mod store;
-mod trial;
-mod turn;
 
 use std::collections::BTreeMap;
 
@@ -41,16 +41,16 @@ use seedlog_sim_cluster::scenario::script::{Role, Who};
 use self::admin::Admin;
 use self::application::Application;
 use self::consumer::Consumer;
+use self::context::{ClientContext, ClientEvent, Kind, Settings};
 use self::coordinators::Coordinators;
 use self::engine::Engine;
 use self::leaders::Leaders;
 use self::links::Links;
+use self::probe::ResponseCache;
 use self::producer::Producer;
 use self::store::Tokens;
-use self::trial::Memories;
-use self::turn::{Deed, Kind, Settings, Turn};
 use super::calls::Calls;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 
 /// The clients of one process.
 #[derive(Clone, Default)]
@@ -60,12 +60,12 @@ pub struct Clients {
     application: Application,
     engine: Engine,
     tokens: Tokens,
-    memories: Memories,
+    response_cache: ResponseCache,
 }
 
 #[derive(Clone, Default)]
 struct Client {
-    known: Known,
+    known: ClusterState,
     producer: Producer,
     /// Set only if the consumer is the only client in its process.
     consumer: Option<Consumer>,
@@ -74,14 +74,14 @@ struct Client {
 
 /// The state that clients of all kinds keep.
 #[derive(Clone, Default)]
-struct Known {
+struct ClusterState {
     links: Links,
     leaders: Leaders,
     coordinators: Coordinators,
 }
 
 /// One step of a process with clients.
-struct Scene<'a> {
+struct ClientStep<'a> {
     step: &'a Step<'a>,
     role: Role,
     app: Option<&'a AppTable>,
@@ -90,7 +90,7 @@ struct Scene<'a> {
     wake: Instant,
 }
 
-impl Scene<'_> {
+impl ClientStep<'_> {
     fn kind(&self, space: u8) -> Kind {
         match (self.role, space) {
             (Role::Producer | Role::Feed, _) | (Role::App, 16..) => Kind::Producer,
@@ -100,10 +100,18 @@ impl Scene<'_> {
         }
     }
 
-    fn turn<'t, 'c>(&'t self, space: u8, court: &'t mut Court<'c>) -> Turn<'t, 'c> {
+    fn turn<'t, 'c>(&'t self, space: u8, cx: &'t mut CheckContext<'c>) -> ClientContext<'t, 'c> {
         let (kind, step) = (self.kind(space), self.step);
         let settings = Settings::of(kind, self.producer, self.consumer, step.scenario, self.app);
-        Turn { court, step, now: step.now.mono, wake: self.wake, kind, role: self.role, settings }
+        ClientContext {
+            cx,
+            step,
+            now: step.now.mono,
+            wake: self.wake,
+            kind,
+            role: self.role,
+            settings,
+        }
     }
 }
 
@@ -113,15 +121,15 @@ impl Clients {
         step: &Step<'_>,
         (who, machine): (Who, &Process),
         calls: &Calls,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         if who.role == Role::Store {
-            return self.tokens.step(step, court);
+            return self.tokens.step(step, cx);
         }
         let scenario = step.scenario;
         let app = (who.role == Role::App).then(|| scenario.cast(who)).flatten();
         let app = app.map(|(app, _)| &**app);
-        let scene = Scene {
+        let scene = ClientStep {
             step,
             role: who.role,
             app,
@@ -133,27 +141,27 @@ impl Clients {
             let model = &mut self.spaces.entry(SPACE).or_default().consumer;
             model.get_or_insert_with(|| Consumer::new(consumer.setup()));
         }
-        self.follow(&scene, calls, court);
+        self.follow(&scene, calls, cx);
         if let (Some(app), Process::App(hosted)) = (app, machine)
             && let Some(journal) = hosted.journal()
         {
-            self.engine.step(app, journal, &mut scene.turn(SPACE, court));
+            self.engine.step(app, journal, &mut scene.turn(SPACE, cx));
         }
-        self.try_copy((&scene, calls), machine, court);
+        self.probe_clone((&scene, calls), machine, cx);
     }
 
     /// Checks each client against its model.
-    fn follow(&mut self, scene: &Scene<'_>, calls: &Calls, court: &mut Court<'_>) {
+    fn follow(&mut self, scene: &ClientStep<'_>, calls: &Calls, cx: &mut CheckContext<'_>) {
         let step = scene.step;
-        self.take(scene, court);
+        self.take(scene, cx);
         let (first, rest) = step.effects.split_at(self.timeouts(step));
-        first.iter().for_each(|effect| self.effect(effect, scene, calls, court));
+        first.iter().for_each(|effect| self.effect(effect, scene, calls, cx));
         if scene.role == Role::Consumer {
-            self.dispatch(SPACE, Deed::Woken, scene, court);
+            self.dispatch(SPACE, ClientEvent::Woken, scene, cx);
         }
-        rest.iter().for_each(|effect| self.effect(effect, scene, calls, court));
+        rest.iter().for_each(|effect| self.effect(effect, scene, calls, cx));
         for (space, client) in &mut self.spaces {
-            client.settled(&mut scene.turn(*space, court));
+            client.settled(&mut scene.turn(*space, cx));
         }
     }
 
@@ -165,35 +173,41 @@ impl Clients {
         effects.take_while(|it| matches!(it, Effect::Close { conn } if is_overdue(*conn))).count()
     }
 
-    fn take(&mut self, scene: &Scene<'_>, court: &mut Court<'_>) {
+    fn take(&mut self, scene: &ClientStep<'_>, cx: &mut CheckContext<'_>) {
         let input = scene.step.input;
         if let Input::Response { conn, correlation, response } = input {
             if scene.app.is_some() {
-                self.memories.take(response);
+                self.response_cache.take(response);
             }
             let flight = self.links(*conn).and_then(|links| links.answered(*conn, *correlation));
             if let Some(flight) = flight {
-                self.dispatch(conn.space(), Deed::Answered(&flight, response), scene, court);
+                self.dispatch(conn.space(), ClientEvent::Answered(&flight, response), scene, cx);
             }
         } else if let Input::Opened { conn } = input {
             self.links(*conn).into_iter().for_each(|links| links.opened(*conn));
         } else if let Input::Closed { conn } = input {
-            self.closed(*conn, scene, court);
+            self.closed(*conn, scene, cx);
         } else if let (Input::Call { call, op }, None) = (input, scene.app)
             && !Operator::is_of_stray(op)
         {
-            self.dispatch(SPACE, Deed::Called(*call, op), scene, court);
+            self.dispatch(SPACE, ClientEvent::Called(*call, op), scene, cx);
         }
     }
 
-    fn effect(&mut self, effect: &Effect, scene: &Scene<'_>, calls: &Calls, court: &mut Court<'_>) {
+    fn effect(
+        &mut self,
+        effect: &Effect,
+        scene: &ClientStep<'_>,
+        calls: &Calls,
+        cx: &mut CheckContext<'_>,
+    ) {
         let now = scene.step.now.mono;
         if let Effect::Send { conn, correlation, request } = effect {
-            let turn = &mut scene.turn(conn.space(), court);
+            let turn = &mut scene.turn(conn.space(), cx);
             let links = self.links(*conn);
             let flight = links.and_then(|links| links.sent((*conn, *correlation), request, turn));
             if let Some(flight) = flight {
-                self.dispatch(conn.space(), Deed::Sent(&flight), scene, court);
+                self.dispatch(conn.space(), ClientEvent::Sent(&flight), scene, cx);
             }
         } else if let Effect::Connect { conn, to } = effect {
             // Fuzzing clients belong to the simulator and break the rules on purpose.
@@ -205,27 +219,27 @@ impl Clients {
                 let is_old = |it: u8| it != conn.space() && scene.kind(it) == Kind::Producer;
                 for (_, old) in self.spaces.extract_if(.., |it, _| is_old(*it)) {
                     let is_shut = old.known.links.is_shut();
-                    rule!(court, JustClient, is_shut, "kept a connection of its previous producer");
+                    rule!(cx, JustClient, is_shut, "kept a connection of its previous producer");
                 }
             }
             self.spaces.entry(conn.space()).or_default().known.links.dials(*conn, to, now);
         } else if let Effect::Close { conn } = effect {
-            let turn = &mut scene.turn(conn.space(), court);
+            let turn = &mut scene.turn(conn.space(), cx);
             self.links(*conn).into_iter().for_each(|links| links.hangs_up(*conn, turn));
-            self.closed(*conn, scene, court);
+            self.closed(*conn, scene, cx);
         } else if let Effect::Return { call, outcome } = effect {
             match (calls.get(*call), scene.app) {
                 (Some(call), None) => {
-                    self.dispatch(SPACE, Deed::Returned(call, outcome), scene, court)
+                    self.dispatch(SPACE, ClientEvent::Returned(call, outcome), scene, cx)
                 }
                 (Some(_), Some(_)) => {
                     let is_shut = self.spaces.values().all(|it| it.known.links.is_shut());
-                    rule!(court, JustClient, is_shut, "kept a connection after it was closed");
+                    rule!(cx, JustClient, is_shut, "kept a connection after it was closed");
                 }
                 (None, _) => {}
             }
         } else if let Effect::Note(Event::Application(note)) = effect {
-            self.application.noted(note, court);
+            self.application.noted(note, cx);
         }
     }
 
@@ -233,26 +247,32 @@ impl Clients {
         self.spaces.get_mut(&conn.space()).map(|client| &mut client.known.links)
     }
 
-    fn closed(&mut self, conn: ConnId, scene: &Scene<'_>, court: &mut Court<'_>) {
+    fn closed(&mut self, conn: ConnId, scene: &ClientStep<'_>, cx: &mut CheckContext<'_>) {
         let Some(flights) = self.links(conn).and_then(|links| links.closed(conn)) else { return };
-        self.dispatch(conn.space(), Deed::Disconnected, scene, court);
+        self.dispatch(conn.space(), ClientEvent::Disconnected, scene, cx);
         for flight in &flights {
-            self.dispatch(conn.space(), Deed::Unanswered(flight), scene, court);
+            self.dispatch(conn.space(), ClientEvent::Unanswered(flight), scene, cx);
         }
     }
 
-    fn dispatch(&mut self, space: u8, deed: Deed<'_>, scene: &Scene<'_>, court: &mut Court<'_>) {
-        let (client, turn) = (self.spaces.entry(space).or_default(), &mut scene.turn(space, court));
-        client.take(deed, turn);
+    fn dispatch(
+        &mut self,
+        space: u8,
+        event: ClientEvent<'_>,
+        scene: &ClientStep<'_>,
+        cx: &mut CheckContext<'_>,
+    ) {
+        let (client, turn) = (self.spaces.entry(space).or_default(), &mut scene.turn(space, cx));
+        client.take(event, turn);
         if let Some(app) = scene.app {
-            self.application.take(deed, app, &client.known.leaders, turn);
+            self.application.take(event, app, &client.known.leaders, turn);
         }
         // The admin client has the first id space. It requests epochs from the leaders that the
         // producer uses.
         let changelog = scene.app.and_then(|app| app.changelog.as_ref());
         let mut all = self.spaces.iter_mut();
-        if let (Some(changelog), Deed::Answered(..), Some((&SPACE, admin))) =
-            (changelog, deed, all.next())
+        if let (Some(changelog), ClientEvent::Answered(..), Some((&SPACE, admin))) =
+            (changelog, event, all.next())
         {
             for (_, producer) in all.filter(|(space, _)| scene.kind(**space) == Kind::Producer) {
                 admin.known.leaders.overhears(&producer.known.leaders, changelog);
@@ -262,25 +282,25 @@ impl Clients {
 }
 
 impl Client {
-    fn take(&mut self, deed: Deed<'_>, turn: &mut Turn<'_, '_>) {
+    fn take(&mut self, event: ClientEvent<'_>, turn: &mut ClientContext<'_, '_>) {
         let known = &mut self.known;
-        known.links.take(deed, turn);
+        known.links.take(event, turn);
         match (turn.kind, &mut self.consumer) {
-            (_, Some(consumer)) => consumer.take(deed, &known.links, turn),
+            (_, Some(consumer)) => consumer.take(event, &known.links, turn),
             (Kind::Producer, _) => {
-                known.leaders.take(deed, turn);
-                known.coordinators.take(deed, turn);
-                self.producer.take(deed, known, turn);
+                known.leaders.take(event, turn);
+                known.coordinators.take(event, turn);
+                self.producer.take(event, known, turn);
             }
-            (Kind::Admin, _) if turn.shows_calls() => self.admin.take(deed, turn),
-            (Kind::Consumer | Kind::Admin, _) => known.leaders.take(deed, turn),
+            (Kind::Admin, _) if turn.shows_calls() => self.admin.take(event, turn),
+            (Kind::Consumer | Kind::Admin, _) => known.leaders.take(event, turn),
             (Kind::Store, _) => {}
         }
     }
 
     /// Checks, at the end of a step, that the client has a wake-up scheduled for its remaining
     /// work.
-    fn settled(&mut self, turn: &mut Turn<'_, '_>) {
+    fn settled(&mut self, turn: &mut ClientContext<'_, '_>) {
         let known = &self.known;
         known.links.settled(turn);
         known.leaders.settled(&known.links, turn);

@@ -7,21 +7,21 @@ use std::sync::Arc;
 use seedlog::message::store::{Apply, Fence, StoreRequest, StoreResponse};
 use seedlog::message::{Request, Response};
 
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 
 /// The newest token of each scope.
 #[derive(Clone, Default)]
 pub struct Tokens(BTreeMap<Arc<str>, i64>);
 
 impl Tokens {
-    pub fn step(&mut self, step: &Step<'_>, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         for answer in &step.answers {
             if let (Request::Store(asked), Response::Store(it)) =
                 (&*answer.request, answer.response)
             {
                 let name = if fence_of(asked).is_some() { "a write" } else { "a request" };
                 rule!(
-                    court,
+                    cx,
                     JustClient,
                     self.is_due(asked, it),
                     "sent a response to {name} that contradicts its fencing tokens"

@@ -17,7 +17,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::cluster::Cluster;
 
 use super::Change;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 
 #[derive(Clone)]
 pub struct Sessions(BTreeMap<NodeId, Session>);
@@ -56,7 +56,7 @@ impl Sessions {
         change: &Change<'_>,
         is_plain: bool,
         controller: &Controller,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let Change { step, new, ends: (before, after), .. } = *change;
         let brokers = &new.brokers;
@@ -81,7 +81,7 @@ impl Sessions {
         for node in change.old.brokers.keys().filter(|node| !brokers.contains_key(node)) {
             let forgets = controller.session_end(*node).is_none();
             rule!(
-                court,
+                cx,
                 JustController,
                 forgets,
                 "kept the session of b{node}, which is no longer registered"
@@ -90,11 +90,11 @@ impl Sessions {
         for (node, broker) in brokers.iter().filter(|_| step.is_audit || !step.begun.is_empty()) {
             let end = self.0.get(node).map(|session| session.end);
             let is_right = controller.session_end(*node) == end;
-            rule!(court, JustController, is_right, "has the wrong session deadline for b{node}");
+            rule!(cx, JustController, is_right, "has the wrong session deadline for b{node}");
             let wakes = controller.deadline().zip(end).is_some_and(|(wakes, end)| wakes <= end);
             let may = broker.fenced || wakes;
             rule!(
-                court,
+                cx,
                 JustController,
                 may,
                 "has no wake-up scheduled to fence b{node} when its session expires"
@@ -104,7 +104,7 @@ impl Sessions {
 
     /// Checks that a broker's registration changes only on its own request or when its session
     /// expires.
-    pub fn changes(&self, change: &Change<'_>, court: &mut Court<'_>) {
+    pub fn changes(&self, change: &Change<'_>, cx: &mut CheckContext<'_>) {
         let asker = change.request.and_then(|request| {
             if let Request::UnregisterBroker(it) = request {
                 return Some(it.node);
@@ -116,18 +116,13 @@ impl Sessions {
                 let has_ended = !self.is_alive(*node, change.step);
                 is == was || (has_ended && is.fenced && is.epoch == was.epoch)
             });
-            rule!(
-                court,
-                JustController,
-                may,
-                "fenced, unfenced or replaced b{node} without a reason"
-            );
+            rule!(cx, JustController, may, "fenced, unfenced or replaced b{node} without a reason");
         }
     }
 
     /// Checks the change made for a broker's request, and returns the expected response.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not concern brokers")]
-    pub fn answer(&self, change: &Change<'_>, court: &mut Court<'_>) -> Option<Response> {
+    pub fn answer(&self, change: &Change<'_>, cx: &mut CheckContext<'_>) -> Option<Response> {
         let Change { request, old, new, step, ends: (before, after), .. } = *change;
         let (response, is_done) = match request? {
             Request::BrokerRegistration(request) => self.register(request, change),
@@ -142,19 +137,20 @@ impl Sessions {
             Request::AllocateProducerIds(it) => {
                 let (first, count) =
                     (old.next_producer_id, step.scenario.controller.producer_id_block);
-                let mut told = AllocateProducerIdsResponse { error: ErrorCode::None, first, count };
+                let mut reply =
+                    AllocateProducerIdsResponse { error: ErrorCode::None, first, count };
                 let mut is_done = new.next_producer_id.0 == first.0 + i64::from(count);
                 if old.brokers.get(&it.node).is_none_or(|broker| broker.epoch != it.epoch) {
-                    (told.error, told.first, told.count) =
+                    (reply.error, reply.first, reply.count) =
                         (ErrorCode::StaleBrokerEpoch, ProducerId::NONE, 0);
                     is_done = before == after;
                 }
-                (Response::AllocateProducerIds(told), is_done)
+                (Response::AllocateProducerIds(reply), is_done)
             }
             _ => return None,
         };
         rule!(
-            court,
+            cx,
             JustController,
             is_done,
             "made a change that does not match {response:?}, the expected response to {request:?}"
@@ -190,7 +186,7 @@ impl Sessions {
 
     fn heartbeat(&self, beat: &BrokerHeartbeatRequest, change: &Change<'_>) -> (Response, bool) {
         let Change { old, new, ends: (before, after), .. } = *change;
-        let mut told = BrokerHeartbeatResponse {
+        let mut reply = BrokerHeartbeatResponse {
             error: ErrorCode::StaleBrokerEpoch,
             caught_up: false,
             fenced: true,
@@ -198,32 +194,33 @@ impl Sessions {
         };
         let was = old.brokers.get(&beat.node).filter(|it| it.epoch == beat.epoch);
         let Some((was, is)) = was.zip(new.brokers.get(&beat.node)) else {
-            return (Response::BrokerHeartbeat(told), before == after);
+            return (Response::BrokerHeartbeat(reply), before == after);
         };
-        (told.error, told.caught_up) = (ErrorCode::None, beat.metadata_offset.0 >= beat.epoch.0);
+        (reply.error, reply.caught_up) = (ErrorCode::None, beat.metadata_offset.0 >= beat.epoch.0);
         if was.fenced {
-            told.should_shutdown = beat.want_shutdown;
-            told.fenced = beat.want_shutdown || beat.want_fence || !told.caught_up;
+            reply.should_shutdown = beat.want_shutdown;
+            reply.fenced = beat.want_shutdown || beat.want_fence || !reply.caught_up;
         } else if was.in_controlled_shutdown {
             let handover = self.0.get(&beat.node).and_then(|session| session.handover);
             let (least, most) = handover.unwrap_or((before + -1, before + -1));
             let mut active = self.0.iter().filter(|(node, _)| old.is_active(**node));
             let needed = if is.fenced { least } else { most };
-            told.should_shutdown = beat.want_shutdown && active.all(|(_, it)| it.applied >= needed);
-            told.fenced = told.should_shutdown;
+            reply.should_shutdown =
+                beat.want_shutdown && active.all(|(_, it)| it.applied >= needed);
+            reply.fenced = reply.should_shutdown;
         } else {
             let leads = old.partitions().any(|(_, state)| state.leader == beat.node);
-            told.should_shutdown = beat.want_shutdown && (beat.want_fence || !leads);
-            told.fenced = told.should_shutdown || beat.want_fence;
+            reply.should_shutdown = beat.want_shutdown && (beat.want_fence || !leads);
+            reply.fenced = reply.should_shutdown || beat.want_fence;
         }
         let leaves = beat.want_shutdown || (was.in_controlled_shutdown && !was.fenced);
         // Without ELR, a fenced broker may be the last ISR member, and its partition is then
         // reevaluated.
         let is_last = || old.partitions().any(|(_, state)| state.isr.contains(&beat.node));
-        let is_done = is.fenced == told.fenced
+        let is_done = is.fenced == reply.fenced
             && (is.fenced || is.in_controlled_shutdown == leaves)
             && (is != was || before == after || (was.fenced && leaves && is_last()));
-        (Response::BrokerHeartbeat(told), is_done)
+        (Response::BrokerHeartbeat(reply), is_done)
     }
 }
 

@@ -9,7 +9,7 @@ use seedlog::message::partition::{
 };
 
 use super::Change;
-use crate::court::Court;
+use crate::context::CheckContext;
 
 impl Change<'_> {
     fn is_current(&self, request: &AlterPartitionRequest) -> bool {
@@ -58,19 +58,19 @@ impl Change<'_> {
     pub fn alters(
         &self,
         request: &AlterPartitionRequest,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) -> AlterPartitionResponse {
         for wanted in &request.partitions {
             let (id, is) = (wanted.partition, self.new.partition(wanted.partition));
             let Some(is) = is.filter(|_| self.proposal(id).is_some()) else {
                 let stays = is == self.old.partition(id);
-                rule!(court, JustController, stays, "changed {id} for an invalid request");
+                rule!(cx, JustController, stays, "changed {id} for an invalid request");
                 continue;
             };
             let isr = wanted.new_isr.iter().map(|(node, _)| node);
             let is_taken = isr.filter(|node| is.replicas.contains(node)).eq(&*is.isr)
                 && is.recovery == wanted.recovery;
-            rule!(court, JustController, is_taken, "rejected a valid ISR for {id}");
+            rule!(cx, JustController, is_taken, "rejected a valid ISR for {id}");
         }
         if !self.is_current(request) {
             return AlterPartitionResponse {

@@ -1,12 +1,12 @@
 //! D8: the active controller makes exactly the metadata changes that requests and timers require.
 
 mod brokers;
-mod chores;
+mod fuzzed;
 mod isr;
 mod moves;
 mod partitions;
+mod periodic;
 mod standby;
-mod strays;
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ use seedlog::metadata::Image;
 use seedlog::time::Instant;
 
 use self::brokers::Sessions;
-use self::chores::{Chores, Due};
-use super::court::{Court, Step};
+use self::periodic::{Due, PeriodicTasks};
+use super::context::{CheckContext, Step};
 use super::operators::{self, Errors};
 use super::requests::{Requests, Turn};
 
 #[derive(Clone, Default)]
-pub struct Decisions {
+pub struct ControllerModel {
     term: Option<Term>,
     /// When a clone of the controller was last fuzzed.
     tried: Instant,
@@ -38,7 +38,7 @@ struct Term {
     image: Arc<Image>,
     end: Offset,
     sessions: Sessions,
-    chores: Chores,
+    periodic: PeriodicTasks,
     /// The expected responses to pending requests.
     expected_responses: Vec<(Turn, ExpectedResponse)>,
 }
@@ -61,28 +61,28 @@ struct Change<'a> {
     ends: (Offset, Offset),
 }
 
-impl Decisions {
+impl ControllerModel {
     pub fn step(
         &mut self,
         step: &Step<'_>,
         controller: &Controller,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         self.term
             .take_if(|term| term.epoch != controller.raft().epoch() || !controller.is_active());
         let has_snapshot = controller.applied() >= controller.raft().start_offset();
-        rule!(court, JustController, has_snapshot, "has not loaded its metadata snapshot");
-        let is_trial = step.now.mono.since(self.tried) >= strays::EVERY;
-        if is_trial {
+        rule!(cx, JustController, has_snapshot, "has not loaded its metadata snapshot");
+        let is_probe_due = step.now.mono.since(self.tried) >= fuzzed::EVERY;
+        if is_probe_due {
             self.tried = step.now.mono;
         }
         let Some(image) = controller.speculative() else {
             if step.is_audit {
-                standby::audit(controller, requests, court);
+                standby::audit(controller, requests, cx);
             }
-            if is_trial {
-                standby::try_on_copy(step, controller, court);
+            if is_probe_due {
+                standby::probe_clone(step, controller, cx);
             }
             return;
         };
@@ -92,12 +92,12 @@ impl Decisions {
             image: Arc::clone(image),
             end: controller.raft().high_watermark(),
             sessions: Sessions::begin(controller.image(), step),
-            chores: Chores::begin(step.now.mono),
+            periodic: PeriodicTasks::begin(step.now.mono),
             expected_responses: Vec::new(),
         });
-        term.step(step, controller, requests, is_new, court);
-        if is_trial {
-            strays::try_on_copy(term, step, controller, requests, court);
+        term.step(step, controller, requests, is_new, cx);
+        if is_probe_due {
+            fuzzed::probe_clone(term, step, controller, requests, cx);
         }
     }
 }
@@ -109,74 +109,74 @@ impl Term {
         controller: &Controller,
         requests: &Requests,
         is_first: bool,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let Some(new) = controller.speculative() else { return };
         let old = std::mem::replace(&mut self.image, Arc::clone(new));
         let end = controller.raft().end_offset();
         let ends = (std::mem::replace(&mut self.end, end), end);
-        let due = if is_first { Due::default() } else { self.chores.due(step) };
+        let due = if is_first { Due::default() } else { self.periodic.due(step) };
         let begun = requests.begun(step).next();
         let request = begun.map(|(_, request)| &**request);
         let change = Change { step, request, due, old: &old, new, ends };
         // The state between two requests, or between a timer and a request, is not observable.
         let is_plain = !is_first && step.begun.len() + usize::from(*step.input == Input::Wake) <= 1;
         if is_plain {
-            let expected = self.decides(&change, controller, court);
+            let expected = self.decides(&change, controller, cx);
             self.expected_responses.extend(begun.map(|(turn, _)| turn).zip(expected));
         }
-        self.sessions.step(&change, is_plain, controller, court);
-        self.chores.step(&change, controller, court);
-        self.answers(step, requests, court);
+        self.sessions.step(&change, is_plain, controller, cx);
+        self.periodic.step(&change, controller, cx);
+        self.answers(step, requests, cx);
     }
 
     fn decides(
         &self,
         change: &Change<'_>,
         controller: &Controller,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) -> Option<ExpectedResponse> {
         let Change { step, old, new, .. } = *change;
         if !std::ptr::eq(old, new) {
-            self.sessions.changes(change, court);
-            change.partitions(court);
+            self.sessions.changes(change, cx);
+            change.partitions(cx);
         }
-        self.chores.does(change, court);
+        self.periodic.does(change, cx);
         let request = change.request?;
         let whole = if let Request::AlterPartition(request) = request {
-            Some(Response::AlterPartition(change.alters(request, court)))
+            Some(Response::AlterPartition(change.alters(request, cx)))
         } else if let Request::ListPartitionReassignments(request) = request {
             // The response reflects only committed metadata.
             Some(operators::reassignments(request, controller.image()))
         } else {
-            self.sessions.answer(change, court)
+            self.sessions.answer(change, cx)
         };
         let whole = whole.map(|response| ExpectedResponse::Whole(Box::new(response)));
-        whole.or_else(|| {
-            operators::judge(request, old, new, step, court).map(ExpectedResponse::Errors)
-        })
+        whole
+            .or_else(|| operators::judge(request, old, new, step, cx).map(ExpectedResponse::Errors))
     }
 
-    fn answers(&mut self, step: &Step<'_>, requests: &Requests, court: &mut Court<'_>) {
+    fn answers(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
         for (turn, answer) in requests.answers(step) {
-            let (request, told) = (&*answer.request, answer.response);
-            if let (Request::CreateTopics(asked), Response::CreateTopics(told)) = (request, told) {
-                let is_true = operators::describes_new_topics(asked, told);
-                rule!(court, JustController, is_true, "responded with {told:?} to {asked:?}");
+            let (request, reply) = (&*answer.request, answer.response);
+            if let (Request::CreateTopics(asked), Response::CreateTopics(reply)) = (request, reply)
+            {
+                let is_true = operators::describes_new_topics(asked, reply);
+                rule!(cx, JustController, is_true, "responded with {reply:?} to {asked:?}");
             }
             let Some((_, expected)) = self.expected_responses.iter().find(|(of, _)| *of == turn)
             else {
                 continue;
             };
             let is_right = match expected {
-                ExpectedResponse::Whole(wanted) => *told == **wanted,
-                ExpectedResponse::Errors(wanted) => wanted.are_those_of(told),
+                ExpectedResponse::Whole(wanted) => *reply == **wanted,
+                ExpectedResponse::Errors(wanted) => wanted.are_those_of(reply),
             };
             rule!(
-                court,
+                cx,
                 JustController,
                 is_right,
-                "responded with {told:?} to {request:?}; expected {expected:?}"
+                "responded with {reply:?} to {request:?}; expected {expected:?}"
             );
         }
         self.expected_responses.retain(|(turn, _)| requests.is_waiting(*turn));

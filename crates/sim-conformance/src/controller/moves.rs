@@ -9,29 +9,29 @@ use seedlog::metadata::Image;
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-use super::strays::Trial;
-use crate::court::Court;
+use super::fuzzed::Probe;
+use crate::context::CheckContext;
 
 const TOPIC: &str = "stray.moved";
 
-impl Trial<'_> {
+impl Probe<'_> {
     /// Moves a partition from one broker to two others, lets only the first catch up, and cancels
     /// the move.
-    pub fn cancels_move(&mut self, rng: &mut Rng, court: &mut Court<'_>) {
+    pub fn cancels_move(&mut self, rng: &mut Rng, cx: &mut CheckContext<'_>) {
         let image = &self.term.image;
         let mut active = image.brokers.keys().copied().filter(|node| image.is_active(*node));
         let (Some(old), Some(quick), Some(slow)) = (active.next(), active.next(), active.next())
         else {
             return;
         };
-        self.ask(creation(old), court);
-        self.ask(reassignment(Some(vec![quick, slow])), court);
+        self.ask(creation(old), cx);
+        self.ask(reassignment(Some(vec![quick, slow])), cx);
         let Some(request) = expansion(&self.term.image, quick) else { return };
-        self.ask(request, court);
+        self.ask(request, cx);
         for node in [old, quick].into_iter().take(rng.index(3)) {
-            self.beat(node, true, court);
+            self.beat(node, true, cx);
         }
-        self.ask(reassignment(None), court);
+        self.ask(reassignment(None), cx);
     }
 }
 

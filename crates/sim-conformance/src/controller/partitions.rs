@@ -10,7 +10,7 @@ use seedlog::metadata::PartitionImage;
 use seedlog_sim_check::words;
 
 use super::Change;
-use crate::court::Court;
+use crate::context::CheckContext;
 use crate::operators;
 
 fn describe(state: &PartitionImage) -> String {
@@ -23,7 +23,7 @@ fn first_broken<const N: usize>(rules: [(bool, &'static str); N]) -> Option<&'st
 }
 
 impl Change<'_> {
-    pub fn partitions(&self, court: &mut Court<'_>) {
+    pub fn partitions(&self, cx: &mut CheckContext<'_>) {
         let have_brokers_changed = self.old.brokers != self.new.brokers;
         for (id, is) in self.new.partitions() {
             let was = self.old.partition(id).unwrap_or(is);
@@ -43,7 +43,7 @@ impl Change<'_> {
             let what = broken.unwrap_or_default();
             let may = broken.is_none();
             rule!(
-                court,
+                cx,
                 JustController,
                 may,
                 "{what}: {id} had {}, and now has {}",

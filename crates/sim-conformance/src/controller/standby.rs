@@ -11,31 +11,31 @@ use seedlog::message::Api;
 use seedlog::message::refusal::error_of;
 use seedlog::rng::Rng;
 
-use super::strays::of_broker;
-use crate::court::{Court, Step};
-use crate::operators::Stray;
+use super::fuzzed::of_broker;
+use crate::context::{CheckContext, Step};
+use crate::operators::Fuzzer;
 use crate::requests::Requests;
 
-pub fn audit(controller: &Controller, requests: &Requests, court: &mut Court<'_>) {
+pub fn audit(controller: &Controller, requests: &Requests, cx: &mut CheckContext<'_>) {
     for (_, request) in requests.waiting() {
         let (may, what) =
             (matches!(request.api(), Api::Vote | Api::QuorumFetch), request.api().name());
         rule!(
-            court,
+            cx,
             AnsweredInTime,
             may,
             "is not the active controller, but delayed its response to {what}"
         );
     }
     let may = controller.image().brokers.keys().all(|it| controller.session_end(*it).is_none());
-    rule!(court, JustController, may, "is not the active controller, but keeps broker sessions");
+    rule!(cx, JustController, may, "is not the active controller, but keeps broker sessions");
 }
 
 /// Sends fuzzed requests to a clone, because brokers rarely contact a standby in a run.
-pub fn try_on_copy(step: &Step<'_>, controller: &Controller, court: &mut Court<'_>) {
+pub fn probe_clone(step: &Step<'_>, controller: &Controller, cx: &mut CheckContext<'_>) {
     let rng = &mut Rng::from_number(step.now.mono.as_nanos());
-    let mut stray = Stray { image: controller.image(), rng };
-    let requests = [Some(stray.order()), Some(stray.order()), of_broker(&mut stray)];
+    let mut fuzzer = Fuzzer { image: controller.image(), rng };
+    let requests = [Some(fuzzer.order()), Some(fuzzer.order()), of_broker(&mut fuzzer)];
     let mut copy = controller.clone();
     for request in requests.into_iter().flatten().map(Arc::new) {
         let (from, out) = (ConnId::inbound(u64::MAX), &mut Effects::new());
@@ -46,7 +46,7 @@ pub fn try_on_copy(step: &Step<'_>, controller: &Controller, court: &mut Court<'
                 if *to == from && error_of(response) == ErrorCode::NotController)
         });
         rule!(
-            court,
+            cx,
             JustController,
             refuses,
             "failed a probe: it is not the active controller, but its clone did not reject {what}"

@@ -15,8 +15,8 @@ use seedlog::record::{BatchHeader, Control};
 use seedlog_sim_cluster::cluster::stray::{errors, subject};
 
 use super::model::Model;
-use super::{Cause, Turn, answer_to, replay};
-use crate::court::Court;
+use super::{Cause, ShardStep, answer_to, replay};
+use crate::context::CheckContext;
 use crate::requests::is_of_member;
 
 #[derive(Clone)]
@@ -30,7 +30,7 @@ pub struct GroupShard {
 
 /// A request that changes groups, with its result.
 #[derive(Clone, Copy)]
-struct Asked<'a> {
+struct ServedRequest<'a> {
     to: Requester,
     request: &'a Request,
     response: Option<&'a Response>,
@@ -40,26 +40,35 @@ struct Asked<'a> {
 
 impl GroupShard {
     /// Checks a coordinator that has just started serving. All session timers restart.
-    pub(super) fn begin(turn: Turn<'_>, now: &GroupCoordinator, court: &mut Court<'_>) -> Self {
+    pub(super) fn begin(
+        turn: ShardStep<'_>,
+        now: &GroupCoordinator,
+        cx: &mut CheckContext<'_>,
+    ) -> Self {
         let inside = now.inside();
         let has_served = turn.step.begun.iter().any(|request| subject(request).is_some());
         for name in inside.groups.keys().filter(|_| !has_served) {
             let mut model = Model::of(name, turn, inside, inside);
             model.lead();
-            judge(&model, turn, court);
+            judge(&model, turn, cx);
         }
         let (epoch, topics) = (turn.replica.leader_epoch(), topics(turn));
         GroupShard { epoch, before: now.clone(), replayed: now.clone(), topics }
     }
 
-    pub(super) fn step(&mut self, turn: Turn<'_>, now: &GroupCoordinator, court: &mut Court<'_>) {
+    pub(super) fn step(
+        &mut self,
+        turn: ShardStep<'_>,
+        now: &GroupCoordinator,
+        cx: &mut CheckContext<'_>,
+    ) {
         let (before, after) = (self.before.inside(), now.inside());
         let has_changed = !Arc::ptr_eq(before.groups, after.groups)
             || !Arc::ptr_eq(before.timers, after.timers)
             || before.end != after.end;
         let is_known = !matches!(turn.cause, Cause::Unknown);
-        if is_known && is_predictable(turn, court) {
-            check_prediction(turn, (before, after), has_changed, court);
+        if is_known && is_predictable(turn, cx) {
+            check_prediction(turn, (before, after), has_changed, cx);
         }
         if turn.appended().next().is_some() {
             let was = self.replayed.clone();
@@ -69,31 +78,26 @@ impl GroupShard {
             let flaw =
                 names.find_map(|it| Some((it, replay::difference(it, after, replayed, was)?)));
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 flaw.is_none(),
                 "has group state that differs from a replay of its log: {flaw:?}"
             );
         }
         if turn.step.applies_metadata() {
-            self.follow_topics(turn, after, court);
+            self.follow_topics(turn, after, cx);
         }
         if let Input::Closed { conn } = turn.step.input {
             let is_its = |it: &Waiting| matches!(it, Waiting::Answer { to, .. } if to.0 == *conn);
             let forgets = !after.waiting.values().any(is_its);
-            rule!(
-                court,
-                JustCoordinator,
-                forgets,
-                "kept a pending response for a closed connection"
-            );
+            rule!(cx, JustCoordinator, forgets, "kept a pending response for a closed connection");
         }
         if turn.step.is_audit {
             let interval = turn.step.scenario.broker.offsets_retention_check_interval;
             let next = after.timers.get(&Timer::Expire);
             let looks = next.is_some_and(|at| *at <= turn.step.now.mono + interval);
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 looks,
                 "did not schedule the offset expiration check in time"
@@ -105,7 +109,7 @@ impl GroupShard {
     }
 
     /// Checks that the offsets of a deleted topic are deleted too.
-    fn follow_topics(&mut self, turn: Turn<'_>, after: Inside<'_>, court: &mut Court<'_>) {
+    fn follow_topics(&mut self, turn: ShardStep<'_>, after: Inside<'_>, cx: &mut CheckContext<'_>) {
         let (image, node) = (turn.broker.image(), turn.context().node);
         let mut known = std::mem::replace(&mut self.topics, topics(turn));
         known.retain(|topic| !image.topics.contains_key(topic));
@@ -116,7 +120,7 @@ impl GroupShard {
         for name in after.groups.keys() {
             let left = Model::of(name, turn, after, after).of_deleted_topics();
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 left.is_empty(),
                 "kept offsets of {name} for the deleted partitions {left:?}"
@@ -127,19 +131,19 @@ impl GroupShard {
 
 /// Returns whether the model applies. After a log loses committed records, two members may own one
 /// partition, and the protocol does not define that case.
-fn is_predictable(turn: Turn<'_>, court: &Court<'_>) -> bool {
-    !court.checkers.has_lost_records(turn.replica.id())
+fn is_predictable(turn: ShardStep<'_>, cx: &CheckContext<'_>) -> bool {
+    !cx.checkers.has_lost_records(turn.replica.id())
 }
 
-fn topics(turn: Turn<'_>) -> Vec<TopicId> {
+fn topics(turn: ShardStep<'_>) -> Vec<TopicId> {
     turn.broker.image().topics.keys().copied().collect()
 }
 
 fn check_prediction(
-    turn: Turn<'_>,
+    turn: ShardStep<'_>,
     (before, after): (Inside<'_>, Inside<'_>),
     has_changed: bool,
-    court: &mut Court<'_>,
+    cx: &mut CheckContext<'_>,
 ) {
     let asked = asked(turn, before, after);
     let named = asked.map(|it| turn.keys(CoordinatorKind::Group, it.request)).unwrap_or_default();
@@ -165,32 +169,41 @@ fn check_prediction(
             model.end_transaction(header.producer_id, commits);
         }
         if let Some(asked) = asked {
-            serve(&mut model, asked, turn, court);
+            serve(&mut model, asked, turn, cx);
         } else if is_woken {
             model.wake();
         }
         model.commit(turn.replica.high_watermark());
         writes |= model.has_written;
-        judge(&model, turn, court);
+        judge(&model, turn, cx);
     }
     let (id, is_right) = (turn.replica.id(), writes != records.is_empty());
     let what =
         if writes { "did not append the expected records" } else { "appended unexpected records" };
-    rule!(court, JustCoordinator, is_right, "{what} to {id}");
+    rule!(cx, JustCoordinator, is_right, "{what} to {id}");
 }
 
 /// Returns the request that this step serves. A TxnOffsetCommit may be served in a later step,
 /// after the transaction coordinator has verified it.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests do not change a group")]
-fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<Asked<'a>> {
+fn asked<'a>(
+    turn: ShardStep<'a>,
+    before: Inside<'_>,
+    after: Inside<'a>,
+) -> Option<ServedRequest<'a>> {
     let mut waiting = after.waiting.iter().filter(|(key, _)| !before.waiting.contains_key(key));
     let waiting = || {
         waiting.find_map(|((committed, _), it)| {
             let Waiting::Answer { to, request, response } = it else { return None };
-            Some(Asked { to: *to, request, response: Some(response), committed: *committed })
+            Some(ServedRequest {
+                to: *to,
+                request,
+                response: Some(response),
+                committed: *committed,
+            })
         })
     };
-    let (to, request) = match (turn.cause, turn.step.heard()) {
+    let (to, request) = match (turn.cause, turn.step.received()) {
         (Cause::Request(to, request), _) => (to, &**request),
         (_, Some((Request::AddPartitionsToTxn(_), _))) => {
             return verified_commit(turn, before).or_else(waiting);
@@ -198,7 +211,7 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
         _ => return None,
     };
     let (response, committed) = (answer_to(turn.step, to), turn.replica.high_watermark());
-    let asked = Asked { to, request, response, committed };
+    let asked = ServedRequest { to, request, response, committed };
     let answered = response.map(|_| asked);
     let is_deletion = matches!(request, Request::OffsetDelete(_) | Request::DeleteGroups(_));
     match request {
@@ -211,7 +224,7 @@ fn asked<'a>(turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Option<As
 
 /// Returns the TxnOffsetCommit that got its response immediately after verification. Its record may
 /// advance the high watermark, and so release the responses to earlier requests.
-fn verified_commit<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> {
+fn verified_commit<'a>(turn: ShardStep<'a>, before: Inside<'_>) -> Option<ServedRequest<'a>> {
     let has_waited = |client: Requester| {
         before.waiting.values().any(|it| matches!(it, Waiting::Answer { to, .. } if *to == client))
     };
@@ -223,14 +236,14 @@ fn verified_commit<'a>(turn: Turn<'a>, before: Inside<'_>) -> Option<Asked<'a>> 
             std::ptr::eq(&**response, answer.response).then_some((*to, *correlation))
         })?;
         let (response, committed) = (Some(answer.response), turn.replica.high_watermark());
-        Some(Asked { to, request: &answer.request, response, committed })
+        Some(ServedRequest { to, request: &answer.request, response, committed })
     });
     asked.find(|it| !has_waited(it.to)).filter(is_of_group)
 }
 
 /// Returns whether the result of a TxnOffsetCommit came from the group coordinator, and not from
 /// the transaction coordinator.
-fn is_of_group(asked: &Asked<'_>) -> bool {
+fn is_of_group(asked: &ServedRequest<'_>) -> bool {
     use ErrorCode as E;
     let own = [
         E::None,
@@ -245,8 +258,13 @@ fn is_of_group(asked: &Asked<'_>) -> bool {
     asked.response.is_some_and(|it| errors(it).iter().any(|error| own.contains(error)))
 }
 
-fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
-    let Asked { to, request, response, committed } = asked;
+fn serve(
+    model: &mut Model<'_>,
+    asked: ServedRequest<'_>,
+    turn: ShardStep<'_>,
+    cx: &mut CheckContext<'_>,
+) {
+    let ServedRequest { to, request, response, committed } = asked;
     if let Some(Response::JoinGroup(joined)) = response {
         model.learn_id(&joined.member);
     }
@@ -256,27 +274,27 @@ fn serve(model: &mut Model<'_>, asked: Asked<'_>, turn: Turn<'_>, court: &mut Co
     }
     let is_right = response == Some(&due);
     rule!(
-        court,
+        cx,
         JustCoordinator,
         is_right,
         "responded to {request:?} with {response:?}; expected {due:?}"
     );
     let (needed, id) = (model.rests_on, turn.replica.id());
     rule!(
-        court,
+        cx,
         JustCoordinator,
         needed <= committed,
         "responded before {id} had committed the records for {due:?}"
     );
 }
 
-fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
-    if model.is_blind || !is_predictable(turn, court) {
+fn judge(model: &Model<'_>, turn: ShardStep<'_>, cx: &mut CheckContext<'_>) {
+    if model.is_blind || !is_predictable(turn, cx) {
         return;
     }
     let (name, flaw) = (model.name, model.difference());
     rule!(
-        court,
+        cx,
         JustCoordinator,
         flaw.is_none(),
         "differs from the model in group {name:?}: {}",
@@ -286,7 +304,7 @@ fn judge(model: &Model<'_>, turn: Turn<'_>, court: &mut Court<'_>) {
         let given = answer_to(turn.step, *to);
         let is_right = given == Some(due);
         rule!(
-            court,
+            cx,
             JustCoordinator,
             is_right,
             "sent {given:?} to a member of {name}; expected {due:?}"

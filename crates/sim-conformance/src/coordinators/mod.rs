@@ -8,7 +8,6 @@
 //! that the next leader would recover the same state from the log.
 
 mod assignors;
-mod enrolments;
 #[cfg(test)]
 mod foreign;
 mod groups;
@@ -17,6 +16,7 @@ mod pattern;
 mod reads;
 mod replay;
 mod transactions;
+mod verifications;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,9 +35,9 @@ use seedlog_sim_cluster::cluster::stray::subject;
 use self::groups::GroupShard;
 use self::reads::Reads;
 use self::transactions::TransactionShard;
-use super::answers::min_isr;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 use super::requests::Requests;
+use super::responses::min_isr;
 
 /// The active coordinators of a broker, as of its last step.
 #[derive(Clone, Default)]
@@ -61,7 +61,7 @@ enum Cause<'a> {
 
 /// A step, from the point of view of one partition's coordinator.
 #[derive(Clone, Copy)]
-struct Turn<'a> {
+struct ShardStep<'a> {
     step: &'a Step<'a>,
     broker: &'a Broker,
     replica: &'a Replica,
@@ -84,7 +84,7 @@ impl<'a> Cause<'a> {
     }
 }
 
-impl<'a> Turn<'a> {
+impl<'a> ShardStep<'a> {
     fn can_write(&self) -> bool {
         self.replica.isr_view().is_some_and(|isr| isr.committed.len() >= min_isr(self.replica))
     }
@@ -141,7 +141,7 @@ impl Coordinators {
         step: &Step<'_>,
         broker: &Broker,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         if step.applies_metadata() || step.is_audit {
             self.follow(broker);
@@ -149,25 +149,25 @@ impl Coordinators {
         let cause = Cause::of(step, broker);
         for (kind, id) in &self.led {
             let Some(replica) = broker.replica(*id) else { continue };
-            let turn = Turn { step, broker, replica, cause };
+            let turn = ShardStep { step, broker, replica, cause };
             if *kind == CoordinatorKind::Group {
                 let Some(now) = broker.group_coordinator(*id) else { continue };
                 match self.groups.get_mut(id).filter(|it| it.epoch == replica.leader_epoch()) {
-                    Some(shard) => shard.step(turn, now, court),
-                    None => drop(self.groups.insert(*id, GroupShard::begin(turn, now, court))),
+                    Some(shard) => shard.step(turn, now, cx),
+                    None => drop(self.groups.insert(*id, GroupShard::begin(turn, now, cx))),
                 }
             } else if let Some(now) = broker.transaction_coordinator(*id) {
                 let known = self.transactions.get_mut(id);
                 match known.filter(|it| it.epoch == replica.leader_epoch()) {
-                    Some(shard) => shard.step(turn, now, court),
+                    Some(shard) => shard.step(turn, now, cx),
                     None => drop(self.transactions.insert(*id, TransactionShard::begin(turn, now))),
                 }
             }
         }
-        self.reads.step(step, broker, cause, requests, court);
-        enrolments::step(step, broker, court);
+        self.reads.step(step, broker, cause, requests, cx);
+        verifications::step(step, broker, cx);
         if step.is_audit && !broker.is_shutting_down() {
-            transactions::answers_or_writes(broker, requests, court);
+            transactions::answers_or_writes(broker, requests, cx);
         }
     }
 

@@ -15,20 +15,20 @@ use seedlog::time::Now;
 use seedlog_sim_check::codecs::CODECS;
 
 use super::history::misplaced;
+use super::probe::{Probe, Stored};
 use super::restart::{Image, flipped};
 use super::retention::active;
-use super::trial::{Stored, Trial};
 
 /// Compacts a clone of the log, and again after its tombstones have expired.
-pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
-    let (mut now, mut stored) = (trial.now, trial.stored.to_vec());
-    let topic = TopicConfig::clone(&trial.own.log().config().topic);
+pub fn compact(probe: &Probe<'_>, rng: &mut Rng) -> Result<(), String> {
+    let (mut now, mut stored) = (probe.now, probe.stored.to_vec());
+    let topic = TopicConfig::clone(&probe.own.log().config().topic);
     let topic = Arc::new(TopicConfig { cleanup_policy: CleanupPolicy::Compact, ..topic });
     loop {
         let mut log =
-            Image::of(trial, &stored).open(trial.own.log(), trial.now, &mut Effects::new());
+            Image::of(probe, &stored).open(probe.own.log(), probe.now, &mut Effects::new());
         log.set_topic_config(Arc::clone(&topic));
-        let committed = trial.own.high_watermark().clamp(log.start_offset(), log.end_offset());
+        let committed = probe.own.high_watermark().clamp(log.start_offset(), log.end_offset());
         let upto = whole_below(&stored, active(&log).min(log.last_stable_offset(committed)));
         if upto <= log.start_offset() || !Stored::are_indexed(&stored, &log) {
             return Ok(());
@@ -39,11 +39,11 @@ pub fn compact(trial: &Trial<'_>, rng: &mut Rng) -> Result<(), String> {
                 "was compacted up to offset {upto}, and then differed from the model in {what}"
             ));
         }
-        if now != trial.now || stored.iter().all(|it| it.header.delete_horizon().is_none()) {
+        if now != probe.now || stored.iter().all(|it| it.header.delete_horizon().is_none()) {
             return Ok(());
         }
         now.wall = now.wall.saturating_add(topic.delete_retention);
-        if now == trial.now {
+        if now == probe.now {
             return Ok(());
         }
     }

@@ -12,14 +12,14 @@ use seedlog::replica::Replica;
 use seedlog::time::Instant;
 
 use super::model::Write;
-use super::trial::Stored;
-use super::twin::{Twin, Verdict, expect, remembers, writes};
+use super::modeled::{CheckResult, ModeledReplica, expect, remembers, writes};
+use super::probe::Stored;
 use crate::replicas::is_asked;
 
 /// A follower's fetch, its response, and the follower's state afterward.
 pub struct Exchange<'a> {
     pub sent: &'a FetchPartition,
-    pub told: &'a FetchedPartition,
+    pub reply: &'a FetchedPartition,
     pub now: Instant,
     pub config: &'a BrokerConfig,
     pub own: &'a Replica,
@@ -36,19 +36,19 @@ enum Outcome {
     Reset(Producers),
 }
 
-impl Twin {
-    pub fn hears(&mut self, exchange: &Exchange<'_>) -> Verdict {
-        let Exchange { sent, told, now, config, own, effects } = *exchange;
+impl ModeledReplica {
+    pub fn on_response(&mut self, exchange: &Exchange<'_>) -> CheckResult {
+        let Exchange { sent, reply, now, config, own, effects } = *exchange;
         let (log, mut mark) = (own.log(), self.own.high_watermark());
-        let outcome = match told.diverging {
+        let outcome = match reply.diverging {
             _ if !is_asked(&self.own, sent) => Outcome::Taken,
-            _ if told.error == ErrorCode::OffsetOutOfRange => self.out_of_range(exchange),
-            _ if !told.error.is_ok() => Outcome::Refused,
+            _ if reply.error == ErrorCode::OffsetOutOfRange => self.out_of_range(exchange),
+            _ if !reply.error.is_ok() => Outcome::Refused,
             Some(leader) => self.diverge(leader, exchange),
             None => {
-                let outcome = self.copy(told.records.chunks(), &writes(effects, log.id()));
-                mark = told.high_watermark.min(self.model.end);
-                self.model.trim(told.log_start_offset.min(mark));
+                let outcome = self.copy(reply.records.chunks(), &writes(effects, log.id()));
+                mark = reply.high_watermark.min(self.model.end);
+                self.model.trim(reply.log_start_offset.min(mark));
                 outcome
             }
         };
@@ -102,15 +102,15 @@ impl Twin {
     /// Handles a leader log that starts after all of the follower's records, or ends before them
     /// (KIP-106).
     fn out_of_range(&mut self, exchange: &Exchange<'_>) -> Outcome {
-        let (told, end) = (exchange.told, self.model.end);
-        let start = told.log_start_offset;
+        let (reply, end) = (exchange.reply, self.model.end);
+        let start = reply.log_start_offset;
         if start < end || start == self.model.start {
-            let shorter = told.diverging.filter(|leader| leader.offset < end);
+            let shorter = reply.diverging.filter(|leader| leader.offset < end);
             return shorter.map_or(Outcome::Refused, |leader| self.cut(leader.offset, exchange));
         }
         let is_read =
             |file: &&Bytes| exchange.config.replica_fetch_producer_state && !file.is_empty();
-        let producers = match told.records.chunks().first().filter(is_read) {
+        let producers = match reply.records.chunks().first().filter(is_read) {
             // Committed records do not diverge.
             _ if self.own.high_watermark() == start => self.own.log().producers().clone(),
             None => Producers::default(),

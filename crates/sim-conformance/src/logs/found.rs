@@ -11,15 +11,15 @@ use seedlog_sim_world::Disk;
 
 /// The checkpoints that a broker found at startup.
 #[derive(Clone, Default)]
-pub struct Found {
+pub struct StartupCheckpoints {
     high_watermarks: Bytes,
     epochs: BTreeMap<LogId, Epochs>,
 }
 
-impl Found {
+impl StartupCheckpoints {
     pub fn on(disk: &Disk) -> Self {
         let epochs = |log| Some((log, Epochs::decode(disk.file(FileKey::LeaderEpochs(log))?)?));
-        Found {
+        StartupCheckpoints {
             high_watermarks: disk.file(FileKey::HighWatermarks).cloned().unwrap_or_default(),
             epochs: disk.logs().filter_map(|(log, _)| epochs(log)).collect(),
         }

@@ -13,9 +13,9 @@ use seedlog::time::{Duration, Timestamp};
 
 use super::flushes::Flushes;
 use super::log_of;
+use super::modeled::knows_its_start;
 use super::sessions::{Batch, Sessions};
-use super::twin::knows_its_start;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 
 /// The minimum number of batches that a history keeps.
 const KEPT: usize = 256;
@@ -99,7 +99,7 @@ impl History {
         effect: &Effect,
         own: &Replica,
         latest: Timestamp,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         self.flushes.effect(effect);
         match effect {
@@ -109,7 +109,7 @@ impl History {
                 let sequence_max = own.log().config().sequence_max;
                 let may = !own.leads() || self.sessions.admits(&batch, forgotten, sequence_max);
                 rule!(
-                    court,
+                    cx,
                     TrueAnswer,
                     may,
                     "accepted an out-of-sequence batch at {id} offset {base}"
@@ -144,40 +144,35 @@ impl History {
     }
 
     /// Checks the log at the end of a step that appended or truncated.
-    pub fn written(&mut self, own: &Replica, court: &mut Court<'_>) {
+    pub fn written(&mut self, own: &Replica, cx: &mut CheckContext<'_>) {
         let (id, log) = (own.id(), own.log());
         if let Some(cut) = self.cut.take() {
             if cut < self.compacted {
                 self.batches = last_batches(log);
             }
             self.sessions = self.sessions_of(log);
-            self.judge(own, court);
+            self.judge(own, cx);
         } else if self.batches.len() > 2 * KEPT {
             self.batches.drain(..self.batches.len() - KEPT);
             self.sessions = self.sessions_of(log);
         } else if let Some(Batch { producer, base, .. }) = self.batches.back() {
             let knows = self.sessions.is_known(*producer, log);
-            rule!(
-                court,
-                LogKnowledge,
-                knows,
-                "has the wrong producer state after {id} offset {base}"
-            );
+            rule!(cx, LogKnowledge, knows, "has the wrong producer state after {id} offset {base}");
         }
     }
 
-    pub fn judge(&self, own: &Replica, court: &mut Court<'_>) {
+    pub fn judge(&self, own: &Replica, cx: &mut CheckContext<'_>) {
         let wrong = self.sessions.misjudged(own.log()).or_else(|| misplaced(own.log()));
         let (id, knows) = (own.id(), wrong.is_none());
         rule!(
-            court,
+            cx,
             LogKnowledge,
             knows,
             "has state for {id} that differs from its batches in {}",
             wrong.unwrap_or_default()
         );
         let knows = self.has_gaps || knows_its_start(own.log());
-        rule!(court, LogKnowledge, knows, "has the wrong producer state at the log start of {id}");
+        rule!(cx, LogKnowledge, knows, "has the wrong producer state at the log start of {id}");
     }
 
     pub fn flushed(&mut self, upto: LogPoint) {
@@ -189,30 +184,30 @@ impl History {
         self.durable.max(log.batches().next().map_or(log.end_offset(), |first| first.base))
     }
 
-    pub fn audit(&mut self, own: &Replica, latest: Timestamp, court: &mut Court<'_>) {
+    pub fn audit(&mut self, own: &Replica, latest: Timestamp, cx: &mut CheckContext<'_>) {
         let (id, log) = (own.id(), own.log());
         self.sessions.forget(log, latest.saturating_sub(self.expiration));
         let is_first = || log.batches().next().is_some_and(|it| it.base == log.start_offset());
         let is_saved = (self.start == log.start_offset() || is_first())
             && self.epochs.as_ref() == Some(log.epochs());
         rule!(
-            court,
+            cx,
             LogKeeping,
             is_saved,
             "did not save the log start offset or the leader epochs of {id}"
         );
         let is_flushed = log.flushed_offset() <= self.durable(log);
-        rule!(court, LogKeeping, is_flushed, "considers unflushed data of {id} as flushed");
+        rule!(cx, LogKeeping, is_flushed, "considers unflushed data of {id} as flushed");
     }
 
     /// Returns whether a truncation removes only batches that the leader's response shows to be
     /// obsolete (KIP-101, KIP-279).
-    pub fn may_truncate(&self, to: Offset, told: &FetchedPartition) -> bool {
+    pub fn may_truncate(&self, to: Offset, reply: &FetchedPartition) -> bool {
         let is_there = |it: &&Batch| it.last >= self.start && !self.removed.contains(&it.base);
         let mut gone = self.batches.iter().filter(|it| it.base >= to).filter(is_there);
-        match told.diverging {
-            Some(leader) if told.error == ErrorCode::OffsetOutOfRange => {
-                gone.all(|it| it.last < told.log_start_offset || it.last >= leader.offset)
+        match reply.diverging {
+            Some(leader) if reply.error == ErrorCode::OffsetOutOfRange => {
+                gone.all(|it| it.last < reply.log_start_offset || it.last >= leader.offset)
             }
             Some(leader) => gone.all(|it| it.epoch > leader.epoch || it.last >= leader.offset),
             None => gone.next().is_none(),

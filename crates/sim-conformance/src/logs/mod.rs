@@ -3,17 +3,17 @@
 
 mod cleaner;
 mod copying;
-#[cfg(test)]
-mod drill;
 mod flushes;
 mod found;
 mod history;
 mod model;
+#[cfg(test)]
+mod model_test;
+mod modeled;
+mod probe;
 mod restart;
 mod retention;
 mod sessions;
-mod trial;
-mod twin;
 mod walk;
 
 use std::collections::BTreeMap;
@@ -28,14 +28,14 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Timestamp};
 
 use self::copying::Exchange;
-pub use self::found::Found;
+pub use self::found::StartupCheckpoints;
 use self::history::History;
-use self::twin::Twin;
-use super::answers::{replica, replica_of};
-use super::court::{Court, Step};
+use self::modeled::ModeledReplica;
+use super::context::{CheckContext, Step};
+use super::responses::{replica, replica_of};
 
+pub use self::probe::Stored;
 pub use self::sessions::sequence_after;
-pub use self::trial::Stored;
 
 /// The reference models of a broker's logs.
 #[derive(Clone, Default)]
@@ -47,11 +47,11 @@ pub struct Logs {
     /// The number of high watermark checkpoints, and the sum of the high watermarks in the last
     /// one.
     checkpoints: (u64, Option<i64>),
-    found: Found,
+    found: StartupCheckpoints,
     /// The latest time that the broker's wall clock has shown.
     latest: Timestamp,
     /// The follower replicas as they were before this step's fetch response.
-    followers: Vec<Twin>,
+    followers: Vec<ModeledReplica>,
     /// The number of file writes in progress.
     saving: usize,
     inputs: u64,
@@ -59,7 +59,7 @@ pub struct Logs {
 }
 
 impl Logs {
-    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         self.latest = self.latest.max(step.now.wall);
         if let Input::Saved { .. } = step.input {
             self.saving = self.saving.saturating_sub(1);
@@ -68,16 +68,16 @@ impl Logs {
         {
             history.flushed(*upto);
         }
-        self.follow(step, broker, court);
-        self.copies(step, broker, court);
+        self.follow(step, broker, cx);
+        self.copies(step, broker, cx);
         for effect in step.effects {
-            self.effect(effect, step, broker, court);
+            self.effect(effect, step, broker, cx);
         }
         if step.applies_metadata() {
-            broker.replicas().for_each(|(_, own)| self.hosts(own, step, court));
+            broker.replicas().for_each(|(_, own)| self.hosts(own, step, cx));
         }
         if step.is_audit && !broker.is_shutting_down() {
-            self.audit(step, broker, court);
+            self.audit(step, broker, cx);
         }
     }
 
@@ -86,43 +86,46 @@ impl Logs {
     }
 
     /// Records the step's writes in the log histories.
-    fn follow(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    fn follow(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         for effect in step.effects {
             if let Effect::Truncate { log, to } = effect
                 && let Some((history, own)) = self.of(*log, broker)
             {
                 let (id, may) = (own.id(), may_truncate(history, *to, own, step, broker));
-                rule!(court, JustReplica, may, "truncated {id} to offset {to} without a reason");
+                rule!(cx, JustReplica, may, "truncated {id} to offset {to} without a reason");
             }
         }
         let latest = self.latest;
         for effect in step.effects {
             if let Some((history, own)) = log_of(effect).and_then(|log| self.of(log, broker)) {
-                history.effect(effect, own, latest, court);
+                history.effect(effect, own, latest, cx);
             }
         }
         for effect in step.effects {
             if let Effect::Append { log, .. } | Effect::Truncate { log, .. } = effect
                 && let Some((history, own)) = self.of(*log, broker)
             {
-                history.written(own, court);
+                history.written(own, cx);
             }
         }
     }
 
-    fn copies(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
-        for mut twin in self.followers.drain(..).filter(|_| !step.applies_metadata()) {
-            let Some((Request::Fetch(asked), Response::Fetch(told))) = step.heard() else { return };
-            let (id, config) = (twin.own.id(), &broker.setup().broker);
+    fn copies(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
+        for mut modeled in self.followers.drain(..).filter(|_| !step.applies_metadata()) {
+            let Some((Request::Fetch(asked), Response::Fetch(reply))) = step.received() else {
+                return;
+            };
+            let (id, config) = (modeled.own.id(), &broker.setup().broker);
             let is_own = asked.replica.is_some_and(|(_, epoch)| epoch == broker.epoch());
-            for (sent, told) in asked.partitions.iter().zip(&told.partitions).filter(|_| is_own) {
+            for (sent, reply) in asked.partitions.iter().zip(&reply.partitions).filter(|_| is_own) {
                 let own = replica(broker, &sent.topic, sent.partition).filter(|it| it.id() == id);
                 let Some(own) = own else { continue };
                 let (now, effects) = (step.now.mono, step.effects);
-                let wrong = twin.hears(&Exchange { sent, told, now, config, own, effects }).err();
+                let wrong =
+                    modeled.on_response(&Exchange { sent, reply, now, config, own, effects }).err();
                 let (holds, what) = (wrong.is_none(), wrong.unwrap_or_default());
                 rule!(
-                    court,
+                    cx,
                     LogKnowledge,
                     holds,
                     "processed a fetch response for {id}, and then differed from the model in \
@@ -133,57 +136,58 @@ impl Logs {
     }
 
     /// Updates a history after new metadata, which may have opened the log or changed its config.
-    fn hosts(&mut self, own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
+    fn hosts(&mut self, own: &Replica, step: &Step<'_>, cx: &mut CheckContext<'_>) {
         let (id, log, run) = (own.id(), own.log(), step.scenario.phases.safety);
         if let Some(history) = self.histories.get_mut(&log.id()) {
             return history.configured(log, run);
         }
-        self.histories.entry(log.id()).or_insert(History::opened(log, step)).judge(own, court);
+        self.histories.entry(log.id()).or_insert(History::opened(log, step)).judge(own, cx);
         let mark = self.found.high_watermark(own);
         // A leader that is the only ISR member commits immediately.
         let has = own.high_watermark() == mark || (own.leads() && own.high_watermark() > mark);
         rule!(
-            court,
+            cx,
             LogKeeping,
             has,
             "opened {id} with a high watermark that differs from its checkpoint"
         );
     }
 
-    fn audit(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    fn audit(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         self.audits += 1;
         for (turn, (_, own)) in (self.audits..).zip(broker.replicas()) {
             let log = own.log().id();
             let compacted = self.compacted.get(&log).copied().unwrap_or_default();
-            retention::chores(own, compacted, step, court);
+            retention::periodic(own, compacted, step, cx);
             let Some(history) = self.histories.get_mut(&log) else { continue };
-            history.audit(own, self.latest, court);
+            history.audit(own, self.latest, cx);
             // These checks scan the whole log, so they run rarely.
             if turn.is_multiple_of(32) {
-                history.judge(own, court);
-                has_indexed_its_disk(own, step, broker, court);
+                history.judge(own, cx);
+                has_indexed_its_disk(own, step, broker, cx);
             }
         }
         // A broker keeps all logs until it has applied the metadata. One log is the metadata log.
         let has_orphans =
             (1..step.logs_on_disk.saturating_sub(1)).contains(&broker.replicas().count());
-        let may = !has_orphans || court.may_owe(("strays", step.logs_on_disk), Duration::ZERO);
-        rule!(court, LogKeeping, may, "kept the log of a partition that it does not host");
+        let may = !has_orphans || cx.may_be_pending(("strays", step.logs_on_disk), Duration::ZERO);
+        rule!(cx, LogKeeping, may, "kept the log of a partition that it does not host");
         let (count, saved) = &mut self.checkpoints;
         if *saved.get_or_insert(high_watermarks(broker)) != high_watermarks(broker) {
             let every = step.scenario.broker.high_watermark_checkpoint_interval;
-            let may = court.may_owe(("checkpoint", count), 2 * every);
-            rule!(
-                court,
-                LogKeeping,
-                may,
-                "did not checkpoint its high watermarks within {every:?}"
-            );
+            let may = cx.may_be_pending(("checkpoint", count), 2 * every);
+            rule!(cx, LogKeeping, may, "did not checkpoint its high watermarks within {every:?}");
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the other effects do not change a log")]
-    fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    fn effect(
+        &mut self,
+        effect: &Effect,
+        step: &Step<'_>,
+        broker: &Broker,
+        cx: &mut CheckContext<'_>,
+    ) {
         let of = |log: &LogId| replica_of(broker, *log);
         self.saving += usize::from(matches!(effect, Effect::Save { .. }));
         match effect {
@@ -201,7 +205,7 @@ impl Logs {
                     history.is_none_or(|it| it.durable(log) >= log.end_offset())
                 });
                 rule!(
-                    court,
+                    cx,
                     LogKeeping,
                     is_clean,
                     "marked its shutdown as clean before all logs were flushed"
@@ -213,8 +217,8 @@ impl Logs {
             }
             Effect::Save { file: FileKey::LogStart(log), value } if let Some(own) = of(log) => {
                 let (id, start) = (own.id(), decode_offset(value).unwrap_or_default());
-                let may = retention::may_begin_at(start, own, step, broker, court);
-                rule!(court, LogKeeping, may, "deleted {id} below offset {start} without a reason");
+                let may = retention::may_begin_at(start, own, step, broker, cx);
+                rule!(cx, LogKeeping, may, "deleted {id} below offset {start} without a reason");
             }
             Effect::Trim { log, .. } if let Some(own) = of(log) => {
                 let mut before = step.effects.iter().take_while(|other| *other != effect);
@@ -223,27 +227,27 @@ impl Logs {
                 let may =
                     own.log().producers().is_empty() || before.any(saves) || step.begun.len() > 1;
                 rule!(
-                    court,
+                    cx,
                     LogKeeping,
                     may,
                     "deleted batches of {id} without saving the producer state"
                 );
             }
-            Effect::Rewrite { log, .. } => self.judge(*log, broker, court),
+            Effect::Rewrite { log, .. } => self.judge(*log, broker, cx),
             Effect::Note(
                 Event::LeaderStarted { partition, .. } | Event::FollowerStarted { partition, .. },
             ) if let Some(own) = broker.replica(*partition) => {
-                self.judge(own.log().id(), broker, court);
+                self.judge(own.log().id(), broker, cx);
             }
             _ => {}
         }
     }
 
-    fn judge(&mut self, log: LogId, broker: &Broker, court: &mut Court<'_>) {
+    fn judge(&mut self, log: LogId, broker: &Broker, cx: &mut CheckContext<'_>) {
         let latest = self.latest;
         if let Some((history, own)) = self.of(log, broker) {
-            history.audit(own, latest, court);
-            history.judge(own, court);
+            history.audit(own, latest, cx);
+            history.judge(own, cx);
         }
     }
 }
@@ -282,23 +286,28 @@ fn may_truncate(
     step: &Step<'_>,
     broker: &Broker,
 ) -> bool {
-    let Some((_, Response::Fetch(told))) = step.heard() else { return false };
-    told.partitions.iter().any(|told| {
-        replica(broker, &told.topic, told.partition).is_some_and(|it| it.id() == own.id())
-            && history.may_truncate(to, told)
+    let Some((_, Response::Fetch(reply))) = step.received() else { return false };
+    reply.partitions.iter().any(|reply| {
+        replica(broker, &reply.topic, reply.partition).is_some_and(|it| it.id() == own.id())
+            && history.may_truncate(to, reply)
     })
 }
 
-fn has_indexed_its_disk(own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+fn has_indexed_its_disk(
+    own: &Replica,
+    step: &Step<'_>,
+    broker: &Broker,
+    cx: &mut CheckContext<'_>,
+) {
     let (id, start) = (own.id(), own.log().start_offset());
     // The checkers receive this step's writes later, and drop a topic as soon as it is deleted.
     let writes_nothing =
         step.effects.iter().all(|it| matches!(it, Effect::Send { .. } | Effect::Respond { .. }));
-    if writes_nothing && court.checkers.image().partition(id).is_some() {
+    if writes_nothing && cx.checkers.image().partition(id).is_some() {
         let indexed = own.log().batches().map(|batch| batch.base).filter(|base| *base >= start);
-        let is_same = indexed.eq(court.checkers.written(broker.setup().server.node, id, start));
+        let is_same = indexed.eq(cx.checkers.written(broker.setup().server.node, id, start));
         rule!(
-            court,
+            cx,
             LogKnowledge,
             is_same,
             "has an index for {id} that differs from the batches on disk"

@@ -12,8 +12,8 @@ use seedlog::rng::Rng;
 use seedlog::time::Now;
 
 use super::model::Write;
-use super::trial::{Stored, Trial};
-use super::twin::{Twin, expect, remembers};
+use super::modeled::{ModeledReplica, expect, remembers};
+use super::probe::{Probe, Stored};
 
 /// The byte position of a batch's leader epoch.
 const LEADER_EPOCH: usize = 12;
@@ -55,10 +55,10 @@ pub struct Image {
 }
 
 impl Image {
-    pub fn of(trial: &Trial<'_>, stored: &[Stored]) -> Self {
-        let id = trial.own.log().id();
+    pub fn of(probe: &Probe<'_>, stored: &[Stored]) -> Self {
+        let id = probe.own.log().id();
         let keys = [FileKey::LeaderEpochs(id), FileKey::Producers(id), FileKey::LogStart(id)];
-        let files = keys.into_iter().filter_map(|key| Some((key, trial.disk.file(key)?.clone())));
+        let files = keys.into_iter().filter_map(|key| Some((key, probe.disk.file(key)?.clone())));
         Image::new(files.collect(), stored)
     }
 
@@ -190,13 +190,13 @@ pub fn draw(stored: &[Stored], rng: &mut Rng) -> End {
 /// Reopens a log with these files after `end`. Returns `None` if the model does not cover the
 /// result.
 pub fn open(
-    twin: &mut Twin,
+    modeled: &mut ModeledReplica,
     image: &mut Image,
     end: End,
     (now, out): (Now, &mut Effects),
     rng: &mut Rng,
 ) -> Result<Option<Log>, String> {
-    let (old, model) = (&twin.own.log().clone(), &mut twin.model);
+    let (old, model) = (&modeled.own.log().clone(), &mut modeled.model);
     if model.batches.is_empty() && model.start < model.end {
         return Ok(None);
     }
@@ -248,22 +248,22 @@ pub fn open(
         let is_within = |it: &&LogPoint| it.offset == start || (start..last).contains(&it.offset);
         model.epochs = log.epochs().entries().iter().filter(is_within).copied().collect();
     }
-    twin.compare(&log, out.as_slice())?;
-    if log.batch_count() == 0 && !twin.may_forget {
+    modeled.compare(&log, out.as_slice())?;
+    if log.batch_count() == 0 && !modeled.may_forget {
         let saved = snapshot.filter(|(at, _)| at.offset >= start).unwrap_or_default().1;
         expect(remembers(&saved, log.producers(), start), "its saved producer state")?;
     }
-    forgotten(twin, end, &log, now).map_or(Ok(Some(log)), Err)
+    forgotten(modeled, end, &log, now).map_or(Ok(Some(log)), Err)
 }
 
 /// Describes producer state that the log lost in the restart, including the state for deleted
 /// batches that its files should have kept.
-fn forgotten(twin: &Twin, end: End, log: &Log, now: Now) -> Option<String> {
+fn forgotten(modeled: &ModeledReplica, end: End, log: &Log, now: Now) -> Option<String> {
     let oldest = now.wall.saturating_sub(log.config().producer_id_expiration);
     let is_silent = |it: &Producer| it.transaction_start.is_none() && it.last_timestamp <= oldest;
-    let old = twin.own.log();
-    let is_kept = end == End::Crash && !twin.may_forget && log.end_offset() == old.end_offset();
-    if is_kept && !twin.has_gaps && !remembers(old.producers(), log.producers(), Offset::MAX) {
+    let old = modeled.own.log();
+    let is_kept = end == End::Crash && !modeled.may_forget && log.end_offset() == old.end_offset();
+    if is_kept && !modeled.has_gaps && !remembers(old.producers(), log.producers(), Offset::MAX) {
         return Some("the batches and transactions of its earlier producers".into());
     }
     let (id, _) = old.producers().iter().find(|(id, old)| {

@@ -9,20 +9,20 @@ use seedlog::message::{Request, Response};
 use seedlog::replica::Replica;
 use seedlog::time::{Instant, millis};
 
-use crate::answers::replica;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
+use crate::responses::replica;
 
 /// Checks a log's periodic maintenance. For `compacted`, see [`super::Logs`].
-pub fn chores(own: &Replica, compacted: Offset, step: &Step<'_>, court: &mut Court<'_>) {
+pub fn periodic(own: &Replica, compacted: Offset, step: &Step<'_>, cx: &mut CheckContext<'_>) {
     let (id, log, topic) = (own.id(), own.log(), &own.log().config().topic);
     let (start, active) = (log.start_offset(), active(log));
     let skew = (step.now.wall.0 - millis(step.now.mono.since(Instant::ZERO))) / 100;
     let mut owes = |task: &str, progress: i64| {
-        let may = court.may_owe(
+        let may = cx.may_be_pending(
             (task, id, progress, skew),
             2 * step.scenario.broker.log_retention_check_interval,
         );
-        rule!(court, LogKeeping, may, "did not {task} of {id}");
+        rule!(cx, LogKeeping, may, "did not {task} of {id}");
     };
     let mut segments = log.segments();
     if let (Some(first), Some(second)) = (segments.next(), segments.next())
@@ -77,7 +77,7 @@ pub fn may_begin_at(
     own: &Replica,
     step: &Step<'_>,
     broker: &Broker,
-    court: &Court<'_>,
+    cx: &CheckContext<'_>,
 ) -> bool {
     let is_own =
         |topic, partition| replica(broker, topic, partition).is_some_and(|it| it.id() == own.id());
@@ -89,15 +89,15 @@ pub fn may_begin_at(
         })
     };
     let is_asked = is_asked_for(start);
-    let newest = court.checkers.newest_below(broker.setup().server.node, own.id(), start);
+    let newest = cx.checkers.newest_below(broker.setup().server.node, own.id(), start);
     // A log that is being opened may return to its saved start offset.
     let Some(newest) = newest.filter(|_| !is_asked && !step.applies_metadata()) else {
         return true;
     };
     let (log, topic) = (own.log(), &own.log().config().topic);
-    if let Some((_, Response::Fetch(told))) = step.heard() {
-        let mut told = told.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
-        return told.any(|told| start <= told.log_start_offset);
+    if let Some((_, Response::Fetch(reply))) = step.received() {
+        let mut reply = reply.partitions.iter().filter(|it| is_own(&it.topic, it.partition));
+        return reply.any(|reply| start <= reply.log_start_offset);
     }
     let is_old = topic.retention.is_some_and(|time| newest < step.now.wall.saturating_sub(time));
     // A queued request may delete more in the same step, so the size in between is unknown.

@@ -20,20 +20,20 @@ use seedlog::time::Duration;
 use super::copying::Exchange;
 use super::flushes::Flushes;
 use super::model::{Write, size};
+use super::modeled::{CheckResult, ModeledReplica, expect, writes};
+use super::probe::Probe;
 use super::restart::{self, End, Image};
-use super::trial::Trial;
-use super::twin::{Twin, Verdict, expect, writes};
 use crate::replicas::context;
 
 /// The maximum number of operations before the final restart. Each has its own leader epoch.
 const MAX_OPERATIONS: i32 = 6;
 
 struct Walk<'a> {
-    trial: &'a Trial<'a>,
+    probe: &'a Probe<'a>,
     ctx: Context<'a>,
     /// The partition metadata that the clone receives.
     state: PartitionImage,
-    twin: Twin,
+    modeled: ModeledReplica,
     /// The files on the clone's disk.
     image: Image,
     /// The leader epoch file that a crash may leave while later saves are in progress.
@@ -46,8 +46,8 @@ struct Walk<'a> {
     rng: &'a mut Rng,
 }
 
-pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
-    let (own, ctx) = (trial.own, context(trial.broker, trial.now));
+pub fn walk(probe: &Probe<'_>, rng: &mut Rng) -> CheckResult {
+    let (own, ctx) = (probe.own, context(probe.broker, probe.now));
     let Some(state) = ctx.image.partition(own.id()) else { return Ok(()) };
     let state = PartitionImage {
         leader: NodeId(i32::MAX),
@@ -57,18 +57,18 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
         ..PartitionImage::clone(state)
     };
     let mut walk = Walk {
-        trial,
+        probe,
         ctx,
         state,
-        twin: Twin::of(own, trial.stored, trial.history),
-        image: Image::of(trial, &[]),
+        modeled: ModeledReplica::of(own, probe.stored, probe.history),
+        image: Image::of(probe, &[]),
         older: None,
-        flushes: trial.history.flushes.clone(),
+        flushes: probe.history.flushes.clone(),
         epoch: own.leader_epoch(),
         operations: Vec::new(),
         rng,
     };
-    walk.twin.own.apply(&ctx, &walk.state, &mut Effects::new());
+    walk.modeled.own.apply(&ctx, &walk.state, &mut Effects::new());
     let verdict = walk.go();
     verdict.map_err(|what| {
         format!("{}, and then differed from the model in {what}", walk.operations.join(", "))
@@ -76,7 +76,7 @@ pub fn walk(trial: &Trial<'_>, rng: &mut Rng) -> Verdict {
 }
 
 impl Walk<'_> {
-    fn go(&mut self) -> Verdict {
+    fn go(&mut self) -> CheckResult {
         for _ in 0..self.rng.pick(&[0, 2, 4, MAX_OPERATIONS]) {
             self.epoch.0 += 1;
             match self.rng.below(12) {
@@ -89,13 +89,13 @@ impl Walk<'_> {
             }
             self.complete_flush()?;
         }
-        let batches = &self.twin.model.batches;
+        let batches = &self.modeled.model.batches;
         let end = if batches.is_empty() { End::Crash } else { restart::draw(batches, self.rng) };
         self.restart(end)
     }
 
     fn log(&self) -> &Log {
-        self.twin.own.log()
+        self.modeled.own.log()
     }
 
     fn epochs_file(&self) -> FileKey {
@@ -104,7 +104,7 @@ impl Walk<'_> {
 
     /// Picks an offset within the log, or next to a log or segment boundary.
     fn offset(&mut self) -> Offset {
-        let model = &self.twin.model;
+        let model = &self.modeled.model;
         let (start, end) = (model.start, model.end);
         let within = start + self.rng.below((end - start).unsigned_abs() + 1).cast_signed();
         let segment = self.rng.pick(&model.segments);
@@ -122,18 +122,18 @@ impl Walk<'_> {
         }
         self.image.write(out.as_slice());
         out.as_slice().iter().for_each(|effect| self.flushes.effect(effect));
-        self.twin.own = own;
+        self.modeled.own = own;
     }
 
-    fn restart(&mut self, end: End) -> Verdict {
+    fn restart(&mut self, end: End) -> CheckResult {
         if let Some(older) = self.older.take().filter(|_| self.rng.chance(2, 3)) {
             self.image.files.insert(self.epochs_file(), older);
         }
         self.operations.push(format!("was reopened ({end:?})"));
         let (now, out) = (self.ctx.now, &mut Effects::new());
-        let log = restart::open(&mut self.twin, &mut self.image, end, (now, out), self.rng)?;
+        let log = restart::open(&mut self.modeled, &mut self.image, end, (now, out), self.rng)?;
         if let Some(log) = log {
-            let mut own = Replica::new(self.twin.own.id(), log);
+            let mut own = Replica::new(self.modeled.own.id(), log);
             own.apply(&self.ctx, &self.state, out);
             self.flushes = Flushes::default();
             self.write(own, out);
@@ -141,57 +141,57 @@ impl Walk<'_> {
         Ok(())
     }
 
-    fn complete_flush(&mut self) -> Verdict {
+    fn complete_flush(&mut self) -> CheckResult {
         let last = self.flushes.under_way().pop();
         let Some(upto) = last.filter(|_| self.rng.chance(1, 2)) else { return Ok(()) };
-        let Twin { own, model, .. } = &mut self.twin;
+        let ModeledReplica { own, model, .. } = &mut self.modeled;
         own.log_mut().flushed(upto);
         model.flushed = model.flushed.max(self.flushes.done(upto));
         expect(own.log().flushed_offset() == model.flushed, "its flushed offset after a flush")
     }
 
     /// Applies a retention limit that falls exactly on a segment boundary.
-    fn retain(&mut self) -> Verdict {
+    fn retain(&mut self) -> CheckResult {
         let segments: Vec<_> = self.log().segments().copied().collect();
         let (edge, less, now) = (self.rng.pick(&segments), self.rng.below(2), self.ctx.now);
         let age = (now.wall.0 - edge.max_timestamp.0).unsigned_abs().saturating_sub(less);
-        let bytes = size(self.twin.model.since(edge.base)) + less;
+        let bytes = size(self.modeled.model.since(edge.base)) + less;
         let limits = [(Some(Duration::from_millis(age)), None), (None, Some(bytes))];
         let ((retention, retention_bytes), cleanup_policy) = (self.rng.pick(&limits), Delete);
         let topic = TopicConfig::clone(&self.log().config().topic);
         let topic = TopicConfig { cleanup_policy, retention, retention_bytes, ..topic };
         self.operations
             .push(format!("applied a retention of {retention:?} or {retention_bytes:?} bytes"));
-        let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
+        let (mut own, out) = (self.modeled.own.clone(), &mut Effects::new());
         own.update_config(Arc::new(topic));
         let committed = own.high_watermark();
-        self.twin.model.retain(own.log(), now.wall, committed);
+        self.modeled.model.retain(own.log(), now.wall, committed);
         own.log_mut().retain(now, committed, out);
-        self.twin.compare(own.log(), out.as_slice())?;
+        self.modeled.compare(own.log(), out.as_slice())?;
         self.write(own, out);
         Ok(())
     }
 
-    fn fetch(&mut self) -> Verdict {
-        let (mut own, out) = (self.twin.own.clone(), &mut Effects::new());
+    fn fetch(&mut self) -> CheckResult {
+        let (mut own, out) = (self.modeled.own.clone(), &mut Effects::new());
         self.ctx.now.mono += self.ctx.config.replica_fetch_backoff;
         let mut sent = own.fetch_request(&self.ctx).ok_or("the end of its fetch backoff")?;
-        let mut told = FetchedPartition::refused(&sent, ErrorCode::None);
-        (told.high_watermark, told.log_start_offset) = (self.offset(), self.offset());
+        let mut reply = FetchedPartition::refused(&sent, ErrorCode::None);
+        (reply.high_watermark, reply.log_start_offset) = (self.offset(), self.offset());
         let (offset, near) = (self.offset(), self.offset());
         let epoch = self.log().epoch_at(near).map_or(0, |it| it.0) + self.rng.pick(&[-1, 0, 0, 1]);
         let leader = LogPoint { epoch: LeaderEpoch(epoch.max(0)), offset };
         match self.rng.below(8) {
-            0 | 1 => told.diverging = Some(leader),
+            0 | 1 => reply.diverging = Some(leader),
             2 | 3 => {
-                told.error = ErrorCode::OffsetOutOfRange;
-                told.diverging = self.rng.chance(7, 8).then_some(leader);
-                told.records = Records::Inline(self.producers(told.log_start_offset));
+                reply.error = ErrorCode::OffsetOutOfRange;
+                reply.diverging = self.rng.chance(7, 8).then_some(leader);
+                reply.records = Records::Inline(self.producers(reply.log_start_offset));
             }
-            4 => told.high_watermark = told.log_start_offset,
+            4 => reply.high_watermark = reply.log_start_offset,
             _ => {
-                told.records = Records::Inline(self.batches());
-                told.log_start_offset = self.rng.pick(&[told.log_start_offset, Offset::ZERO]);
+                reply.records = Records::Inline(self.batches());
+                reply.log_start_offset = self.rng.pick(&[reply.log_start_offset, Offset::ZERO]);
             }
         }
         // Simulate a delayed response, meant for a log with a different end.
@@ -200,23 +200,30 @@ impl Walk<'_> {
             1 => sent.last_fetched_epoch.0 += 1,
             _ => {}
         }
-        let offsets = told.log_start_offset..told.high_watermark;
+        let offsets = reply.log_start_offset..reply.high_watermark;
         self.operations
-            .push(format!("received {} with {offsets:?} and {:?}", told.error, told.diverging));
-        own.fetched(&self.ctx, &sent, &told, out);
+            .push(format!("received {} with {offsets:?} and {:?}", reply.error, reply.diverging));
+        own.fetched(&self.ctx, &sent, &reply, out);
         own.check();
         let (now, config, effects) = (self.ctx.now.mono, self.ctx.config, out.as_slice());
-        let is_left_behind = !told.error.is_ok()
-            && told.log_start_offset >= self.twin.model.end
-            && told.log_start_offset > self.twin.model.start;
-        let old = is_left_behind.then(|| self.twin.model.batches.clone());
-        self.twin.hears(&Exchange { sent: &sent, told: &told, now, config, own: &own, effects })?;
+        let is_left_behind = !reply.error.is_ok()
+            && reply.log_start_offset >= self.modeled.model.end
+            && reply.log_start_offset > self.modeled.model.start;
+        let old = is_left_behind.then(|| self.modeled.model.batches.clone());
+        self.modeled.on_response(&Exchange {
+            sent: &sent,
+            reply: &reply,
+            now,
+            config,
+            own: &own,
+            effects,
+        })?;
         self.write(own, out);
-        if let Some(old) = old.filter(|_| self.log().start_offset() == told.log_start_offset)
+        if let Some(old) = old.filter(|_| self.log().start_offset() == reply.log_start_offset)
             && self.rng.chance(1, 4)
         {
             self.operations.push("got its old batches back after a power loss".into());
-            self.twin.model.batches = old;
+            self.modeled.model.batches = old;
             return self.restart(End::Crash);
         }
         Ok(())
@@ -238,7 +245,7 @@ impl Walk<'_> {
 
     /// Restamps batches of the run as a later leader's batches, at or near the clone's log end.
     fn batches(&mut self) -> Vec<Bytes> {
-        let (stored, model) = (self.trial.stored, &self.twin.model);
+        let (stored, model) = (self.probe.stored, &self.modeled.model);
         let (mut base, is_empty) = (model.end, model.start == model.end);
         let mut epoch = self.earlier_epoch().unwrap_or(self.epoch);
         let is_open_at =
@@ -275,7 +282,7 @@ impl Walk<'_> {
     /// Returns an epoch before that of the last deleted batch, which is possible after an unclean
     /// election.
     fn earlier_epoch(&self) -> Option<LeaderEpoch> {
-        let (model, snapshot) = (&self.twin.model, self.image.snapshot(self.log()));
+        let (model, snapshot) = (&self.modeled.model, self.image.snapshot(self.log()));
         let is_free = model.epochs.is_empty() && snapshot.is_none_or(|it| it.0.offset <= model.end);
         let last = model.last().filter(|last| is_free && last.leader_epoch.0 > 0)?;
         Some(LeaderEpoch(last.leader_epoch.0 - 1))

@@ -9,7 +9,7 @@ use seedlog::ids::PartitionId;
 use seedlog::message::admin::{AlterConfig, AlterConfigsRequest, ConfigChange, ConfigResource};
 use seedlog::metadata::Image;
 
-use super::{Order, Part, only_one, require};
+use super::{AdminChange, Part, only_one, require};
 
 pub type Settings = BTreeMap<Arc<str>, Arc<str>>;
 
@@ -122,7 +122,7 @@ fn changed(
     Some(Ok(wanted))
 }
 
-impl Order<'_> {
+impl AdminChange<'_> {
     pub(super) fn configure(self, request: &AlterConfigsRequest) -> Option<Vec<Part>> {
         let none = Settings::new();
         let part = |(resource, changes): &(ConfigResource, Vec<AlterConfig>)| {

@@ -1,8 +1,8 @@
 //! D8: the controller executes valid admin requests and rejects invalid ones.
 
 mod configs;
+mod fuzzed;
 mod replicas;
-mod strays;
 mod topics;
 
 use seedlog::error::ErrorCode;
@@ -12,10 +12,10 @@ use seedlog::message::{Request, Response};
 use seedlog::metadata::{Image, PartitionImage};
 
 pub use self::configs::{MIN_ISR, min_isr_of};
+pub use self::fuzzed::Fuzzer;
 pub use self::replicas::reassignments;
-pub use self::strays::Stray;
 pub use self::topics::describes_new_topics;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 
 /// The expected error for each part of a request.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ impl Errors {
         reason = "the other responses do not belong to admin requests"
     )]
     pub fn are_those_of(&self, response: &Response) -> bool {
-        let told: Vec<ErrorCode> = match response {
+        let reply: Vec<ErrorCode> = match response {
             Response::CreateTopics(it) => it.topics.iter().map(|it| it.error).collect(),
             Response::DeleteTopics(it) => it.topics.iter().map(|it| it.error).collect(),
             Response::CreatePartitions(it) => it.topics.iter().map(|it| it.1).collect(),
@@ -39,13 +39,13 @@ impl Errors {
             Response::DescribeQuorum(it) => vec![it.error],
             _ => return false,
         };
-        told == self.0
+        reply == self.0
     }
 }
 
 /// The metadata before and after a request.
 #[derive(Clone, Copy)]
-struct Order<'a> {
+struct AdminChange<'a> {
     old: &'a Image,
     new: &'a Image,
     step: &'a Step<'a>,
@@ -72,9 +72,9 @@ pub fn judge(
     old: &Image,
     new: &Image,
     step: &Step<'_>,
-    court: &mut Court<'_>,
+    cx: &mut CheckContext<'_>,
 ) -> Option<Errors> {
-    let order = Order { old, new, step };
+    let order = AdminChange { old, new, step };
     let (parts, validate_only) = match request {
         Request::CreateTopics(it) => (order.create(&it.topics)?, it.validate_only),
         Request::DeleteTopics(it) => (order.delete(&it.topics), false),
@@ -86,7 +86,7 @@ pub fn judge(
         _ => return None,
     };
     let is_done = validate_only || parts.iter().all(|part| part.outcome != Ok(false));
-    rule!(court, JustController, is_done, "did not execute {request:?}");
+    rule!(cx, JustController, is_done, "did not execute {request:?}");
     let may_change = |about: &ConfigResource| {
         !validate_only && parts.iter().any(|part| part.outcome.is_ok() && part.about == *about)
     };
@@ -99,7 +99,7 @@ pub fn judge(
     };
     let stays = old.configs.keys().chain(new.configs.keys()).all(has_same_settings)
         && old.names.keys().chain(new.names.keys()).all(has_same_partitions);
-    rule!(court, JustController, stays, "changed unrelated metadata for {request:?}");
+    rule!(cx, JustController, stays, "changed unrelated metadata for {request:?}");
     Some(Errors(parts.iter().map(|part| part.outcome.err().unwrap_or_default()).collect()))
 }
 

@@ -9,7 +9,7 @@ use seedlog::message::admin::{
 };
 use seedlog::metadata::{Image, PartitionImage};
 
-use super::{Order, Part, are_replicas, only_one, partition, partitions, require};
+use super::{AdminChange, Part, are_replicas, only_one, partition, partitions, require};
 
 pub fn reassignments(request: &ListReassignmentsRequest, image: &Image) -> Response {
     let moving = image.partitions().filter(|(_, state)| state.is_reassigning());
@@ -31,7 +31,7 @@ pub fn reassignments(request: &ListReassignmentsRequest, image: &Image) -> Respo
     })
 }
 
-impl<'a> Order<'a> {
+impl<'a> AdminChange<'a> {
     /// Returns a partition's state before and after the request.
     fn both(
         self,

@@ -10,7 +10,7 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::metadata::{Image, PartitionImage};
 
 use super::configs::{Settings, is_topic_setting};
-use super::{Order, Part, are_replicas, only_one, partitions, require};
+use super::{AdminChange, Part, are_replicas, only_one, partitions, require};
 
 /// The maximum number of partitions that one request may create.
 const MAX_NEW_PARTITIONS: usize = 10_000;
@@ -22,20 +22,20 @@ fn collide(one: &str, other: &str) -> bool {
 
 /// Returns whether a response has each new topic's partition count, replication factor and config
 /// sources (KIP-525). The whole id must be random (KIP-516), unless the request only validates.
-pub fn describes_new_topics(request: &CreateTopicsRequest, told: &CreateTopicsResponse) -> bool {
-    let is_true = |(asked, told): (&CreatableTopic, &CreatedTopic)| {
+pub fn describes_new_topics(request: &CreateTopicsRequest, reply: &CreateTopicsResponse) -> bool {
+    let is_true = |(asked, reply): (&CreatableTopic, &CreatedTopic)| {
         let numbers = match asked.assignments.first() {
             Some((_, replicas)) => [asked.assignments.len(), replicas.len()].map(Some),
             None => [asked.num_partitions, asked.replication_factor.into()].map(count),
         };
-        let told_numbers = [told.num_partitions, told.replication_factor.into()].map(count);
+        let told_numbers = [reply.num_partitions, reply.replication_factor.into()].map(count);
         let is_own = |name: &str| asked.configs.iter().any(|own| *own.0 == *name);
-        told.name == asked.name
-            && told.id.to_bytes().chunks(8).all(|half| (half == [0; 8]) == request.validate_only)
-            && numbers.iter().zip(told_numbers).all(|(asked, told)| asked.or(told) == told)
-            && told.configs.iter().all(|it| (it.source == ConfigSource::Topic) == is_own(&it.name))
+        reply.name == asked.name
+            && reply.id.to_bytes().chunks(8).all(|half| (half == [0; 8]) == request.validate_only)
+            && numbers.iter().zip(told_numbers).all(|(asked, reply)| asked.or(reply) == reply)
+            && reply.configs.iter().all(|it| (it.source == ConfigSource::Topic) == is_own(&it.name))
     };
-    request.topics.iter().zip(&told.topics).filter(|(_, told)| told.error.is_ok()).all(is_true)
+    request.topics.iter().zip(&reply.topics).filter(|(_, reply)| reply.error.is_ok()).all(is_true)
 }
 
 /// Returns `None` for -1, which requests the default.
@@ -49,7 +49,7 @@ enum Replicas<'a> {
     Placed { count: usize, factor: usize },
 }
 
-impl Order<'_> {
+impl AdminChange<'_> {
     pub(super) fn create(self, topics: &[CreatableTopic]) -> Option<Vec<Part>> {
         let names = || topics.iter().map(|topic| &topic.name);
         if names().any(|one| names().any(|other| collide(one, other))) {

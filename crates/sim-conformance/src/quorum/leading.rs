@@ -11,10 +11,10 @@ use seedlog::message::overview::QuorumReplica;
 use seedlog::message::raft::ReplicaKey;
 use seedlog::time::{Instant, Timestamp};
 
-use super::Moment;
-use super::links::{Asked, Links};
+use super::StepView;
+use super::links::{Links, SentRequest};
 use super::storage::Storage;
-use crate::court::Court;
+use crate::context::CheckContext;
 
 #[derive(Clone)]
 pub struct Leading {
@@ -40,7 +40,7 @@ struct Progress {
 }
 
 impl Leading {
-    pub fn new(epoch_start: Offset, at: Moment<'_>) -> Self {
+    pub fn new(epoch_start: Offset, at: StepView<'_>) -> Self {
         // The voters' directory ids are configuration that only `describe` exposes.
         let voters = at.raft.describe(at.step.now).voters.into_iter().map(|it| it.key);
         Leading {
@@ -61,19 +61,19 @@ impl Leading {
         self.replicas.get(replica).map_or(Offset::ZERO, |progress| progress.end)
     }
 
-    pub fn heirs(&self) -> Vec<ReplicaKey> {
-        let mut heirs = self.voters.clone();
-        heirs.sort_by_key(|voter| Reverse(self.end_of(voter)));
-        heirs
+    pub fn successors(&self) -> Vec<ReplicaKey> {
+        let mut successors = self.voters.clone();
+        successors.sort_by_key(|voter| Reverse(self.end_of(voter)));
+        successors
     }
 
-    fn next_begin_epoch(at: Moment<'_>) -> Instant {
+    fn next_begin_epoch(at: StepView<'_>) -> Instant {
         at.now() + at.step.scenario.quorum.fetch_timeout / 2
     }
 
     /// Records a BeginQuorumEpoch, and returns whether it is allowed. A fetch may arrive later in
     /// the same step.
-    pub fn sends_begin_epoch(&mut self, voter: NodeId, at: Moment<'_>) -> bool {
+    pub fn sends_begin_epoch(&mut self, voter: NodeId, at: StepView<'_>) -> bool {
         let Some(due) = self.begin_epoch_due.get(&voter).copied() else { return false };
         if due <= at.now() {
             self.begin_epoch_due.remove(&voter);
@@ -82,7 +82,7 @@ impl Leading {
     }
 
     /// Records that a request got a response or was lost.
-    pub fn has_told(&mut self, asked: &Asked, epoch: QuorumEpoch, at: Moment<'_>) {
+    pub fn has_told(&mut self, asked: &SentRequest, epoch: QuorumEpoch, at: StepView<'_>) {
         if matches!(&*asked.request, Request::BeginQuorumEpoch(begin) if begin.epoch == epoch) {
             self.begin_epoch_due.insert(asked.to, Self::next_begin_epoch(at));
         }
@@ -95,7 +95,7 @@ impl Leading {
         replica: ReplicaKey,
         reaches: Option<Offset>,
         before: &Storage,
-        at: Moment<'_>,
+        at: StepView<'_>,
     ) {
         self.is_ambiguous |= before.end != at.raft.end_offset();
         let mut progress = self.replicas.remove(&replica).unwrap_or_default();
@@ -121,7 +121,7 @@ impl Leading {
     }
 
     /// Returns the latest time since which a majority has fetched, or `None` for a single voter.
-    pub fn majority_heard(&self, at: Moment<'_>) -> Option<Instant> {
+    pub fn majority_heard(&self, at: StepView<'_>) -> Option<Instant> {
         let heard = |voter| self.replicas.get(voter).map_or(self.since, |it| it.fetched);
         let times = self.voters.iter().map(heard);
         let since = |time: &Instant| times.clone().filter(|other| other >= time).count();
@@ -129,7 +129,13 @@ impl Leading {
     }
 
     /// Checks the leader after each step. `before` is its storage before the step.
-    pub fn leads(&self, links: &Links, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+    pub fn leads(
+        &self,
+        links: &Links,
+        before: &Storage,
+        at: StepView<'_>,
+        cx: &mut CheckContext<'_>,
+    ) {
         let ends = self.voters.iter().map(|it| self.end_of(it)).chain([at.raft.flushed_end()]);
         let is_backed =
             |end: &Offset| 2 * ends.clone().filter(|it| it >= end).count() > at.voters();
@@ -138,23 +144,23 @@ impl Leading {
         let (is, wanted) =
             (at.raft.high_watermark(), backed.fold(before.high_watermark, Offset::max));
         rule!(
-            court,
+            cx,
             JustVoter,
             is == wanted,
             "has high watermark {is} as the quorum leader; expected {wanted}"
         );
         for (voter, due) in &self.begin_epoch_due {
             let may = links.will_send(*voter, *due, at);
-            rule!(court, JustVoter, may, "did not send BeginQuorumEpoch to node {voter}");
+            rule!(cx, JustVoter, may, "did not send BeginQuorumEpoch to node {voter}");
         }
         if !at.has_queued_requests() {
-            self.trims(before, at, court);
+            self.trims(before, at, cx);
         }
     }
 
     /// Checks that the leader keeps the log for replicas that still read it, but not across two
     /// snapshots.
-    fn trims(&self, before: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+    fn trims(&self, before: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let Some(snapshot) = at.raft.snapshot_point().filter(|it| *it != before.start) else {
             return;
         };
@@ -168,7 +174,7 @@ impl Leading {
                 if self.replicas.get(&fetch.replica).is_some_and(has_agreed));
         let may = if is_read && !is_second { !trims } else { trims || !looks };
         rule!(
-            court,
+            cx,
             LogKeeping,
             may,
             "deleted metadata that a replica still needs, or kept metadata that none needs"
@@ -176,25 +182,25 @@ impl Leading {
     }
 
     /// Checks the DescribeQuorum data (KIP-836).
-    pub fn describes(&self, at: Moment<'_>, court: &mut Court<'_>) {
-        let (now, told) = (at.step.now, at.raft.describe(at.step.now));
+    pub fn describes(&self, at: StepView<'_>, cx: &mut CheckContext<'_>) {
+        let (now, reply) = (at.step.now, at.raft.describe(at.step.now));
         let time = |then: Option<Instant>| {
             then.map_or(Timestamp::NONE, |then| now.wall.saturating_sub(now.mono.since(then)))
         };
-        let is_true = |told: &QuorumReplica| {
-            let known = self.replicas.get(&told.key);
+        let is_true = |reply: &QuorumReplica| {
+            let known = self.replicas.get(&reply.key);
             let end = known.filter(|it| it.agreed.is_some()).map_or(Offset::NONE, |it| it.end);
             let fetched = time(known.map(|it| it.fetched));
             let caught_up = time(known.and_then(|it| it.caught_up));
-            if told.key == at.raft.key() {
-                return (told.end, told.fetched) == (at.raft.end_offset(), now.wall);
+            if reply.key == at.raft.key() {
+                return (reply.end, reply.fetched) == (at.raft.end_offset(), now.wall);
             }
-            (told.end, told.fetched) == (end, fetched)
-                && (told.caught_up == caught_up || self.is_ambiguous)
+            (reply.end, reply.fetched) == (end, fetched)
+                && (reply.caught_up == caught_up || self.is_ambiguous)
         };
         let observers = self.replicas.keys().filter(|key| !self.is_voter(**key)).count();
-        let is_right = told.observers.len() == observers
-            && told.voters.iter().chain(&told.observers).all(is_true);
-        rule!(court, JustVoter, is_right, "described the quorum incorrectly: {told:?}");
+        let is_right = reply.observers.len() == observers
+            && reply.voters.iter().chain(&reply.observers).all(is_true);
+        rule!(cx, JustVoter, is_right, "described the quorum incorrectly: {reply:?}");
     }
 }

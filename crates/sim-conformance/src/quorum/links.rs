@@ -9,8 +9,8 @@ use seedlog::message::Request;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_cluster::scenario::CONTROLLER_BASE;
 
-use super::Moment;
-use crate::court::Step;
+use super::StepView;
+use crate::context::Step;
 
 /// The id space of the quorum's connections.
 pub const SPACE: u8 = 1;
@@ -18,7 +18,7 @@ pub const SPACE: u8 = 1;
 #[derive(Clone, Default)]
 pub struct Links {
     by_node: BTreeMap<NodeId, Link>,
-    in_flight: Vec<Asked>,
+    in_flight: Vec<SentRequest>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ enum Link {
 }
 
 #[derive(Clone)]
-pub struct Asked {
+pub struct SentRequest {
     pub to: NodeId,
     pub id: (ConnId, CorrelationId),
     pub request: Arc<Request>,
@@ -63,7 +63,7 @@ impl Links {
     }
 
     /// Records connections that open and close. Returns the requests that were lost with them.
-    pub fn closed(&mut self, step: &Step<'_>) -> Vec<Asked> {
+    pub fn closed(&mut self, step: &Step<'_>) -> Vec<SentRequest> {
         if let Input::Opened { conn } = step.input
             && let Some((_, link)) = self.of(*conn)
         {
@@ -78,14 +78,14 @@ impl Links {
         lost
     }
 
-    pub fn answered(&mut self, step: &Step<'_>) -> Option<Asked> {
+    pub fn answered(&mut self, step: &Step<'_>) -> Option<SentRequest> {
         let Input::Response { conn, correlation, .. } = step.input else { return None };
         let index = self.in_flight.iter().position(|asked| asked.id == (*conn, *correlation))?;
         Some(self.in_flight.remove(index))
     }
 
     /// Applies an effect, and returns the request that it sends to a voter, if any.
-    pub fn effect(&mut self, effect: &Effect) -> Option<Asked> {
+    pub fn effect(&mut self, effect: &Effect) -> Option<SentRequest> {
         if let Effect::Connect { conn, to } = effect
             && conn.space() == SPACE
         {
@@ -93,14 +93,14 @@ impl Links {
         }
         let Effect::Send { conn, correlation, request } = effect else { return None };
         let to = *self.of(*conn)?.0;
-        let asked = Asked { to, id: (*conn, *correlation), request: Arc::clone(request) };
+        let asked = SentRequest { to, id: (*conn, *correlation), request: Arc::clone(request) };
         self.in_flight.push(asked.clone());
         Some(asked)
     }
 
     /// Returns whether the node will send to voter `to` by `due`, or as soon as it has a
     /// connection.
-    pub fn will_send(&self, to: NodeId, due: Instant, at: Moment<'_>) -> bool {
+    pub fn will_send(&self, to: NodeId, due: Instant, at: StepView<'_>) -> bool {
         match self.by_node.get(&to) {
             Some(Link::Connecting(_)) => true,
             Some(Link::Open(_)) | None => at.wakes_by(due),
@@ -113,6 +113,6 @@ impl Links {
 }
 
 /// Returns the quorum's backoff range.
-pub fn pause(failures: u32, at: Moment<'_>) -> (Duration, Duration) {
+pub fn pause(failures: u32, at: StepView<'_>) -> (Duration, Duration) {
     backoff(at.step.scenario.quorum.retry_backoff, Duration::from_secs(1), failures)
 }

@@ -3,16 +3,16 @@
 //! A reference model receives the same inputs as the node. It computes the next role, the
 //! responses, and the requests that must be sent with their deadlines.
 
+mod election;
 mod following;
+mod fuzzed;
+mod fuzzed_responses;
 mod leading;
 mod links;
-mod misanswers;
 mod node;
 mod recovery;
 mod serving;
-mod standing;
 mod storage;
-mod strays;
 
 use seedlog::event::Event;
 use seedlog::ids::NodeId;
@@ -22,7 +22,7 @@ use seedlog::time::Instant;
 use seedlog_sim_cluster::scenario::CONTROLLER_BASE;
 
 use self::node::Node;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 use super::requests::Requests;
 
 pub use self::links::{backoff, closed, controller_at};
@@ -37,13 +37,13 @@ pub struct Voter {
 
 /// A step, with the state of the node after it.
 #[derive(Clone, Copy)]
-struct Moment<'a> {
+struct StepView<'a> {
     step: &'a Step<'a>,
     raft: &'a Raft,
     requests: &'a Requests,
 }
 
-impl Moment<'_> {
+impl StepView<'_> {
     fn now(self) -> Instant {
         self.step.now.mono
     }
@@ -86,25 +86,25 @@ impl Voter {
         step: &Step<'_>,
         raft: &Raft,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
-        let at = Moment { step, raft, requests };
+        let at = StepView { step, raft, requests };
         let is_broker = raft.key().node.0 <= CONTROLLER_BASE;
         let Some(node) = &mut self.node else {
-            self.node = Some(Node::started(at, court));
+            self.node = Some(Node::started(at, cx));
             return;
         };
         if !is_broker || at.is_of_quorum() {
-            node.step(at, court);
+            node.step(at, cx);
         }
         if step.is_audit {
-            node.storage.audit(at, node.following.downloads(), court);
+            node.storage.audit(at, node.following.downloads(), cx);
         }
-        if !is_broker && step.now.mono.since(self.tried) >= strays::EVERY {
+        if !is_broker && step.now.mono.since(self.tried) >= fuzzed::EVERY {
             self.tried = step.now.mono;
-            strays::try_on_copy(node, at, court);
-            misanswers::try_on_copy(node, at, court);
-            recovery::try_on_copy(&node.storage, at, court);
+            fuzzed::probe_clone(node, at, cx);
+            fuzzed_responses::probe_clone(node, at, cx);
+            recovery::probe_clone(&node.storage, at, cx);
         }
     }
 }

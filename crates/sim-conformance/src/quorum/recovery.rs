@@ -14,9 +14,9 @@ use seedlog::raft::{Entry, Raft};
 use seedlog::rng::Rng;
 use seedlog_sim_cluster::cluster::Cluster;
 
-use super::Moment;
+use super::StepView;
 use super::storage::{LOG, Storage};
-use crate::court::Court;
+use crate::context::CheckContext;
 
 /// The number of log batches after the snapshot that the probe uses.
 const BATCHES: usize = 3;
@@ -112,7 +112,7 @@ fn flipped(bytes: &Bytes) -> Bytes {
 }
 
 /// Returns the config of a quorum whose only voter is `key`.
-fn config(key: ReplicaKey, at: Moment<'_>) -> Arc<ServerConfig> {
+fn config(key: ReplicaKey, at: StepView<'_>) -> Arc<ServerConfig> {
     let endpoint = Endpoint { host: "copy".into(), port: 0 };
     Arc::new(ServerConfig {
         node: key.node,
@@ -126,7 +126,7 @@ fn config(key: ReplicaKey, at: Moment<'_>) -> Arc<ServerConfig> {
     })
 }
 
-pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
+pub fn probe_clone(storage: &Storage, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     let (own, snapshot) = (at.raft.key(), storage.snapshot_file.as_ref());
     let start = storage.snapshot.unwrap_or_default().offset;
     let entries: Vec<&Entry> = at.raft.entries(start).take(BATCHES).collect();
@@ -158,7 +158,7 @@ pub fn try_on_copy(storage: &Storage, at: Moment<'_>, court: &mut Court<'_>) {
         out.as_slice().contains(&Effect::Halt) == has_to_halt && (has_to_halt || is_restored);
     let who = if is_voter { "a voter" } else { "an observer" };
     rule!(
-        court,
+        cx,
         JustVoter,
         is_right,
         "failed a probe: as {who}, it started incorrectly after this disk damage: {damage:?}"

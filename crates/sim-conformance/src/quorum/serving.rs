@@ -9,24 +9,24 @@ use seedlog::message::raft::{FetchSnapshotRequest, FetchSnapshotResponse, Quorum
 use seedlog::message::{Request, Response};
 use seedlog::raft::Raft;
 
-use super::Moment;
+use super::StepView;
+use super::election::ElectionState;
 use super::leading::Leading;
-use super::standing::Standing;
 use super::storage::Storage;
-use crate::court::Court;
+use crate::context::CheckContext;
 
-fn error(epoch: QuorumEpoch, standing: &Standing) -> ErrorCode {
-    match epoch.cmp(&standing.epoch) {
+fn error(epoch: QuorumEpoch, election: &ElectionState) -> ErrorCode {
+    match epoch.cmp(&election.epoch) {
         Ordering::Less => ErrorCode::FencedLeaderEpoch,
         Ordering::Greater => ErrorCode::UnknownLeaderEpoch,
-        Ordering::Equal if standing.role == RaftRole::Leader => ErrorCode::None,
+        Ordering::Equal if election.role == RaftRole::Leader => ErrorCode::None,
         Ordering::Equal => ErrorCode::NotLeaderOrFollower,
     }
 }
 
 /// Returns whether the start of the log was deleted in this step. Its earlier content is then not
 /// observable.
-pub fn is_trimmed(at: Moment<'_>) -> bool {
+pub fn is_trimmed(at: StepView<'_>) -> bool {
     at.step.notes().any(|note| matches!(note, Event::Snapshot { .. }))
 }
 
@@ -35,21 +35,21 @@ pub fn is_trimmed(at: Moment<'_>) -> bool {
 pub fn first_answer(
     request: &Request,
     answer: Option<&Response>,
-    standing: &Standing,
+    election: &ElectionState,
     storage: &Storage,
-    at: Moment<'_>,
-    court: &mut Court<'_>,
+    at: StepView<'_>,
+    cx: &mut CheckContext<'_>,
 ) -> Option<Offset> {
-    if let (Request::FetchSnapshot(fetch), Some(Response::FetchSnapshot(told))) = (request, answer)
+    if let (Request::FetchSnapshot(fetch), Some(Response::FetchSnapshot(reply))) = (request, answer)
     {
-        let is_right = is_part(fetch, told, standing, at.raft);
-        rule!(court, JustVoter, is_right, "responded to {fetch:?} with {told:?}");
+        let is_right = is_part(fetch, reply, election, at.raft);
+        rule!(cx, JustVoter, is_right, "responded to {fetch:?} with {reply:?}");
     }
     let Request::QuorumFetch(fetch) = request else { return None };
-    let told = if let Some(Response::QuorumFetch(told)) = answer { Some(told) } else { None };
+    let reply = if let Some(Response::QuorumFetch(reply)) = answer { Some(reply) } else { None };
     let goes_on = (ErrorCode::None, None, None);
-    let is = told.map_or(goes_on, |told| (told.error, told.snapshot, told.diverging));
-    let error = error(fetch.epoch, standing);
+    let is = reply.map_or(goes_on, |reply| (reply.error, reply.snapshot, reply.diverging));
+    let error = error(fetch.epoch, election);
     // The same step may end the leadership and reject a fetch that was waiting.
     if error.is_ok() && at.raft.role() != RaftRole::Leader {
         return None;
@@ -57,9 +57,9 @@ pub fn first_answer(
     let (snapshot, diverging) =
         if error.is_ok() { detour(fetch, storage.start, at.raft) } else { (None, None) };
     let names_leader =
-        told.is_none_or(|it| (it.epoch, it.leader) == (standing.epoch, standing.leader));
+        reply.is_none_or(|it| (it.epoch, it.leader) == (election.epoch, election.leader));
     let is_right = names_leader && (is == (error, snapshot, diverging) || is_trimmed(at));
-    rule!(court, JustVoter, is_right, "responded to {fetch:?} with {told:?}");
+    rule!(cx, JustVoter, is_right, "responded to {fetch:?} with {reply:?}");
     (is == goes_on).then_some(fetch.fetch_offset)
 }
 
@@ -88,26 +88,26 @@ fn detour(
 /// Returns whether a FetchSnapshot response is correct (KIP-630).
 fn is_part(
     fetch: &FetchSnapshotRequest,
-    told: &FetchSnapshotResponse,
-    standing: &Standing,
+    reply: &FetchSnapshotResponse,
+    election: &ElectionState,
     raft: &Raft,
 ) -> bool {
-    let mut wanted = error(fetch.epoch, standing);
+    let mut wanted = error(fetch.epoch, election);
     if wanted.is_ok() && raft.snapshot_point() != Some(fetch.snapshot) {
         wanted = ErrorCode::SnapshotNotFound;
-    } else if wanted.is_ok() && fetch.position >= told.size {
+    } else if wanted.is_ok() && fetch.position >= reply.size {
         wanted = ErrorCode::PositionOutOfRange;
     }
     let most = if wanted.is_ok() { fetch.max_bytes.max(1).into() } else { 0 };
-    let length = told.size.saturating_sub(fetch.position).min(most);
-    (told.error, told.epoch, told.leader) == (wanted, standing.epoch, standing.leader)
-        && (told.snapshot, told.position) == (fetch.snapshot, fetch.position)
-        && u64::try_from(told.bytes.len()) == Ok(length)
+    let length = reply.size.saturating_sub(fetch.position).min(most);
+    (reply.error, reply.epoch, reply.leader) == (wanted, election.epoch, election.leader)
+        && (reply.snapshot, reply.position) == (fetch.snapshot, fetch.position)
+        && u64::try_from(reply.bytes.len()) == Ok(length)
 }
 
 /// Checks, after each leader step, that fetches get all readable data and wait only while there is
 /// nothing new (KIP-1166).
-pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
+pub fn fetches(leading: &Leading, at: StepView<'_>, cx: &mut CheckContext<'_>) {
     let raft = at.raft;
     let readable = |fetch: &QuorumFetchRequest| match leading.is_voter(fetch.replica) {
         true => raft.flushed_end(),
@@ -120,7 +120,7 @@ pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
     for (_, request) in at.requests.waiting() {
         let may = !matches!(&**request, Request::QuorumFetch(fetch) if has_news(fetch));
         rule!(
-            court,
+            cx,
             AnsweredInTime,
             may,
             "delayed its response to {request:?} although it could respond"
@@ -130,12 +130,12 @@ pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
         return;
     }
     for answer in &at.step.answers {
-        let (Request::QuorumFetch(fetch), Response::QuorumFetch(told)) =
+        let (Request::QuorumFetch(fetch), Response::QuorumFetch(reply)) =
             (&*answer.request, answer.response)
         else {
             continue;
         };
-        if !told.error.is_ok() || told.snapshot.or(told.diverging).is_some() {
+        if !reply.error.is_ok() || reply.snapshot.or(reply.diverging).is_some() {
             continue;
         }
         let limit = usize::try_from(at.step.scenario.quorum.fetch_max_bytes).unwrap_or(usize::MAX);
@@ -145,11 +145,11 @@ pub fn fetches(leading: &Leading, at: Moment<'_>, court: &mut Court<'_>) {
             size += entry.batch.len();
             entry.last < end && (is_first || size <= limit)
         });
-        let is_right = wanted.map(|entry| &entry.batch).eq(&told.batches)
-            && told.high_watermark == raft.high_watermark()
+        let is_right = wanted.map(|entry| &entry.batch).eq(&reply.batches)
+            && reply.high_watermark == raft.high_watermark()
             && (has_news(fetch) || answer.waited.unwrap_or_default() >= fetch.max_wait);
         rule!(
-            court,
+            cx,
             JustVoter,
             is_right,
             "responded to {fetch:?} too early or with the wrong records"

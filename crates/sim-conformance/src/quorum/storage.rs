@@ -7,9 +7,9 @@ use seedlog::machine::{Effect, FileKey, Input};
 use seedlog::message::Api;
 use seedlog::raft::{Entry, Raft};
 
-use super::Moment;
+use super::StepView;
 use super::serving::is_trimmed;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 
 /// The metadata log is the first log of each server.
 pub const LOG: LogId = LogId(0);
@@ -55,8 +55,8 @@ impl Storage {
         !self.saves_snapshot && raft.flushed_end() == raft.end_offset()
     }
 
-    pub fn step(&mut self, at: Moment<'_>, leads: bool, court: &mut Court<'_>) {
-        let Moment { step, raft, .. } = at;
+    pub fn step(&mut self, at: StepView<'_>, leads: bool, cx: &mut CheckContext<'_>) {
+        let StepView { step, raft, .. } = at;
         if let Input::Saved { file } = step.input {
             self.saves_vote &= *file != FileKey::QuorumState;
             self.saves_snapshot &= *file != FileKey::Snapshot;
@@ -64,26 +64,26 @@ impl Storage {
             self.flushed = self.flushed.max(self.flushes.take().unwrap_or_default());
         }
         let start = self.start.offset;
-        step.effects.iter().for_each(|effect| self.writes(effect, at, court));
-        self.drops(start, at, court);
+        step.effects.iter().for_each(|effect| self.writes(effect, at, cx));
+        self.drops(start, at, cx);
         let (flushed, end) = (raft.flushed_end(), raft.end_offset());
         let is_flushed = flushed == end || self.flushes.is_some();
         let is_true = flushed <= self.flushed || !raft.is_voter();
         let may = is_flushed && is_true;
-        rule!(court, JustVoter, may, "did not flush metadata, or considered it flushed too early");
+        rule!(cx, JustVoter, may, "did not flush metadata, or considered it flushed too early");
         (self.flushed, self.end) = (flushed, end);
         (self.high_watermark, self.snapshot) = (raft.high_watermark(), raft.snapshot_point());
         let is_trimmed = leads || self.start == self.snapshot.unwrap_or_default();
         let may = is_trimmed && raft.start_offset() == self.start.offset;
-        rule!(court, LogKeeping, may, "has a metadata log that does not start at its snapshot");
+        rule!(cx, LogKeeping, may, "has a metadata log that does not start at its snapshot");
     }
 
-    fn writes(&mut self, effect: &Effect, at: Moment<'_>, court: &mut Court<'_>) {
+    fn writes(&mut self, effect: &Effect, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         let mut is_second = false;
         if let Effect::Flush { log: LOG, upto } = effect {
             is_second = self.flushes.replace(upto.offset).is_some();
             let has_cause = at.raft.flushed_end() < at.raft.end_offset() || is_trimmed(at);
-            rule!(court, LogKeeping, has_cause, "flushed metadata that was already on disk");
+            rule!(cx, LogKeeping, has_cause, "flushed metadata that was already on disk");
         } else if let Effect::Truncate { log: LOG, to } = effect {
             // Data appended after the truncation needs its own flush.
             self.flushes = self.flushes.map(|upto| upto.min(*to));
@@ -93,21 +93,22 @@ impl Storage {
         } else if let Effect::Save { file: FileKey::Snapshot, value } = effect {
             self.snapshot_file = Some(value.clone());
             is_second = std::mem::replace(&mut self.saves_snapshot, true);
-            let is_fetched = at.step.heard().is_some_and(|(it, _)| it.api() == Api::FetchSnapshot);
+            let is_fetched =
+                at.step.received().is_some_and(|(it, _)| it.api() == Api::FetchSnapshot);
             let limit = at.step.scenario.quorum.snapshot_bytes;
             let may = is_fetched || unsaved(at.raft, |_| true) >= limit;
-            rule!(court, LogKeeping, may, "wrote a metadata snapshot before one was due");
+            rule!(cx, LogKeeping, may, "wrote a metadata snapshot before one was due");
         } else if let Effect::Note(Event::Snapshot { point, .. }) = effect {
             (self.start, self.flushed) = (*point, self.flushed.max(point.offset));
         }
         if is_second {
-            rule!(court, LogKeeping, false, "repeated a metadata write that was still in progress");
+            rule!(cx, LogKeeping, false, "repeated a metadata write that was still in progress");
         }
     }
 
     /// Checks that data dropped from the in-memory log is also deleted from the disk, which would
     /// otherwise fill up.
-    fn drops(&self, start: Offset, at: Moment<'_>, court: &mut Court<'_>) {
+    fn drops(&self, start: Offset, at: StepView<'_>, cx: &mut CheckContext<'_>) {
         if self.start.offset == start {
             return;
         }
@@ -115,15 +116,15 @@ impl Storage {
         let trims = effects.contains(&Effect::Trim { log: LOG, to: self.start.offset });
         let may = (trims && self.flushes.is_some())
             || effects.contains(&Effect::Truncate { log: LOG, to: Offset::ZERO });
-        rule!(court, LogKeeping, may, "kept metadata on disk that a snapshot has replaced");
+        rule!(cx, LogKeeping, may, "kept metadata on disk that a snapshot has replaced");
     }
 
     /// Checks that a due snapshot is written. A follower that is downloading the leader's snapshot
     /// is exempt.
-    pub fn audit(&self, at: Moment<'_>, downloads: bool, court: &mut Court<'_>) {
+    pub fn audit(&self, at: StepView<'_>, downloads: bool, cx: &mut CheckContext<'_>) {
         let bytes = unsaved(at.raft, |entry| !entry.control);
         let is_due = bytes > at.step.scenario.quorum.snapshot_bytes;
         let may = !is_due || downloads || self.saves_snapshot;
-        rule!(court, LogKeeping, may, "did not write a snapshot after {bytes} bytes of metadata");
+        rule!(cx, LogKeeping, may, "did not write a snapshot after {bytes} bytes of metadata");
     }
 }

@@ -14,8 +14,8 @@ use seedlog::record::{self, BatchHeader};
 use seedlog::replica::Replica;
 use seedlog::time::Instant;
 
-use crate::answers::replica;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
+use crate::responses::replica;
 
 #[derive(Clone, Default)]
 pub struct Backoffs {
@@ -27,18 +27,18 @@ pub struct Backoffs {
 }
 
 impl Backoffs {
-    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
-        if let Some((Request::Fetch(asked), Response::Fetch(told))) = step.heard() {
+    pub fn step(&mut self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
+        if let Some((Request::Fetch(asked), Response::Fetch(reply))) = step.received() {
             let is_own = asked.replica.is_some_and(|(_, epoch)| epoch == broker.epoch());
-            for (ask, told) in asked.partitions.iter().zip(&told.partitions) {
+            for (ask, reply) in asked.partitions.iter().zip(&reply.partitions) {
                 let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
                 if ask.current_leader_epoch != own.leader_epoch() || !is_own {
-                    ignores(own, step, court);
-                } else if let Some(leader) = told.diverging.filter(|_| told.error.is_ok()) {
-                    truncates(own, leader, court);
-                } else if told.error.is_ok() {
-                    copies(own, ask, told, court);
-                } else if told.error != ErrorCode::OffsetOutOfRange && is_asked(own, ask) {
+                    ignores(own, step, cx);
+                } else if let Some(leader) = reply.diverging.filter(|_| reply.error.is_ok()) {
+                    truncates(own, leader, cx);
+                } else if reply.error.is_ok() {
+                    copies(own, ask, reply, cx);
+                } else if reply.error != ErrorCode::OffsetOutOfRange && is_asked(own, ask) {
                     self.until.insert(
                         own.id(),
                         step.now.mono + step.scenario.broker.replica_fetch_backoff,
@@ -51,7 +51,7 @@ impl Backoffs {
                 self.until.remove(partition);
                 let is_new = self.epochs.insert(*partition, *leader_epoch) != Some(*leader_epoch);
                 rule!(
-                    court,
+                    cx,
                     JustReplica,
                     is_new,
                     "started following {partition} twice in one leader epoch"
@@ -61,7 +61,7 @@ impl Backoffs {
             } else if let Effect::Send { request, .. } = effect
                 && let Request::Fetch(fetch) = &**request
             {
-                self.fetches(fetch, step, broker, court);
+                self.fetches(fetch, step, broker, cx);
             }
         }
     }
@@ -71,7 +71,7 @@ impl Backoffs {
         fetch: &FetchRequest,
         step: &Step<'_>,
         broker: &Broker,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let is_own = fetch.replica == Some((broker.setup().server.node, broker.epoch()));
         for ask in &fetch.partitions {
@@ -80,14 +80,14 @@ impl Backoffs {
                 is_asked(own, ask) && ask.log_start_offset == own.log().start_offset()
             });
             rule!(
-                court,
+                cx,
                 JustReplica,
                 is_own && is_true,
                 "sent a fetch that contradicts its state: {ask:?}"
             );
             if let Some((id, until)) = own.and_then(|own| self.until.remove_entry(&own.id())) {
                 let may = step.now.mono >= until;
-                rule!(court, NoFlood, may, "fetched {id} again without backoff after an error");
+                rule!(cx, NoFlood, may, "fetched {id} again without backoff after an error");
             }
         }
     }
@@ -101,7 +101,7 @@ pub fn is_asked(own: &Replica, ask: &FetchPartition) -> bool {
         && end == own.log().end_point()
 }
 
-fn ignores(own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
+fn ignores(own: &Replica, step: &Step<'_>, cx: &mut CheckContext<'_>) {
     let (id, own_log) = (own.id(), own.log().id());
     let changes = step.effects.iter().any(|effect| {
         matches!(effect, Effect::Append { log, .. } | Effect::Truncate { log, .. }
@@ -109,39 +109,45 @@ fn ignores(own: &Replica, step: &Step<'_>, court: &mut Court<'_>) {
             || matches!(effect, Effect::Note(Event::HighWatermark { partition, .. })
                 if *partition == id)
     });
-    rule!(court, JustReplica, !changes, "changed {id} in response to an outdated fetch");
+    rule!(cx, JustReplica, !changes, "changed {id} in response to an outdated fetch");
 }
 
 /// Checks that nothing remains of later epochs, and no more of the leader's epoch than the leader
 /// has (KIP-279).
-fn truncates(own: &Replica, leader: LogPoint, court: &mut Court<'_>) {
+fn truncates(own: &Replica, leader: LogPoint, cx: &mut CheckContext<'_>) {
     let (id, log) = (own.id(), own.log());
     let last = log.batches().last().filter(|last| last.last >= log.start_offset());
     let is_cut = last.is_none_or(|last| (last.epoch, last.last) < (leader.epoch, leader.offset));
-    rule!(court, JustReplica, is_cut, "kept batches of {id} that its leader does not have");
+    rule!(cx, JustReplica, is_cut, "kept batches of {id} that its leader does not have");
 }
 
-fn copies(own: &Replica, ask: &FetchPartition, told: &FetchedPartition, court: &mut Court<'_>) {
+fn copies(
+    own: &Replica,
+    ask: &FetchPartition,
+    reply: &FetchedPartition,
+    cx: &mut CheckContext<'_>,
+) {
     let (id, log) = (own.id(), own.log());
     // The replica was removed and has been recreated empty.
     if log.end_offset() < ask.fetch_offset {
         return;
     }
-    let mark = told.high_watermark.min(log.end_offset()).max(log.start_offset());
-    let has = own.high_watermark() == mark && log.start_offset() >= told.log_start_offset.min(mark);
+    let mark = reply.high_watermark.min(log.end_offset()).max(log.start_offset());
+    let has =
+        own.high_watermark() == mark && log.start_offset() >= reply.log_start_offset.min(mark);
     rule!(
-        court,
+        cx,
         JustReplica,
         has,
         "did not adopt its leader's high watermark and log start offset for {id}"
     );
-    let chunks = told.records.chunks();
+    let chunks = reply.records.chunks();
     // The follower's last batch overlaps the leader's first, which can happen after committed
     // records are lost. It has only now deleted its records, and gets the leader's with the next
     // fetch.
     let overlaps = |header: BatchHeader| header.base_offset < ask.fetch_offset;
     if ask.log_start_offset < ask.fetch_offset
-        && ask.fetch_offset == told.log_start_offset
+        && ask.fetch_offset == reply.log_start_offset
         && chunks.first().is_some_and(|first| BatchHeader::parse(first).is_ok_and(overlaps))
     {
         return;
@@ -149,10 +155,5 @@ fn copies(own: &Replica, ask: &FetchPartition, told: &FetchedPartition, court: &
     let is_new = |header: BatchHeader| header.base_offset >= log.end_offset();
     let is_left = chunks.last().is_some_and(|last| BatchHeader::parse(last).is_ok_and(is_new));
     let is_good = || chunks.iter().all(|chunk| record::verify(chunk).is_ok());
-    rule!(
-        court,
-        JustReplica,
-        !(is_left && is_good()),
-        "did not append its leader's batches of {id}"
-    );
+    rule!(cx, JustReplica, !(is_left && is_good()), "did not append its leader's batches of {id}");
 }

@@ -11,7 +11,7 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Instant};
 
 use super::leader::Leadership;
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 use crate::requests::Requests;
 
 /// Errors that mean that the controller did not apply the proposal and nothing else has changed.
@@ -45,9 +45,9 @@ pub struct Proposal {
 }
 
 /// Returns the controller's result for a partition in this step.
-fn told<'a>(step: &Step<'a>, own: &Replica) -> Option<&'a AlteredPartition> {
-    let (_, Response::AlterPartition(told)) = step.heard()? else { return None };
-    told.partitions.iter().find(|it| it.partition == own.id() && told.error.is_ok())
+fn reply<'a>(step: &Step<'a>, own: &Replica) -> Option<&'a AlteredPartition> {
+    let (_, Response::AlterPartition(reply)) = step.received()? else { return None };
+    reply.partitions.iter().find(|it| it.partition == own.id() && reply.error.is_ok())
 }
 
 impl Leadership {
@@ -58,28 +58,28 @@ impl Leadership {
         view: &IsrView,
         own: &Replica,
         (step, broker): (&Step<'_>, &Broker),
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let (id, old) = (own.id(), self.isr.replace(view.clone()));
         let is_same = old.as_ref().is_some_and(|old| {
             (old.partition_epoch, &old.committed) == (view.partition_epoch, &view.committed)
         });
         if is_same && self.proposal.is_none() {
-            self.proposal = Some(self.proposed(view, own, (step, broker), court));
+            self.proposal = Some(self.proposed(view, own, (step, broker), cx));
             return;
         }
         let proposal = self.proposal.take();
         self.settled = step.now.mono;
         let is_view =
             |epoch, isr: &[NodeId]| (epoch, isr) == (view.partition_epoch, &*view.committed);
-        let is_told = match told(step, own) {
-            Some(told) if REFUSED.contains(&told.error) => {
+        let is_told = match reply(step, own) {
+            Some(reply) if REFUSED.contains(&reply.error) => {
                 // An earlier attempt that was still in flight when this one was sent may be
                 // accepted later.
                 let age = proposal.and_then(|it| Some(it.sent.since(it.joins.and(it.unanswered)?)));
                 is_same && age.is_none_or(|age| age > step.scenario.broker.request_timeout)
             }
-            Some(told) => told.error.is_ok() && is_view(told.partition_epoch, &told.isr),
+            Some(reply) => reply.error.is_ok() && is_view(reply.partition_epoch, &reply.isr),
             None => {
                 let state = broker.image().partition(id).filter(|_| !is_same);
                 state.is_some_and(|state| is_view(state.partition_epoch, &state.isr))
@@ -88,12 +88,7 @@ impl Leadership {
         let may = is_told
             && view.maximal == view.committed
             && old.is_none_or(|old| old.partition_epoch <= view.partition_epoch);
-        rule!(
-            court,
-            JustReplica,
-            may,
-            "used an ISR for {id} that the controller has not confirmed"
-        );
+        rule!(cx, JustReplica, may, "used an ISR for {id} that the controller has not confirmed");
     }
 
     fn proposed(
@@ -101,7 +96,7 @@ impl Leadership {
         view: &IsrView,
         own: &Replica,
         (step, broker): (&Step<'_>, &Broker),
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) -> Proposal {
         let Some(node) = view.maximal.iter().find(|node| !view.committed.contains(node)) else {
             let max_lag = step.scenario.broker.replica_lag_time_max;
@@ -115,7 +110,7 @@ impl Leadership {
             return Proposal { may_leave, ..Proposal::default() };
         };
         rule!(
-            court,
+            cx,
             JustReplica,
             self.may_join(*node, own, broker) || step.begun.len() > 1,
             "added b{node} to the ISR of {}, but b{node} is lagging, is fenced, or has a \
@@ -139,12 +134,12 @@ impl Leadership {
         node: NodeId,
         own: &Replica,
         broker: &Broker,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let is_out = self.isr.as_ref().is_some_and(|isr| !isr.committed.contains(&node));
         let is_due = is_out && self.proposal.is_none() && self.may_join(node, own, broker);
         rule!(
-            court,
+            cx,
             JustReplica,
             !is_due,
             "did not add b{node} to the ISR of {} although it is eligible",
@@ -176,7 +171,7 @@ impl Leadership {
         asked: &AlterPartition,
         own: &Replica,
         step: &Step<'_>,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let Some((proposal, isr)) = self.meant(asked) else { return };
         (proposal.sends, proposal.sent) = (proposal.sends + 1, step.now.mono);
@@ -187,7 +182,7 @@ impl Leadership {
         {
             let id = own.id();
             rule!(
-                court,
+                cx,
                 JustReplica,
                 false,
                 "removed b{node} from the ISR of {id}, but b{node} is not lagging"
@@ -199,7 +194,7 @@ impl Leadership {
             && proposal.joins.is_none_or(|joins| asked.new_isr.contains(&joins))
             && !asked.new_isr.contains(&(own.leader(), BrokerEpoch::NONE));
         rule!(
-            court,
+            cx,
             JustReplica,
             is_true,
             "proposed an ISR that differs from the one that it uses: {asked:?}"
@@ -209,7 +204,7 @@ impl Leadership {
     pub fn answered(&mut self, asked: &AlterPartition, own: &Replica, step: &Step<'_>) {
         if let Some((proposal, _)) = self.meant(asked) {
             proposal.in_flight = None;
-            proposal.is_decided = told(step, own).is_some_and(|it| DECIDED.contains(&it.error));
+            proposal.is_decided = reply(step, own).is_some_and(|it| DECIDED.contains(&it.error));
         }
     }
 
@@ -219,19 +214,14 @@ impl Leadership {
         own: &Replica,
         broker: &Broker,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let can_ask = || broker.raft().leader().is_some() && !requests.awaits(Api::AlterPartition);
         if let Some(proposal) = self.proposal.as_ref().filter(|it| !it.is_decided && can_ask()) {
             let id = own.id();
             let obligation = ("propose", id, self.settled, proposal.sends, requests.dials);
-            let may = court.may_owe(obligation, PAUSE);
-            rule!(
-                court,
-                JustReplica,
-                may,
-                "did not send its ISR change for {id} to the controller"
-            );
+            let may = cx.may_be_pending(obligation, PAUSE);
+            rule!(cx, JustReplica, may, "did not send its ISR change for {id} to the controller");
         }
     }
 }

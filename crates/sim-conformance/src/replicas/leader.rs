@@ -11,8 +11,8 @@ use seedlog::replica::Replica;
 use seedlog::time::{Duration, Instant};
 
 use super::isr::Proposal;
-use crate::answers::{is_single, min_isr};
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
+use crate::responses::{is_single, min_isr};
 
 #[derive(Clone)]
 pub struct Leadership {
@@ -139,13 +139,13 @@ impl Leadership {
         offset: Offset,
         own: &Replica,
         (step, broker): (&Step<'_>, &Broker),
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let is_more = offset > std::mem::replace(&mut self.high_watermark, offset);
         if is_more && is_single(step) {
             let (id, may) = (own.id(), offset <= self.replicated(own, broker));
             rule!(
-                court,
+                cx,
                 JustReplica,
                 may,
                 "committed {id} up to offset {offset} before the whole ISR had it"
@@ -159,7 +159,7 @@ impl Leadership {
             });
             let may = !leaves_behind || step.applies_metadata() || broker.is_shutting_down();
             rule!(
-                court,
+                cx,
                 JustReplica,
                 may,
                 "committed {id} without waiting for a follower that is about to join the ISR"
@@ -173,7 +173,7 @@ impl Leadership {
         &self,
         own: &Replica,
         (step, broker): (&Step<'_>, &Broker),
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let max_lag = step.scenario.broker.replica_lag_time_max;
         let about_to_join = self.followers.iter().filter(|(node, it)| {
@@ -182,16 +182,22 @@ impl Leadership {
         });
         let due = about_to_join.fold(self.replicated(own, broker), |due, (_, it)| due.min(it.end));
         let (id, has) = (own.id(), own.high_watermark() >= due);
-        rule!(court, JustReplica, has, "did not commit {id} up to offset {due} although it could");
+        rule!(cx, JustReplica, has, "did not commit {id} up to offset {due} although it could");
     }
 
     /// Checks for commits that a config change or elapsed time has made possible.
-    pub fn audit(&self, own: &Replica, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    pub fn audit(
+        &self,
+        own: &Replica,
+        step: &Step<'_>,
+        broker: &Broker,
+        cx: &mut CheckContext<'_>,
+    ) {
         let (id, mark) = (own.id(), own.high_watermark());
         if self.replicated(own, broker) > mark {
             let limit = 2 * step.scenario.broker.replica_lag_time_max;
-            let may = court.may_owe(("commit", id, mark), limit);
-            rule!(court, JustReplica, may, "did not commit records that the whole ISR of {id} has");
+            let may = cx.may_be_pending(("commit", id, mark), limit);
+            rule!(cx, JustReplica, may, "did not commit records that the whole ISR of {id} has");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! D4: a replica has the role that the metadata assigns. A leader acts on its followers' fetches,
 //! and a follower on its leader's responses.
 
-#[cfg(test)]
-mod drill;
 mod follower;
 mod isr;
 mod leader;
-mod trial;
+#[cfg(test)]
+mod model_test;
+mod probe;
 
 use std::collections::BTreeMap;
 use std::ptr;
@@ -24,9 +24,9 @@ use seedlog::time::{Duration, Now};
 
 use self::follower::Backoffs;
 use self::leader::Leadership;
-use super::answers::replica_of;
-use super::court::{Court, Step};
+use super::context::{CheckContext, Step};
 use super::requests::Requests;
+use super::responses::replica_of;
 
 pub use self::follower::is_asked;
 
@@ -46,12 +46,12 @@ impl Leaderships {
         step: &Step<'_>,
         broker: &Broker,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         if step.applies_metadata() {
             self.take_roles(step, broker);
         }
-        if let Some((Request::AlterPartition(request), _)) = step.heard() {
+        if let Some((Request::AlterPartition(request), _)) = step.received() {
             for asked in &request.partitions {
                 if let Some((leadership, own)) = self.of(asked.partition, broker) {
                     leadership.answered(asked, own, step);
@@ -60,21 +60,21 @@ impl Leaderships {
         }
         for request in &step.begun {
             if let Request::Fetch(fetch) = &**request {
-                self.fetched(fetch, answer_on_arrival(step, request), step, broker, court);
+                self.fetched(fetch, answer_on_arrival(step, request), step, broker, cx);
             }
         }
-        step.effects.iter().for_each(|effect| self.effect(effect, step, broker, court));
-        self.backoffs.step(step, broker, court);
+        step.effects.iter().for_each(|effect| self.effect(effect, step, broker, cx));
+        self.backoffs.step(step, broker, cx);
         if !broker.is_shutting_down() {
-            self.check_immediate_actions(step, broker, court);
+            self.check_immediate_actions(step, broker, cx);
         }
         self.moved.clear();
         if step.is_audit && !broker.is_shutting_down() && is_registered(broker) {
-            roles(broker, court);
+            roles(broker, cx);
             for (id, leadership) in &self.led {
                 let Some(own) = broker.replica(*id) else { continue };
-                leadership.audit(own, step, broker, court);
-                leadership.insists(own, broker, requests, court);
+                leadership.audit(own, step, broker, cx);
+                leadership.insists(own, broker, requests, cx);
             }
         }
     }
@@ -106,25 +106,26 @@ impl Leaderships {
     fn fetched(
         &mut self,
         fetch: &FetchRequest,
-        told: Option<&Response>,
+        reply: Option<&Response>,
         step: &Step<'_>,
         broker: &Broker,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let Some((node, incarnation)) = fetch.replica else { return };
-        let told = if let Some(Response::Fetch(told)) = told { &told.partitions[..] } else { &[] };
+        let reply =
+            if let Some(Response::Fetch(reply)) = reply { &reply.partitions[..] } else { &[] };
         let registered = broker.image().brokers.get(&node).map(|it| it.epoch);
         for (index, ask) in fetch.partitions.iter().enumerate() {
             let Some(topic) = broker.image().resolve(&ask.topic) else { continue };
             let id = PartitionId { topic, partition: ask.partition };
             let Some((leadership, own)) = self.of(id, broker) else { continue };
-            if told.get(index).is_some_and(|it| !it.error.is_ok() || it.diverging.is_some()) {
+            if reply.get(index).is_some_and(|it| !it.error.is_ok() || it.diverging.is_some()) {
                 continue;
             }
             // KIP-903. A broker that is about to stop neither serves nor counts fetches.
             let may = Some(incarnation) >= registered || broker.is_shutting_down();
             rule!(
-                court,
+                cx,
                 JustReplica,
                 may,
                 "counted a fetch of {id} from a stale broker epoch of b{node}"
@@ -138,7 +139,13 @@ impl Leaderships {
         clippy::wildcard_enum_match_arm,
         reason = "the other effects do not change a leadership"
     )]
-    fn effect(&mut self, effect: &Effect, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    fn effect(
+        &mut self,
+        effect: &Effect,
+        step: &Step<'_>,
+        broker: &Broker,
+        cx: &mut CheckContext<'_>,
+    ) {
         match effect {
             Effect::Append { log, .. } if let Some(own) = replica_of(broker, *log) => {
                 if let Some(leadership) = self.led.get_mut(&own.id()) {
@@ -148,28 +155,23 @@ impl Leaderships {
             }
             Effect::Note(Event::Isr { partition, view }) => {
                 if let Some((leadership, own)) = self.of(*partition, broker) {
-                    leadership.noted(view, own, (step, broker), court);
+                    leadership.noted(view, own, (step, broker), cx);
                     self.moved.push((*partition, None));
                 }
             }
             Effect::Note(Event::HighWatermark { partition, offset, leads: true, .. }) => {
                 if let Some((leadership, own)) = self.of(*partition, broker) {
-                    leadership.commits(*offset, own, (step, broker), court);
+                    leadership.commits(*offset, own, (step, broker), cx);
                 }
             }
             Effect::Send { request, .. } if let Request::AlterPartition(request) = &**request => {
                 for asked in &request.partitions {
                     if let Some((leadership, own)) = self.of(asked.partition, broker) {
-                        leadership.sends(asked, own, step, court);
-                        let wrong = trial::answer(asked, own, broker, step.now).err();
+                        leadership.sends(asked, own, step, cx);
+                        let wrong = probe::answer(asked, own, broker, step.now).err();
                         let (id, holds) = (own.id(), wrong.is_none());
                         let what = wrong.unwrap_or_default();
-                        rule!(
-                            court,
-                            JustReplica,
-                            holds,
-                            "failed a probe: its clone of {id} {what}"
-                        );
+                        rule!(cx, JustReplica, holds, "failed a probe: its clone of {id} {what}");
                     }
                 }
             }
@@ -185,7 +187,7 @@ impl Leaderships {
                         || !broker.setup().broker.controlled_shutdown
                         || !is_active);
                 rule!(
-                    court,
+                    cx,
                     JustReplica,
                     is_true,
                     "sent the controller a heartbeat that contradicts its state: {beat:?}"
@@ -196,14 +198,14 @@ impl Leaderships {
     }
 
     /// Checks the actions that a leader must take in the same step that makes them possible.
-    fn check_immediate_actions(&self, step: &Step<'_>, broker: &Broker, court: &mut Court<'_>) {
+    fn check_immediate_actions(&self, step: &Step<'_>, broker: &Broker, cx: &mut CheckContext<'_>) {
         for (id, fetcher) in &self.moved {
             let Some((leadership, own)) = self.led.get(id).zip(broker.replica(*id)) else {
                 continue;
             };
-            leadership.has_committed(own, (step, broker), court);
+            leadership.has_committed(own, (step, broker), cx);
             if let Some(node) = fetcher {
-                leadership.has_expanded(*node, own, broker, court);
+                leadership.has_expanded(*node, own, broker, cx);
             }
         }
         if *step.input == Input::Wake
@@ -211,7 +213,7 @@ impl Leaderships {
                 self.led.iter().find_map(|(id, it)| Some((id, it.overlooked(step)?)))
         {
             rule!(
-                court,
+                cx,
                 JustReplica,
                 false,
                 "kept b{node} in the ISR of {id}, but b{node} is lagging"
@@ -224,14 +226,14 @@ impl Leaderships {
 /// counted, but may still be rejected in the same step: if it completes a DeleteRecords, the next
 /// queued one may move the log start past the fetch offset.
 fn answer_on_arrival<'a>(step: &Step<'a>, fetch: &Arc<Request>) -> Option<&'a Response> {
-    let told = step.answer_to(fetch)?;
+    let reply = step.answer_to(fetch)?;
     let mut later = step.begun.iter().skip_while(|it| !Arc::ptr_eq(it, fetch));
     let is_answer =
-        |it: &Effect| matches!(it, Effect::Respond { response, .. } if ptr::eq(&**response, told));
+        |it: &Effect| matches!(it, Effect::Respond { response, .. } if ptr::eq(&**response, reply));
     let mut before = step.effects.iter().take_while(|it| !is_answer(it));
     let has_waited = later.any(|it| it.api() == Api::DeleteRecords)
         && before.any(|it| matches!(it, Effect::Save { file: FileKey::LogStart(_), .. }));
-    (!has_waited).then_some(told)
+    (!has_waited).then_some(reply)
 }
 
 /// Returns whether the broker's metadata contains this incarnation's registration. Until then, the
@@ -253,11 +255,11 @@ pub(super) fn context(broker: &Broker, now: Now) -> Context<'_> {
     }
 }
 
-fn roles(broker: &Broker, court: &mut Court<'_>) {
+fn roles(broker: &Broker, cx: &mut CheckContext<'_>) {
     let (me, image) = (broker.setup().server.node, broker.image());
     let assigned = || image.partitions().filter(|(_, state)| state.replicas.contains(&me));
     let hosts = assigned().map(|(id, _)| id).eq(broker.replicas().map(|(id, _)| id));
-    rule!(court, JustReplica, hosts, "hosts a set of partitions that differs from its metadata");
+    rule!(cx, JustReplica, hosts, "hosts a set of partitions that differs from its metadata");
     for ((id, state), (_, own)) in assigned().zip(broker.replicas()) {
         let leader = if own.leads() { me } else { own.follows().unwrap_or(NodeId::NONE) };
         let is_ahead = own.partition_epoch() > state.partition_epoch;
@@ -266,9 +268,9 @@ fn roles(broker: &Broker, court: &mut Court<'_>) {
             && (is_ahead
                 || (*own.replicas() == state.replicas
                     && own.isr_view().is_none_or(|isr| isr.committed == state.isr)));
-        let may = agrees || court.may_owe(("role", id), Duration::ZERO);
+        let may = agrees || cx.may_be_pending(("role", id), Duration::ZERO);
         rule!(
-            court,
+            cx,
             JustReplica,
             may,
             "has a leader, ISR or config for {id} that differs from its metadata"

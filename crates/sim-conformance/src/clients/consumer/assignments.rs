@@ -11,8 +11,8 @@ use seedlog::ids::TopicName;
 use seedlog::message::group::JoinedMember;
 
 use super::embedded::{Assignment, Subscription};
-use super::holding::Partitions;
-use crate::clients::turn::Partition;
+use super::ownership::Partitions;
+use crate::clients::context::Partition;
 
 /// The partition count of each subscribed topic that exists.
 pub type Counts = BTreeMap<TopicName, usize>;

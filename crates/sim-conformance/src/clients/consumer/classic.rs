@@ -14,11 +14,11 @@ use seedlog::time::Instant;
 use super::Reply;
 use super::assignments::{self, Counts};
 use super::embedded::{Assignment, Subscription};
-use super::holding::Partitions;
 use super::member::{Member, Stage};
+use super::ownership::Partitions;
 use super::view::View;
-use crate::clients::links::Flight;
-use crate::clients::turn::{Bound, Retry, Turn, is_passing};
+use crate::clients::context::{Bound, ClientContext, Retry, is_passing};
+use crate::clients::links::InFlight;
 
 /// The member state that is specific to the classic protocol.
 #[derive(Clone, Default)]
@@ -107,7 +107,11 @@ impl Member {
         clippy::wildcard_enum_match_arm,
         reason = "the other requests belong to the consumer protocol"
     )]
-    pub(super) fn asks_in_round(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) -> bool {
+    pub(super) fn asks_in_round(
+        &mut self,
+        flight: &InFlight,
+        turn: &mut ClientContext<'_, '_>,
+    ) -> bool {
         let own = self.named();
         let (names, generation) = ((&own.group, &own.member, &own.instance), own.generation);
         match &*flight.request {
@@ -150,7 +154,12 @@ impl Member {
     }
 
     /// Processes the result of a request. Returns `true` if it confirms the member's partitions.
-    pub(super) fn has_heard(&mut self, reply: Reply<'_>, view: &View, turn: &Turn<'_, '_>) -> bool {
+    pub(super) fn has_heard(
+        &mut self,
+        reply: Reply<'_>,
+        view: &View,
+        turn: &ClientContext<'_, '_>,
+    ) -> bool {
         let Reply { of, response, error } = reply;
         if self.beating.take_if(|beating| *beating == of).is_some() {
             if error.is_ok() || error == ErrorCode::RebalanceInProgress {
@@ -188,7 +197,12 @@ impl Member {
         false
     }
 
-    fn has_joined(&mut self, answer: &JoinGroupResponse, view: &View, turn: &Turn<'_, '_>) {
+    fn has_joined(
+        &mut self,
+        answer: &JoinGroupResponse,
+        view: &View,
+        turn: &ClientContext<'_, '_>,
+    ) {
         if answer.protocol.as_deref() != Some(self.assignor()) {
             return self.loses_membership(ErrorCode::InconsistentGroupProtocol);
         }

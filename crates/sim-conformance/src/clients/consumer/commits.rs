@@ -12,7 +12,7 @@ use seedlog::op::{GroupMetadata, Outcome, Position};
 use seedlog::time::Instant;
 
 use super::{Consumer, Reply};
-use crate::clients::turn::{Bound, Retry, Turn, passes};
+use crate::clients::context::{Bound, ClientContext, Retry, passes};
 
 #[derive(Clone)]
 pub struct Commit {
@@ -20,7 +20,7 @@ pub struct Commit {
     call: Option<CallId>,
     /// The positions that are not accepted yet.
     positions: Vec<Position>,
-    /// The value of [`super::holding::Holding::losses`] when the commit was requested.
+    /// The value of [`super::ownership::Ownership::losses`] when the commit was requested.
     losses: u64,
     until: Instant,
     retry: Retry,
@@ -65,7 +65,7 @@ impl Consumer {
     }
 
     pub(super) fn commits_by_itself(&mut self, until: Instant) {
-        if self.is_automatic() && self.member.hindrance().is_none() {
+        if self.is_automatic() && self.member.commit_error().is_none() {
             let positions = self.polled();
             let is_new = self.commits.back().is_none_or(|last| last.positions != positions);
             if is_new && !positions.is_empty() {
@@ -113,7 +113,7 @@ impl Consumer {
 
     pub(super) fn commit_due(&self, bound: Bound) -> Option<Instant> {
         let first = self.commits.front().filter(|it| it.sent_by.is_none())?;
-        self.member.hindrance().is_none().then(|| bound.of(first.retry))
+        self.member.commit_error().is_none().then(|| bound.of(first.retry))
     }
 
     /// Records a commit request, and returns whether it matches the first queued commit.
@@ -134,7 +134,12 @@ impl Consumer {
             && partitions.eq(request.partitions.iter().cloned())
     }
 
-    pub(super) fn commit_ended(&mut self, node: NodeId, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+    pub(super) fn commit_ended(
+        &mut self,
+        node: NodeId,
+        reply: Reply<'_>,
+        turn: &ClientContext<'_, '_>,
+    ) {
         let Some(first) = self.commits.front_mut() else { return };
         let by = first.sent_by.take();
         let Some(Response::OffsetCommit(answer)) = reply.response else {
@@ -169,12 +174,14 @@ impl Consumer {
         }
     }
 
-    pub(super) fn owes_commits(&self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn owes_commits(&self, turn: &mut ClientContext<'_, '_>) {
         let has_timer = self.is_automatic() && self.config.auto_commit_in_background;
         match self.commits.front() {
-            Some(first) if first.sent_by.is_none() => turn.owes(first.until, "time out a commit"),
+            Some(first) if first.sent_by.is_none() => {
+                turn.must_wake_by(first.until, "time out a commit")
+            }
             None if has_timer && !self.readings.is_empty() && self.leaving.is_none() => {
-                turn.owes(self.auto_at, "commit");
+                turn.must_wake_by(self.auto_at, "commit");
             }
             Some(_) | None => {}
         }

@@ -11,11 +11,11 @@ use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 
 use super::Reply;
-use super::holding::Partitions;
 use super::member::{Member, Stage};
+use super::ownership::Partitions;
 use super::view::View;
-use crate::clients::links::Flight;
-use crate::clients::turn::{Bound, Retry, Turn, is_passing};
+use crate::clients::context::{Bound, ClientContext, Retry, is_passing};
+use crate::clients::links::InFlight;
 
 /// After this many partial heartbeats, the member requests its full assignment, because a change
 /// may have been sent in the response to a delayed heartbeat.
@@ -36,7 +36,7 @@ pub struct Reports {
     checked: Option<TopicPartitions>,
     /// Whether the member has since found another coordinator, and so may have discarded the
     /// acknowledged state.
-    pub has_strayed: bool,
+    pub has_new_coordinator: bool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -96,7 +96,7 @@ impl Member {
     /// heartbeat failed.
     pub(super) fn report_due(&self, bound: Bound) -> Option<Instant> {
         let joins = self.stage == Stage::Out && self.holding.is_settled();
-        let is_known = bound == Bound::Earliest || !self.reports.has_strayed;
+        let is_known = bound == Bound::Earliest || !self.reports.has_new_coordinator;
         let has_news = self.reports.acknowledged.as_ref().is_some_and(|it| {
             it.owned != self.holding.owned
                 || it.topics != self.topics
@@ -107,13 +107,13 @@ impl Member {
     }
 
     /// Records a heartbeat, and returns whether it has the expected fields.
-    pub(super) fn asks_by_report(&mut self, flight: &Flight, is_confirmed: bool) -> bool {
+    pub(super) fn asks_by_report(&mut self, flight: &InFlight, is_confirmed: bool) -> bool {
         let Request::ConsumerGroupHeartbeat(beat) = &*flight.request else { return false };
         let (topics, owned) = (self.topics.clone(), self.holding.owned.clone());
         let report = Report { epoch: self.generation, topics, owned, untaken: self.untaken() };
         let has_all = beat.rebalance_timeout.is_some();
         let checks = self.reports.brief >= MAX_PARTIAL_HEARTBEATS && self.reports.target.is_none();
-        let remembers = is_confirmed && !checks && !(self.reports.has_strayed && has_all);
+        let remembers = is_confirmed && !checks && !(self.reports.has_new_coordinator && has_all);
         let known = self.reports.acknowledged.as_ref().filter(|_| remembers);
         // The epoch may have changed because of a delayed heartbeat with an earlier subscription.
         let may_be_undone = |it: &Report| self.subscriptions > 1 && it.epoch != report.epoch;
@@ -143,13 +143,13 @@ impl Member {
     }
 
     /// Processes the result of a heartbeat. Returns `true` if it confirms the member's partitions.
-    pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) -> bool {
+    pub(super) fn report_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) -> bool {
         let Reply { of, response, error } = reply;
         if self.beating.take_if(|beating| *beating == of).is_none() {
             return false;
         }
         let sent = self.reports.sent.take().filter(|_| error.is_ok());
-        (self.reports.acknowledged, self.reports.has_strayed) = (sent, false);
+        (self.reports.acknowledged, self.reports.has_new_coordinator) = (sent, false);
         if let (Some(Response::ConsumerGroupHeartbeat(it)), true) = (response, error.is_ok()) {
             self.stage = Stage::Stable;
             self.beats = Retry::at(turn.now + it.heartbeat_interval.max(Duration::from_millis(1)));

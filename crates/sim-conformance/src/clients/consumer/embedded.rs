@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use seedlog::ids::TopicName;
 
-use super::holding::Partitions;
+use super::ownership::Partitions;
 
 const REJOIN: &[u8] = b"rejoin";
 

@@ -10,10 +10,10 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::op::Outcome;
 use seedlog::time::Instant;
 
-use super::member::{Farewell, Stage};
+use super::member::{LeaveRequest, Stage};
 use super::{Consumer, Reply};
-use crate::clients::links::{Flight, Links};
-use crate::clients::turn::{Bound, Retry, Turn, is_elsewhere, passes};
+use crate::clients::context::{Bound, ClientContext, Retry, is_elsewhere, passes};
+use crate::clients::links::{InFlight, Links};
 
 #[derive(Clone, Default)]
 pub struct Coordinator {
@@ -78,18 +78,18 @@ impl Consumer {
     pub(super) fn goes_on_in_group(&mut self, now: Instant) {
         if let Some(leaving) = &mut self.leaving {
             if !leaving.has_left && (self.commits.is_empty() || leaving.until <= now) {
-                (leaving.has_left, self.farewell) = (true, self.member.unsubscribes());
-                leaving.until = if self.farewell.is_some() { leaving.until } else { now };
+                (leaving.has_left, self.leave_request) = (true, self.member.unsubscribes());
+                leaving.until = if self.leave_request.is_some() { leaving.until } else { now };
             }
             if let Some(leaving) = self.leaving.take_if(|it| it.until <= now) {
-                self.farewell = None;
+                self.leave_request = None;
                 if leaving.closes {
                     self.closes();
                 }
                 self.outcomes.push_back((leaving.call, Outcome::Done));
             }
         } else if self.member.is_subscribed() {
-            self.farewell = self.member.goes_on(&self.view, now).or(self.farewell.take());
+            self.leave_request = self.member.goes_on(&self.view, now).or(self.leave_request.take());
             if self.may_release() {
                 self.member.holding.releases();
                 self.member.goes_on(&self.view, now);
@@ -130,7 +130,7 @@ impl Consumer {
         own.may_have_failed |= own.found.is_some() && !own.is_reached;
         let is_reached = own.is_reached;
         self.view.is_doubted |= !is_reached && is_due(self.next_due(Bound::Earliest), now);
-        self.member.reports.has_strayed |= self.is_unconfirmed();
+        self.member.reports.has_new_coordinator |= self.is_unconfirmed();
         // The member requests the confirmation immediately, unless its last heartbeat failed or the
         // next rebalance will provide one.
         let awaits_round = self.member.is_classic() && self.member.round.must_rejoin;
@@ -150,13 +150,17 @@ impl Consumer {
 
     /// Returns when the next request to the coordinator is due.
     fn next_due(&self, bound: Bound) -> Option<Instant> {
-        let farewell = self.farewell.as_ref().map(|_| Instant::ZERO);
-        let all =
-            [self.commit_due(bound), self.offsets_due(bound), self.member_due(bound), farewell];
+        let leave_request = self.leave_request.as_ref().map(|_| Instant::ZERO);
+        let all = [
+            self.commit_due(bound),
+            self.offsets_due(bound),
+            self.member_due(bound),
+            leave_request,
+        ];
         all.into_iter().flatten().min()
     }
 
-    pub(super) fn asks_coordinator(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    pub(super) fn asks_coordinator(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         let (request, node, now) = (&*flight.request, flight.node, turn.now);
         let (name, early) = (request.api().name(), Bound::Earliest);
         if let Request::FindCoordinator(_) = request {
@@ -182,8 +186,8 @@ impl Consumer {
             is_due(self.commit_due(early), now) && self.sends_commit(it)
         } else if let Request::OffsetFetch(it) = request {
             !self.awaits_confirmation() && self.looks_for(flight, it, now)
-        } else if let Some(farewell) = farewell(request) {
-            self.farewell.take() == Some(farewell)
+        } else if let Some(leave_request) = leave_request(request) {
+            self.leave_request.take() == Some(leave_request)
         } else if !is_due(self.member_due(early), now) {
             false
         } else if self.member.is_classic() {
@@ -194,7 +198,12 @@ impl Consumer {
         must!(turn, is_right, "sent an unexpected request: {request:?}");
     }
 
-    pub(super) fn coordinator_ended(&mut self, to: &Flight, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+    pub(super) fn coordinator_ended(
+        &mut self,
+        to: &InFlight,
+        reply: Reply<'_>,
+        turn: &ClientContext<'_, '_>,
+    ) {
         let (request, node) = (&*to.request, to.node);
         if let Request::FindCoordinator(_) = request {
             return self.finds(reply, turn);
@@ -205,7 +214,7 @@ impl Consumer {
         }
         if let Request::OffsetFetch(_) = request {
             self.offsets_ended(reply, turn);
-        } else if farewell(request).is_some() {
+        } else if leave_request(request).is_some() {
             self.leaving.iter_mut().filter(|it| it.has_left).for_each(|it| it.until = turn.now);
         } else {
             let confirms = match self.member.is_classic() {
@@ -216,7 +225,7 @@ impl Consumer {
         }
     }
 
-    fn finds(&mut self, Reply { response, error, .. }: Reply<'_>, turn: &Turn<'_, '_>) {
+    fn finds(&mut self, Reply { response, error, .. }: Reply<'_>, turn: &ClientContext<'_, '_>) {
         let own = &mut self.coordinator;
         own.is_asked = false;
         if let (Some(Response::FindCoordinator(answer)), true) = (response, error.is_ok())
@@ -236,17 +245,17 @@ impl Consumer {
         }
     }
 
-    pub(super) fn owes_group(&self, turn: &mut Turn<'_, '_>) {
+    pub(super) fn owes_group(&self, turn: &mut ClientContext<'_, '_>) {
         let (own, late, now) = (&self.coordinator, Bound::Latest, turn.now);
         self.owes_commits(turn);
-        self.lookups.iter().for_each(|it| turn.owes(it.until, "time out an offset lookup"));
+        self.lookups.iter().for_each(|it| turn.must_wake_by(it.until, "time out an offset lookup"));
         match (self.leaving, self.member.poll_by) {
-            (Some(leaving), _) => turn.owes(leaving.until, "time out leaving its group"),
-            (None, Some(at)) => turn.owes(at, "leave its group after max.poll.interval.ms"),
+            (Some(leaving), _) => turn.must_wake_by(leaving.until, "time out leaving its group"),
+            (None, Some(at)) => turn.must_wake_by(at, "leave its group after max.poll.interval.ms"),
             (None, None) => {}
         }
         if self.may_release() {
-            turn.owes(now, "release revoked partitions");
+            turn.must_wake_by(now, "release revoked partitions");
         }
         if own.is_reached {
             // A heartbeat that is due at the same time as a SyncGroup is sent in a later step.
@@ -256,7 +265,7 @@ impl Consumer {
                 self.commit_due(late),
                 self.offsets_due(late).filter(|_| may_ask),
                 self.member_due(late).filter(|_| !has_synced),
-                self.farewell.as_ref().map(|_| now),
+                self.leave_request.as_ref().map(|_| now),
             ];
             all.into_iter()
                 .flatten()
@@ -273,7 +282,7 @@ impl Consumer {
 
 pub fn is_of_membership(request: &Request) -> bool {
     let all = [Api::JoinGroup, Api::SyncGroup, Api::Heartbeat, Api::ConsumerGroupHeartbeat];
-    all.contains(&request.api()) && farewell(request).is_none()
+    all.contains(&request.api()) && leave_request(request).is_none()
 }
 
 fn is_due(at: Option<Instant>, now: Instant) -> bool {
@@ -281,11 +290,13 @@ fn is_due(at: Option<Instant>, now: Instant) -> bool {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other request leaves a group")]
-fn farewell(request: &Request) -> Option<Farewell> {
+fn leave_request(request: &Request) -> Option<LeaveRequest> {
     match request {
-        Request::LeaveGroup(it) => Some(Farewell::LeaveGroup(it.members.first()?.member.clone())),
+        Request::LeaveGroup(it) => {
+            Some(LeaveRequest::LeaveGroup(it.members.first()?.member.clone()))
+        }
         Request::ConsumerGroupHeartbeat(it) if it.member_epoch < 0 => {
-            Some(Farewell::Heartbeat(it.member_epoch))
+            Some(LeaveRequest::Heartbeat(it.member_epoch))
         }
         _ => None,
     }

@@ -8,10 +8,10 @@ use seedlog::message::commit::{FetchedOffset, OffsetFetchGroup, OffsetFetchReque
 use seedlog::op::{Outcome, Position};
 use seedlog::time::Instant;
 
-use super::reading::{Asked, Place, Reading};
+use super::fetch_state::{Asked, FetchPosition, FetchState};
 use super::{Consumer, Reply};
-use crate::clients::links::Flight;
-use crate::clients::turn::{Bound, Partition, Retry, Turn, passes};
+use crate::clients::context::{Bound, ClientContext, Partition, Retry, passes};
+use crate::clients::links::InFlight;
 
 /// An application call for committed offsets.
 #[derive(Clone)]
@@ -25,8 +25,8 @@ pub struct Lookup {
 
 type Offsets<'a> = Result<&'a [FetchedOffset], ErrorCode>;
 
-fn waits(reading: &Reading) -> bool {
-    reading.place == Place::Committed && reading.asked.is_none()
+fn waits(reading: &FetchState) -> bool {
+    reading.place == FetchPosition::Committed && reading.asked.is_none()
 }
 
 fn is_about(offset: &FetchedOffset, (topic, partition): &Partition) -> bool {
@@ -61,7 +61,12 @@ impl Consumer {
 
     /// Records an OffsetFetch, and returns whether new partitions or a call were waiting for
     /// exactly this request.
-    pub(super) fn looks_for(&mut self, by: &Flight, it: &OffsetFetchRequest, now: Instant) -> bool {
+    pub(super) fn looks_for(
+        &mut self,
+        by: &InFlight,
+        it: &OffsetFetchRequest,
+        now: Instant,
+    ) -> bool {
         let (own, correlation) = (self.member.named(), by.correlation);
         let has_epoch = !self.member.is_classic() && self.member.has_place();
         let is_for = |all: &[Partition]| {
@@ -84,7 +89,7 @@ impl Consumer {
         lookup.map(|it| it.asked = Some(correlation)).is_some()
     }
 
-    pub(super) fn offsets_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+    pub(super) fn offsets_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) {
         let Reply { of, response, error } = reply;
         let offsets = match (response, error) {
             (Some(Response::OffsetFetch(answer)), ErrorCode::None) => {
@@ -118,7 +123,7 @@ impl Consumer {
         self.outcomes.push_back((self.lookups.remove(index).call, outcome));
     }
 
-    fn starts(&mut self, of: CorrelationId, offsets: Offsets<'_>, turn: &Turn<'_, '_>) {
+    fn starts(&mut self, of: CorrelationId, offsets: Offsets<'_>, turn: &ClientContext<'_, '_>) {
         use ErrorCode as E;
         let is_open =
             offsets.is_ok_and(|all| all.iter().any(|it| it.error == E::UnstableOffsetCommit));
@@ -130,8 +135,10 @@ impl Consumer {
                 Ok(found) => {
                     self.view.hears(partition, found.leader_epoch);
                     reading.moves(match found.offset == Offset::NONE {
-                        true => Place::reset(&self.config),
-                        false => Place::at(found.offset, found.leader_epoch, LeaderEpoch::NONE),
+                        true => FetchPosition::reset(&self.config),
+                        false => {
+                            FetchPosition::at(found.offset, found.leader_epoch, LeaderEpoch::NONE)
+                        }
                     });
                 }
                 // The next heartbeat determines whether the member is fenced.

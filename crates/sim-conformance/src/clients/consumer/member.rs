@@ -15,9 +15,9 @@ use seedlog::time::Instant;
 use super::assignments::Assignments;
 use super::classic::Round;
 use super::consumer848::Reports;
-use super::holding::{Holding, Partitions};
+use super::ownership::{Ownership, Partitions};
 use super::view::View;
-use crate::clients::turn::{Bound, Retry};
+use crate::clients::context::{Bound, Retry};
 
 #[derive(Clone, Default)]
 pub struct Member {
@@ -27,7 +27,7 @@ pub struct Member {
     pub topics: BTreeSet<TopicName>,
     /// The number of subscribe calls.
     pub subscriptions: u64,
-    pub holding: Holding,
+    pub holding: Ownership,
     pub stage: Stage,
     pub id: Arc<str>,
     /// The generation, or the member epoch with KIP-848.
@@ -67,7 +67,7 @@ pub enum Stage {
 
 /// The request with which a member leaves its group.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Farewell {
+pub enum LeaveRequest {
     LeaveGroup(Arc<str>),
     /// A heartbeat with this member epoch.
     Heartbeat(i32),
@@ -108,23 +108,24 @@ impl Member {
         (self.topics, self.subscriptions) = (topics, self.subscriptions + 1);
     }
 
-    pub fn unsubscribes(&mut self) -> Option<Farewell> {
-        let farewell = self.farewell();
+    pub fn unsubscribes(&mut self) -> Option<LeaveRequest> {
+        let leave_request = self.leave_request();
         self.begins(Stage::Away);
         self.topics.clear();
         self.holding.is_dropped();
-        farewell
+        leave_request
     }
 
     /// Returns the expected leave request. A static member keeps its membership (KIP-345).
-    fn farewell(&self) -> Option<Farewell> {
+    fn leave_request(&self) -> Option<LeaveRequest> {
         let is_static = self.named().instance.is_some();
         if matches!(self.stage, Stage::Away | Stage::Failed(_)) {
             None
         } else if self.is_classic() {
-            (!is_static && !self.id.is_empty()).then(|| Farewell::LeaveGroup(Arc::clone(&self.id)))
+            (!is_static && !self.id.is_empty())
+                .then(|| LeaveRequest::LeaveGroup(Arc::clone(&self.id)))
         } else {
-            Some(Farewell::Heartbeat(if is_static { -2 } else { -1 }))
+            Some(LeaveRequest::Heartbeat(if is_static { -2 } else { -1 }))
         }
     }
 
@@ -144,12 +145,12 @@ impl Member {
     }
 
     /// Makes the transitions that need no response.
-    pub fn goes_on(&mut self, view: &View, now: Instant) -> Option<Farewell> {
+    pub fn goes_on(&mut self, view: &View, now: Instant) -> Option<LeaveRequest> {
         if self.poll_by.is_some_and(|at| at <= now) {
-            let farewell = self.farewell();
+            let leave_request = self.leave_request();
             self.begins(Stage::Away);
             self.holding.loses();
-            return farewell;
+            return leave_request;
         }
         if self.is_classic() {
             self.goes_round(view)
@@ -181,7 +182,7 @@ impl Member {
     }
 
     /// Returns the error that prevents a commit now, if any.
-    pub fn hindrance(&self) -> Option<ErrorCode> {
+    pub fn commit_error(&self) -> Option<ErrorCode> {
         if let Stage::Failed(error) = self.stage {
             Some(error)
         } else if self.stage == Stage::Away {

@@ -6,13 +6,13 @@ mod classic;
 mod commits;
 mod consumer848;
 pub mod embedded;
+mod fetch_state;
 mod group;
-mod holding;
 mod lookups;
 mod member;
+mod ownership;
 mod polls;
 mod positions;
-mod reading;
 pub mod view;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -29,21 +29,21 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
 use self::commits::Commit;
+use self::fetch_state::FetchState;
 use self::group::{Coordinator, Leaving, is_of_membership};
 use self::lookups::Lookup;
-use self::member::{Farewell, Member};
+use self::member::{LeaveRequest, Member};
 use self::polls::Poll;
-use self::reading::Reading;
 use self::view::View;
-use super::links::{Flight, Links};
-use super::turn::{Deed, Partition, Turn};
-use crate::calm::error_of;
+use super::context::{ClientContext, ClientEvent, Partition};
+use super::links::{InFlight, Links};
+use crate::stabilization::error_of;
 
 #[derive(Clone, Default)]
 pub struct Consumer {
     config: Arc<ConsumerConfig>,
     pub view: View,
-    readings: BTreeMap<Partition, Reading>,
+    readings: BTreeMap<Partition, FetchState>,
     /// The number of fetches and non-empty polls so far. Each one rotates the partition order.
     rotation: usize,
     /// The newest leader epoch and the highest offset of the records returned to the application.
@@ -58,7 +58,7 @@ pub struct Consumer {
     auto_at: Instant,
     lookups: Vec<Lookup>,
     leaving: Option<Leaving>,
-    farewell: Option<Farewell>,
+    leave_request: Option<LeaveRequest>,
     /// The outcomes that the consumer must return to its application in this step.
     outcomes: VecDeque<(CallId, Outcome)>,
     /// Whether the consumer has finished its group work in this step.
@@ -82,24 +82,29 @@ impl Consumer {
         Consumer { config, member, ..Consumer::default() }
     }
 
-    pub fn take(&mut self, deed: Deed<'_>, links: &Links, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Called(call, op) => {
+    pub fn take(
+        &mut self,
+        event: ClientEvent<'_>,
+        links: &Links,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
+        match event {
+            ClientEvent::Called(call, op) => {
                 let outcome = self.called(call, op, turn.now);
                 let outcome = outcome.unwrap_or_else(|error| Some(Outcome::Failed(error)));
                 self.outcomes.extend(outcome.map(|outcome| (call, outcome)));
             }
-            Deed::Returned(call, outcome) => {
+            ClientEvent::Returned(call, outcome) => {
                 let due = self.outcomes.pop_front();
                 let is_due = due.as_ref().is_some_and(|(id, it)| *id == call.id && it == outcome);
                 must!(turn, is_due, "completed {:?} with {outcome:?}; expected {due:?}", call.op);
             }
-            Deed::Sent(flight) => self.sent(flight, turn),
+            ClientEvent::Sent(flight) => self.sent(flight, turn),
             _ if self.is_closed => {}
-            Deed::Woken => self.works(links, turn.now),
-            Deed::Answered(flight, response) => self.ended(flight, Some(response), turn),
-            Deed::Unanswered(flight) => self.ended(flight, None, turn),
-            Deed::Disconnected => self.view.is_fresh = false,
+            ClientEvent::Woken => self.works(links, turn.now),
+            ClientEvent::Answered(flight, response) => self.ended(flight, Some(response), turn),
+            ClientEvent::Unanswered(flight) => self.ended(flight, None, turn),
+            ClientEvent::Disconnected => self.view.is_fresh = false,
         }
     }
 
@@ -126,7 +131,7 @@ impl Consumer {
                 if positions.is_empty() {
                     return Ok(Some(Outcome::Done));
                 }
-                self.member.hindrance().map_or(Ok(()), Err)?;
+                self.member.commit_error().map_or(Ok(()), Err)?;
                 self.queues(Some(id), positions, now + self.config.api_timeout);
                 Ok(None)
             }
@@ -159,7 +164,7 @@ impl Consumer {
         }
     }
 
-    fn reading(&mut self, topic: &TopicName, at: i32) -> Result<&mut Reading, ErrorCode> {
+    fn reading(&mut self, topic: &TopicName, at: i32) -> Result<&mut FetchState, ErrorCode> {
         self.readings.get_mut(&(topic.clone(), at)).ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
@@ -184,7 +189,7 @@ impl Consumer {
         }
     }
 
-    fn sent(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    fn sent(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         if let Request::Metadata(request) = &*flight.request {
             self.turns_to_leaders(turn);
             self.view.asks(flight, request, turn);
@@ -197,7 +202,12 @@ impl Consumer {
     }
 
     /// Processes the end of a request, with or without a response.
-    fn ended(&mut self, flight: &Flight, answer: Option<&Response>, turn: &Turn<'_, '_>) {
+    fn ended(
+        &mut self,
+        flight: &InFlight,
+        answer: Option<&Response>,
+        turn: &ClientContext<'_, '_>,
+    ) {
         let response = answer.filter(|it| it.api() == flight.request.api());
         let error = response.map_or(Some(ErrorCode::NetworkException), error_of);
         let reply = Reply { of: flight.correlation, response, error: error.unwrap_or_default() };
@@ -215,14 +225,14 @@ impl Consumer {
     }
 
     /// Ends the group work of the step, which always precedes requests to leaders.
-    fn turns_to_leaders(&mut self, turn: &mut Turn<'_, '_>) {
+    fn turns_to_leaders(&mut self, turn: &mut ClientContext<'_, '_>) {
         if !std::mem::replace(&mut self.has_turned, true) {
             self.owes_group(turn);
             self.looks_at_leaders();
         }
     }
 
-    pub fn settled(&mut self, links: &Links, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&mut self, links: &Links, turn: &mut ClientContext<'_, '_>) {
         let unreported = self.outcomes.pop_front();
         must!(turn, unreported.is_none(), "did not return {unreported:?} to its application");
         if self.is_closed {
@@ -233,7 +243,7 @@ impl Consumer {
             );
         }
         if let Some(poll) = self.poll {
-            turn.owes(poll.until, "complete a poll");
+            turn.must_wake_by(poll.until, "complete a poll");
         }
         self.turns_to_leaders(turn);
         self.owes_leaders(links, turn);
@@ -249,6 +259,6 @@ impl Consumer {
     }
 }
 
-fn is_for_leader(flight: &Flight) -> bool {
+fn is_for_leader(flight: &InFlight) -> bool {
     matches!(flight.request.api(), Api::Fetch | Api::ListOffsets | Api::OffsetForLeaderEpoch)
 }

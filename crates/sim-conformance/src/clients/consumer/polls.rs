@@ -9,9 +9,9 @@ use seedlog::record::Record;
 use seedlog::time::Instant;
 
 use super::Consumer;
+use super::fetch_state::FetchState;
 use super::member::Stage;
-use super::reading::Reading;
-use crate::clients::turn::Partition;
+use crate::clients::context::Partition;
 
 #[derive(Clone, Copy)]
 pub struct Poll {
@@ -59,7 +59,7 @@ impl Consumer {
     }
 
     fn failure(&self) -> Option<Outcome> {
-        self.readings.values().find_map(Reading::failure).map(Outcome::Failed)
+        self.readings.values().find_map(FetchState::failure).map(Outcome::Failed)
     }
 
     fn records(&mut self, most: usize) -> Option<Outcome> {

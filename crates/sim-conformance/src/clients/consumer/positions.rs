@@ -11,38 +11,40 @@ use seedlog::message::offsets::{EpochEnd, ListedOffset, OffsetSpec};
 use seedlog::message::{Api, Request, Response};
 use seedlog::time::Instant;
 
-use super::reading::{Asked, At, Place, Reading};
+use super::fetch_state::{Asked, At, FetchPosition, FetchState};
 use super::view::View;
 use super::{Consumer, Reply};
-use crate::clients::links::{Flight, Links};
-use crate::clients::turn::{Partition, Retry, Turn};
+use crate::clients::context::{ClientContext, Partition, Retry};
+use crate::clients::links::{InFlight, Links};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Question {
+enum LeaderQuery {
     Offset(OffsetSpec),
     End(LeaderEpoch),
     Records(Offset),
 }
 
 /// One partition of a request, with its leader epoch.
-type Part = (TopicRef, i32, LeaderEpoch, Question);
+type Part = (TopicRef, i32, LeaderEpoch, LeaderQuery);
 
-impl Question {
-    fn of(reading: &Reading, leader: LeaderEpoch) -> Option<Self> {
+impl LeaderQuery {
+    fn of(reading: &FetchState, leader: LeaderEpoch) -> Option<Self> {
         match reading.place {
             _ if !reading.is_idle() => None,
-            Place::Reset(spec) => Some(Question::Offset(spec)),
-            Place::At(at) if at.checked < leader => Some(Question::End(at.epoch)),
-            Place::At(at) => Some(Question::Records(at.fork.map_or(at.offset, |it| it.0))),
-            Place::Committed | Place::Failed(_) => None,
+            FetchPosition::Reset(spec) => Some(LeaderQuery::Offset(spec)),
+            FetchPosition::At(at) if at.checked < leader => Some(LeaderQuery::End(at.epoch)),
+            FetchPosition::At(at) => {
+                Some(LeaderQuery::Records(at.fork.map_or(at.offset, |it| it.0)))
+            }
+            FetchPosition::Committed | FetchPosition::Failed(_) => None,
         }
     }
 
     fn api(self) -> Api {
         match self {
-            Question::Offset(_) => Api::ListOffsets,
-            Question::End(_) => Api::OffsetForLeaderEpoch,
-            Question::Records(_) => Api::Fetch,
+            LeaderQuery::Offset(_) => Api::ListOffsets,
+            LeaderQuery::End(_) => Api::OffsetForLeaderEpoch,
+            LeaderQuery::Records(_) => Api::Fetch,
         }
     }
 }
@@ -51,10 +53,11 @@ impl Consumer {
     /// Sets the assigned partitions. Those that remain assigned keep their positions.
     pub(super) fn reads(&mut self, partitions: BTreeSet<Partition>) {
         let has_group = self.member.group.is_some();
-        let first = if has_group { Place::Committed } else { Place::reset(&self.config) };
+        let first =
+            if has_group { FetchPosition::Committed } else { FetchPosition::reset(&self.config) };
         self.readings.retain(|partition, _| partitions.contains(partition));
         for partition in partitions {
-            self.readings.entry(partition).or_insert_with(|| Reading::new(first));
+            self.readings.entry(partition).or_insert_with(|| FetchState::new(first));
         }
         self.watches();
     }
@@ -68,13 +71,13 @@ impl Consumer {
         for (partition, reading) in &mut self.readings {
             let Some(((_, epoch), topic)) = self.view.leader(partition) else {
                 if let Some(error) = self.view.refused.get(&partition.0) {
-                    reading.place = Place::Failed(*error);
+                    reading.place = FetchPosition::Failed(*error);
                     reading.fetched.clear();
                 }
                 self.view.is_fresh = false;
                 continue;
             };
-            if let (true, Place::At(at)) = (reading.is_idle(), &mut reading.place) {
+            if let (true, FetchPosition::At(at)) = (reading.is_idle(), &mut reading.place) {
                 // A recreated topic has a different log.
                 if ![topic, TopicId::ZERO].contains(&std::mem::replace(&mut at.topic, topic)) {
                     at.checked = LeaderEpoch::NONE;
@@ -87,12 +90,12 @@ impl Consumer {
     }
 
     /// Checks that a request to a leader covers all partitions that are due for that leader.
-    pub(super) fn asks_leader(&mut self, flight: &Flight, turn: &mut Turn<'_, '_>) {
+    pub(super) fn asks_leader(&mut self, flight: &InFlight, turn: &mut ClientContext<'_, '_>) {
         let (api, sent) = (flight.request.api(), parts(&flight.request));
         let mut due = Vec::new();
         for (partition, reading) in &mut self.readings {
             let Some(((node, epoch), id)) = self.view.leader(partition) else { continue };
-            let question = Question::of(reading, epoch).filter(|it| it.api() == api);
+            let question = LeaderQuery::of(reading, epoch).filter(|it| it.api() == api);
             let Some(question) = question.filter(|_| node == flight.node) else { continue };
             let is_by_id = api == Api::Fetch && id != TopicId::ZERO;
             let topic =
@@ -126,7 +129,7 @@ impl Consumer {
         clippy::wildcard_enum_match_arm,
         reason = "the other responses do not come from a leader"
     )]
-    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &Turn<'_, '_>) {
+    pub(super) fn leader_ended(&mut self, reply: Reply<'_>, turn: &ClientContext<'_, '_>) {
         let (view, config) = (&mut self.view, &*self.config);
         for (key, it) in &mut self.readings {
             let Some(asked) = it.asked.take_if(|it| it.correlation == reply.of) else { continue };
@@ -155,15 +158,15 @@ impl Consumer {
         }
     }
 
-    pub(super) fn owes_leaders(&self, links: &Links, turn: &mut Turn<'_, '_>) {
+    pub(super) fn owes_leaders(&self, links: &Links, turn: &mut ClientContext<'_, '_>) {
         for (partition, reading) in self.readings.iter().filter(|(_, it)| it.is_idle()) {
             let Some(((node, epoch), _)) = self.view.leader(partition) else { continue };
-            let Some(api) = Question::of(reading, epoch).map(Question::api) else { continue };
-            let fetches = |it: &Flight| it.node == node && it.request.api() == Api::Fetch;
+            let Some(api) = LeaderQuery::of(reading, epoch).map(LeaderQuery::api) else { continue };
+            let fetches = |it: &InFlight| it.node == node && it.request.api() == Api::Fetch;
             if !self.lines.get(&node).is_some_and(|conn| links.is_open(*conn)) {
                 let pause = self.config.reconnect_backoff_max * 6 / 5;
                 let since = links.cut_off(node).map_or(Instant::FAR, |since| since + pause);
-                turn.owes(reading.retry.latest.max(since), "connect to a leader");
+                turn.must_wake_by(reading.retry.latest.max(since), "connect to a leader");
             } else if api != Api::Fetch || !links.flights().iter().any(fetches) {
                 turn.sends_by(reading.retry.latest, "send a request to a leader");
             }
@@ -173,7 +176,7 @@ impl Consumer {
 
 /// Each method applies one partition of a response, and returns the error that remains to be
 /// handled.
-impl Reading {
+impl FetchState {
     fn is_sent(
         &mut self,
         key: &Partition,
@@ -189,7 +192,9 @@ impl Reading {
                     self.fills(at.offset, it, by);
                 }
             }
-            Some(_) if it.error == ErrorCode::OffsetOutOfRange => self.moves(Place::reset(by)),
+            Some(_) if it.error == ErrorCode::OffsetOutOfRange => {
+                self.moves(FetchPosition::reset(by))
+            }
             Some(_) => return it.error,
             None => return ErrorCode::None,
         }
@@ -198,10 +203,12 @@ impl Reading {
     }
 
     fn is_listed(&mut self, key: &Partition, it: &ListedOffset, view: &mut View) -> ErrorCode {
-        let (Place::Reset(spec), true) = (self.place, it.error.is_ok()) else { return it.error };
-        self.moves(Place::Reset(OffsetSpec::Latest));
+        let (FetchPosition::Reset(spec), true) = (self.place, it.error.is_ok()) else {
+            return it.error;
+        };
+        self.moves(FetchPosition::Reset(OffsetSpec::Latest));
         if it.offset != Offset::NONE {
-            self.place = Place::at(it.offset, it.leader_epoch, it.leader_epoch);
+            self.place = FetchPosition::at(it.offset, it.leader_epoch, it.leader_epoch);
             self.since = if let OffsetSpec::At(time) = spec { Some(time) } else { None };
             view.hears(key, it.leader_epoch);
         }
@@ -217,10 +224,10 @@ impl Reading {
         let Some(at) = self.at().filter(|_| it.error.is_ok()) else { return it.error };
         let differs = it.end_offset < at.offset || (at.has_read && it.leader_epoch < at.epoch);
         let fork = differs.then_some((at.offset.min(it.end_offset), it.leader_epoch));
-        self.place = Place::At(At { checked, fork, ..at });
+        self.place = FetchPosition::At(At { checked, fork, ..at });
         self.retry = Retry::default();
         if it.end_offset == Offset::NONE || it.leader_epoch == LeaderEpoch::NONE {
-            self.moves(Place::reset(by));
+            self.moves(FetchPosition::reset(by));
         } else if checked <= at.epoch {
             self.takes_fork(by);
         }
@@ -229,9 +236,9 @@ impl Reading {
 
     fn takes_fork(&mut self, by: &ConsumerConfig) {
         let Some(at @ At { fork: Some((offset, epoch)), .. }) = self.at() else { return };
-        self.place = Place::At(At { offset, epoch, fork: None, ..at });
+        self.place = FetchPosition::At(At { offset, epoch, fork: None, ..at });
         if by.auto_offset_reset == OffsetReset::None {
-            self.moves(Place::reset(by));
+            self.moves(FetchPosition::reset(by));
         }
     }
 }
@@ -240,21 +247,21 @@ impl Reading {
 fn parts(request: &Request) -> Vec<Part> {
     match request {
         Request::Fetch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
-            let question = Question::Records(it.fetch_offset);
+            let question = LeaderQuery::Records(it.fetch_offset);
             (it.topic.clone(), it.partition, it.current_leader_epoch, question)
         })),
         Request::ListOffsets(all) => Vec::from_iter(all.partitions.iter().map(|it| {
-            (it.topic.clone(), it.partition, it.current_leader_epoch, Question::Offset(it.spec))
+            (it.topic.clone(), it.partition, it.current_leader_epoch, LeaderQuery::Offset(it.spec))
         })),
         Request::OffsetForLeaderEpoch(all) => Vec::from_iter(all.partitions.iter().map(|it| {
-            let question = Question::End(it.leader_epoch);
+            let question = LeaderQuery::End(it.leader_epoch);
             (it.topic.clone(), it.partition, it.current_leader_epoch, question)
         })),
         _ => Vec::new(),
     }
 }
 
-fn keeps_settings(fetch: &FetchRequest, turn: &Turn<'_, '_>) -> bool {
+fn keeps_settings(fetch: &FetchRequest, turn: &ClientContext<'_, '_>) -> bool {
     let config = turn.settings.consumer;
     let is_committed = config.isolation_level == IsolationLevel::ReadCommitted;
     (fetch.isolation == Isolation::ReadCommitted) == is_committed

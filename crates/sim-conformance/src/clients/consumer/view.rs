@@ -9,8 +9,8 @@ use seedlog::message::Response;
 use seedlog::message::metadata::{MetadataRequest, MetadataResponse, TopicInfo};
 use seedlog::time::Instant;
 
-use crate::clients::links::{Flight, Links};
-use crate::clients::turn::{Partition, Retry, Turn};
+use crate::clients::context::{ClientContext, Partition, Retry};
+use crate::clients::links::{InFlight, Links};
 
 pub type Leader = (NodeId, LeaderEpoch);
 
@@ -100,7 +100,12 @@ impl View {
         self.line = self.line.filter(is_usable);
     }
 
-    pub fn asks(&mut self, flight: &Flight, request: &MetadataRequest, turn: &mut Turn<'_, '_>) {
+    pub fn asks(
+        &mut self,
+        flight: &InFlight,
+        request: &MetadataRequest,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
         must!(turn, !self.is_fresh || self.is_doubted, "requested metadata without a reason");
         self.pause.tries("Metadata", turn);
         let topics = Some(self.watched.iter().cloned().map(TopicRef::Name).collect());
@@ -111,7 +116,7 @@ impl View {
         self.line = Some((flight.conn, flight.node));
     }
 
-    pub fn ended(&mut self, response: Option<&Response>, turn: &Turn<'_, '_>) {
+    pub fn ended(&mut self, response: Option<&Response>, turn: &ClientContext<'_, '_>) {
         self.is_asked = false;
         if let Some(Response::Metadata(answer)) = response {
             self.is_behind = self.has_unasked;
@@ -167,7 +172,7 @@ impl View {
         self.topics.insert(name.clone(), topic.clone()) != Some(topic)
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         let since = if self.is_fresh { self.expires } else { Some(Instant::ZERO) };
         if let Some(since) = since.filter(|_| self.line.is_some() && !self.is_asked) {
             turn.sends_by(since.max(self.pause.latest), "refresh its metadata");

@@ -6,10 +6,10 @@ use seedlog::ids::Offset;
 use seedlog::op::{Op, Outcome, SeekTo};
 use seedlog::time::Instant;
 
-use super::duty::{Duty, position};
-use super::lane::Lane;
-use super::{Engine, Life};
-use crate::clients::turn::Partition;
+use super::expected::{Expectation, position};
+use super::partition::PartitionState;
+use super::{Engine, Lifecycle};
+use crate::clients::context::Partition;
 
 /// A partition, the id of one ownership of it, and an offset.
 pub type Reached = (Partition, u64, Offset);
@@ -38,48 +38,54 @@ impl Commits {
         self.seeks = self.seeks.saturating_sub(1);
     }
 
-    pub fn sends(&mut self, reached: Vec<Reached>, duty: &mut Duty<'_>) {
+    pub fn sends(&mut self, reached: Vec<Reached>, expected: &mut Expectation<'_>) {
         let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
-        (self.is_in_flight, self.not_before) = (true, duty.now + duty.app.config.commit_interval);
-        duty.calls(Ask::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
+        (self.is_in_flight, self.not_before) =
+            (true, expected.now + expected.app.config.commit_interval);
+        expected.calls(Ask::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
     }
 }
 
 impl Engine {
-    pub(super) fn uncommitted(&self, duty: &Duty<'_>) -> Vec<Reached> {
-        let ahead = |(partition, lane): (&Partition, &Lane)| {
+    pub(super) fn uncommitted(&self, expected: &Expectation<'_>) -> Vec<Reached> {
+        let ahead = |(partition, lane): (&Partition, &PartitionState)| {
             let polled = lane.held.back().map(|it| it.offset.next()).or(lane.done);
-            let reached = match duty.commits_first() {
-                true => polled.filter(|_| self.life == Life::Working),
+            let reached = match expected.commits_first() {
+                true => polled.filter(|_| self.lifecycle == Lifecycle::Working),
                 false => lane.done,
             };
             let offset = reached.filter(|_| reached > lane.committed)?;
             Some((partition.clone(), lane.ownership, offset))
         };
-        self.lanes.iter().filter_map(ahead).collect()
+        self.partitions.iter().filter_map(ahead).collect()
     }
 
-    pub(super) fn commits(&mut self, duty: &mut Duty<'_>) {
-        let reached = self.uncommitted(duty);
-        let hurries = duty.commits_first() || self.life == Life::Draining;
+    pub(super) fn commits(&mut self, expected: &mut Expectation<'_>) {
+        let reached = self.uncommitted(expected);
+        let hurries = expected.commits_first() || self.lifecycle == Lifecycle::Draining;
         let own = &mut self.commits;
         let may = !own.is_in_flight && !own.is_rewinding() && !reached.is_empty();
-        if may && (hurries || duty.has_come(own.not_before)) {
-            own.sends(reached, duty);
+        if may && (hurries || expected.has_come(own.not_before)) {
+            own.sends(reached, expected);
         }
     }
 
-    pub(super) fn committed(&mut self, reached: &[Reached], is_done: bool, duty: &Duty<'_>) {
+    pub(super) fn committed(
+        &mut self,
+        reached: &[Reached],
+        is_done: bool,
+        expected: &Expectation<'_>,
+    ) {
         self.commits.is_in_flight = false;
-        if !is_done && duty.commits_first() {
+        if !is_done && expected.commits_first() {
             return self.commits.must_rewind();
         }
         if !is_done {
-            self.commits.not_before = duty.later();
+            self.commits.not_before = expected.later();
         }
         for (partition, ownership, offset) in reached {
             let leaves = self.leaves(partition);
-            let lane = self.lanes.get_mut(partition).filter(|it| it.ownership == *ownership);
+            let lane = self.partitions.get_mut(partition).filter(|it| it.ownership == *ownership);
             match lane {
                 Some(lane) if is_done => lane.committed = lane.committed.max(Some(*offset)),
                 // The next owner reprocesses these records.
@@ -89,35 +95,36 @@ impl Engine {
         }
     }
 
-    pub(super) fn rewinds(&mut self, duty: &mut Duty<'_>) {
-        let is_decided = !duty.app.is_exactly_once() || self.transaction.has_id;
+    pub(super) fn rewinds(&mut self, expected: &mut Expectation<'_>) {
+        let is_decided = !expected.app.is_exactly_once() || self.transaction.has_id;
         let may = is_decided && !self.commits.is_asking;
-        if self.commits.rewind.take_if(|at| may && duty.has_come(*at)).is_none() {
+        if self.commits.rewind.take_if(|at| may && expected.has_come(*at)).is_none() {
             return;
         }
-        self.forgets(duty);
-        self.commits.is_asking = !self.lanes.is_empty();
+        self.forgets(expected);
+        self.commits.is_asking = !self.partitions.is_empty();
         if self.commits.is_asking {
-            let all = self.lanes.keys().cloned().collect();
-            duty.calls(Ask::Consumer(Purpose::Committed, Op::Committed(all)));
+            let all = self.partitions.keys().cloned().collect();
+            expected.calls(Ask::Consumer(Purpose::Committed, Op::Committed(all)));
         }
     }
 
     /// Drops the records that will be polled again, and the state derived from them.
-    pub(super) fn forgets(&mut self, duty: &Duty<'_>) {
-        for lane in self.lanes.values_mut() {
-            lane.held.retain(|it| duty.commits_first() && Some(it.offset) < lane.committed);
-            if !duty.commits_first() {
+    pub(super) fn forgets(&mut self, expected: &Expectation<'_>) {
+        for lane in self.partitions.values_mut() {
+            lane.held.retain(|it| expected.commits_first() && Some(it.offset) < lane.committed);
+            if !expected.commits_first() {
                 self.ownerships += 1;
-                (lane.ownership, lane.is_restored) = (self.ownerships, duty.changelog().is_none());
+                (lane.ownership, lane.is_restored) =
+                    (self.ownerships, expected.changelog().is_none());
             }
         }
     }
 
-    pub(super) fn goes_back(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+    pub(super) fn goes_back(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
         self.commits.is_asking = false;
         let Outcome::Committed(positions) = outcome else {
-            self.commits.rewind = Some(duty.later());
+            self.commits.rewind = Some(expected.later());
             return;
         };
         // Another rewind became necessary after the request, so the response may be stale.
@@ -126,15 +133,15 @@ impl Engine {
         }
         for found in positions.iter() {
             let (topic, partition) = (found.topic.clone(), found.partition);
-            let Some(lane) = self.lanes.get_mut(&(topic.clone(), partition)) else { continue };
+            let Some(lane) = self.partitions.get_mut(&(topic.clone(), partition)) else { continue };
             // A replaced coordinator does not have the last transaction.
-            let own = lane.committed.filter(|_| duty.app.is_exactly_once());
+            let own = lane.committed.filter(|_| expected.app.is_exactly_once());
             let told = Some(found.offset).filter(|offset| *offset != Offset::NONE);
             lane.committed = told.and(told.max(own));
             lane.done =
                 lane.committed.min(lane.held.front().map(|it| it.offset).or(lane.committed));
             if let Some(to) = lane.committed.or(lane.start).map(SeekTo::Offset) {
-                duty.calls(Ask::Consumer(Purpose::Seek, Op::Seek { topic, partition, to }));
+                expected.calls(Ask::Consumer(Purpose::Seek, Op::Seek { topic, partition, to }));
                 self.commits.seeks += 1;
             }
         }

@@ -9,14 +9,14 @@ use seedlog::message::Response;
 use seedlog::op::{Op, Outcome, Position};
 use seedlog::time::Instant;
 
-use crate::clients::turn::{Turn, passes};
+use crate::clients::context::{ClientContext, passes};
 
 /// The lookups in progress, each with its deadline.
 #[derive(Clone, Default)]
 pub struct Lookups(Vec<(Purpose, Instant)>);
 
 impl Lookups {
-    pub fn take(&mut self, entry: &Entry, is_closing: bool, turn: &mut Turn<'_, '_>) {
+    pub fn take(&mut self, entry: &Entry, is_closing: bool, turn: &mut ClientContext<'_, '_>) {
         if let Cause::Outcome(purpose, outcome) = &entry.cause
             && let Some(index) = self.0.iter().position(|(own, _)| own == purpose)
         {
@@ -43,8 +43,8 @@ impl Lookups {
         }
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
-        self.0.iter().for_each(|(_, until)| turn.owes(*until, "time out an offset lookup"));
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
+        self.0.iter().for_each(|(_, until)| turn.must_wake_by(*until, "time out an offset lookup"));
     }
 }
 

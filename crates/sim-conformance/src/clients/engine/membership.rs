@@ -7,10 +7,10 @@ use seedlog::error::ErrorCode;
 use seedlog::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Rebalance};
 use seedlog::time::{Duration, Instant};
 
-use super::duty::Duty;
-use super::lane::Lane;
-use super::{Engine, Life};
-use crate::clients::turn::Partition;
+use super::expected::Expectation;
+use super::partition::PartitionState;
+use super::{Engine, Lifecycle};
+use crate::clients::context::Partition;
 
 const POLL: Duration = Duration::from_millis(500);
 
@@ -28,28 +28,31 @@ pub struct Membership {
 }
 
 impl Membership {
-    pub fn subscribes(&mut self, duty: &mut Duty<'_>) {
-        if !self.is_subscribed && !self.is_calling && duty.has_come(self.not_before) {
+    pub fn subscribes(&mut self, expected: &mut Expectation<'_>) {
+        if !self.is_subscribed && !self.is_calling && expected.has_come(self.not_before) {
             self.is_calling = true;
-            duty.calls(Ask::Consumer(Purpose::Subscribe, Op::Subscribe(duty.app.input.clone())));
+            expected.calls(Ask::Consumer(
+                Purpose::Subscribe,
+                Op::Subscribe(expected.app.input.clone()),
+            ));
         }
     }
 
-    pub fn subscribed(&mut self, is_done: bool, duty: &Duty<'_>) {
+    pub fn subscribed(&mut self, is_done: bool, expected: &Expectation<'_>) {
         (self.is_calling, self.is_subscribed) = (false, is_done);
         if !is_done {
-            self.not_before = duty.later();
+            self.not_before = expected.later();
         }
     }
 }
 
 impl Engine {
-    pub(super) fn polls(&mut self, duty: &mut Duty<'_>) {
-        let (own, config) = (&mut self.membership, &duty.app.config);
+    pub(super) fn polls(&mut self, expected: &mut Expectation<'_>) {
+        let (own, config) = (&mut self.membership, &expected.app.config);
         if !own.is_subscribed || own.is_calling || own.revoked.is_some() {
             return;
         }
-        let held: usize = self.lanes.values().map(|lane| lane.held.len()).sum();
+        let held: usize = self.partitions.values().map(|lane| lane.held.len()).sum();
         let max_records = config.buffered_records.saturating_sub(held).min(config.max_poll_records);
         let was_full = std::mem::replace(&mut own.is_full, max_records == 0);
         self.counters.paused += u64::from(own.is_full && !was_full);
@@ -57,41 +60,41 @@ impl Engine {
             true => (own.not_before.max(own.polled + POLL), Duration::ZERO),
             false => (own.not_before, POLL),
         };
-        if duty.has_come(due) {
+        if expected.has_come(due) {
             own.is_calling = true;
-            duty.calls(Ask::Consumer(Purpose::Poll, Op::Poll { max_records, timeout }));
+            expected.calls(Ask::Consumer(Purpose::Poll, Op::Poll { max_records, timeout }));
         }
     }
 
-    pub(super) fn polled(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
-        (self.membership.is_calling, self.membership.polled) = (false, duty.now);
+    pub(super) fn polled(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
+        (self.membership.is_calling, self.membership.polled) = (false, expected.now);
         if let Outcome::Polled(records) = outcome {
-            return self.receives(records, duty);
+            return self.receives(records, expected);
         }
         if let Outcome::Rebalanced(change) = outcome {
-            return self.rebalances(change, duty);
+            return self.rebalances(change, expected);
         }
-        self.membership.not_before = duty.later();
+        self.membership.not_before = expected.later();
         if let Outcome::Failed(error) = *outcome {
-            duty.calls(Ask::ReadAgain);
-            duty.is_fenced = error == ErrorCode::FencedInstanceId;
+            expected.calls(Ask::ReadAgain);
+            expected.is_fenced = error == ErrorCode::FencedInstanceId;
             let has_left = [ErrorCode::UnreleasedInstanceId, ErrorCode::GroupIdNotFound];
             self.membership.is_subscribed &= !has_left.contains(&error);
         }
     }
 
-    fn receives(&mut self, records: &[ConsumedRecord], duty: &Duty<'_>) {
-        if self.life != Life::Working {
+    fn receives(&mut self, records: &[ConsumedRecord], expected: &Expectation<'_>) {
+        if self.lifecycle != Lifecycle::Working {
             return;
         }
         // Records polled during a rewind are delivered again.
         let keeps = !self.commits.is_rewinding();
         if !keeps {
-            self.membership.not_before = duty.later();
+            self.membership.not_before = expected.later();
         }
         for record in records {
             let partition = (record.topic.clone(), record.partition);
-            let Some(lane) = self.lanes.get_mut(&partition) else { continue };
+            let Some(lane) = self.partitions.get_mut(&partition) else { continue };
             lane.start = lane.start.or(Some(record.offset));
             if keeps {
                 lane.takes(record);
@@ -100,11 +103,11 @@ impl Engine {
         }
     }
 
-    fn rebalances(&mut self, change: &Rebalance, duty: &Duty<'_>) {
+    fn rebalances(&mut self, change: &Rebalance, expected: &Expectation<'_>) {
         match change {
             Rebalance::Revoked(old) => self.membership.revoked = Some(old.clone()),
             Rebalance::Lost(old) => {
-                self.lanes.retain(|it, _| !old.contains(it));
+                self.partitions.retain(|it, _| !old.contains(it));
                 self.transaction.is_doomed = true;
             }
             Rebalance::Assigned(new, place) => {
@@ -114,42 +117,44 @@ impl Engine {
                 }
                 for partition in new {
                     self.ownerships += 1;
-                    let (ownership, is_restored) = (self.ownerships, duty.changelog().is_none());
-                    let lane = Lane { ownership, is_restored, ..Lane::default() };
-                    self.lanes.insert(partition.clone(), lane);
+                    let (ownership, is_restored) =
+                        (self.ownerships, expected.changelog().is_none());
+                    let lane =
+                        PartitionState { ownership, is_restored, ..PartitionState::default() };
+                    self.partitions.insert(partition.clone(), lane);
                 }
             }
         }
     }
 
-    pub(super) fn gives_up(&mut self, duty: &mut Duty<'_>) {
+    pub(super) fn gives_up(&mut self, expected: &mut Expectation<'_>) {
         let Some(revoked) = self.membership.revoked.clone() else { return };
-        let may = match duty.app.is_exactly_once() {
+        let may = match expected.app.is_exactly_once() {
             true => !self.transaction.is_open(),
-            false => !self.commits.is_in_flight && self.hands_over(&revoked, duty),
+            false => !self.commits.is_in_flight && self.hands_over(&revoked, expected),
         };
         if may {
-            self.lanes.retain(|it, _| !revoked.contains(it));
+            self.partitions.retain(|it, _| !revoked.contains(it));
             self.membership.revoked = None;
         }
     }
 
     /// Returns whether the revoked partitions have no remaining work. Used without transactions.
-    fn hands_over(&mut self, revoked: &[Partition], duty: &mut Duty<'_>) -> bool {
+    fn hands_over(&mut self, revoked: &[Partition], expected: &mut Expectation<'_>) -> bool {
         for partition in revoked {
-            let Some(lane) = self.lanes.get_mut(partition) else { continue };
-            if duty.commits_first() {
+            let Some(lane) = self.partitions.get_mut(partition) else { continue };
+            if expected.commits_first() {
                 lane.held.retain(|it| !it.waits() || Some(it.offset) < lane.committed);
             }
-            if lane.has_duties(duty) {
+            if lane.has_unfinished_work(expected) {
                 return false;
             }
         }
-        let mut left = self.uncommitted(duty);
-        left.retain(|(partition, ..)| revoked.contains(partition) && !duty.commits_first());
+        let mut left = self.uncommitted(expected);
+        left.retain(|(partition, ..)| revoked.contains(partition) && !expected.commits_first());
         let is_done = left.is_empty();
         if !is_done {
-            self.commits.sends(left, duty);
+            self.commits.sends(left, expected);
         }
         is_done
     }

@@ -11,8 +11,8 @@ use seedlog::op::{Op, Outcome, Position, SeekTo};
 use seedlog::time::{Duration, Instant};
 
 use super::Engine;
-use super::duty::{Deed, Duty};
-use crate::clients::turn::Partition;
+use super::expected::{Action, Expectation};
+use crate::clients::context::Partition;
 
 const POLL: Op = Op::Poll { max_records: 500, timeout: Duration::from_millis(100) };
 
@@ -41,13 +41,13 @@ fn noted(position: &Position) -> Option<Heard> {
 }
 
 impl Restore {
-    pub fn learns_epochs(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
-        let (Outcome::Committed(positions), Some(topic)) = (outcome, duty.changelog()) else {
-            return self.fails(duty);
+    pub fn learns_epochs(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
+        let (Outcome::Committed(positions), Some(topic)) = (outcome, expected.changelog()) else {
+            return self.fails(expected);
         };
         for (partition, heard) in positions.iter().filter_map(|it| Some((it.partition, noted(it)?)))
         {
-            duty.calls(Ask::NoteEpoch(topic.clone(), partition, heard));
+            expected.calls(Ask::NoteEpoch(topic.clone(), partition, heard));
         }
         let asked = |target: &Target| ListOffsetsPartition {
             topic: TopicRef::Name(topic.clone()),
@@ -58,29 +58,29 @@ impl Restore {
         let partitions = self.targets.iter().map(asked).collect();
         // The restore must also wait for an open transaction to be decided.
         let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
-        duty.calls(Ask::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
+        expected.calls(Ask::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
     }
 
-    pub fn learns_ends(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
-        let (Outcome::Answered(response), Some(topic)) = (outcome, duty.changelog()) else {
-            return self.fails(duty);
+    pub fn learns_ends(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
+        let (Outcome::Answered(response), Some(topic)) = (outcome, expected.changelog()) else {
+            return self.fails(expected);
         };
-        let Response::ListOffsets(answer) = &**response else { return self.fails(duty) };
+        let Response::ListOffsets(answer) = &**response else { return self.fails(expected) };
         for it in answer.partitions.iter().filter(|it| it.error.is_ok()) {
             if let Some(target) = self.targets.iter_mut().find(|own| own.input.1 == it.partition) {
                 target.end = Some(it.offset);
-                duty.calls(Ask::NoteEpoch(topic.clone(), it.partition, it.leader_epoch.into()));
+                expected.calls(Ask::NoteEpoch(topic.clone(), it.partition, it.leader_epoch.into()));
             }
         }
         if !self.knows_ends() {
-            return self.fails(duty);
+            return self.fails(expected);
         }
         let all: Vec<_> = self.targets.iter().map(|it| (topic.clone(), it.input.1)).collect();
         self.seeks = all.len();
-        duty.calls(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(all.clone())));
+        expected.calls(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(all.clone())));
         for (topic, partition) in all {
             let seek = Op::Seek { topic, partition, to: SeekTo::Earliest };
-            duty.calls(Ask::Restorer(Purpose::RestoreSeek, seek));
+            expected.calls(Ask::Restorer(Purpose::RestoreSeek, seek));
         }
     }
 
@@ -88,11 +88,11 @@ impl Restore {
         self.seeks = self.seeks.saturating_sub(1);
     }
 
-    pub fn polled(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+    pub fn polled(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
         self.is_polling = false;
         if !matches!(outcome, Outcome::Polled(_)) {
-            self.poll_not_before = duty.later();
-            duty.calls(Ask::ReadAgain);
+            self.poll_not_before = expected.later();
+            expected.calls(Ask::ReadAgain);
         }
     }
 
@@ -100,47 +100,49 @@ impl Restore {
         self.targets.iter().all(|target| target.end.is_some())
     }
 
-    fn fails(&mut self, duty: &Duty<'_>) {
-        (self.targets, self.not_before) = (Vec::new(), duty.later());
+    fn fails(&mut self, expected: &Expectation<'_>) {
+        (self.targets, self.not_before) = (Vec::new(), expected.later());
     }
 }
 
 impl Engine {
-    pub(super) fn restores(&mut self, read: &[(i32, Offset)], duty: &mut Duty<'_>) {
+    pub(super) fn restores(&mut self, read: &[(i32, Offset)], expected: &mut Expectation<'_>) {
         let own = &mut self.restore;
         if own.targets.is_empty() {
-            return self.begins_to_restore(duty);
+            return self.begins_to_restore(expected);
         }
         if !own.knows_ends() || own.seeks > 0 {
             return;
         }
         let reached = |it: &Target| read.iter().find(|at| at.0 == it.input.1).map(|at| at.1);
         if own.targets.iter().any(|target| reached(target) < target.end) {
-            if duty.has_come(own.poll_not_before) && !std::mem::replace(&mut own.is_polling, true) {
-                duty.calls(Ask::Restorer(Purpose::RestorePoll, POLL));
+            if expected.has_come(own.poll_not_before)
+                && !std::mem::replace(&mut own.is_polling, true)
+            {
+                expected.calls(Ask::Restorer(Purpose::RestorePoll, POLL));
             }
             return;
         }
         for target in std::mem::take(&mut own.targets) {
-            let lane = self.lanes.get_mut(&target.input);
+            let lane = self.partitions.get_mut(&target.input);
             let lane = lane.filter(|lane| lane.ownership == target.ownership);
             if let (Some(lane), Some(offset)) = (lane, reached(&target)) {
                 lane.is_restored = true;
-                duty.does(Deed::Restores(target.input.1, offset));
+                expected.does(Action::Restores(target.input.1, offset));
             }
         }
-        duty.wakes(duty.now);
+        expected.wakes(expected.now);
     }
 
-    fn begins_to_restore(&mut self, duty: &mut Duty<'_>) {
+    fn begins_to_restore(&mut self, expected: &mut Expectation<'_>) {
         let mut targets = Vec::new();
-        for (input, lane) in self.lanes.iter().filter(|(_, lane)| !lane.is_restored) {
+        for (input, lane) in self.partitions.iter().filter(|(_, lane)| !lane.is_restored) {
             targets.push(Target { input: input.clone(), ownership: lane.ownership, end: None });
         }
         let may = !targets.is_empty() && self.transaction.has_id;
-        if may && duty.has_come(self.restore.not_before) {
+        if may && expected.has_come(self.restore.not_before) {
             let all = targets.iter().map(|target| target.input.clone()).collect();
-            duty.calls(Ask::Consumer(Purpose::Epochs, Op::Committed(all)));
+            expected.calls(Ask::Consumer(Purpose::Epochs, Op::Committed(all)));
             self.restore.targets = targets;
         }
     }

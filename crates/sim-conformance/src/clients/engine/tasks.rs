@@ -9,8 +9,8 @@ use seedlog::op::{Op, Outcome, SendRecord};
 use seedlog::time::Instant;
 
 use super::Engine;
-use super::duty::{Deed, Duty, answer_of_store};
-use super::lane::{Held, Lane, Work};
+use super::expected::{Action, Expectation, answer_of_store};
+use super::partition::{Held, PartitionState, Work};
 use crate::clients::store::fence_of;
 
 /// A failed call that must be retried.
@@ -30,26 +30,27 @@ fn call(task: &TaskRef, request: &StoreRequest) -> Ask {
 }
 
 impl Engine {
-    pub(super) fn starts(&mut self, duty: &mut Duty<'_>) {
-        let (config, is_serial) = (&duty.app.config, duty.app.is_exactly_once());
-        let busy = |engine: &Engine| engine.lanes.values().map(Lane::busy).sum::<usize>();
+    pub(super) fn starts(&mut self, expected: &mut Expectation<'_>) {
+        let (config, is_serial) = (&expected.app.config, expected.app.is_exactly_once());
+        let busy =
+            |engine: &Engine| engine.partitions.values().map(PartitionState::busy).sum::<usize>();
         let mut has_started = false;
-        for partition in self.lanes.keys().cloned().collect::<Vec<_>>() {
-            let lane = &self.lanes[&partition];
+        for partition in self.partitions.keys().cloned().collect::<Vec<_>>() {
+            let lane = &self.partitions[&partition];
             let room = match is_serial {
                 true => config.buffered_records.saturating_sub(self.transaction.records),
                 false => config.workers.saturating_sub(busy(self)),
             };
-            let below = match (duty.commits_first(), self.leaves(&partition)) {
+            let below = match (expected.commits_first(), self.leaves(&partition)) {
                 (true, _) => lane.committed,
                 (false, true) => lane.begun().map(Offset::next),
                 (false, false) => Some(Offset::MAX),
             };
             let ownership = lane.ownership;
-            for offset in lane.startable(below.unwrap_or(Offset::ZERO), room, duty) {
+            for offset in lane.startable(below.unwrap_or(Offset::ZERO), room, expected) {
                 has_started = true;
                 let task = TaskRef { partition: partition.clone(), ownership, offset };
-                if !self.runs(&task, duty) && is_serial {
+                if !self.runs(&task, expected) && is_serial {
                     break;
                 }
             }
@@ -62,50 +63,53 @@ impl Engine {
 
     /// Passes a record, or the store's response for it, to the processor. Returns `true` if the
     /// processor has finished with the record.
-    fn runs(&mut self, task: &TaskRef, duty: &mut Duty<'_>) -> bool {
+    fn runs(&mut self, task: &TaskRef, expected: &mut Expectation<'_>) -> bool {
         let Some(held) = self.held(task) else { return false };
-        let Some(output) = duty.runs(task, held.attempts + 1) else { return false };
+        let Some(output) = expected.runs(task, held.attempts + 1) else { return false };
         held.attempts += u32::from(held.waits());
         if let Some(delay) = output.again_after {
-            held.work = Work::Waiting(duty.now + delay);
-            duty.wakes(duty.now + delay);
+            held.work = Work::Waiting(expected.now + delay);
+            expected.wakes(expected.now + delay);
             return false;
         }
-        if let Some(Ask::Store(Purpose::Store(own, _), request)) = duty.next_call()
+        if let Some(Ask::Store(Purpose::Store(own, _), request)) = expected.next_call()
             && own == task
         {
             held.work = Work::Calling;
-            duty.calls(call(task, request));
+            expected.calls(call(task, request));
             return false;
         }
         let mut sends = output.emitted.len();
-        output.emitted.iter().for_each(|record| duty.calls(send(task, record)));
+        output.emitted.iter().for_each(|record| expected.calls(send(task, record)));
         // The model cannot predict the processor's state changes, so it accepts the actual
         // changelog sends.
-        while let Some(Ask::Producer(Purpose::Send(own, record), _)) = duty.next_call()
+        while let Some(Ask::Producer(Purpose::Send(own, record), _)) = expected.next_call()
             && own == task
-            && duty.changelog() == Some(&record.topic)
+            && expected.changelog() == Some(&record.topic)
             && record.partition == Some(task.partition.1)
         {
-            duty.calls(send(task, record));
+            expected.calls(send(task, record));
             sends += 1;
         }
         self.transaction.records += 1;
-        self.waits_for(sends, task, duty);
+        self.waits_for(sends, task, expected);
         true
     }
 
-    fn waits_for(&mut self, sends: usize, task: &TaskRef, duty: &mut Duty<'_>) {
+    fn waits_for(&mut self, sends: usize, task: &TaskRef, expected: &mut Expectation<'_>) {
         let Some(held) = self.held(task) else { return };
         held.work = if sends == 0 { Work::Done } else { Work::Sending(sends) };
-        if sends == 0 && !duty.app.is_exactly_once() {
-            duty.does(Deed::Finishes(task.partition.clone(), task.offset));
-            self.lanes.get_mut(&task.partition).into_iter().for_each(Lane::drops_finished);
+        if sends == 0 && !expected.app.is_exactly_once() {
+            expected.does(Action::Finishes(task.partition.clone(), task.offset));
+            self.partitions
+                .get_mut(&task.partition)
+                .into_iter()
+                .for_each(PartitionState::drops_finished);
         }
     }
 
     fn held(&mut self, task: &TaskRef) -> Option<&mut Held> {
-        let lane = self.lanes.get_mut(&task.partition)?;
+        let lane = self.partitions.get_mut(&task.partition)?;
         let index = lane.held.binary_search_by_key(&task.offset, |it| it.offset).ok()?;
         lane.held.get_mut(index).filter(|_| lane.ownership == task.ownership)
     }
@@ -115,21 +119,23 @@ impl Engine {
         task: &TaskRef,
         record: &SendRecord,
         outcome: &Outcome,
-        duty: &mut Duty<'_>,
+        expected: &mut Expectation<'_>,
     ) {
         let is_accepted = matches!(outcome, Outcome::Sent { .. });
         self.counters.published += u64::from(is_accepted);
         let Some(&mut Held { work, .. }) = self.held(task) else { return };
         if !is_accepted {
-            duty.does(Deed::FailsToSend(task.partition.clone(), task.offset));
-            match duty.app.config.delivery {
+            expected.does(Action::FailsToSend(task.partition.clone(), task.offset));
+            match expected.app.config.delivery {
                 Delivery::AtMostOnce => {}
-                Delivery::AtLeastOnce => return self.must_repeat(task, send(task, record), duty),
-                Delivery::ExactlyOnce => return self.lacks_record(outcome, duty),
+                Delivery::AtLeastOnce => {
+                    return self.must_repeat(task, send(task, record), expected);
+                }
+                Delivery::ExactlyOnce => return self.lacks_record(outcome, expected),
             }
         }
         if let Work::Sending(open) = work {
-            self.waits_for(open - 1, task, duty);
+            self.waits_for(open - 1, task, expected);
         }
     }
 
@@ -138,38 +144,38 @@ impl Engine {
         task: &TaskRef,
         request: &StoreRequest,
         outcome: &Outcome,
-        duty: &mut Duty<'_>,
+        expected: &mut Expectation<'_>,
     ) {
         let Some(held) = self.held(task).filter(|it| it.work == Work::Calling) else { return };
         match answer_of_store(outcome) {
             // The request may have taken effect, so it is retried with the same id.
             None | Some(StoreResponse::Failed(_)) => {
-                self.must_repeat(task, call(task, request), duty);
+                self.must_repeat(task, call(task, request), expected);
             }
             Some(StoreResponse::Fenced) => {
                 held.work = Work::Waiting(Instant::ZERO);
                 let refused = fence_of(request).map(|fence| fence.token);
-                if let Some(lane) = self.lanes.get_mut(&task.partition) {
+                if let Some(lane) = self.partitions.get_mut(&task.partition) {
                     lane.token = lane.token.filter(|token| Some(*token) != refused);
                 }
             }
             Some(_) => {
-                self.runs(task, duty);
+                self.runs(task, expected);
             }
         }
     }
 
-    fn must_repeat(&mut self, task: &TaskRef, ask: Ask, duty: &Duty<'_>) {
-        self.resends.push(Resend { at: duty.later(), task: task.clone(), ask });
+    fn must_repeat(&mut self, task: &TaskRef, ask: Ask, expected: &Expectation<'_>) {
+        self.resends.push(Resend { at: expected.later(), task: task.clone(), ask });
     }
 
-    pub(super) fn repeats(&mut self, duty: &mut Duty<'_>) {
+    pub(super) fn repeats(&mut self, expected: &mut Expectation<'_>) {
         for resend in std::mem::take(&mut self.resends) {
             if self.held(&resend.task).is_none() {
                 continue;
             }
-            match duty.has_come(resend.at) {
-                true => duty.calls(resend.ask),
+            match expected.has_come(resend.at) {
+                true => expected.calls(resend.ask),
                 false => self.resends.push(resend),
             }
         }

@@ -9,10 +9,10 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
 
 use super::commits::Reached;
-use super::duty::{Deed, Duty, position};
-use super::lane::Lane;
-use super::{Engine, Life};
-use crate::clients::turn::Partition;
+use super::expected::{Action, Expectation, position};
+use super::partition::PartitionState;
+use super::{Engine, Lifecycle};
+use crate::clients::context::Partition;
 
 #[derive(Clone, Default)]
 pub struct Transaction {
@@ -36,9 +36,9 @@ impl Transaction {
         self.is_calling || self.until.is_some()
     }
 
-    fn calls(&mut self, purpose: Purpose, op: Op, duty: &mut Duty<'_>) {
+    fn calls(&mut self, purpose: Purpose, op: Op, expected: &mut Expectation<'_>) {
         self.is_calling = true;
-        duty.calls(Ask::Producer(purpose, op));
+        expected.calls(Ask::Producer(purpose, op));
     }
 }
 
@@ -49,55 +49,66 @@ fn is_fenced(outcome: &Outcome) -> bool {
 }
 
 impl Engine {
-    pub(super) fn transacts(&mut self, duty: &mut Duty<'_>) {
-        let stops = self.life != Life::Working || self.membership.revoked.is_some();
+    pub(super) fn transacts(&mut self, expected: &mut Expectation<'_>) {
+        let stops = self.lifecycle != Lifecycle::Working || self.membership.revoked.is_some();
         let own = &mut self.transaction;
         match own.until {
             _ if own.is_calling => {}
             None if !own.has_id => {
-                if duty.has_come(own.not_before) && self.life == Life::Working {
-                    own.calls(Purpose::Init, Op::InitTransactions, duty);
+                if expected.has_come(own.not_before) && self.lifecycle == Lifecycle::Working {
+                    own.calls(Purpose::Init, Op::InitTransactions, expected);
                 }
             }
             None if stops || self.commits.is_rewinding() => {}
             None => {
-                let startable = |lane: &Lane| lane.startable(Offset::MAX, 1, duty).len();
-                if self.lanes.values().map(startable).sum::<usize>() > 0 || self.claims.is_due() {
-                    own.calls(Purpose::Begin, Op::BeginTransaction, duty);
+                let startable =
+                    |lane: &PartitionState| lane.startable(Offset::MAX, 1, expected).len();
+                if self.partitions.values().map(startable).sum::<usize>() > 0
+                    || self.claims.is_due()
+                {
+                    own.calls(Purpose::Begin, Op::BeginTransaction, expected);
                 }
             }
-            Some(_) if own.is_doomed => own.calls(Purpose::EndAbort, Op::AbortTransaction, duty),
+            Some(_) if own.is_doomed => {
+                own.calls(Purpose::EndAbort, Op::AbortTransaction, expected)
+            }
             Some(until) => {
-                let is_full = own.records >= duty.app.config.buffered_records;
-                if !(stops || is_full || (duty.has_come(until) && own.records > 0)) {
-                    self.starts(duty);
-                } else if self.lanes.values().all(|lane| lane.busy() == 0) {
-                    let reached = |(partition, lane): (&Partition, &Lane)| {
+                let is_full = own.records >= expected.app.config.buffered_records;
+                if !(stops || is_full || (expected.has_come(until) && own.records > 0)) {
+                    self.starts(expected);
+                } else if self.partitions.values().all(|lane| lane.busy() == 0) {
+                    let reached = |(partition, lane): (&Partition, &PartitionState)| {
                         Some((partition.clone(), lane.ownership, lane.finished().last()?.next()))
                     };
-                    self.ends_with(self.lanes.iter().filter_map(reached).collect(), duty);
+                    self.ends_with(self.partitions.iter().filter_map(reached).collect(), expected);
                 }
             }
         }
     }
 
-    fn ends_with(&mut self, reached: Vec<Reached>, duty: &mut Duty<'_>) {
+    fn ends_with(&mut self, reached: Vec<Reached>, expected: &mut Expectation<'_>) {
         let Some(group) = self.membership.place.clone().filter(|_| !reached.is_empty()) else {
-            return self.commits_transaction(duty);
+            return self.commits_transaction(expected);
         };
         let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
         self.transaction.offsets = reached;
-        self.transaction.calls(Purpose::Offsets, Op::SendOffsets { positions, group }, duty);
+        self.transaction.calls(Purpose::Offsets, Op::SendOffsets { positions, group }, expected);
     }
 
-    fn commits_transaction(&mut self, duty: &mut Duty<'_>) {
-        for (partition, lane) in &self.lanes {
-            lane.finished().for_each(|offset| duty.does(Deed::Finishes(partition.clone(), offset)));
+    fn commits_transaction(&mut self, expected: &mut Expectation<'_>) {
+        for (partition, lane) in &self.partitions {
+            lane.finished()
+                .for_each(|offset| expected.does(Action::Finishes(partition.clone(), offset)));
         }
-        self.transaction.calls(Purpose::EndCommit, Op::CommitTransaction, duty);
+        self.transaction.calls(Purpose::EndCommit, Op::CommitTransaction, expected);
     }
 
-    pub(super) fn transacted(&mut self, purpose: &Purpose, outcome: &Outcome, duty: &mut Duty<'_>) {
+    pub(super) fn transacted(
+        &mut self,
+        purpose: &Purpose,
+        outcome: &Outcome,
+        expected: &mut Expectation<'_>,
+    ) {
         let (own, is_done) = (&mut self.transaction, *outcome == Outcome::Done);
         own.is_calling = false;
         let may_abort = !is_fenced(outcome)
@@ -106,63 +117,63 @@ impl Engine {
         match (purpose, is_done) {
             (Purpose::Init, true) => own.has_id = true,
             (Purpose::Begin, true) => {
-                let until = Some(duty.now + duty.app.config.commit_interval);
+                let until = Some(expected.now + expected.app.config.commit_interval);
                 *own = Transaction { has_id: true, until, ..Transaction::default() };
                 if self.claims.is_due() {
-                    let reached = self.confirms(duty);
-                    self.ends_with(reached, duty);
+                    let reached = self.confirms(expected);
+                    self.ends_with(reached, expected);
                 }
             }
-            (Purpose::Offsets, true) if !own.is_doomed => self.commits_transaction(duty),
-            (Purpose::EndCommit, true) => self.has_committed(duty),
-            (Purpose::EndAbort, true) => self.has_failed(duty),
-            _ if may_abort => own.calls(Purpose::EndAbort, Op::AbortTransaction, duty),
-            _ => self.renews(duty),
+            (Purpose::Offsets, true) if !own.is_doomed => self.commits_transaction(expected),
+            (Purpose::EndCommit, true) => self.has_committed(expected),
+            (Purpose::EndAbort, true) => self.has_failed(expected),
+            _ if may_abort => own.calls(Purpose::EndAbort, Op::AbortTransaction, expected),
+            _ => self.renews(expected),
         }
     }
 
-    pub(super) fn lacks_record(&mut self, outcome: &Outcome, duty: &mut Duty<'_>) {
+    pub(super) fn lacks_record(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
         self.transaction.is_doomed = true;
         if is_fenced(outcome) {
-            self.renews(duty);
+            self.renews(expected);
         }
     }
 
-    fn has_committed(&mut self, duty: &mut Duty<'_>) {
+    fn has_committed(&mut self, expected: &mut Expectation<'_>) {
         self.transaction.until = None;
-        for lane in self.lanes.values_mut() {
+        for lane in self.partitions.values_mut() {
             lane.drops_finished();
             lane.committed = lane.done;
         }
-        self.claims.ended(true, duty);
+        self.claims.ended(true, expected);
         // A partition that was lost and reassigned in the meantime may have resumed from before the
         // transaction.
         let mut is_behind = false;
         for (partition, ownership, offset) in std::mem::take(&mut self.transaction.offsets) {
-            let lane = self.lanes.get_mut(&partition).filter(|it| it.ownership != ownership);
+            let lane = self.partitions.get_mut(&partition).filter(|it| it.ownership != ownership);
             if let Some(lane) = lane.filter(|it| it.done < Some(offset)) {
                 (lane.committed, is_behind) = (Some(offset), true);
             }
         }
         if is_behind {
             self.commits.must_rewind();
-            self.forgets(duty);
+            self.forgets(expected);
         }
     }
 
-    fn renews(&mut self, duty: &mut Duty<'_>) {
+    fn renews(&mut self, expected: &mut Expectation<'_>) {
         let own = &mut self.transaction;
-        (own.has_id, own.is_calling, own.not_before) = (false, false, duty.later());
-        duty.calls(Ask::RenewProducer);
-        self.has_failed(duty);
+        (own.has_id, own.is_calling, own.not_before) = (false, false, expected.later());
+        expected.calls(Ask::RenewProducer);
+        self.has_failed(expected);
     }
 
     /// Rewinds after a failed transaction. An abort does not reset positions, so the application
     /// must (KAFKA-17582).
-    fn has_failed(&mut self, duty: &mut Duty<'_>) {
+    fn has_failed(&mut self, expected: &mut Expectation<'_>) {
         self.transaction.until = None;
-        self.claims.ended(false, duty);
+        self.claims.ended(false, expected);
         self.commits.must_rewind();
-        self.forgets(duty);
+        self.forgets(expected);
     }
 }

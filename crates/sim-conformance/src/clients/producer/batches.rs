@@ -11,11 +11,11 @@ use seedlog::message::produce::{Acks, ProduceResponse};
 use seedlog::record::{BatchHeader, HEADER_BYTES, records};
 
 use super::keys;
-use super::sends::{Pending, Place, Sends, Stage, accepted};
+use super::sends::{Pending, RecordLocation, Sends, Stage, accepted};
 use super::transactions::Transactions;
+use crate::clients::context::{ClientContext, Partition};
 use crate::clients::leaders::Leaders;
-use crate::clients::links::Flight;
-use crate::clients::turn::{Partition, Turn};
+use crate::clients::links::InFlight;
 
 pub type Session = (ProducerId, ProducerEpoch);
 
@@ -34,7 +34,12 @@ pub fn header_of(chunks: &[Bytes]) -> Option<BatchHeader> {
 
 impl Sessions {
     /// Checks a batch's session, and returns the partition's in-flight limit including a new batch.
-    fn sent(&mut self, to: &Partition, header: &BatchHeader, turn: &mut Turn<'_, '_>) -> usize {
+    fn sent(
+        &mut self,
+        to: &Partition,
+        header: &BatchHeader,
+        turn: &mut ClientContext<'_, '_>,
+    ) -> usize {
         let config = turn.settings.producer;
         let limit = usize::try_from(config.max_in_flight).expect("u32 fits in usize");
         let is_numbered = header.has_producer();
@@ -62,7 +67,7 @@ impl Sessions {
         1
     }
 
-    pub fn answered(&mut self, flight: &Flight, response: &ProduceResponse, leaders: &Leaders) {
+    pub fn answered(&mut self, flight: &InFlight, response: &ProduceResponse, leaders: &Leaders) {
         let Request::Produce(request) = &*flight.request else { return };
         for (asked, answer) in request.partitions.iter().zip(&response.partitions) {
             self.gaps += i64::from(!answer.error.is_ok());
@@ -81,10 +86,10 @@ impl Sessions {
 impl Sends {
     pub(super) fn sent(
         &mut self,
-        flight: &Flight,
+        flight: &InFlight,
         leaders: &Leaders,
         transactions: &Transactions,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut ClientContext<'_, '_>,
     ) {
         let Request::Produce(request) = &*flight.request else { return };
         let may_linger = !self.is_ready(turn) && !transactions.was_called_to_end();
@@ -111,7 +116,7 @@ impl Sends {
     }
 
     /// Returns whether the producer has a reason not to wait for more records.
-    fn is_ready(&self, turn: &Turn<'_, '_>) -> bool {
+    fn is_ready(&self, turn: &ClientContext<'_, '_>) -> bool {
         let config = turn.settings.producer;
         let has_lingered = |send: &Pending| match send.stage {
             Stage::Unsent => turn.now.since(send.since) >= config.linger,
@@ -138,11 +143,11 @@ impl Sends {
     /// Tracks the records of a batch. Returns `true` if none of them was sent before.
     fn batch(
         &mut self,
-        (flight, batch): (&Flight, usize),
+        (flight, batch): (&InFlight, usize),
         to: &Partition,
         bytes: &Bytes,
         leaders: &Leaders,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut ClientContext<'_, '_>,
     ) -> bool {
         let is_one_way = matches!(&*flight.request, Request::Produce(it) if it.acks == Acks::None);
         let (all, epoch) = (records(bytes).unwrap_or_default(), leaders.epoch(to));
@@ -170,7 +175,7 @@ impl Sends {
             send.first.get_or_insert((turn.now, to.1));
             let (correlation, timestamp, is_alone) =
                 (flight.correlation, record.timestamp, all.len() == 1);
-            let place = Place { correlation, batch, delta, is_alone, timestamp, epoch };
+            let place = RecordLocation { correlation, batch, delta, is_alone, timestamp, epoch };
             send.stage = match is_one_way {
                 true => Stage::Accepted(accepted(place, to.1, None)),
                 false => Stage::InFlight(place),
@@ -181,7 +186,12 @@ impl Sends {
     }
 }
 
-fn belongs(send: &Pending, to: &Partition, leaders: &Leaders, turn: &Turn<'_, '_>) -> bool {
+fn belongs(
+    send: &Pending,
+    to: &Partition,
+    leaders: &Leaders,
+    turn: &ClientContext<'_, '_>,
+) -> bool {
     let (record, (topic, partition)) = (send.record(), to);
     let by_key =
         record.key.as_ref().filter(|_| turn.settings.producer.partitioner == Partitioner::Murmur2);

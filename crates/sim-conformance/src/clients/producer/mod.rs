@@ -13,8 +13,8 @@ use seedlog_sim_cluster::scenario::script::Role;
 use self::batches::header_of;
 use self::sends::Sends;
 use self::transactions::Transactions;
-use super::Known;
-use super::turn::{Deed, Turn};
+use super::ClusterState;
+use super::context::{ClientContext, ClientEvent};
 
 #[derive(Clone, Default)]
 pub struct Producer {
@@ -27,14 +27,19 @@ pub struct Producer {
 }
 
 /// Returns whether individual records can be tracked. Only the workload's records are unique.
-fn shows_records(turn: &Turn<'_, '_>) -> bool {
+fn shows_records(turn: &ClientContext<'_, '_>) -> bool {
     let is_plain = turn.settings.producer.compression_type == ProducerCompression::None;
     turn.role == Role::Producer && is_plain
 }
 
 impl Producer {
-    pub fn take(&mut self, deed: Deed<'_>, known: &mut Known, turn: &mut Turn<'_, '_>) {
-        if let Deed::Answered(_, response) = deed {
+    pub fn take(
+        &mut self,
+        event: ClientEvent<'_>,
+        known: &mut ClusterState,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
+        if let ClientEvent::Answered(_, response) = event {
             self.heard = turn.now;
             if let Response::Metadata(it) = response
                 && std::mem::replace(&mut self.brokers, it.brokers.len()) != it.brokers.len()
@@ -42,7 +47,7 @@ impl Producer {
                 known.links.trouble(turn);
             }
         }
-        if let Deed::Sent(flight) = deed
+        if let ClientEvent::Sent(flight) = event
             && let Request::Produce(request) = &*flight.request
         {
             let codec = turn.settings.producer.compression_type.into();
@@ -54,9 +59,9 @@ impl Producer {
             );
         }
         if shows_records(turn) {
-            self.sends.take(deed, known, &self.transactions, turn);
+            self.sends.take(event, known, &self.transactions, turn);
         }
-        self.transactions.take(deed, &known.leaders, turn);
+        self.transactions.take(event, &known.leaders, turn);
     }
 
     /// Returns whether an application call is waiting for a coordinator.
@@ -64,7 +69,7 @@ impl Producer {
         self.transactions.is_called()
     }
 
-    pub fn settled(&self, known: &Known, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, known: &ClusterState, turn: &mut ClientContext<'_, '_>) {
         self.sends.settled(turn);
         self.transactions.settled(turn);
         let Some(troubled) = known.links.idle().filter(|_| shows_records(turn)) else { return };
@@ -79,7 +84,7 @@ impl Producer {
         if known.leaders.is_complete(turn) {
             let config = turn.settings.producer;
             let backoffs = (config.retry_backoff_max + config.reconnect_backoff_max) * 6 / 5;
-            turn.owes(due.max(troubled + backoffs), what);
+            turn.must_wake_by(due.max(troubled + backoffs), what);
         }
     }
 }

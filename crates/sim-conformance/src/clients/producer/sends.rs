@@ -14,10 +14,10 @@ use seedlog::time::{Instant, Timestamp};
 use super::batches::Sessions;
 use super::transactions::Transactions;
 use crate::calls::Call;
-use crate::clients::Known;
+use crate::clients::ClusterState;
+use crate::clients::context::{ClientContext, ClientEvent, Retry, passes};
 use crate::clients::leaders::Leaders;
-use crate::clients::links::Flight;
-use crate::clients::turn::{Deed, Retry, Turn, passes};
+use crate::clients::links::InFlight;
 
 /// The maximum size of a single-record batch, excluding the key and value.
 const OVERHEAD: usize = 100;
@@ -50,7 +50,7 @@ pub(super) struct Pending {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Stage {
     Unsent,
-    InFlight(Place),
+    InFlight(RecordLocation),
     /// The last attempt failed, and the producer must retry.
     Again,
     /// The producer may either retry or fail the send.
@@ -62,7 +62,7 @@ pub(super) enum Stage {
 
 /// The location of a record in a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct RecordLocation {
     pub correlation: CorrelationId,
     pub batch: usize,
     pub delta: i64,
@@ -93,7 +93,12 @@ impl Pending {
     }
 
     /// Records a failed attempt. `error` is `None` if there was no response.
-    fn failed(&mut self, error: Option<ErrorCode>, place: Place, turn: &Turn<'_, '_>) {
+    fn failed(
+        &mut self,
+        error: Option<ErrorCode>,
+        place: RecordLocation,
+        turn: &ClientContext<'_, '_>,
+    ) {
         use ErrorCode as E;
         self.effect = self.effect.max(match error {
             None | Some(E::RequestTimedOut | E::NotEnoughReplicasAfterAppend) => Appended::Maybe,
@@ -124,41 +129,44 @@ impl Pending {
 impl Sends {
     pub fn take(
         &mut self,
-        deed: Deed<'_>,
-        known: &Known,
+        event: ClientEvent<'_>,
+        known: &ClusterState,
         transactions: &Transactions,
-        turn: &mut Turn<'_, '_>,
+        turn: &mut ClientContext<'_, '_>,
     ) {
-        match deed {
-            Deed::Called(id, op) if matches!(**op, Op::Send(_)) => {
+        match event {
+            ClientEvent::Called(id, op) if matches!(**op, Op::Send(_)) => {
                 let (op, since, retry) = (Arc::clone(op), turn.now, Retry::default());
                 let (stage, effect) = (Stage::Unsent, Appended::No);
                 self.sends.insert(id, Pending { op, since, stage, first: None, retry, effect });
             }
-            Deed::Called(id, op) if matches!(**op, Op::Flush | Op::Close) => {
+            ClientEvent::Called(id, op) if matches!(**op, Op::Flush | Op::Close) => {
                 self.flushes.insert(id, self.sends.keys().next_back().copied());
             }
-            Deed::Sent(flight) => self.sent(flight, &known.leaders, transactions, turn),
-            Deed::Answered(flight, Response::Produce(answer)) => {
+            ClientEvent::Sent(flight) => self.sent(flight, &known.leaders, transactions, turn),
+            ClientEvent::Answered(flight, Response::Produce(answer)) => {
                 self.sessions.answered(flight, answer, &known.leaders);
                 self.ended(flight, &answer.partitions, &known.leaders, turn);
             }
-            Deed::Unanswered(flight) => self.ended(flight, &[], &known.leaders, turn),
-            Deed::Returned(call, outcome) => {
+            ClientEvent::Unanswered(flight) => self.ended(flight, &[], &known.leaders, turn),
+            ClientEvent::Returned(call, outcome) => {
                 let is_over = known.links.is_closing() || transactions.is_doomed();
                 self.returned(call, outcome, is_over, turn);
             }
-            Deed::Called(..) | Deed::Woken | Deed::Answered(..) | Deed::Disconnected => {}
+            ClientEvent::Called(..)
+            | ClientEvent::Woken
+            | ClientEvent::Answered(..)
+            | ClientEvent::Disconnected => {}
         }
     }
 
     /// Processes the end of a request. `answers` is empty if there was no response.
     fn ended(
         &mut self,
-        flight: &Flight,
+        flight: &InFlight,
         answers: &[ProducedPartition],
         leaders: &Leaders,
-        turn: &Turn<'_, '_>,
+        turn: &ClientContext<'_, '_>,
     ) {
         let Request::Produce(request) = &*flight.request else { return };
         for send in self.sends.values_mut() {
@@ -181,7 +189,13 @@ impl Sends {
         }
     }
 
-    fn returned(&mut self, call: &Call, outcome: &Outcome, is_over: bool, turn: &mut Turn<'_, '_>) {
+    fn returned(
+        &mut self,
+        call: &Call,
+        outcome: &Outcome,
+        is_over: bool,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
         if let (Some(last), Outcome::Done) = (self.flushes.remove(&call.id), outcome) {
             must!(turn, !self.has_sends_up_to(last), "completed a flush before an earlier send");
         }
@@ -235,12 +249,12 @@ impl Sends {
         self.sends.keys().next().is_some_and(|first| Some(*first) <= last)
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         must!(turn, self.owed == 0, "did not report an accepted send to its application");
         let config = turn.settings.producer;
         let oldest = self.sends.values().next();
         if let Some((at, _)) = oldest.and_then(|send| send.first) {
-            turn.owes(at + config.delivery_timeout, "time out a send");
+            turn.must_wake_by(at + config.delivery_timeout, "time out a send");
         }
     }
 
@@ -250,7 +264,7 @@ impl Sends {
         leaders: &Leaders,
         heard: Instant,
         transactions: &Transactions,
-        turn: &Turn<'_, '_>,
+        turn: &ClientContext<'_, '_>,
     ) -> Option<Instant> {
         let (id, first) = self.sends.first_key_value()?;
         let is_placed = |send: &Pending| {
@@ -269,13 +283,13 @@ impl Sends {
     }
 }
 
-fn transactions_exist(turn: &Turn<'_, '_>) -> bool {
+fn transactions_exist(turn: &ClientContext<'_, '_>) -> bool {
     turn.step.scenario.transactions.is_some()
 }
 
 /// Returns the outcome of an accepted record. With `acks=0` there is no response.
 pub(super) fn accepted(
-    place: Place,
+    place: RecordLocation,
     partition: i32,
     answer: Option<&ProducedPartition>,
 ) -> Outcome {

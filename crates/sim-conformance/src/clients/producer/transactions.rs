@@ -13,9 +13,9 @@ use seedlog::time::Instant;
 
 use super::batches::{Session, header_of};
 use crate::calls::Call;
-use crate::calm::error_of;
+use crate::clients::context::{ClientContext, ClientEvent, Partition, Retry, passes};
 use crate::clients::leaders::Leaders;
-use crate::clients::turn::{Deed, Partition, Retry, Turn, passes};
+use crate::stabilization::error_of;
 
 #[derive(Clone, Default)]
 pub struct Transactions {
@@ -80,10 +80,15 @@ fn session_of(request: &Request) -> Option<Session> {
 }
 
 impl Transactions {
-    pub fn take(&mut self, deed: Deed<'_>, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
-        match deed {
-            Deed::Called(id, op) => self.called(id, op, turn),
-            Deed::Sent(flight) => {
+    pub fn take(
+        &mut self,
+        event: ClientEvent<'_>,
+        leaders: &Leaders,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
+        match event {
+            ClientEvent::Called(id, op) => self.called(id, op, turn),
+            ClientEvent::Sent(flight) => {
                 if let Request::Produce(it) = &*flight.request
                     && it.transactional_id.is_some()
                 {
@@ -91,7 +96,7 @@ impl Transactions {
                 }
                 self.asks(&flight.request, turn);
             }
-            Deed::Answered(flight, Response::Produce(response)) => {
+            ClientEvent::Answered(flight, Response::Produce(response)) => {
                 let Request::Produce(request) = &*flight.request else { return };
                 let answers = batches(request, leaders).zip(&response.partitions);
                 for ((session, batch), _) in answers.filter(|(_, answer)| answer.error.is_ok()) {
@@ -100,14 +105,21 @@ impl Transactions {
                     }
                 }
             }
-            Deed::Answered(flight, response) => self.ended(&flight.request, Some(response), turn),
-            Deed::Unanswered(flight) => self.ended(&flight.request, None, turn),
-            Deed::Returned(call, outcome) => self.returned(call, outcome, turn),
-            Deed::Woken | Deed::Disconnected => {}
+            ClientEvent::Answered(flight, response) => {
+                self.ended(&flight.request, Some(response), turn)
+            }
+            ClientEvent::Unanswered(flight) => self.ended(&flight.request, None, turn),
+            ClientEvent::Returned(call, outcome) => self.returned(call, outcome, turn),
+            ClientEvent::Woken | ClientEvent::Disconnected => {}
         }
     }
 
-    fn writes(&mut self, request: &ProduceRequest, leaders: &Leaders, turn: &mut Turn<'_, '_>) {
+    fn writes(
+        &mut self,
+        request: &ProduceRequest,
+        leaders: &Leaders,
+        turn: &mut ClientContext<'_, '_>,
+    ) {
         let may = !self.is_fenced && self.open.ending.is_none();
         must!(turn, may, "wrote to a transaction after it was fenced or sent EndTxn");
         (self.open.is_begun, self.calls.is_written) = (true, true);
@@ -124,7 +136,7 @@ impl Transactions {
         }
     }
 
-    fn asks(&mut self, request: &Request, turn: &mut Turn<'_, '_>) {
+    fn asks(&mut self, request: &Request, turn: &mut ClientContext<'_, '_>) {
         let Some(session) = session_of(request) else { return };
         let (name, own) = (request.api().name(), self.session);
         let own = own.unwrap_or((ProducerId::NONE, ProducerEpoch::NONE));
@@ -151,7 +163,7 @@ impl Transactions {
         }
     }
 
-    fn ends(&mut self, end: &EndTxnRequest, turn: &mut Turn<'_, '_>) {
+    fn ends(&mut self, end: &EndTxnRequest, turn: &mut ClientContext<'_, '_>) {
         let open = &mut self.open;
         must!(turn, open.is_begun, "sent EndTxn for a transaction without any earlier request");
         let is_whole =
@@ -167,7 +179,12 @@ impl Transactions {
     }
 
     /// Processes the end of a request, with or without a response.
-    fn ended(&mut self, request: &Request, response: Option<&Response>, turn: &Turn<'_, '_>) {
+    fn ended(
+        &mut self,
+        request: &Request,
+        response: Option<&Response>,
+        turn: &ClientContext<'_, '_>,
+    ) {
         if session_of(request).is_none() {
             return;
         }
@@ -210,7 +227,7 @@ impl Transactions {
         }
     }
 
-    fn called(&mut self, id: CallId, op: &Op, turn: &Turn<'_, '_>) {
+    fn called(&mut self, id: CallId, op: &Op, turn: &ClientContext<'_, '_>) {
         let ends = matches!(op, Op::CommitTransaction | Op::AbortTransaction);
         if ends && self.waiting.is_empty() {
             self.calls.ending = Some(*op == Op::CommitTransaction);
@@ -221,7 +238,7 @@ impl Transactions {
         }
     }
 
-    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut Turn<'_, '_>) {
+    fn returned(&mut self, call: &Call, outcome: &Outcome, turn: &mut ClientContext<'_, '_>) {
         let until = self.waiting.extract_if(.., |(id, _)| *id == call.id).next();
         let (calls, is_at_once) = (&mut self.calls, turn.brings(call.id));
         match (&*call.op, outcome) {
@@ -263,9 +280,9 @@ impl Transactions {
         calls.is_doomed |= has_failed && self.session.is_some();
     }
 
-    pub fn settled(&self, turn: &mut Turn<'_, '_>) {
+    pub fn settled(&self, turn: &mut ClientContext<'_, '_>) {
         if let Some((_, until)) = self.waiting.first() {
-            turn.owes(*until, "time out a transaction call");
+            turn.must_wake_by(*until, "time out a transaction call");
         }
     }
 

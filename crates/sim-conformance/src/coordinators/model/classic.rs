@@ -15,7 +15,7 @@ use seedlog::message::group::{
 use seedlog::time::Duration;
 
 use super::rounds::{elected, join_refused, sync_refused};
-use super::{Id, Model, Verdict};
+use super::{Id, Model, Outcome};
 
 /// The session timeout of a member whose first JoinGroup has no response yet.
 const NEW_MEMBER_TIMEOUT: Duration = Duration::from_secs(300);
@@ -45,7 +45,7 @@ impl Model<'_> {
         require(holder == id, ErrorCode::FencedInstanceId)
     }
 
-    pub(super) fn join(&mut self, to: Requester, asked: &JoinGroupRequest) -> Verdict {
+    pub(super) fn join(&mut self, to: Requester, asked: &JoinGroupRequest) -> Outcome {
         let (least, most) =
             (self.config.group_min_session_timeout, self.config.group_max_session_timeout);
         require((least..=most).contains(&asked.session_timeout), ErrorCode::InvalidSessionTimeout)?;
@@ -101,7 +101,7 @@ impl Model<'_> {
         has_type && asked.protocols.iter().any(|(name, _)| is_shared(name))
     }
 
-    fn add(&mut self, to: Requester, asked: &JoinGroupRequest, id: Id) -> Verdict {
+    fn add(&mut self, to: Requester, asked: &JoinGroupRequest, id: Id) -> Outcome {
         self.set(self.session(&id), NEW_MEMBER_TIMEOUT);
         let group = &mut self.classic;
         group.first_round.iter_mut().for_each(|first| first.grew = true);
@@ -127,7 +127,7 @@ impl Model<'_> {
         Ok(None)
     }
 
-    fn join_again(&mut self, to: Requester, asked: &JoinGroupRequest) -> Verdict {
+    fn join_again(&mut self, to: Requester, asked: &JoinGroupRequest) -> Outcome {
         let id = &asked.member;
         if asked.instance.is_none() && self.classic.pending.contains(id) {
             return self.add(to, asked, id.clone());
@@ -145,7 +145,7 @@ impl Model<'_> {
         self.await_round(to, asked, id)
     }
 
-    fn await_round(&mut self, to: Requester, asked: &JoinGroupRequest, id: &Id) -> Verdict {
+    fn await_round(&mut self, to: Requester, asked: &JoinGroupRequest, id: &Id) -> Outcome {
         let member = self.classic.members.get_mut(id).expect("the member was validated");
         take_over(member, asked);
         if let Some(earlier) = member.joining.replace(to).filter(|earlier| *earlier != to) {
@@ -163,7 +163,7 @@ impl Model<'_> {
         to: Requester,
         asked: &JoinGroupRequest,
         old: &Id,
-    ) -> Verdict {
+    ) -> Outcome {
         let (id, mut next) = (self.new_id.clone(), self.classic.clone());
         let former = next.members.remove(old).expect("every instance id maps to a member");
         let mut member = ClassicMember { joining: None, syncing: None, ..former.clone() };
@@ -188,7 +188,7 @@ impl Model<'_> {
         self.durable(self.joined(&id, leads))
     }
 
-    pub(super) fn sync(&mut self, to: Requester, asked: &SyncGroupRequest) -> Verdict {
+    pub(super) fn sync(&mut self, to: Requester, asked: &SyncGroupRequest) -> Outcome {
         let id = &asked.member;
         self.identify(id, asked.instance.as_ref())?;
         let group = &mut self.classic;
@@ -239,7 +239,7 @@ impl Model<'_> {
         self.assigning.insert((self.end, u64::MAX), waiting);
     }
 
-    pub(super) fn heartbeat(&mut self, asked: &HeartbeatRequest) -> Verdict {
+    pub(super) fn heartbeat(&mut self, asked: &HeartbeatRequest) -> Outcome {
         self.identify(&asked.member, asked.instance.as_ref())?;
         require(asked.generation == self.classic.generation, ErrorCode::IllegalGeneration)?;
         self.renew(&asked.member);
@@ -247,7 +247,7 @@ impl Model<'_> {
         Ok(Some(Response::Heartbeat(HeartbeatResponse { error: ErrorCode::None })))
     }
 
-    pub(super) fn leave(&mut self, asked: &LeaveGroupRequest) -> Verdict {
+    pub(super) fn leave(&mut self, asked: &LeaveGroupRequest) -> Outcome {
         let members = asked.members.iter().map(|leaving| {
             let left = self.leaver(leaving).map(|id| self.remove(&id));
             (leaving.clone(), left.err().unwrap_or_default())

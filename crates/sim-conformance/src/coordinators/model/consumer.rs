@@ -16,7 +16,7 @@ use seedlog::time::Duration;
 use super::super::pattern;
 use super::classic::{is_below, require};
 use super::reconcile::{by_topic, forget_patterns, index, member_mut};
-use super::{Id, Model, Partitions, Verdict};
+use super::{Id, Model, Outcome, Partitions};
 
 /// The member epoch of a static member that leaves temporarily.
 const STATIC_LEAVE_EPOCH: i32 = -2;
@@ -115,7 +115,7 @@ fn answer(asked: &Beat) -> ConsumerGroupHeartbeatResponse {
 }
 
 impl Model<'_> {
-    pub(super) fn consumer_heartbeat(&mut self, asked: &Beat) -> Verdict {
+    pub(super) fn consumer_heartbeat(&mut self, asked: &Beat) -> Outcome {
         require(is_valid(asked), ErrorCode::InvalidRequest)?;
         let is_known =
             asked.assignor.as_deref().is_none_or(|it| ["uniform", "range"].contains(&it));
@@ -183,7 +183,7 @@ impl Model<'_> {
         Ok(())
     }
 
-    fn consumer_leave(&mut self, mut group: ConsumerGroup, asked: &Beat) -> Verdict {
+    fn consumer_leave(&mut self, mut group: ConsumerGroup, asked: &Beat) -> Outcome {
         let id = &asked.member;
         identify(&group, id, asked.instance.as_ref())?;
         if asked.member_epoch == STATIC_LEAVE_EPOCH {

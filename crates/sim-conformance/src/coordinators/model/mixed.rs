@@ -16,7 +16,7 @@ use super::classic::require;
 use super::consumer::{identify, succeed};
 use super::embedded::{self, CONSUMER, Subscription};
 use super::rounds::join_refused;
-use super::{Id, Model, Partitions, Verdict};
+use super::{Id, Model, Outcome, Partitions};
 
 fn understands(group: &ConsumerGroup, asked: &JoinGroupRequest) -> bool {
     let others = || group.members.values().filter_map(|member| member.about.classic.as_ref());
@@ -43,7 +43,7 @@ impl Model<'_> {
         self.consumer.as_ref().expect("the group is mixed")
     }
 
-    pub(super) fn join_mixed(&mut self, asked: &JoinGroupRequest) -> Verdict {
+    pub(super) fn join_mixed(&mut self, asked: &JoinGroupRequest) -> Outcome {
         let (mut group, is_new) = (self.mixed().clone(), asked.member.is_empty());
         let id = if is_new { self.new_id.clone() } else { asked.member.clone() };
         self.require_room(&group, &id)?;
@@ -101,7 +101,7 @@ impl Model<'_> {
         self.timers.entry(self.revoke(id)).or_insert(until);
     }
 
-    pub(super) fn sync_mixed(&mut self, asked: &SyncGroupRequest) -> Verdict {
+    pub(super) fn sync_mixed(&mut self, asked: &SyncGroupRequest) -> Outcome {
         let id = &asked.member;
         let (member, classic) =
             self.classic_member((id, asked.instance.as_ref()), asked.generation)?;
@@ -125,7 +125,7 @@ impl Model<'_> {
     }
 
     /// Handles a classic heartbeat. The member must rejoin if that brings it closer to its target.
-    pub(super) fn heartbeat_mixed(&mut self, asked: &HeartbeatRequest) -> Verdict {
+    pub(super) fn heartbeat_mixed(&mut self, asked: &HeartbeatRequest) -> Outcome {
         let id = &asked.member;
         let (member, classic) =
             self.classic_member((id, asked.instance.as_ref()), asked.generation)?;
@@ -145,7 +145,7 @@ impl Model<'_> {
         self.durable(Response::Heartbeat(HeartbeatResponse { error }))
     }
 
-    pub(super) fn leave_mixed(&mut self, asked: &LeaveGroupRequest) -> Verdict {
+    pub(super) fn leave_mixed(&mut self, asked: &LeaveGroupRequest) -> Outcome {
         let group = self.mixed();
         let leaver = |LeavingMember { member, instance }: &LeavingMember| {
             let holder = instance.as_ref().and_then(|it| group.statics.get(it));

@@ -31,16 +31,16 @@ pub use self::classic::require;
 pub use self::offsets::{existing, is_of_living_topic};
 pub use self::reconcile::{assignor, by_topic, name_of, stale};
 pub use self::rounds::subscription;
-use super::{Turn, refused};
+use super::{ShardStep, refused};
 
 pub type Partitions = BTreeSet<(TopicId, i32)>;
 type Id = Arc<str>;
 /// The result of a request. `Ok(None)` means that it waits for other members.
-type Verdict = Result<Option<Response>, ErrorCode>;
+type Outcome = Result<Option<Response>, ErrorCode>;
 
 pub struct Model<'a> {
     pub name: &'a Id,
-    turn: Turn<'a>,
+    turn: ShardStep<'a>,
     now: Now,
     config: &'a BrokerConfig,
     image: &'a Image,
@@ -100,7 +100,12 @@ fn differs<T: PartialEq + Debug>(what: &str, found: T, due: T) -> Option<String>
 }
 
 impl<'a> Model<'a> {
-    pub(super) fn of(name: &'a Id, turn: Turn<'a>, before: Inside<'_>, after: Inside<'a>) -> Self {
+    pub(super) fn of(
+        name: &'a Id,
+        turn: ShardStep<'a>,
+        before: Inside<'_>,
+        after: Inside<'a>,
+    ) -> Self {
         let known = before.groups.get(name);
         let group = known.map(|group| Group::clone(group)).unwrap_or_default();
         let old = ids(&group);
@@ -187,7 +192,7 @@ impl<'a> Model<'a> {
 
     /// Returns a response that depends on the group's records, and so must wait until they are
     /// committed.
-    fn durable(&mut self, response: Response) -> Verdict {
+    fn durable(&mut self, response: Response) -> Outcome {
         self.rests_on = self.end;
         Ok(Some(response))
     }

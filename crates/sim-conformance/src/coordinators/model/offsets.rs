@@ -16,7 +16,7 @@ use seedlog::time::Duration;
 
 use super::classic::require;
 use super::embedded::{self, CONSUMER};
-use super::{Model, Verdict, stale, subscription};
+use super::{Model, Outcome, stale, subscription};
 
 type Named = (TopicName, i32);
 
@@ -125,14 +125,14 @@ impl Model<'_> {
         require((by.generation == now.epoch && !is_suspect) || is_late, stale(member))
     }
 
-    pub(super) fn offset_commit(&mut self, asked: &OffsetCommitRequest) -> Verdict {
+    pub(super) fn offset_commit(&mut self, asked: &OffsetCommitRequest) -> Outcome {
         self.may_commit(&asked.committer, &asked.partitions, false)?;
         self.renew(&asked.committer.member);
         let partitions = self.take_offsets(None, &asked.partitions)?;
         Ok(Some(Response::OffsetCommit(OffsetCommitResponse { partitions })))
     }
 
-    pub(super) fn txn_offset_commit(&mut self, asked: &TxnOffsetCommitRequest) -> Verdict {
+    pub(super) fn txn_offset_commit(&mut self, asked: &TxnOffsetCommitRequest) -> Outcome {
         let unsupported = [ErrorCode::StaleMemberEpoch, ErrorCode::GroupIdNotFound];
         self.may_commit(&asked.committer, &asked.partitions, true).map_err(|error| {
             if unsupported.contains(&error) { ErrorCode::IllegalGeneration } else { error }
@@ -203,7 +203,7 @@ impl Model<'_> {
         Ok(())
     }
 
-    pub(super) fn offset_delete(&mut self, asked: &OffsetDeleteRequest) -> Verdict {
+    pub(super) fn offset_delete(&mut self, asked: &OffsetDeleteRequest) -> Outcome {
         require(self.exists(), ErrorCode::GroupIdNotFound)?;
         let knows_topics = self.consumer.is_some() || self.is_empty() || self.is_of_consumers();
         require(knows_topics, ErrorCode::NonEmptyGroup)?;
@@ -221,7 +221,7 @@ impl Model<'_> {
         self.durable(Response::OffsetDelete(response))
     }
 
-    pub(super) fn delete(&mut self) -> Verdict {
+    pub(super) fn delete(&mut self) -> Outcome {
         let deleted = require(self.exists(), ErrorCode::GroupIdNotFound)
             .and_then(|()| require(self.is_empty(), ErrorCode::NonEmptyGroup))
             .and_then(|()| self.write());

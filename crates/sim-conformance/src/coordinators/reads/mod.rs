@@ -1,7 +1,7 @@
 //! A read of groups, offsets or transactions returns the coordinators' state, once that state is
 //! committed. A request with several keys gets a result for each key.
 
-mod told;
+mod expected;
 
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 use seedlog_sim_cluster::cluster::stray::{errors, subject};
 
-use self::told::Reader;
+use self::expected::Reader;
 use super::{Cause, answer_to};
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 use crate::requests::Requests;
 
 /// The expected responses that have not been sent yet.
@@ -37,7 +37,7 @@ impl Reads {
         broker: &Broker,
         cause: Cause<'_>,
         requests: &Requests,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         if let Cause::Request(to, request) = cause {
             let mut reader = Reader { broker, now: step.now, rests_on: Vec::new() };
@@ -45,28 +45,28 @@ impl Reads {
                 let (request, rests_on) = (Arc::clone(request), reader.rests_on);
                 self.0.push(Read { to, request, due, rests_on });
             } else if let Some(response) = answer_to(step, to) {
-                elsewhere(request, response, broker, court);
+                elsewhere(request, response, broker, cx);
             }
         }
         self.0.retain(|read| match answer_to(step, read.to) {
             Some(response) => {
-                read.judge(response, step.brings(&read.request), broker, court);
+                read.judge(response, step.brings(&read.request), broker, cx);
                 false
             }
             None => requests.waiting().any(|(conn, _)| conn == read.to.0),
         });
         for answer in &step.answers {
             let named = match (&*answer.request, answer.response) {
-                (Request::DeleteGroups(asked), Response::DeleteGroups(told)) => {
-                    asked.groups.iter().eq(told.groups.iter().map(|it| &it.0))
+                (Request::DeleteGroups(asked), Response::DeleteGroups(reply)) => {
+                    asked.groups.iter().eq(reply.groups.iter().map(|it| &it.0))
                 }
-                (Request::AddPartitionsToTxn(asked), Response::AddPartitionsToTxn(told)) => {
+                (Request::AddPartitionsToTxn(asked), Response::AddPartitionsToTxn(reply)) => {
                     let ids = asked.transactions.iter().map(|it| &it.transactional_id);
-                    ids.eq(told.transactions.iter().map(|it| &it.0))
+                    ids.eq(reply.transactions.iter().map(|it| &it.0))
                 }
                 _ => continue,
             };
-            rule!(court, JustCoordinator, named, "responded to only part of {:?}", answer.request);
+            rule!(cx, JustCoordinator, named, "responded to only part of {:?}", answer.request);
         }
     }
 }
@@ -81,7 +81,7 @@ fn absence(broker: &Broker, shard: Option<PartitionId>) -> ErrorCode {
 
 /// Checks that a broker without the active coordinator returns NOT_COORDINATOR or
 /// COORDINATOR_LOAD_IN_PROGRESS, as appropriate.
-fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mut Court<'_>) {
+fn elsewhere(request: &Request, response: &Response, broker: &Broker, cx: &mut CheckContext<'_>) {
     let Some((kind, keys)) = subject(request) else { return };
     let ([key], false) = (&keys[..], matches!(request, Request::TxnOffsetCommit(_))) else {
         return;
@@ -95,7 +95,7 @@ fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mu
         let due = absence(broker, shard);
         let is_right = errors(response).iter().all(|error| *error == due);
         rule!(
-            court,
+            cx,
             JustCoordinator,
             is_right,
             "responded with {response:?} for {key}; expected {due:?}"
@@ -104,7 +104,7 @@ fn elsewhere(request: &Request, response: &Response, broker: &Broker, court: &mu
 }
 
 impl Read {
-    fn judge(&self, given: &Response, at_once: bool, broker: &Broker, court: &mut Court<'_>) {
+    fn judge(&self, given: &Response, at_once: bool, broker: &Broker, cx: &mut CheckContext<'_>) {
         let Read { request, due, .. } = self;
         let failures = [ErrorCode::NotCoordinator, ErrorCode::CoordinatorNotAvailable];
         let has_failed = errors(given).iter().any(|error| failures.contains(error));
@@ -117,7 +117,7 @@ impl Read {
         }
         let is_right = given == due;
         rule!(
-            court,
+            cx,
             JustCoordinator,
             is_right,
             "responded to {request:?} with {given:?}; expected {due:?}"
@@ -125,6 +125,6 @@ impl Read {
         let is_committed = self.rests_on.iter().all(|(id, end)| {
             broker.replica(*id).is_none_or(|own| !own.leads() || *end <= own.high_watermark())
         });
-        rule!(court, JustCoordinator, is_committed, "returned uncommitted state: {given:?}");
+        rule!(cx, JustCoordinator, is_committed, "returned uncommitted state: {given:?}");
     }
 }

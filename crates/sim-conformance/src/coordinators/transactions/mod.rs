@@ -19,8 +19,8 @@ use seedlog_sim_cluster::cluster::stray::{errors, subject};
 
 use self::rules::Rules;
 use self::sweeps::Sweeps;
-use super::{Cause, Turn, answer_to};
-use crate::court::Court;
+use super::{Cause, ShardStep, answer_to};
+use crate::context::CheckContext;
 use crate::requests::Requests;
 
 #[derive(Clone)]
@@ -61,7 +61,7 @@ fn logged(entry: Option<&Entry>) -> Option<Entry> {
 }
 
 impl TransactionShard {
-    pub(super) fn begin(turn: Turn<'_>, now: &TransactionCoordinator) -> Self {
+    pub(super) fn begin(turn: ShardStep<'_>, now: &TransactionCoordinator) -> Self {
         let (epoch, written) = (turn.replica.leader_epoch(), Vec::new());
         let sweeps = Sweeps::begin(turn.step);
         TransactionShard { epoch, before: now.clone(), replayed: now.clone(), written, sweeps }
@@ -69,9 +69,9 @@ impl TransactionShard {
 
     pub(super) fn step(
         &mut self,
-        turn: Turn<'_>,
+        turn: ShardStep<'_>,
         now: &TransactionCoordinator,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let notes = turn.step.notes().filter_map(|note| {
             if let Event::Transaction(note) = note { Some(&**note) } else { None }
@@ -98,7 +98,7 @@ impl TransactionShard {
             let (own, read) = (logged(newest(now, id)), self.replayed.entry(id).map(|it| &**it));
             let is_same = own.as_ref() == read;
             rule!(
-                court,
+                cx,
                 JustCoordinator,
                 is_same,
                 "has {own:?} for {id} in memory, but {read:?} in its log"
@@ -110,16 +110,16 @@ impl TransactionShard {
                     |it: &Written<'_>| it.note.transactional_id == *id && !it.completes();
                 let first = records.iter().position(is_asked);
                 let record = first.map(|first| records.remove(first));
-                self.serve(turn, (to, request, id), record, now, court);
+                self.serve(turn, (to, request, id), record, now, cx);
             }
         }
         if !matches!(turn.cause, Cause::Unknown) {
-            records.iter().for_each(|record| check_unrequested(turn, record, court));
+            records.iter().for_each(|record| check_unrequested(turn, record, cx));
         }
         if turn.step.is_audit && turn.can_write() && !turn.broker.is_shutting_down() {
-            audit(turn, now, court);
+            audit(turn, now, cx);
         }
-        self.sweeps.step(turn.step, now, court);
+        self.sweeps.step(turn.step, now, cx);
         if !notes.is_empty() {
             self.before = now.clone();
         }
@@ -127,11 +127,11 @@ impl TransactionShard {
 
     fn serve(
         &self,
-        turn: Turn<'_>,
+        turn: ShardStep<'_>,
         (to, request, id): (Requester, &Request, &Arc<str>),
         record: Option<Written<'_>>,
         now: &TransactionCoordinator,
-        court: &mut Court<'_>,
+        cx: &mut CheckContext<'_>,
     ) {
         let at_once = answer_to(turn.step, to);
         let written = record.as_ref().and_then(|record| record.new.as_ref());
@@ -147,7 +147,7 @@ impl TransactionShard {
         let is_right =
             written == logged(entry.as_ref()).as_ref() && record.is_some() == entry.is_some();
         rule!(
-            court,
+            cx,
             JustCoordinator,
             is_right,
             "wrote {written:?} for {request:?}; expected {entry:?}"
@@ -155,7 +155,7 @@ impl TransactionShard {
         let kept = newest(now, id).map(|it| it.last_producer_epoch);
         let remembers = entry.as_ref().is_none_or(|it| Some(it.last_producer_epoch) == kept);
         rule!(
-            court,
+            cx,
             JustCoordinator,
             remembers,
             "has the wrong last producer epoch {kept:?} for {id}"
@@ -170,7 +170,7 @@ impl TransactionShard {
         };
         let is_right = given == Some(&due);
         rule!(
-            court,
+            cx,
             JustCoordinator,
             is_right,
             "responded to {request:?} with {given:?}; expected {due:?}"
@@ -180,7 +180,7 @@ impl TransactionShard {
 
 /// Checks that a request waits only for a record that it caused. The client may disconnect long
 /// before the broker's timeout, which would hide a missing response.
-pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court<'_>) {
+pub fn answers_or_writes(broker: &Broker, requests: &Requests, cx: &mut CheckContext<'_>) {
     let is_written = |id: &Arc<str>| {
         let shard = shard_of(broker.image(), CoordinatorKind::Transaction, id);
         let own = shard.and_then(|shard| broker.transaction_coordinator(shard));
@@ -190,7 +190,7 @@ pub fn answers_or_writes(broker: &Broker, requests: &Requests, court: &mut Court
         let Some((CoordinatorKind::Transaction, ids)) = subject(request) else { continue };
         let may = ids.into_iter().any(is_written);
         rule!(
-            court,
+            cx,
             JustCoordinator,
             may,
             "delayed its response to {request:?} without a pending write"
@@ -205,9 +205,9 @@ fn new_producer_id(entry: &Entry) -> ProducerId {
 /// Checks a record that no request caused. It must complete a decided transaction, abort a
 /// timed-out one, or expire an unused id.
 fn check_unrequested(
-    turn: Turn<'_>,
+    turn: ShardStep<'_>,
     Written { note, old, new }: &Written<'_>,
-    court: &mut Court<'_>,
+    cx: &mut CheckContext<'_>,
 ) {
     let new_id = new.as_ref().map(new_producer_id);
     let rules = Rules { turn, entry: old.as_ref(), is_busy: false, new_id };
@@ -221,10 +221,10 @@ fn check_unrequested(
         None => false,
     };
     let id = &note.transactional_id;
-    rule!(court, JustCoordinator, may, "moved {id} from {old:?} to {new:?} without a reason");
+    rule!(cx, JustCoordinator, may, "moved {id} from {old:?} to {new:?} without a reason");
 }
 
-fn audit(turn: Turn<'_>, now: &TransactionCoordinator, court: &mut Court<'_>) {
+fn audit(turn: ShardStep<'_>, now: &TransactionCoordinator, cx: &mut CheckContext<'_>) {
     let config = &turn.step.scenario.broker;
     let rules = Rules { turn, entry: None, is_busy: false, new_id: None };
     for (id, entry) in now.entries().filter(|(id, _)| now.transition(id).is_none()) {
@@ -237,7 +237,7 @@ fn audit(turn: Turn<'_>, now: &TransactionCoordinator, court: &mut Court<'_>) {
             continue;
         };
         let obligation = (id, entry.last_update.0, turn.replica.partition_epoch());
-        let (may, state) = (court.may_owe(obligation, interval), entry.state.name());
-        rule!(court, JustCoordinator, may, "kept {id} in state {state} after its timeout");
+        let (may, state) = (cx.may_be_pending(obligation, interval), entry.state.name());
+        rule!(cx, JustCoordinator, may, "kept {id} in state {state} after its timeout");
     }
 }

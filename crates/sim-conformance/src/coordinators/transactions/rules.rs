@@ -17,15 +17,15 @@ use seedlog::message::{Request, Response};
 use seedlog::time::Timestamp;
 
 use super::super::model::{existing, require};
-use super::super::{Turn, refused};
+use super::super::{ShardStep, refused};
 
 type Session = (ProducerId, ProducerEpoch);
 type Named = (TopicName, i32);
 /// The session to return to the client, and the entry to write first.
-type Verdict = Result<(Session, Option<Entry>), ErrorCode>;
+type Outcome = Result<(Session, Option<Entry>), ErrorCode>;
 
 pub(super) struct Rules<'a> {
-    pub turn: Turn<'a>,
+    pub turn: ShardStep<'a>,
     /// The committed entry.
     pub entry: Option<&'a Entry>,
     /// Whether the id has an uncommitted record.
@@ -86,10 +86,10 @@ impl<'a> Rules<'a> {
         Some((response, entry))
     }
 
-    fn written(&self, verdict: Verdict) -> Verdict {
-        let (told, entry) = verdict?;
+    fn written(&self, verdict: Outcome) -> Outcome {
+        let (reply, entry) = verdict?;
         require(entry.is_none() || self.turn.can_write(), ErrorCode::CoordinatorNotAvailable)?;
-        Ok((told, entry))
+        Ok((reply, entry))
     }
 
     /// Returns whether `epoch` is the last usable one. The maximum epoch is reserved for ending a
@@ -153,7 +153,7 @@ impl<'a> Rules<'a> {
         self.aborted(entry).filter(|_| entry.state == State::Ongoing && self.turn.can_write())
     }
 
-    fn init(&self, asked: &InitProducerIdRequest) -> Verdict {
+    fn init(&self, asked: &InitProducerIdRequest) -> Outcome {
         let known = self.initialized(asked)?;
         let begun = |(producer_id, producer_epoch), last_producer_epoch| {
             let entry = Entry {
@@ -193,7 +193,7 @@ impl<'a> Rules<'a> {
         }
     }
 
-    fn add(&self, given: Session, partitions: &[Named]) -> Verdict {
+    fn add(&self, given: Session, partitions: &[Named]) -> Outcome {
         let entry = self.settled()?;
         claim(entry, given)?;
         let mut next = self.next(entry, State::Ongoing);
@@ -205,7 +205,7 @@ impl<'a> Rules<'a> {
         Ok((given, is_news.then_some(next)))
     }
 
-    fn add_offsets(&self, asked: &AddOffsetsToTxnRequest) -> Verdict {
+    fn add_offsets(&self, asked: &AddOffsetsToTxnRequest) -> Outcome {
         let kind = CoordinatorKind::Group;
         let shard = shard_of(self.turn.broker.image(), kind, &asked.group);
         let partition = shard.ok_or(ErrorCode::CoordinatorNotAvailable)?.partition;
@@ -242,7 +242,7 @@ impl<'a> Rules<'a> {
         require(entry.partitions.contains(partition), ErrorCode::TransactionAbortable)
     }
 
-    fn end(&self, asked: &EndTxnRequest) -> Verdict {
+    fn end(&self, asked: &EndTxnRequest) -> Outcome {
         let (id, epoch) = (asked.producer_id, asked.producer_epoch);
         let bumps = asked.version == TransactionVersion::V2;
         let entry = self.entry.ok_or(ErrorCode::InvalidProducerIdMapping)?;

@@ -6,7 +6,7 @@ use seedlog::coordinator::transaction::TransactionCoordinator;
 use seedlog::machine::Input;
 use seedlog::time::{Duration, Instant};
 
-use crate::court::{Court, Step};
+use crate::context::{CheckContext, Step};
 
 /// The due time and the interval of each sweep.
 #[derive(Clone)]
@@ -22,7 +22,12 @@ impl Sweeps {
 
     /// Checks the sweep deadlines. An early sweep postpones the next one, and so is detected as
     /// late.
-    pub fn step(&mut self, step: &Step<'_>, own: &TransactionCoordinator, court: &mut Court<'_>) {
+    pub fn step(
+        &mut self,
+        step: &Step<'_>,
+        own: &TransactionCoordinator,
+        cx: &mut CheckContext<'_>,
+    ) {
         if !matches!(step.input, Input::Wake) {
             return;
         }
@@ -31,7 +36,7 @@ impl Sweeps {
                 *due = step.now.mono + *interval;
             }
             let wakes = own.deadline().is_some_and(|deadline| deadline <= *due);
-            rule!(court, JustCoordinator, wakes, "did not sweep transactions every {interval:?}");
+            rule!(cx, JustCoordinator, wakes, "did not sweep transactions every {interval:?}");
         }
     }
 }

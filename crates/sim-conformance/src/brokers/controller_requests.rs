@@ -1,0 +1,202 @@
+//! D8, broker side: a broker registers, sends heartbeats and shuts down as KIP-631 specifies, using
+//! the controller that the quorum elected.
+
+use std::collections::BTreeMap;
+
+use seedlog::event::Event;
+use seedlog::ids::{BrokerEpoch, ConnId, NodeId, Offset};
+use seedlog::machine::{Effect, FileKey, Input};
+use seedlog::message::{Request, Response};
+use seedlog::op::Op;
+use seedlog::time::{Duration, Instant};
+
+use super::forwards::Forwards;
+use super::links::CONTROLLER;
+use crate::context::{CheckContext, Step};
+use crate::quorum::{backoff, closed, controller_at};
+use crate::requests::Requests;
+
+/// The initial and the maximum backoff after a failed registration or heartbeat.
+const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
+
+#[derive(Clone, Default)]
+pub struct ControllerRequests {
+    /// The last known leader of the quorum.
+    controller: Option<NodeId>,
+    connections: BTreeMap<ConnId, NodeId>,
+    epoch: Option<BrokerEpoch>,
+    applied: Option<Offset>,
+    reports: Reports,
+    /// When the shutdown was requested.
+    leaves_since: Option<Instant>,
+    /// Whether the broker may shut down without further approval from the controller.
+    may_leave: bool,
+    forwards: Forwards,
+}
+
+/// The state of registration and heartbeat requests.
+#[derive(Clone, Default)]
+struct Reports {
+    /// The connection of the last request, while it is open.
+    conn: Option<ConnId>,
+    in_flight_since: Option<Instant>,
+    /// The earliest and the latest time for the next request.
+    due: (Instant, Instant),
+    /// The number of consecutive failures.
+    failures: u32,
+}
+
+impl Reports {
+    fn fails(&mut self, now: Instant) {
+        if self.in_flight_since.take().is_some() {
+            let (least, most) = backoff(RETRY.0, RETRY.1, self.failures);
+            (self.due, self.failures) = ((now + least, now + most), self.failures + 1);
+        }
+    }
+
+    fn succeeds(&mut self, next: Instant) {
+        (self.in_flight_since, self.failures, self.due) = (None, 0, (next, next));
+    }
+}
+
+impl ControllerRequests {
+    pub fn step(&mut self, step: &Step<'_>, requests: &Requests, cx: &mut CheckContext<'_>) {
+        let (now, config) = (step.now.mono, &step.scenario.broker);
+        let has_left = self.may_leave;
+        self.takes(step);
+        for conn in closed(step).filter(|conn| conn.space() == CONTROLLER) {
+            self.connections.remove(&conn);
+            if self.reports.conn.take_if(|own| *own == conn).is_some() {
+                self.reports.fails(now);
+            }
+        }
+        step.effects.iter().for_each(|effect| self.does(effect, step, cx));
+        let Reports { conn, in_flight_since, due: (_, latest), .. } = self.reports;
+        if let Some(since) = in_flight_since {
+            let is_late = now.since(since) >= 2 * config.broker_heartbeat_interval;
+            let may = !is_late || *step.input != Input::Wake;
+            rule!(
+                cx,
+                JustController,
+                may,
+                "kept waiting for a controller response for two heartbeat intervals"
+            );
+        } else {
+            let may = conn.is_none() || now < latest;
+            rule!(
+                cx,
+                JustController,
+                may,
+                "did not send a registration or heartbeat when it was due"
+            );
+        }
+        if self.leaves_since.is_none() {
+            self.forwards.step(step, requests, cx);
+        }
+        let serves = step.answers.iter().any(|answer| answer.waited.is_none());
+        rule!(
+            cx,
+            JustController,
+            !(has_left && serves),
+            "served a request after it was cleared to shut down"
+        );
+    }
+
+    pub fn controller(&self) -> Option<NodeId> {
+        self.controller
+    }
+
+    /// Returns the deadline for the next heartbeat, or `None` while the broker waits for a
+    /// connection or a response.
+    pub fn next_report(&self) -> Option<Instant> {
+        let Reports { conn, in_flight_since, due: (_, latest), .. } = self.reports;
+        (conn.is_some() && in_flight_since.is_none()).then_some(latest)
+    }
+
+    fn is_caught_up(&self) -> bool {
+        self.epoch.zip(self.applied).is_some_and(|(epoch, applied)| applied.0 >= epoch.0)
+    }
+
+    fn takes(&mut self, step: &Step<'_>) {
+        let (now, config) = (step.now.mono, &step.scenario.broker);
+        if let Input::Call { op, .. } = step.input
+            && **op == Op::Close
+            && self.leaves_since.is_none()
+        {
+            self.leaves_since = Some(now);
+            self.may_leave = self.epoch.is_none() || !config.controlled_shutdown;
+            if !self.may_leave {
+                self.reports.due = (now, now);
+            }
+        }
+        match step.received().map(|(_, reply)| reply) {
+            Some(Response::BrokerRegistration(reply))
+                if reply.error.is_ok() && reply.epoch.0 >= 0 =>
+            {
+                self.epoch = Some(reply.epoch);
+                self.reports.succeeds(now);
+            }
+            Some(Response::BrokerHeartbeat(reply)) if reply.error.is_ok() => {
+                self.may_leave |= reply.should_shutdown && self.leaves_since.is_some();
+                self.reports.succeeds(now + config.broker_heartbeat_interval);
+            }
+            Some(Response::BrokerRegistration(_) | Response::BrokerHeartbeat(_)) => {
+                self.reports.fails(now);
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    fn does(&mut self, effect: &Effect, step: &Step<'_>, cx: &mut CheckContext<'_>) {
+        if let Effect::Note(Event::RoleChanged { leader, .. }) = effect {
+            self.controller = Some(*leader).filter(|it| *it != NodeId::NONE).or(self.controller);
+        } else if let Effect::Note(Event::MetadataApplied { offset, .. }) = effect {
+            let was_behind = !self.is_caught_up();
+            self.applied = Some(*offset);
+            // The broker may report immediately that it has caught up.
+            if was_behind && self.is_caught_up() {
+                self.reports.due.0 = step.now.mono;
+            }
+        } else if let Effect::Connect { conn, to } = effect {
+            let to = controller_at(to).filter(|_| conn.space() == CONTROLLER);
+            self.connections.extend(to.map(|node| (*conn, node)));
+        } else if let Effect::Send { conn, request, .. } = effect
+            && let Some(to) = self.connections.get(conn).copied()
+        {
+            let may = Some(to) == self.controller && self.sends(*conn, request, step);
+            rule!(
+                cx,
+                JustController,
+                may,
+                "sent {request:?} to node {to}, which is not allowed now"
+            );
+        } else if let Effect::Save { file: FileKey::CleanShutdown, .. } = effect {
+            let waited = self.leaves_since.map(|since| step.now.mono.since(since));
+            let may = self.may_leave || waited >= Some(step.scenario.broker.request_timeout);
+            rule!(cx, JustController, may, "shut down before the controller approved the shutdown");
+        }
+    }
+
+    /// Records a request, and returns whether the broker may send it.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other requests are forwarded")]
+    fn sends(&mut self, conn: ConnId, request: &Request, step: &Step<'_>) -> bool {
+        let is_true = match request {
+            Request::BrokerRegistration(_) => self.epoch.is_none(),
+            Request::BrokerHeartbeat(beat) => {
+                Some(beat.epoch) == self.epoch
+                    && beat.metadata_offset == self.applied.unwrap_or(Offset::NONE)
+                    && (beat.want_fence || self.is_caught_up())
+                    && (beat.want_shutdown == self.leaves_since.is_some() || self.may_leave)
+            }
+            Request::AlterPartition(alter) => {
+                return Some(alter.broker_epoch) == self.epoch && !alter.partitions.is_empty();
+            }
+            Request::AllocateProducerIds(allocate) => return Some(allocate.epoch) == self.epoch,
+            _ => return true,
+        };
+        let reports = &mut self.reports;
+        reports.conn = Some(conn);
+        let is_only = reports.in_flight_since.replace(step.now.mono).is_none();
+        is_true && is_only && step.now.mono >= reports.due.0
+    }
+}

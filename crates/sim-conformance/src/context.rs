@@ -1,0 +1,153 @@
+//! The types that all conformance checks share: the step to check, and the context that records
+//! violations.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, Hash};
+use std::sync::Arc;
+
+use rustc_hash::FxBuildHasher;
+use seedlog::event::Event;
+use seedlog::machine::{Effect, Input};
+use seedlog::message::{Request, Response};
+use seedlog::time::{Duration, Instant, Now};
+use seedlog_sim_check::{Check, Checkers};
+use seedlog_sim_cluster::scenario::Scenario;
+
+/// One step of one process. Checks see the state of the process after the step.
+pub struct Step<'a> {
+    pub scenario: &'a Scenario,
+    /// The time on the process's own clocks.
+    pub now: Now,
+    pub input: &'a Input,
+    pub effects: &'a [Effect],
+    /// Whether to check the whole state, and not only the effects of the step.
+    pub is_audit: bool,
+    /// The requests that the process began to serve in this step.
+    pub begun: Vec<Arc<Request>>,
+    pub answers: Vec<Answer<'a>>,
+    /// If the input is a response, the request that it belongs to.
+    pub asked: Option<Arc<Request>>,
+    /// The longest duration among the calls that complete in this step, excluding polls.
+    pub longest_call: Duration,
+    /// The number of logs on disk. Set only in an audit.
+    pub logs_on_disk: usize,
+}
+
+/// A response sent in a step, with its request.
+pub struct Answer<'a> {
+    pub request: Arc<Request>,
+    pub response: &'a Response,
+    /// The time since the process began to serve the request, or `None` if it began in this step.
+    pub waited: Option<Duration>,
+}
+
+impl<'a> Step<'a> {
+    pub fn new(
+        scenario: &'a Scenario,
+        now: Now,
+        input: &'a Input,
+        effects: &'a [Effect],
+        is_audit: bool,
+    ) -> Self {
+        let (begun, answers, longest_call) = (Vec::new(), Vec::new(), Duration::ZERO);
+        Step {
+            scenario,
+            now,
+            input,
+            effects,
+            is_audit,
+            begun,
+            answers,
+            asked: None,
+            logs_on_disk: 0,
+            longest_call,
+        }
+    }
+
+    pub fn notes(&self) -> impl Iterator<Item = &'a Event> {
+        self.effects
+            .iter()
+            .filter_map(|it| if let Effect::Note(event) = it { Some(event) } else { None })
+    }
+
+    /// Returns whether the step applies metadata, so that a broker may open logs or change roles.
+    pub fn applies_metadata(&self) -> bool {
+        self.notes()
+            .any(|note| matches!(note, Event::MetadataApplied { .. } | Event::Registered { .. }))
+    }
+
+    pub fn sent(&self) -> impl Iterator<Item = &'a Request> {
+        self.effects.iter().filter_map(|it| {
+            if let Effect::Send { request, .. } = it { Some(&**request) } else { None }
+        })
+    }
+
+    /// Returns the response received in this step, with its request.
+    pub fn received(&self) -> Option<(&Request, &'a Response)> {
+        let Input::Response { response, .. } = self.input else { return None };
+        Some((self.asked.as_ref()?, response))
+    }
+
+    /// Returns whether `request` is the step's input, compared by identity.
+    pub fn brings(&self, request: &Arc<Request>) -> bool {
+        matches!(self.input, Input::Request { request: it, .. } if Arc::ptr_eq(it, request))
+    }
+
+    /// Returns the response to a request that began in this step, or `None` if it is delayed.
+    pub fn answer_to(&self, request: &Arc<Request>) -> Option<&'a Response> {
+        let mut at_once = self.answers.iter().filter(|answer| answer.waited.is_none());
+        at_once.find(|answer| Arc::ptr_eq(&answer.request, request)).map(|answer| answer.response)
+    }
+}
+
+pub struct CheckContext<'a> {
+    pub name: &'a str,
+    pub checkers: &'a mut Checkers,
+    pub obligations: &'a mut PendingObligations,
+}
+
+impl CheckContext<'_> {
+    pub fn expect(&mut self, check: Check, holds: bool, words: impl FnOnce() -> String) {
+        self.checkers.expect(check, holds, || format!("{} {}", self.name, words()));
+    }
+
+    /// Records, in an audit, that obligation `what` is pending. Returns `false` once it has been
+    /// pending in consecutive audits for longer than `limit` plus a tolerance.
+    pub fn may_be_pending(&mut self, what: impl Hash, limit: Duration) -> bool {
+        let (obligations, key) = (&mut *self.obligations, FxBuildHasher.hash_one(what));
+        let pending = obligations
+            .before
+            .get(&key)
+            .map_or(Duration::ZERO, |pending| *pending + obligations.passed);
+        obligations.now.insert(key, pending);
+        pending <= limit + 2 * MAX_COUNTED_INTERVAL
+    }
+}
+
+/// The minimum time between two audits.
+const MIN_AUDIT_INTERVAL: Duration = Duration::from_millis(200);
+/// The most that one audit interval counts toward a limit, because the process may have been
+/// paused.
+const MAX_COUNTED_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long each obligation of a process has been pending, as of the previous and the current
+/// audit.
+#[derive(Clone, Default)]
+pub struct PendingObligations {
+    before: BTreeMap<u64, Duration>,
+    now: BTreeMap<u64, Duration>,
+    audited: Instant,
+    passed: Duration,
+}
+
+impl PendingObligations {
+    /// Starts an audit if one is due, and returns whether it did.
+    pub fn is_audit(&mut self, now: Instant) -> bool {
+        let passed = now.since(self.audited);
+        if passed >= MIN_AUDIT_INTERVAL {
+            self.before = std::mem::take(&mut self.now);
+            (self.audited, self.passed) = (now, passed.min(MAX_COUNTED_INTERVAL));
+        }
+        passed >= MIN_AUDIT_INTERVAL
+    }
+}

@@ -1,0 +1,139 @@
+//! Checks that the active controller's periodic tasks run neither early nor late.
+
+use seedlog::config::ControllerConfig;
+use seedlog::controller::Controller;
+use seedlog::ids::NodeId;
+use seedlog::machine::{Input, Machine as _};
+use seedlog::metadata::{Image, PartitionImage};
+use seedlog::time::{Duration, Instant};
+
+use super::Change;
+use crate::context::{CheckContext, Step};
+
+/// When each task last ran.
+#[derive(Clone)]
+pub struct PeriodicTasks {
+    written: Instant,
+    balanced: Instant,
+    elected_uncleanly: Instant,
+}
+
+/// The tasks that are due in one step.
+#[derive(Clone, Copy, Default)]
+pub struct Due {
+    pub preferred_elections: bool,
+    pub replica_moves: bool,
+    pub unclean_elections: bool,
+}
+
+fn balances(config: &ControllerConfig) -> bool {
+    config.auto_leader_rebalance || config.auto_replica_rebalance
+}
+
+impl PeriodicTasks {
+    pub fn begin(now: Instant) -> Self {
+        PeriodicTasks { written: now, balanced: now, elected_uncleanly: now }
+    }
+
+    pub fn due(&mut self, step: &Step<'_>) -> Due {
+        let (config, now) = (&step.scenario.controller, step.now.mono);
+        let is_due = |last: &mut Instant, interval: Duration| {
+            let is_due = *step.input == Input::Wake && now.since(*last) >= interval;
+            *last = if is_due { now } else { *last };
+            is_due
+        };
+        let is_check = is_due(&mut self.balanced, config.leader_imbalance_check_interval);
+        Due {
+            preferred_elections: is_check && config.auto_leader_rebalance,
+            replica_moves: is_check && config.auto_replica_rebalance,
+            unclean_elections: is_due(
+                &mut self.elected_uncleanly,
+                config.unclean_election_interval,
+            ),
+        }
+    }
+
+    pub fn step(
+        &mut self,
+        change: &Change<'_>,
+        controller: &Controller,
+        cx: &mut CheckContext<'_>,
+    ) {
+        let (step, config) = (change.step, &change.step.scenario.controller);
+        if change.ends.0 != change.ends.1 {
+            self.written = step.now.mono;
+        }
+        if *step.input != Input::Wake && !step.is_audit {
+            return;
+        }
+        let balance = self.balanced + config.leader_imbalance_check_interval;
+        let next = (self.written + config.no_op_interval)
+            .min(self.elected_uncleanly + config.unclean_election_interval);
+        let next = if balances(config) { next.min(balance) } else { next };
+        let wakes = controller.deadline().is_some_and(|deadline| deadline <= next);
+        rule!(
+            cx,
+            JustController,
+            wakes,
+            "has no wake-up scheduled in time for a NoOp record or a periodic election"
+        );
+    }
+
+    pub fn does(&self, change: &Change<'_>, cx: &mut CheckContext<'_>) {
+        let Change { step, request, due, old, new, ends: (before, after) } = *change;
+        // KIP-835.
+        let is_idle = step.now.mono.since(self.written) >= step.scenario.controller.no_op_interval;
+        if request.is_none() && before != after && !is_idle {
+            rule!(cx, JustController, old != new, "wrote a NoOp record although it was not idle");
+        }
+        for (id, is) in new.partitions().filter(|_| due.preferred_elections) {
+            let is_moved = old.partition(id).is_none_or(|was| was.replicas != is.replicas);
+            let may = is_moved || is.leader == is.replicas[0] || !is.isr.contains(&is.replicas[0]);
+            let may = may || is.leader == NodeId::NONE;
+            rule!(cx, JustController, may, "did not return {id} to its preferred leader");
+        }
+        if due.replica_moves && old.brokers == new.brokers {
+            let may = spreads(old, new);
+            rule!(cx, JustController, may, "moved replicas needlessly, or left them unbalanced");
+        }
+    }
+}
+
+/// Returns whether replicas were rebalanced exactly when they were unbalanced and no reassignment
+/// was in progress.
+fn spreads(old: &Image, new: &Image) -> bool {
+    let both = || old.partitions().filter_map(|(id, was)| Some((was, new.partition(id)?)));
+    let moves = both().any(|(was, is)| !staying(was).eq(staying(is)));
+    if both().any(|(was, _)| was.is_reassigning()) {
+        // An election in the same step may have completed the last reassignment.
+        return !moves || both().all(|(was, is)| !was.is_reassigning() || was != is);
+    }
+    let is_gone = |node: &NodeId| !old.brokers.contains_key(node);
+    if both().any(|(was, _)| was.replicas.iter().any(is_gone)) {
+        // A partition may have no eligible target broker.
+        return true;
+    }
+    if is_even(old) { !moves } else { is_even(new) }
+}
+
+/// Returns the replicas that remain after the partition's reassignment completes.
+fn staying(state: &PartitionImage) -> impl Iterator<Item = &NodeId> {
+    state.replicas.iter().filter(|node| !state.removing.contains(node))
+}
+
+/// Returns whether no replica move or preferred leader change would improve the balance of the
+/// active brokers.
+fn is_even(image: &Image) -> bool {
+    let all = || image.partitions().map(|(_, state)| state);
+    let hosts = |node: &NodeId| all().filter(|it| staying(it).any(|own| own == node)).count();
+    let leads = |node: &NodeId| all().filter(|it| it.replicas[0] == *node).count();
+    let is_active = |node: &&NodeId| image.is_active(**node);
+    let loads = image.brokers.keys().filter(is_active).map(hosts);
+    let is_spread =
+        loads.clone().max().zip(loads.min()).is_none_or(|(most, least)| most <= least + 1);
+    is_spread
+        && all().filter(|it| image.is_active(it.replicas[0])).all(|state| {
+            let first = leads(&state.replicas[0]);
+            staying(state).filter(is_active).all(|other| first <= leads(other) + 1)
+        })
+}

@@ -1,0 +1,250 @@
+//! A node's role, epoch and vote (KIP-595, KIP-996).
+
+use std::collections::BTreeMap;
+
+use seedlog::error::ErrorCode;
+use seedlog::event::RaftRole;
+use seedlog::ids::{NodeId, QuorumEpoch};
+use seedlog::message::raft::{
+    BeginQuorumEpochRequest, BeginQuorumEpochResponse, EndQuorumEpochRequest,
+    EndQuorumEpochResponse, ReplicaKey, VoteRequest, VoteResponse,
+};
+use seedlog::time::{Duration, Instant};
+
+use super::StepView;
+use crate::context::CheckContext;
+
+#[derive(Clone)]
+pub struct ElectionState {
+    pub role: RaftRole,
+    pub epoch: QuorumEpoch,
+    pub leader: Option<NodeId>,
+    /// Whether the node has just entered a role, possibly the same one again.
+    pub is_new: bool,
+    voted: Option<ReplicaKey>,
+    /// Whether the leader has responded and has not resigned since.
+    has_leader_alive: bool,
+    /// The earliest and the latest time at which this role times out.
+    timeout: Option<(Instant, Instant)>,
+    /// The other voters' responses in this role.
+    is_granted: BTreeMap<NodeId, bool>,
+    is_beaten: bool,
+}
+
+impl ElectionState {
+    /// Checks the initial role. A node never starts as a leader or a follower based on its disk
+    /// (KAFKA-10527).
+    pub fn started(at: StepView<'_>, cx: &mut CheckContext<'_>) -> Self {
+        let (role, epoch, (saved, voted)) =
+            (at.raft.role(), at.raft.epoch(), at.raft.durable_vote());
+        let has_stood = voted == Some(at.raft.key());
+        let may = epoch.0 == saved.0.max(at.raft.last().epoch.0)
+            && (role == RaftRole::Unattached || (role == RaftRole::Resigned && has_stood));
+        rule!(cx, JustVoter, may, "started as {role:?} in quorum epoch {epoch}");
+        let mut election = ElectionState {
+            role,
+            epoch,
+            leader: None,
+            is_new: false,
+            voted: voted.filter(|_| saved == epoch),
+            has_leader_alive: false,
+            timeout: None,
+            is_granted: BTreeMap::new(),
+            is_beaten: false,
+        };
+        election.begin(role, None, at);
+        ElectionState { is_new: false, ..election }
+    }
+
+    pub fn is_saved(&self, at: StepView<'_>) -> bool {
+        at.raft.durable_vote() == (self.epoch, self.voted)
+    }
+
+    pub fn may_fetch(&self, at: StepView<'_>) -> bool {
+        (self.role == RaftRole::Follower || !at.raft.is_voter()) && self.is_saved(at)
+    }
+
+    /// Returns whether the role requires sending `voter` a Vote or an EndQuorumEpoch.
+    pub fn has_to_tell(&self, voter: NodeId, at: StepView<'_>) -> bool {
+        let stands = matches!(self.role, RaftRole::Prospective | RaftRole::Candidate);
+        self.role == RaftRole::Resigned
+            || (stands && self.is_saved(at) && !self.is_granted.contains_key(&voter))
+    }
+
+    pub fn latest_timeout(&self) -> Option<Instant> {
+        self.timeout.map(|(_, latest)| latest)
+    }
+
+    pub fn is_timed_out(&self, now: Instant, has_acted: bool) -> bool {
+        self.timeout
+            .is_some_and(|(earliest, latest)| now >= latest || (has_acted && now >= earliest))
+    }
+
+    fn wait(&mut self, (least, most): (Duration, Duration), at: StepView<'_>) {
+        self.timeout = Some((at.now() + least, at.now() + most));
+    }
+
+    /// Sets the time at which the leader resigns without fetches from a majority (KAFKA-15489). A
+    /// single voter never resigns.
+    pub fn resign_at(&mut self, majority_heard: Option<Instant>, at: StepView<'_>) {
+        let due = majority_heard.map(|heard| heard + at.step.scenario.quorum.fetch_timeout * 3 / 2);
+        self.timeout = due.zip(due);
+    }
+
+    pub fn leader_answers(&mut self, at: StepView<'_>) {
+        let timeout = at.step.scenario.quorum.fetch_timeout;
+        self.has_leader_alive = true;
+        self.wait((timeout, timeout + timeout / 4), at);
+    }
+
+    pub fn begin(&mut self, role: RaftRole, leader: Option<NodeId>, at: StepView<'_>) {
+        let (election, is_alone) = (at.step.scenario.quorum.election_timeout, at.voters() == 1);
+        match role {
+            RaftRole::Leader => self.resign_at((!is_alone).then_some(at.now()), at),
+            RaftRole::Follower => self.leader_answers(at),
+            RaftRole::Unattached if !at.raft.is_voter() => self.wait((election, election), at),
+            RaftRole::Unattached | RaftRole::Resigned if is_alone => {
+                self.wait((Duration::ZERO, Duration::ZERO), at);
+            }
+            RaftRole::Unattached
+            | RaftRole::Resigned
+            | RaftRole::Prospective
+            | RaftRole::Candidate => self.wait((election, 2 * election), at),
+        }
+        (self.role, self.leader, self.is_new) = (role, leader, true);
+        (self.has_leader_alive, self.is_beaten) = (false, false);
+        self.is_granted.clear();
+        self.count_votes(at);
+    }
+
+    /// Follows `leader`, or becomes unattached if there is none.
+    fn attach(&mut self, leader: Option<NodeId>, at: StepView<'_>) {
+        let role = if leader.is_some() { RaftRole::Follower } else { RaftRole::Unattached };
+        self.begin(role, leader, at);
+    }
+
+    pub fn time_out(&mut self, at: StepView<'_>) {
+        match self.role {
+            _ if !at.raft.is_voter() => self.attach(None, at),
+            RaftRole::Unattached | RaftRole::Follower | RaftRole::Candidate => {
+                self.begin(RaftRole::Prospective, self.leader, at);
+            }
+            RaftRole::Prospective => self.attach(self.leader, at),
+            RaftRole::Leader => self.begin(RaftRole::Resigned, None, at),
+            RaftRole::Resigned => {
+                self.learn(self.epoch.next(), None, at);
+            }
+        }
+    }
+
+    /// Applies an epoch and a leader that another node reported. Returns `true` if they are new.
+    pub fn learn(&mut self, epoch: QuorumEpoch, leader: Option<NodeId>, at: StepView<'_>) -> bool {
+        let leader = leader.filter(|it| !at.raft.is_voter() || *it != at.raft.key().node);
+        let looks_for_leader = self.leader.is_none() && self.role != RaftRole::Resigned;
+        let is_news =
+            epoch > self.epoch || (epoch == self.epoch && leader.is_some() && looks_for_leader);
+        if epoch > self.epoch {
+            (self.epoch, self.voted) = (epoch, None);
+        }
+        if is_news {
+            self.attach(leader, at);
+        }
+        is_news
+    }
+
+    pub fn gets_vote(&mut self, asked: &VoteRequest, reply: &VoteResponse, at: StepView<'_>) {
+        let asker = if asked.pre_vote { RaftRole::Prospective } else { RaftRole::Candidate };
+        if !self.learn(reply.epoch, reply.leader, at) && self.role == asker {
+            self.is_granted.insert(asked.voter.node, reply.granted && reply.error.is_ok());
+            self.count_votes(at);
+        }
+    }
+
+    pub fn count_votes(&mut self, at: StepView<'_>) {
+        let granted = self.is_granted.values().filter(|it| **it).count();
+        let rejected = self.is_granted.len() - granted;
+        let has_won = 2 * (granted + 1) > at.voters() && self.is_saved(at);
+        let has_lost = 2 * rejected >= at.voters();
+        if self.role == RaftRole::Prospective && has_won {
+            (self.epoch, self.voted) = (self.epoch.next(), Some(at.raft.key()));
+            self.begin(RaftRole::Candidate, None, at);
+        } else if self.role == RaftRole::Prospective && has_lost {
+            self.attach(self.leader, at);
+        } else if self.role == RaftRole::Candidate && has_won {
+            self.begin(RaftRole::Leader, Some(at.raft.key().node), at);
+        } else if self.role == RaftRole::Candidate && has_lost && !self.is_beaten {
+            self.is_beaten = true;
+            self.wait((Duration::ZERO, at.step.scenario.quorum.election_backoff_max), at);
+        }
+    }
+
+    /// Returns the error for a request. A request is addressed to a node with a specific directory
+    /// id (KIP-853).
+    fn error(&self, epoch: QuorumEpoch, meant: Option<ReplicaKey>, at: StepView<'_>) -> ErrorCode {
+        if epoch < self.epoch {
+            ErrorCode::FencedLeaderEpoch
+        } else if meant.is_some_and(|key| key != at.raft.key() || !at.raft.is_voter()) {
+            ErrorCode::InvalidVoterKey
+        } else {
+            ErrorCode::None
+        }
+    }
+
+    pub fn votes(&mut self, vote: &VoteRequest, at: StepView<'_>) -> VoteResponse {
+        self.learn(vote.epoch, None, at);
+        let mut error = self.error(vote.epoch, Some(vote.voter), at);
+        if error.is_ok() && at.others().all(|node| node != vote.candidate.node) {
+            error = ErrorCode::InconsistentVoterSet;
+        }
+        let is_free = if vote.pre_vote {
+            self.role != RaftRole::Leader && !self.has_leader_alive
+        } else {
+            let has_no_choice = self.voted.is_none() && self.leader.is_none();
+            let has_chosen_it = self.voted == Some(vote.candidate);
+            has_no_choice || (has_chosen_it && self.role != RaftRole::Follower)
+        };
+        let own = at.raft.last();
+        let is_up_to_date = (vote.last.epoch, vote.last.offset) >= (own.epoch, own.offset);
+        let granted = error.is_ok() && is_free && is_up_to_date;
+        if granted && !vote.pre_vote && self.voted.is_none() {
+            self.voted = Some(vote.candidate);
+            self.attach(None, at);
+        }
+        VoteResponse { error, epoch: self.epoch, leader: self.leader, granted }
+    }
+
+    pub fn leader_begins(
+        &mut self,
+        begin: &BeginQuorumEpochRequest,
+        at: StepView<'_>,
+    ) -> BeginQuorumEpochResponse {
+        self.learn(begin.epoch, Some(begin.leader), at);
+        if begin.epoch == self.epoch && self.role == RaftRole::Prospective {
+            self.attach(self.leader, at);
+        }
+        let error = self.error(begin.epoch, Some(begin.voter), at);
+        BeginQuorumEpochResponse { error, epoch: self.epoch, leader: self.leader }
+    }
+
+    /// Handles EndQuorumEpoch. The first successor starts an election immediately, and the others
+    /// after a backoff.
+    pub fn leader_ends(
+        &mut self,
+        end: &EndQuorumEpochRequest,
+        at: StepView<'_>,
+    ) -> EndQuorumEpochResponse {
+        self.learn(end.epoch, Some(end.leader), at);
+        let config = &at.step.scenario.quorum;
+        if end.epoch == self.epoch && self.role == RaftRole::Follower {
+            self.has_leader_alive = false;
+            if at.raft.is_voter() {
+                let soon =
+                    (config.retry_backoff, config.election_backoff_max.max(config.retry_backoff));
+                let is_first = end.preferred.first() == Some(&at.raft.key());
+                self.wait(if is_first { (Duration::ZERO, Duration::ZERO) } else { soon }, at);
+            }
+        }
+        let error = self.error(end.epoch, None, at);
+        EndQuorumEpochResponse { error, epoch: self.epoch, leader: self.leader }
+    }
+}

@@ -1,0 +1,146 @@
+//! A leader's ISR proposals, and every response that a controller may send (KIP-497).
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{BrokerEpoch, NodeId, PartitionEpoch};
+use seedlog::message::partition::{AlterPartition, AlteredPartition, LeaderRecovery};
+use seedlog::time::Instant;
+
+use super::leading::ModelTest;
+use super::{BROKER_EPOCH, CheckResult, ID, ME, TICK, expect};
+use crate::replicas::isr::{DECIDED, REFUSED};
+
+const UNANSWERED: [ErrorCode; 2] = [ErrorCode::NetworkException, ErrorCode::RequestTimedOut];
+
+pub struct Proposal {
+    request: AlterPartition,
+    joins: Option<NodeId>,
+    phase: Phase,
+    /// When the last attempt got no response. Cleared once an attempt is sent that it can no longer
+    /// arrive after.
+    unanswered: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Due,
+    RestsUntil(Instant),
+    Sent,
+    Decided,
+}
+
+impl ModelTest {
+    /// Returns the ISR including the follower that may have joined.
+    pub fn maximal(&self) -> Vec<NodeId> {
+        let joins = self.proposal.as_ref().and_then(|it| it.joins);
+        self.fixture.state.isr.iter().copied().chain(joins).collect()
+    }
+
+    /// Makes a proposal, unless one is in progress.
+    pub fn propose(&mut self, stay: Vec<NodeId>, joins: Option<NodeId>) {
+        let broker_epoch = |node| match self.followers.get(&node) {
+            Some(follower) => follower.last.map_or(BrokerEpoch::NONE, |last| last.broker_epoch),
+            None => BROKER_EPOCH,
+        };
+        let request = AlterPartition {
+            partition: ID,
+            leader_epoch: self.fixture.state.leader_epoch,
+            partition_epoch: self.fixture.state.partition_epoch,
+            new_isr: stay.into_iter().chain(joins).map(|node| (node, broker_epoch(node))).collect(),
+            recovery: LeaderRecovery::Recovered,
+        };
+        self.fixture.changes.proposal |= self.proposal.is_none();
+        self.proposal.get_or_insert(Proposal {
+            request,
+            joins,
+            phase: Phase::Due,
+            unanswered: None,
+        });
+    }
+
+    pub fn rests_until(&self) -> Option<Instant> {
+        if let Phase::RestsUntil(at) = self.proposal.as_ref()?.phase { Some(at) } else { None }
+    }
+
+    /// Ends an expired backoff, and returns whether there was one.
+    pub fn wake(&mut self) -> bool {
+        let is_over = self.rests_until().is_some_and(|at| at <= self.fixture.now());
+        if let Some(proposal) = self.proposal.as_mut().filter(|_| is_over) {
+            proposal.phase = Phase::Due;
+        }
+        is_over
+    }
+
+    /// Checks that the leader sends the proposal that is due, and may respond to it.
+    pub fn talk(&mut self) -> CheckResult {
+        if self.rests_until().is_some() && self.fixture.rng.chance(1, 2) {
+            self.fixture.pass();
+        }
+        self.wake();
+        let (now, timeout) = (self.fixture.now(), self.fixture.world.config.request_timeout);
+        let due = self.proposal.as_mut().filter(|it| it.phase == Phase::Due).map(|proposal| {
+            proposal.phase = Phase::Sent;
+            proposal.unanswered = proposal.unanswered.filter(|at| now.since(*at) <= timeout);
+            proposal.request.clone()
+        });
+        expect(
+            self.fixture.own.isr_proposal(&self.fixture.world.ctx()) == due,
+            "its ISR proposal",
+        )?;
+        if let Some(proposal) = self.proposal.take_if(|it| it.phase == Phase::Sent) {
+            self.proposal = self.answer(proposal);
+            if self.proposal.is_none() {
+                self.commit();
+            }
+        }
+        Ok(())
+    }
+
+    /// Responds to a proposal. Returns the proposal unless it has ended.
+    fn answer(&mut self, mut proposal: Proposal) -> Option<Proposal> {
+        let (fixture, mut sent) = (&mut self.fixture, proposal.request.clone());
+        let (now, other) = (fixture.now(), [ErrorCode::NotController, ErrorCode::RequestTimedOut]);
+        let errors = [&[ErrorCode::None][..], &REFUSED, &UNANSWERED, &DECIDED, &other];
+        let errors = errors[fixture.rng.pick(&[0, 0, 0, 1, 1, 1, 2, 2, 3, 4])];
+        let error = fixture.rng.pick(errors);
+        let is_of_request = errors == UNANSWERED || (errors == other && fixture.rng.chance(1, 2));
+        let mut reply = AlteredPartition {
+            partition: ID,
+            error,
+            leader: ME,
+            leader_epoch: sent.leader_epoch,
+            partition_epoch: sent.partition_epoch.next(),
+            isr: sent.new_isr.iter().map(|(node, _)| *node).collect(),
+            recovery: LeaderRecovery::Recovered,
+        };
+        match fixture.rng.below(16) {
+            0 => sent.partition_epoch.0 -= 1,
+            1 => reply.leader_epoch.0 += 1,
+            2 => reply.partition_epoch = PartitionEpoch(sent.partition_epoch.0 - 1),
+            3 => {
+                (reply.partition_epoch, reply.isr) =
+                    (sent.partition_epoch, fixture.state.isr.to_vec())
+            }
+            _ => {}
+        }
+        let answer = if is_of_request { Err(error) } else { Ok(&reply) };
+        fixture.own.isr_answer(&fixture.world.ctx(), &sent, answer, &mut fixture.out);
+        let is_current = reply.leader_epoch == sent.leader_epoch
+            && reply.partition_epoch >= sent.partition_epoch;
+        // An attempt without a response may still add the follower.
+        let is_alive = proposal.joins.and(proposal.unanswered).is_some();
+        if sent != proposal.request {
+            return Some(proposal);
+        } else if error.is_ok() && is_current {
+            (fixture.state.partition_epoch, fixture.state.isr) =
+                (reply.partition_epoch, reply.isr.into());
+            return None;
+        } else if REFUSED.contains(&error) && !is_alive {
+            return None;
+        } else if is_of_request && UNANSWERED.contains(&error) {
+            proposal.unanswered = Some(now);
+        }
+        let is_decided = DECIDED.contains(&error);
+        proposal.phase = if is_decided { Phase::Decided } else { Phase::RestsUntil(now + TICK) };
+        Some(proposal)
+    }
+}

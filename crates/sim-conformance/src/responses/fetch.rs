@@ -1,0 +1,156 @@
+//! D1, D3: checks Fetch responses.
+
+use seedlog::broker::Broker;
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, NodeId, Offset};
+use seedlog::message::Records;
+use seedlog::message::fetch::{
+    AbortedTransaction, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, Isolation,
+};
+use seedlog::replica::Replica;
+use seedlog::time::Duration;
+
+use super::offsets::end_of_epoch;
+use super::{fence, readable_end, replica};
+use crate::context::CheckContext;
+
+pub fn fetchable_end(replica: &Replica, fetch: &FetchRequest) -> Offset {
+    fetch
+        .replica
+        .map_or_else(|| readable_end(replica, fetch.isolation), |_| replica.log().end_offset())
+}
+
+pub fn has_records(replica: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
+    let (log, end) = (replica.log(), fetchable_end(replica, fetch));
+    ask.fetch_offset >= log.start_offset()
+        && log.read(ask.fetch_offset, end, u32::MAX, true).is_some()
+}
+
+/// Returns the aborted transactions that a `read_committed` consumer must skip in a range.
+pub fn aborted(
+    replica: &Replica,
+    fetch: &FetchRequest,
+    from: Offset,
+    to: Offset,
+) -> Vec<AbortedTransaction> {
+    if fetch.replica.is_some() || fetch.isolation == Isolation::ReadUncommitted {
+        return Vec::new();
+    }
+    let later = replica.log().aborted(from + -1, Offset::MAX);
+    let within = later.filter(|it| it.last >= from && it.first < to);
+    within
+        .map(|it| AbortedTransaction { producer_id: it.producer_id, first_offset: it.first })
+        .collect()
+}
+
+pub fn judge(
+    asked: &FetchRequest,
+    reply: &FetchResponse,
+    waited: Option<Duration>,
+    broker: &Broker,
+    cx: &mut CheckContext<'_>,
+) {
+    let (mut bytes, mut has_news) = (0, reply.partitions.is_empty());
+    for (ask, reply) in asked.partitions.iter().zip(&reply.partitions) {
+        has_news |= !reply.error.is_ok() || reply.diverging.is_some();
+        let Some(own) = replica(broker, &ask.topic, ask.partition) else { continue };
+        let (id, from) = (own.id(), ask.fetch_offset);
+        let is_true = is_position_judged(own, asked, ask, reply);
+        rule!(
+            cx,
+            TrueAnswer,
+            is_true,
+            "sent a wrong response to a fetch of {id} from offset {from}: {:?}, diverging at {:?}",
+            reply.error,
+            reply.diverging
+        );
+        if let Records::Stored(range) = reply.records {
+            let room = ask.max_bytes.min(asked.max_bytes.saturating_sub(bytes));
+            // KIP-74: only the first batch of a response may exceed the limit.
+            let is_first = || bytes == 0 && own.log().read(from, range.to, 0, true) == Some(range);
+            let may = range.to <= fetchable_end(own, asked) && (range.bytes <= room || is_first());
+            rule!(
+                cx,
+                TrueAnswer,
+                may,
+                "returned more of {id} than allowed: {} bytes up to offset {}",
+                range.bytes,
+                range.to
+            );
+            bytes += range.bytes;
+            let is_whole = reply.aborted == aborted(own, asked, from, range.to);
+            rule!(cx, TrueAnswer, is_whole, "listed the wrong aborted transactions of {id}");
+        } else if let [producers] = reply.records.chunks() {
+            // The producer state sent with OFFSET_OUT_OF_RANGE also counts toward the size limit.
+            bytes +=
+                u32::try_from(producers.len()).expect("a producer snapshot is smaller than 4 GiB");
+        } else if bytes == 0 && reply.error.is_ok() && reply.diverging.is_none() {
+            rule!(
+                cx,
+                TrueAnswer,
+                !has_records(own, asked, ask),
+                "omitted {id} offset {from} from a fetch response"
+            );
+        }
+    }
+    // Several partitions together may have enough bytes, but more than the response can hold.
+    let is_sure = waited.is_none() || asked.partitions.len() == 1;
+    let least = if is_sure { asked.min_bytes } else { asked.min_bytes.min(1) };
+    let is_due = has_news || bytes >= least || waited.unwrap_or_default() >= asked.max_wait;
+    rule!(
+        cx,
+        AnsweredInTime,
+        is_due,
+        "responded to a fetch before its maximum wait with too few bytes"
+    );
+}
+
+/// Returns whether the leader has deleted the fetcher's next record. Also returns `true` for a
+/// follower outside the ISR whose whole last epoch was deleted, because divergence cannot be
+/// detected then.
+pub fn is_left_behind(own: &Replica, fetch: &FetchRequest, ask: &FetchPartition) -> bool {
+    let (start, last) = (own.log().start_offset(), ask.last_fetched_epoch);
+    let is_outside = |(node, _)| own.isr_view().is_some_and(|isr| !isr.committed.contains(&node));
+    let is_in_doubt = || {
+        ask.log_start_offset < start
+            && last != LeaderEpoch::NONE
+            && own.log().epochs().entries().iter().all(|known| known.epoch > last)
+            && fetch.replica.is_some_and(is_outside)
+    };
+    ask.fetch_offset < start || (ask.fetch_offset == start && is_in_doubt())
+}
+
+/// Returns whether the response reports an error or a divergence (KIP-595) exactly when it must.
+fn is_position_judged(
+    own: &Replica,
+    fetch: &FetchRequest,
+    ask: &FetchPartition,
+    reply: &FetchedPartition,
+) -> bool {
+    if let Some(error) = fence(own, ask.current_leader_epoch) {
+        // KIP-951.
+        let knows = error != ErrorCode::UnknownLeaderEpoch && own.leader() != NodeId::NONE;
+        return reply.error == error
+            && reply.current_leader == knows.then(|| (own.leader(), own.leader_epoch()));
+    }
+    match fetch.replica {
+        Some((node, _)) if !own.replicas().contains(&node) => {
+            return reply.error == ErrorCode::UnknownLeaderEpoch;
+        }
+        // D4 checks the follower's broker epoch.
+        Some(_) if reply.error == ErrorCode::NotLeaderOrFollower => return true,
+        Some(_) | None => {}
+    }
+    let (from, last) = (ask.fetch_offset, ask.last_fetched_epoch);
+    let end = (last != LeaderEpoch::NONE).then(|| end_of_epoch(own, last));
+    let parts = end.filter(|end| end.epoch < last || end.offset < from);
+    let is_beyond = last > own.leader_epoch() || (parts.is_none() && from > own.log().end_offset());
+    match is_beyond || is_left_behind(own, fetch, ask) {
+        true => reply.error == ErrorCode::OffsetOutOfRange,
+        false => {
+            reply.error.is_ok()
+                && reply.diverging == parts
+                && reply.high_watermark <= own.high_watermark()
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Fuzzes ListOffsets with any timestamp. The response must match a linear scan of the disk.
+
+use std::sync::Arc;
+
+use seedlog::error::ErrorCode;
+use seedlog::ids::{LeaderEpoch, Offset};
+use seedlog::machine::{Effect, Input};
+use seedlog::message::fetch::Isolation;
+use seedlog::message::offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListedOffset, OffsetSpec,
+};
+use seedlog::message::{Request, Response};
+use seedlog::record;
+use seedlog::replica::Replica;
+use seedlog::time::Timestamp;
+use seedlog_sim_check::codecs::CODECS;
+
+use super::{CheckResult, Fuzzer, SentRequest};
+use crate::logs::Stored;
+use crate::responses::{fence, readable_end};
+use crate::stabilization::error_of;
+
+/// A record's timestamp and offset, and the leader epoch of its batch.
+type Found = (Timestamp, Offset, LeaderEpoch);
+
+const NOTHING: Found = (Timestamp::NONE, Offset::NONE, LeaderEpoch::NONE);
+
+impl Fuzzer {
+    pub(super) fn list_offset(&mut self, stored: &[Stored]) -> CheckResult {
+        // The log cleaner would also consume the batches that are loaded here.
+        if self.own().log().is_compacting() || !Stored::are_indexed(stored, self.own().log()) {
+            return Ok(());
+        }
+        let (topic, partition) = self.named(self.id);
+        let (current_leader_epoch, spec) = (self.leader_epoch(), self.draw_spec(stored));
+        let ask = ListOffsetsPartition { topic, partition, current_leader_epoch, spec };
+        let isolation = self.rng.pick(&[Isolation::ReadUncommitted, Isolation::ReadCommitted]);
+        let is_twice = self.rng.chance(1, 16);
+        let found = match is_twice {
+            true => Err(ErrorCode::InvalidRequest),
+            false => find(&ask, isolation, self.own(), stored),
+        };
+        let (timestamp, offset, leader_epoch) = found.unwrap_or(NOTHING);
+        let refused = ListedOffset::refused(&ask, found.err().unwrap_or_default());
+        let due = ListedOffset { timestamp, offset, leader_epoch, ..refused };
+        let count = 1 + usize::from(is_twice);
+        let partitions = vec![ask; count];
+        let asked = self.ask(Request::ListOffsets(ListOffsetsRequest { isolation, partitions }));
+        if self.answer(&asked).is_none() && self.rng.chance(1, 8) {
+            let time = self.broker.setup().broker.request_timeout;
+            return self
+                .times_out(&asked, time, |it| error_of(it) == Some(ErrorCode::RequestTimedOut));
+        }
+        self.load(&asked, stored);
+        let due = Response::ListOffsets(ListOffsetsResponse { partitions: vec![due; count] });
+        self.expect(&asked, self.answer(&asked) == Some(&due), &due)
+    }
+
+    fn draw_spec(&mut self, stored: &[Stored]) -> OffsetSpec {
+        // The first batch may have records before the log's start.
+        let number = if self.rng.chance(1, 4) { 0 } else { self.rng.index(stored.len()) };
+        let mut times: Vec<Timestamp> = records_of(&stored[number]).map(|(time, _)| time).collect();
+        times.push(stored[number].header.max_timestamp);
+        let time = Timestamp(self.rng.pick(&times).0 + self.rng.pick(&[0, 0, 1]));
+        match self.rng.below(16) {
+            0 | 1 => OffsetSpec::Latest,
+            2 | 3 => OffsetSpec::MaxTimestamp,
+            4 => self.rng.pick(&[OffsetSpec::Earliest, OffsetSpec::Tiered, OffsetSpec::Unknown]),
+            _ => OffsetSpec::At(time),
+        }
+    }
+
+    /// Serves the clone's disk reads until the request has a response.
+    fn load(&mut self, asked: &SentRequest, stored: &[Stored]) {
+        let (own, mut seen) = (self.own().log().id(), asked.since);
+        for _ in stored {
+            let mut effects = self.out.as_slice()[seen..].iter();
+            let wanted = effects.find_map(|effect| {
+                let Effect::Load { log, from, .. } = effect else { return None };
+                stored.iter().find(|it| *log == own && it.header.base_offset == *from)
+            });
+            let Some(batch) = wanted.filter(|_| self.answer(asked).is_none()) else { return };
+            seen = self.out.len();
+            let (from, batches) = (batch.header.base_offset, Arc::from([batch.bytes.clone()]));
+            self.give(Input::Loaded { log: own, from, batches });
+        }
+    }
+}
+
+fn records_of(batch: &Stored) -> impl Iterator<Item = (Timestamp, Offset)> {
+    let plain = record::open_batch(&batch.bytes, Some(CODECS));
+    let records = plain.and_then(|plain| record::records(&plain)).unwrap_or_default();
+    records.into_iter().map(|record| (record.timestamp, record.offset))
+}
+
+fn find(
+    ask: &ListOffsetsPartition,
+    isolation: Isolation,
+    own: &Replica,
+    stored: &[Stored],
+) -> Result<Found, ErrorCode> {
+    fence(own, ask.current_leader_epoch).map_or(Ok(()), Err)?;
+    let (start, end) = (own.log().start_offset(), readable_end(own, isolation));
+    // KIP-207: a new leader's high watermark may be behind offsets that clients have seen.
+    let lags = own.epoch_start() > Some(own.high_watermark());
+    let kept = || stored.iter().filter(|it| it.header.last_offset() >= start);
+    let time = match ask.spec {
+        OffsetSpec::Latest if lags => return Err(ErrorCode::OffsetNotAvailable),
+        OffsetSpec::Latest => return Ok((Timestamp::NONE, end, own.leader_epoch())),
+        OffsetSpec::Earliest => {
+            let epoch = own.log().epoch_at(start).unwrap_or(LeaderEpoch::NONE);
+            return Ok((Timestamp::NONE, start, epoch));
+        }
+        OffsetSpec::Tiered => return Ok(NOTHING),
+        OffsetSpec::Unknown => return Err(ErrorCode::UnsupportedVersion),
+        OffsetSpec::MaxTimestamp => {
+            kept().map(|it| it.header.max_timestamp).max().unwrap_or_default()
+        }
+        OffsetSpec::At(time) => time,
+    };
+    for batch in kept().filter(|it| it.header.max_timestamp >= time) {
+        let (header, first) = (&batch.header, batch.header.base_offset.max(start));
+        if first >= end {
+            return if lags { Err(ErrorCode::OffsetNotAvailable) } else { Ok(NOTHING) };
+        }
+        let record = records_of(batch).find(|(at, offset)| *at >= time && *offset >= start);
+        // A batch keeps its maximum timestamp after the record with that timestamp is removed.
+        let stands_in = header.last_offset_delta == 0 || ask.spec == OffsetSpec::MaxTimestamp;
+        if let Some((at, offset)) = record.or(stands_in.then_some((header.max_timestamp, first))) {
+            return Ok((at, offset, header.leader_epoch));
+        }
+    }
+    Ok(NOTHING)
+}
