@@ -1,9 +1,8 @@
-//! What is decided by chance in a run, beyond the usual delays: which message is lost, what a disk
-//! keeps. Each decision has a name that does not depend on the seed.
+//! Records and replays random fault decisions, such as which message is lost or which writes a disk
+//! keeps. Each decision has an identifier that does not depend on the seed.
 //!
-//! A recorded run keeps these decisions, and a replay takes them from the recording. It still draws
-//! random numbers for them and ignores these, so that with the same seed the usual delays, which
-//! are not recorded, are the same as well.
+//! A replay takes the decisions from the recording. It still draws and discards random numbers for
+//! them. With the same seed, the ordinary latencies, which are not recorded, then match as well.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,47 +19,47 @@ use crate::value::Draw;
 /// What a decision is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// How often each fault of the network happens in this run.
+    /// The probability of each network fault in this run.
     Network,
-    /// Which servers are left out when the core is healed.
+    /// Which servers are excluded when the core of the cluster is healed.
     Core,
-    /// How wrong a clock is.
+    /// The skew and drift of a clock.
     Clock(ProcessId),
-    /// What a producer puts into a record.
+    /// The content of a producer's record.
     Send(ProcessId),
-    /// What a disk keeps of unflushed writes after a crash or a power loss, and which bits rot.
+    /// Which unflushed writes survive a crash or a power loss, and which bits rot.
     Disk(ProcessId),
-    /// What happens to a message from the first process to the second.
+    /// The faults of a message from the first process to the second.
     Message(ProcessId, ProcessId, Api, MessageKind),
-    /// When the second process learns that the first has closed their connection.
+    /// When the second process sees that the first has closed their connection.
     Close(ProcessId, ProcessId),
 }
 
 impl Subject {
-    /// Whether without such a decision nothing happens to a message. Without another one, something
-    /// else would be drawn.
+    /// Returns whether this is a message decision. A replay treats a missing message decision as
+    /// "no fault", but draws any other missing decision again.
     #[must_use]
     pub fn is_of_messages(self) -> bool {
         matches!(self, Subject::Message(..) | Subject::Close(..))
     }
 }
 
-/// The name of one decision: its subject, and its number among the decisions about that, from 1.
+/// Identifies a decision: its subject, and its one-based number within that subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Occasion {
     pub subject: Subject,
     pub number: u64,
 }
 
-/// What was decided.
+/// The outcome of a decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Chance {
     MessageFaults(MessageFaults),
-    /// Numbers drawn one after the other.
+    /// The numbers drawn, in order.
     Numbers(Vec<u64>),
 }
 
-/// Decisions by name. Messages and closed connections to which nothing happened are left out.
+/// Decisions by identifier. Messages and closes without a fault are omitted.
 pub type Chances = BTreeMap<Occasion, Chance>;
 
 /// The decisions of a world, if they are recorded or replayed.
@@ -70,14 +69,14 @@ pub(super) struct ChanceLog(Option<Box<ChanceEntries>>);
 #[derive(Clone, Debug, Default)]
 struct ChanceEntries {
     counts: BTreeMap<Subject, u64>,
-    noted: Chances,
-    /// What to take instead of drawing, and how much of it has been taken.
+    made: Chances,
+    /// The decisions to replay. `taken` counts those that were used.
     recorded: Option<Arc<Chances>>,
     taken: u64,
 }
 
 impl ChanceEntries {
-    /// The next occasion about a subject, and what was recorded of it.
+    /// Advances to the next decision about `subject`, and returns its recorded outcome, if any.
     fn next(&mut self, subject: Subject) -> (Occasion, Option<Chance>) {
         let number = self.counts.entry(subject).or_default();
         *number += 1;
@@ -93,38 +92,38 @@ impl ChanceLog {
         self.0.is_some()
     }
 
-    /// The faults of a message: `drawn`, or at a replay what was recorded.
-    pub(super) fn trouble(
+    /// Returns the faults of a message: `drawn`, or the recorded ones in a replay.
+    pub(super) fn message_faults(
         &mut self,
         (from, to): (ProcessId, ProcessId),
         payload: Payload<'_>,
         drawn: MessageFaults,
     ) -> MessageFaults {
-        let Some(book) = &mut self.0 else { return drawn };
+        let Some(entries) = &mut self.0 else { return drawn };
         let subject = Subject::Message(from, to, payload.api(), payload.kind());
-        let (occasion, chance) = book.next(subject);
-        if book.recorded.is_some() {
+        let (occasion, chance) = entries.next(subject);
+        if entries.recorded.is_some() {
             return match chance {
-                Some(Chance::MessageFaults(trouble)) => trouble,
+                Some(Chance::MessageFaults(message_faults)) => message_faults,
                 Some(Chance::Numbers(_)) | None => MessageFaults::default(),
             };
         }
-        let trouble = drawn.essence();
-        if !trouble.is_none() {
-            book.noted.insert(occasion, Chance::MessageFaults(trouble.clone()));
+        let message_faults = drawn.normalized();
+        if !message_faults.is_none() {
+            entries.made.insert(occasion, Chance::MessageFaults(message_faults.clone()));
         }
-        trouble
+        message_faults
     }
 
-    /// How much longer messages take that are under way when their connection is closed.
+    /// Returns the extra delay of messages that are in flight when their connection is closed.
     pub(super) fn lingers(
         &mut self,
         (from, to): (ProcessId, ProcessId),
         drawn: Option<Duration>,
     ) -> Option<Duration> {
-        let Some(book) = &mut self.0 else { return drawn };
-        let (occasion, chance) = book.next(Subject::Close(from, to));
-        if book.recorded.is_some() {
+        let Some(entries) = &mut self.0 else { return drawn };
+        let (occasion, chance) = entries.next(Subject::Close(from, to));
+        if entries.recorded.is_some() {
             return match chance {
                 Some(Chance::Numbers(numbers)) => {
                     numbers.first().copied().map(Duration::from_nanos)
@@ -133,47 +132,49 @@ impl ChanceLog {
             };
         }
         if let Some(time) = drawn {
-            book.noted.insert(occasion, Chance::Numbers(vec![nanos(time)]));
+            entries.made.insert(occasion, Chance::Numbers(vec![nanos(time)]));
         }
         drawn
     }
 
-    /// Dice for one decision.
+    /// Returns the random source for one decision.
     pub(super) fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> Dice<'a> {
-        let page = self.0.as_deref_mut().map(|book| {
-            let (occasion, chance) = book.next(subject);
+        let entry = self.0.as_deref_mut().map(|entries| {
+            let (occasion, chance) = entries.next(subject);
             let recorded = match chance {
                 Some(Chance::Numbers(numbers)) => numbers,
                 Some(Chance::MessageFaults(_)) | None => Vec::new(),
             };
-            ChanceEntry { occasion, recorded, book }
+            ChanceEntry { occasion, recorded, entries }
         });
-        Dice { rng, thrown: 0, page }
+        Dice { rng, position: 0, entry }
     }
 }
 
-/// Draws the numbers of one decision, or reads them from the recording. If the decision needs more
-/// numbers than were recorded, as the code has changed since, the others are drawn.
+/// The random source of one decision. It draws numbers, or reads them from a recording. If changed
+/// code needs more numbers than were recorded, the rest are drawn.
 pub struct Dice<'a> {
     rng: &'a mut Rng,
-    thrown: usize,
-    page: Option<ChanceEntry<'a>>,
+    position: usize,
+    entry: Option<ChanceEntry<'a>>,
 }
 
 struct ChanceEntry<'a> {
     occasion: Occasion,
     recorded: Vec<u64>,
-    book: &'a mut ChanceEntries,
+    entries: &'a mut ChanceEntries,
 }
 
 impl Dice<'_> {
-    fn settle(&mut self, drawn: u64, highest: u64) -> u64 {
-        let Some(ChanceEntry { occasion, recorded, book }) = &mut self.page else { return drawn };
-        let then = recorded.get(self.thrown).map(|number| (*number).min(highest));
-        self.thrown += 1;
-        if book.recorded.is_none()
+    fn record_or_replay(&mut self, drawn: u64, highest: u64) -> u64 {
+        let Some(ChanceEntry { occasion, recorded, entries }) = &mut self.entry else {
+            return drawn;
+        };
+        let then = recorded.get(self.position).map(|number| (*number).min(highest));
+        self.position += 1;
+        if entries.recorded.is_none()
             && let Chance::Numbers(numbers) =
-                book.noted.entry(*occasion).or_insert_with(|| Chance::Numbers(Vec::new()))
+                entries.made.entry(*occasion).or_insert_with(|| Chance::Numbers(Vec::new()))
         {
             numbers.push(drawn);
         }
@@ -184,47 +185,48 @@ impl Dice<'_> {
 impl Draw for Dice<'_> {
     fn next(&mut self) -> u64 {
         let drawn = self.rng.next_u64();
-        self.settle(drawn, u64::MAX)
+        self.record_or_replay(drawn, u64::MAX)
     }
 
     fn under(&mut self, bound: u64) -> u64 {
         let drawn = self.rng.below(bound);
-        self.settle(drawn, bound - 1)
+        self.record_or_replay(drawn, bound - 1)
     }
 }
 
 impl<N: Node> World<N> {
-    /// Starts to record random decisions.
+    /// Starts recording random decisions.
     pub fn record_chances(&mut self) {
         self.chance_log = ChanceLog(Some(Box::default()));
     }
 
-    /// From now on takes random decisions from a recording.
+    /// Takes all further random decisions from a recording.
     pub fn replay_chances(&mut self, recorded: Arc<Chances>) {
-        let book = ChanceEntries { recorded: Some(recorded), ..ChanceEntries::default() };
-        self.chance_log = ChanceLog(Some(Box::new(book)));
+        let entries = ChanceEntries { recorded: Some(recorded), ..ChanceEntries::default() };
+        self.chance_log = ChanceLog(Some(Box::new(entries)));
     }
 
-    /// The recorded decisions.
+    /// Returns the recorded decisions.
     #[must_use]
     pub fn chances(&self) -> Chances {
-        self.chance_log.0.as_ref().map(|book| book.noted.clone()).unwrap_or_default()
+        self.chance_log.0.as_ref().map(|entries| entries.made.clone()).unwrap_or_default()
     }
 
-    /// How many of the recorded decisions have been taken over.
+    /// Returns how many recorded decisions a replay has used.
     #[must_use]
     pub fn chances_taken(&self) -> u64 {
-        self.chance_log.0.as_ref().map_or(0, |book| book.taken)
+        self.chance_log.0.as_ref().map_or(0, |entries| entries.taken)
     }
 
-    /// Whether a recorded or replayed run has come to that decision.
+    /// Returns whether a recorded or replayed run has reached this decision.
     #[must_use]
     pub fn has_met(&self, occasion: Occasion) -> bool {
-        let count = self.chance_log.0.as_ref().and_then(|book| book.counts.get(&occasion.subject));
+        let count =
+            self.chance_log.0.as_ref().and_then(|entries| entries.counts.get(&occasion.subject));
         count.is_some_and(|count| *count >= occasion.number)
     }
 
-    /// Dice for a decision of the run itself, from a stream of its own.
+    /// Returns the random source for a decision of the caller, backed by the caller's stream.
     pub fn dice<'a>(&'a mut self, subject: Subject, rng: &'a mut Rng) -> Dice<'a> {
         self.chance_log.dice(subject, rng)
     }
@@ -234,32 +236,33 @@ impl<N: Node> World<N> {
 mod tests {
     use super::*;
 
-    fn throws(log: &mut ChanceLog, seed: u64) -> [u64; 3] {
+    fn draws(log: &mut ChanceLog, seed: u64) -> [u64; 3] {
         let mut rng = Rng::from_number(seed);
         let mut dice = log.dice(Subject::Disk(ProcessId(4)), &mut rng);
         [dice.under(1_000), dice.under(10), dice.next()]
     }
 
     #[test]
-    fn recorded_numbers_come_again_under_another_seed_and_within_bounds() {
+    fn a_replay_returns_recorded_numbers_within_bounds() {
         let mut recording = ChanceLog(Some(Box::default()));
-        let first = throws(&mut recording, 1);
-        assert_eq!(first, throws(&mut ChanceLog::default(), 1), "recording changes nothing");
-        let noted = Arc::new(recording.0.expect("it is on").noted);
-        let book = ChanceEntries { recorded: Some(Arc::clone(&noted)), ..ChanceEntries::default() };
-        let mut replay = ChanceLog(Some(Box::new(book.clone())));
-        assert_eq!(throws(&mut replay, 2), first);
-        let mut narrow = ChanceLog(Some(Box::new(book)));
+        let first = draws(&mut recording, 1);
+        assert_eq!(first, draws(&mut ChanceLog::default(), 1), "recording changes nothing");
+        let made = Arc::new(recording.0.expect("recording is on").made);
+        let entries =
+            ChanceEntries { recorded: Some(Arc::clone(&made)), ..ChanceEntries::default() };
+        let mut replay = ChanceLog(Some(Box::new(entries.clone())));
+        assert_eq!(draws(&mut replay, 2), first);
+        let mut narrow = ChanceLog(Some(Box::new(entries)));
         let mut rng = Rng::from_number(2);
         let mut dice = narrow.dice(Subject::Disk(ProcessId(4)), &mut rng);
         assert_eq!(dice.under(1), 0);
     }
 
     #[test]
-    fn what_was_not_recorded_is_drawn() {
-        let book = ChanceEntries { recorded: Some(Arc::default()), ..ChanceEntries::default() };
-        let mut replay = ChanceLog(Some(Box::new(book)));
-        assert_eq!(throws(&mut replay, 3), throws(&mut ChanceLog::default(), 3));
-        assert_eq!(replay.0.expect("it is on").taken, 0);
+    fn unrecorded_decisions_are_drawn() {
+        let entries = ChanceEntries { recorded: Some(Arc::default()), ..ChanceEntries::default() };
+        let mut replay = ChanceLog(Some(Box::new(entries)));
+        assert_eq!(draws(&mut replay, 3), draws(&mut ChanceLog::default(), 3));
+        assert_eq!(replay.0.expect("recording is on").taken, 0);
     }
 }

@@ -1,4 +1,4 @@
-//! The clocks of one process: how simulated time looks from inside.
+//! The monotonic and wall clocks of one process.
 
 use seedlog::time::{Instant, Now, Timestamp};
 
@@ -12,8 +12,8 @@ const NANOS_PER_MS: i64 = 1_000_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct Clock {
-    /// Both clocks showed `mono` and `wall_ns` (nanoseconds after [`EPOCH_MS`]) at the true time
-    /// `base`.
+    /// At the true time `base`, the clocks showed `mono` and `wall_ns` (nanoseconds after
+    /// [`EPOCH_MS`]).
     base: u64,
     mono: u64,
     wall_ns: i64,
@@ -24,13 +24,13 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    /// A true clock. `origin` is what its monotonic side shows at time zero: two processes never
-    /// share one.
+    /// Creates an accurate clock. `origin` is its monotonic time at time zero, which differs for
+    /// each process.
     pub(super) fn new(origin: u64) -> Self {
         Clock { base: 0, mono: origin, wall_ns: 0, ppm: 0, frozen: false, unseen: Vec::new() }
     }
 
-    /// Nanoseconds that the clock counts between `base` and the true time `at`.
+    /// Returns the nanoseconds that this clock counts between `base` and the true time `at`.
     fn elapsed(&self, at: u64) -> u64 {
         let elapsed = at - self.base;
         if self.frozen {
@@ -38,12 +38,12 @@ impl Clock {
         } else if self.ppm == 0 {
             elapsed
         } else {
-            // In two parts: the whole product needs 128 bits, whose division is slow.
+            // Split in two, because the full product needs a slow 128-bit division.
             elapsed / MILLION * self.rate() + elapsed % MILLION * self.rate() / MILLION
         }
     }
 
-    /// How many nanoseconds it counts in a million.
+    /// Returns the nanoseconds that this clock counts per million true nanoseconds.
     fn rate(&self) -> u64 {
         MILLION.checked_add_signed(self.ppm.into()).expect("rates are positive")
     }
@@ -55,8 +55,8 @@ impl Clock {
         Now { mono: Instant::from_nanos(self.mono + elapsed), wall: Timestamp(EPOCH_MS + wall_ms) }
     }
 
-    /// The first true time at which the monotonic clock shows `deadline` or later; none while it
-    /// stands still before it.
+    /// Returns the earliest true time at which the monotonic clock reaches `deadline`. Returns
+    /// `None` if the clock is frozen before it.
     pub(super) fn when(&self, deadline: Instant, now: Instant) -> Option<Instant> {
         let deadline = deadline.as_nanos();
         if deadline <= self.mono {
@@ -76,7 +76,7 @@ impl Clock {
         Some(Instant::from_nanos(self.base.saturating_add(elapsed)).max(now))
     }
 
-    /// Makes now the base, so that the rate can change without a jump.
+    /// Moves the base to `now`, so that the rate can change without a jump.
     fn rebase(&mut self, now: Instant) {
         let elapsed = self.elapsed(now.as_nanos());
         self.mono += elapsed;
@@ -87,28 +87,30 @@ impl Clock {
     pub(super) fn skew(&mut self, now: Instant, ms: i64) {
         self.rebase(now);
         self.wall_ns = signed(now.as_nanos()).saturating_add(ms.saturating_mul(NANOS_PER_MS));
-        self.met(Fault::ClockSkew, ms != 0);
+        self.set_pending(Fault::ClockSkew, ms != 0);
     }
 
     pub(super) fn jump(&mut self, now: Instant, ms: i64) {
         self.rebase(now);
         self.wall_ns = self.wall_ns.saturating_add(ms.saturating_mul(NANOS_PER_MS));
-        self.met(Fault::ClockJump, ms != 0);
+        self.set_pending(Fault::ClockJump, ms != 0);
     }
 
+    /// Sets the drift in parts per million.
+    ///
     /// # Panics
-    /// If the clock would run backwards.
+    /// If the clock would stop or run backward.
     pub(super) fn drift(&mut self, now: Instant, ppm: i32) {
-        assert!(ppm > -1_000_000, "a clock runs forwards");
+        assert!(ppm > -1_000_000, "a clock must run forward");
         self.rebase(now);
         self.ppm = ppm;
-        self.met(Fault::ClockDrift, ppm != 0);
+        self.set_pending(Fault::ClockDrift, ppm != 0);
     }
 
     pub(super) fn freeze(&mut self, now: Instant, frozen: bool) {
         self.rebase(now);
         self.frozen = frozen;
-        self.met(Fault::ClockFreeze, frozen);
+        self.set_pending(Fault::ClockFreeze, frozen);
     }
 
     pub(super) fn heal(&mut self, now: Instant) {
@@ -118,8 +120,9 @@ impl Clock {
         unseen.clear();
     }
 
-    /// A fault that ends before the process has read its clocks is not counted.
-    fn met(&mut self, fault: Fault, is_on: bool) {
+    /// Marks a fault as active or ended. A fault that ends before the process reads its clocks is
+    /// not counted.
+    fn set_pending(&mut self, fault: Fault, is_on: bool) {
         self.unseen.retain(|unseen| *unseen != fault);
         if is_on {
             self.unseen.push(fault);
@@ -127,7 +130,7 @@ impl Clock {
     }
 }
 
-/// Simulated times are years at most.
+/// Converts a simulated time, which is at most a few years, to a signed number.
 fn signed(nanos: u64) -> i64 {
     i64::try_from(nanos).expect("a simulated time fits 63 bits")
 }
@@ -164,16 +167,16 @@ mod tests {
     fn a_fast_clock_meets_its_deadline_early_and_not_before_it() {
         let mut clock = Clock::new(0);
         clock.drift(at(0), 250_000);
-        let due = clock.when(at(10), at(0)).expect("it runs");
+        let due = clock.when(at(10), at(0)).expect("the clock is running");
         assert_eq!(due, at(8));
         assert!(clock.read(due).mono >= at(10));
         clock.drift(at(8), -500_000);
-        let due = clock.when(at(11), at(8)).expect("it runs");
+        let due = clock.when(at(11), at(8)).expect("the clock is running");
         assert_eq!(due, at(10));
     }
 
     #[test]
-    fn a_frozen_clock_never_meets_a_deadline_and_goes_on_from_where_it_stood() {
+    fn a_frozen_clock_misses_deadlines_and_resumes_where_it_stopped() {
         let mut clock = Clock::new(0);
         clock.freeze(at(1), true);
         assert_eq!(clock.read(at(5)).mono, at(1));

@@ -1,4 +1,4 @@
-//! Connections: two ends, and a first-in-first-out direction from each to the other.
+//! Connection state: two ends, and a FIFO channel in each direction.
 
 use std::sync::Arc;
 
@@ -7,10 +7,10 @@ use seedlog::message::{Request, Response};
 use seedlog::time::Instant;
 
 use super::ProcessId;
-use super::digest::Print;
+use super::digest::ContentHash;
 use super::hold::{HoldId, Payload};
 
-/// Which end of a connection: the one that asked for it, or the one that accepted it.
+/// An end of a connection. The client opened it and the server accepted it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Client,
@@ -33,30 +33,30 @@ impl Side {
     }
 }
 
-/// Names a connection. Places in the table are used again: the generation tells a connection from
-/// an older one that had the same place.
+/// Identifies a connection. Slots are reused, so the generation distinguishes a connection from
+/// earlier ones in the same slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ConnectionRef {
     index: u32,
     generation: u32,
 }
 
-/// What is sent on a connection; requests and responses with a hash of their content.
+/// A message on a connection. Requests and responses carry a hash of their content.
 #[derive(Clone, Debug)]
 pub(super) enum Message {
-    Request(CorrelationId, Arc<Request>, Print),
-    Response(CorrelationId, Arc<Response>, Print),
+    Request(CorrelationId, Arc<Request>, ContentHash),
+    Response(CorrelationId, Arc<Response>, ContentHash),
     /// The sending end is closed.
     Fin,
 }
 
 impl ConnectionRef {
-    /// The id under which the accepting process knows the connection.
+    /// Returns the id that the accepting process uses for the connection.
     fn inbound(self) -> ConnId {
         ConnId::inbound((u64::from(self.generation) << 24) | u64::from(self.index))
     }
 
-    /// The connection that an accepting process knows under that id.
+    /// The inverse of [`Self::inbound`].
     fn of_inbound(conn: ConnId) -> Option<Self> {
         let index = u32::try_from(conn.0 & 0x00ff_ffff).ok()?;
         Some(ConnectionRef { index, generation: u32::try_from(conn.0 >> 24).ok()? })
@@ -75,7 +75,7 @@ impl Message {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EndState {
-    /// The client waits for `Opened`; the server has not accepted.
+    /// The client is waiting for `Opened`, or the server has not accepted yet.
     Opening,
     Open,
     Closed,
@@ -92,18 +92,18 @@ pub(super) struct ConnectionEnd {
 #[derive(Clone, Debug)]
 pub(super) struct Direction {
     pub(super) link: u32,
-    /// When the last message arrives: later ones arrive after it.
+    /// The arrival time of the latest message. Later messages arrive after it.
     pub(super) last: Instant,
-    /// How many messages were sent, and the highest number that has arrived, plus one.
+    /// The number of messages sent. `arrived` is the highest number that has arrived, plus one.
     pub(super) sent: u32,
     pub(super) arrived: u32,
-    /// Messages do not arrive before this time: the fault `old-connection` delays those that are
-    /// under way when the sender closes the connection.
+    /// No message arrives before this time. The `old-connection` fault uses it to delay messages
+    /// that are in flight when the sender closes the connection.
     pub(super) not_before: Instant,
-    /// The hold that keeps a message of this direction back, and whether later ones wait for it.
+    /// The hold that has a message of this direction. `in_order` makes later messages wait for it.
     pub(super) hold: Option<HoldId>,
     pub(super) in_order: bool,
-    /// A message was lost in a blocked link, or by a break. TCP would never deliver later ones.
+    /// A message was lost to a blocked link or a break, so TCP would never deliver later ones.
     pub(super) gap: bool,
     /// `Fin` was sent.
     pub(super) finished: bool,
@@ -125,7 +125,7 @@ impl Connection {
         &mut self.ends[side.index()]
     }
 
-    /// The direction in which `sender` sends.
+    /// Returns the direction in which `sender` sends.
     pub(super) fn direction(&self, sender: Side) -> &Direction {
         &self.directions[sender.index()]
     }
@@ -138,7 +138,7 @@ impl Connection {
         self.ends.iter().all(|end| end.state == EndState::Closed)
     }
 
-    /// When the latest message, in either direction, arrived or will arrive. Zero if there was
+    /// Returns the arrival time of the latest message in either direction, or zero if there is
     /// none.
     pub(super) fn last_use(&self) -> Instant {
         let [there, back] = &self.directions;
@@ -151,7 +151,7 @@ impl Connection {
     }
 }
 
-/// All connections of a world. Places are used again.
+/// All connections of a world, in reusable slots.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Connections {
     slots: Vec<Slot>,
@@ -169,7 +169,8 @@ fn wide(index: u32) -> usize {
 }
 
 impl Connections {
-    /// Makes a connection that is being opened. `links`: from client to server, and back.
+    /// Creates a connection in the `Opening` state. `links` are client to server, and server to
+    /// client.
     pub(super) fn open(
         &mut self,
         client: (ProcessId, ConnId),
@@ -180,7 +181,7 @@ impl Connections {
             self.slots.push(Slot { generation: 0, connection: None });
             u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 connections")
         });
-        assert!(index < 1 << 24, "inbound ids have 24 bits for the place");
+        assert!(index < 1 << 24, "inbound ids have 24 bits for the slot");
         let slot = &mut self.slots[wide(index)];
         let name = ConnectionRef { index, generation: slot.generation };
         let ends = [client, (server, name.inbound())].map(|(process, conn)| ConnectionEnd {
@@ -203,7 +204,7 @@ impl Connections {
         name
     }
 
-    /// The connection that `process` accepted under that id, if its end is still open.
+    /// Returns the connection that `process` accepted as `conn`, if its end is still open.
     pub(super) fn accepted(&self, process: ProcessId, conn: ConnId) -> Option<ConnectionRef> {
         let name = ConnectionRef::of_inbound(conn)?;
         let end = self.slots.get(wide(name.index))?.connection.as_ref()?.end(Side::Server);
@@ -211,7 +212,7 @@ impl Connections {
         is_open.then_some(name)
     }
 
-    /// All open ends of a process.
+    /// Returns all open ends of a process.
     pub(super) fn of(&self, process: ProcessId) -> Vec<(ConnectionRef, Side)> {
         let sides = [Side::Client, Side::Server];
         let ends = self.iter().flat_map(|(name, connection)| {
@@ -238,7 +239,7 @@ impl Connections {
         (connection.generation == name.generation).then_some(connection)
     }
 
-    /// Forgets a connection. Messages that are still under way on it are dropped.
+    /// Removes a connection. Messages that are still in flight on it are dropped.
     pub(super) fn free(&mut self, name: ConnectionRef) {
         let slot = &mut self.slots[wide(name.index)];
         if slot.connection.as_ref().is_some_and(|found| found.generation == name.generation) {
@@ -248,14 +249,14 @@ impl Connections {
         }
     }
 
-    /// Forgets it if both ends are closed.
+    /// Removes a connection if both ends are closed.
     pub(super) fn free_if_over(&mut self, name: ConnectionRef) {
         if self.get(name).is_some_and(Connection::is_over) {
             self.free(name);
         }
     }
 
-    /// All connections, in the order of their places.
+    /// Returns all connections in slot order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (ConnectionRef, &Connection)> {
         self.slots.iter().zip(0_u32..).filter_map(|(slot, index)| {
             let connection = slot.connection.as_ref()?;

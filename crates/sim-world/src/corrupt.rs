@@ -1,5 +1,5 @@
-//! Bits that flip on their way, in record batches only: a frame is checked by TCP, and a codec
-//! would refuse most of what got through.
+//! Flips bits in messages. Only record batches are corrupted: TCP checksums protect frames, and a
+//! decoder would reject most other corruption.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use bytes::Bytes;
 use seedlog::message::{Records, Request, Response};
 
 use super::connection::Message;
-use super::digest::Print;
+use super::digest::ContentHash;
 use super::disk::{flip_at, place_to_flip};
 use crate::value::Draw;
 
-/// Which bit of which batch of a message.
+/// The position of one bit in one batch of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Flip {
     pub(super) chunk: usize,
@@ -27,7 +27,7 @@ impl fmt::Display for Flip {
 }
 
 impl Flip {
-    /// Reads what `Display` writes.
+    /// Parses the `Display` format.
     pub(super) fn parse(text: &str) -> Option<Self> {
         let (chunk, rest) = text.split_once('/')?;
         let (byte, bit) = rest.split_once('/')?;
@@ -39,7 +39,7 @@ impl Flip {
     }
 }
 
-/// Draws a bit of a batch of a message; none if it carries none that a checksum protects.
+/// Picks a bit to flip. Returns `None` if the message has no checksummed batch data.
 pub(super) fn choose(message: &Message, rng: &mut impl Draw) -> Option<Flip> {
     let mut copy = message.clone();
     let chunks = chunks_of(&mut copy);
@@ -51,7 +51,7 @@ pub(super) fn choose(message: &Message, rng: &mut impl Draw) -> Option<Flip> {
     Some(Flip { chunk, byte, bit })
 }
 
-/// Flips that bit; false if the message (at a replay, another one) has no such bit.
+/// Flips the bit. Returns false if the message has no such bit, which can happen in a replay.
 pub(super) fn apply(message: &mut Message, flip: Flip) -> bool {
     let mut changed = message.clone();
     let chunk = chunks_of(&mut changed).into_iter().nth(flip.chunk);
@@ -59,8 +59,8 @@ pub(super) fn apply(message: &mut Message, flip: Flip) -> bool {
     let Some(flipped) = flip_at(chunk, flip.byte, flip.bit) else { return false };
     *chunk = flipped;
     match &mut changed {
-        Message::Request(_, request, print) => *print = Print::of(request),
-        Message::Response(_, response, print) => *print = Print::of(response),
+        Message::Request(_, request, content_hash) => *content_hash = ContentHash::of(request),
+        Message::Response(_, response, content_hash) => *content_hash = ContentHash::of(response),
         Message::Fin => {}
     }
     *message = changed;

@@ -1,4 +1,4 @@
-//! A crash within a step: before one of its writes, and with a chosen image of the disk.
+//! Crashes in the middle of a step: before a chosen write, and with a chosen disk image.
 
 use seedlog::machine::{Effect, Effects};
 
@@ -7,12 +7,12 @@ use super::fault::Fault;
 use super::observer::{Lifecycle, Observer};
 use super::{Node, ProcessId, World};
 
-/// Where a process is to die.
+/// The point at which a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashPoint {
-    /// Before this effect on a disk, counted from 0 over all processes.
+    /// The crash happens before this disk write, counted from 0 across all processes.
     pub write: u64,
-    /// What its disk keeps: one of [`Crashed::images`].
+    /// The disk state after the crash: a number below [`Crashed::images`].
     pub image: u64,
 }
 
@@ -20,14 +20,14 @@ pub struct CrashPoint {
 #[derive(Clone, Debug)]
 pub struct Crashed {
     pub process: ProcessId,
-    /// The first effect that did not happen.
+    /// The first effect that was not applied.
     pub before: Effect,
     pub has_lost_power: bool,
-    /// How many images its disk could have been left with; [`u64::MAX`] if there are more.
+    /// The number of possible disk images, saturating at [`u64::MAX`].
     pub images: u64,
 }
 
-/// Whether an effect changes what a disk has or keeps.
+/// Returns whether an effect changes the content or the durability of a disk.
 pub(super) fn is_write(effect: &Effect) -> bool {
     use Effect::{Append, Create, Delete, Flush, Remove, Rewrite, Save, Trim, Truncate};
     matches!(effect, Create { .. } | Append { .. } | Flush { .. } | Truncate { .. } | Trim { .. })
@@ -35,13 +35,13 @@ pub(super) fn is_write(effect: &Effect) -> bool {
 }
 
 impl<N: Node> World<N> {
-    /// The effects on disks so far.
+    /// Returns the number of disk writes so far.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.writes
     }
 
-    /// The process that comes to that write dies before it.
+    /// Crashes the process that reaches this write, just before the write.
     pub fn crash_at(&mut self, point: CrashPoint) {
         self.crash_point = Some(point);
     }
@@ -51,14 +51,14 @@ impl<N: Node> World<N> {
         self.crashed.as_deref()
     }
 
-    /// Whether the effects that observers are shown now end at the crash point.
+    /// Returns whether the effects that observers currently see were truncated by the crash point.
     #[must_use]
     pub fn is_cut_short(&self) -> bool {
         self.is_cut_short
     }
 
-    /// Drops the effects from the crash point on, if it is among them. Gives the first of them, and
-    /// the image.
+    /// If `out` contains the crash point, drops the effects from there on. Returns the first
+    /// dropped effect and the image number.
     pub(super) fn cut_short(&mut self, out: &mut Effects) -> Option<(Effect, u64)> {
         let CrashPoint { write, image } = self.crash_point?;
         let mut writes = out.as_slice().iter().enumerate().filter(|(_, effect)| is_write(effect));
@@ -88,8 +88,8 @@ impl<N: Node> World<N> {
         };
         of_disk.into_iter().chain([fault]).for_each(|fault| self.faults.count(fault));
         self.end_machine(process, how);
-        self.processes[process.index()].is_dark = has_lost_power;
+        self.processes[process.index()].is_powered_off = has_lost_power;
         self.crashed = Some(Box::new(Crashed { process, before, has_lost_power, images }));
-        self.tell(process, how, observer);
+        self.notify_lifecycle(process, how, observer);
     }
 }

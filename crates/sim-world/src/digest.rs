@@ -28,14 +28,14 @@ impl Digest {
         (u128::from(self.high) << 64) | u128::from(self.low)
     }
 
-    /// Takes in a value. Its `Hash` must not depend on addresses or on the platform.
+    /// Adds a value to the digest. Its `Hash` must not depend on addresses or on the platform.
     pub fn absorb(&mut self, value: &impl Hash) {
         let mut step = DigestStep::default();
         value.hash(&mut step);
         self.join(step);
     }
 
-    /// Takes in all that was hashed in one step.
+    /// Adds the hash of one step to the digest.
     pub(super) fn join(&mut self, step: DigestStep) {
         let DigestStep { first, second } = step;
         let low = fold(self.low ^ first, FIRST) ^ self.high.rotate_left(32);
@@ -44,7 +44,7 @@ impl Digest {
     }
 }
 
-/// The two halves of a product, the low one first.
+/// Returns the low and high halves of the 128-bit product.
 #[inline]
 fn multiply(word: u64, by: u64) -> (u64, u64) {
     let product = u128::from(word) * u128::from(by);
@@ -52,15 +52,15 @@ fn multiply(word: u64, by: u64) -> (u64, u64) {
     (low, u64::try_from(product >> 64).expect("the high half fits"))
 }
 
-/// Both halves in one: every bit of it depends on every bit of `word`.
+/// XORs the halves of the product, so that every output bit depends on every bit of `word`.
 #[inline]
 fn fold(word: u64, by: u64) -> u64 {
     let (low, high) = multiply(word, by);
     low ^ high
 }
 
-/// The hash of one step, 128 bits of it. Each step begins anew, so that a processor can work on
-/// several at once; only their results wait for each other.
+/// The 128-bit hash of one step. Each step starts from a constant, so the CPU can overlap the
+/// hashing of consecutive steps.
 pub(super) struct DigestStep {
     first: u64,
     second: u64,
@@ -73,15 +73,23 @@ impl Default for DigestStep {
 }
 
 impl DigestStep {
-    /// Takes in an input. `print` is the hash of a message's content; it is computed here if it is
-    /// not known.
-    pub(super) fn input(&mut self, input: &Input, print: Option<Print>) {
+    /// Hashes an input. The `content_hash` of a message is computed here if it is
+    /// `None`.
+    pub(super) fn input(&mut self, input: &Input, content_hash: Option<ContentHash>) {
         match input {
             Input::Request { from, correlation, request } => {
-                self.request(*from, *correlation, print.unwrap_or_else(|| Print::of(request)));
+                self.request(
+                    *from,
+                    *correlation,
+                    content_hash.unwrap_or_else(|| ContentHash::of(request)),
+                );
             }
             Input::Response { conn, correlation, response } => {
-                self.response(*conn, *correlation, print.unwrap_or_else(|| Print::of(response)));
+                self.response(
+                    *conn,
+                    *correlation,
+                    content_hash.unwrap_or_else(|| ContentHash::of(response)),
+                );
             }
             Input::Wake
             | Input::Opened { .. }
@@ -96,37 +104,54 @@ impl DigestStep {
         }
     }
 
-    /// Takes in a request that is sent or arrives.
+    /// Hashes a sent or received request.
     #[inline]
-    pub(super) fn request(&mut self, conn: ConnId, correlation: CorrelationId, print: Print) {
-        self.message(1, conn, correlation, print);
+    pub(super) fn request(
+        &mut self,
+        conn: ConnId,
+        correlation: CorrelationId,
+        content_hash: ContentHash,
+    ) {
+        self.message(1, conn, correlation, content_hash);
     }
 
-    /// Takes in a response that is sent or arrives.
+    /// Hashes a sent or received response.
     #[inline]
-    pub(super) fn response(&mut self, conn: ConnId, correlation: CorrelationId, print: Print) {
-        self.message(2, conn, correlation, print);
+    pub(super) fn response(
+        &mut self,
+        conn: ConnId,
+        correlation: CorrelationId,
+        content_hash: ContentHash,
+    ) {
+        self.message(2, conn, correlation, content_hash);
     }
 
-    /// `kind` is shifted above the numbers of enum variants, so that no other input hashes the
-    /// same.
+    /// Hashes a message. `kind` is shifted above enum discriminants, so that it cannot collide with
+    /// other inputs.
     #[inline]
-    fn message(&mut self, kind: u64, conn: ConnId, correlation: CorrelationId, print: Print) {
+    fn message(
+        &mut self,
+        kind: u64,
+        conn: ConnId,
+        correlation: CorrelationId,
+        content_hash: ContentHash,
+    ) {
         self.word((kind << 32) | u64::from(correlation.0));
         self.word(conn.0);
-        self.word(print.first);
-        self.word(print.second);
+        self.word(content_hash.first);
+        self.word(content_hash.second);
     }
 
-    /// Loses next to nothing: [`THIRD`] is so near to 2^64 that the high half of the product tells
-    /// (nearly) all of `first`, and the low half is then known from the new `first`.
+    /// Hashes one word. The step is almost reversible: [`THIRD`] is so close to 2^64 that the high
+    /// half of the product nearly determines `first`, and the low half then follows from the new
+    /// `first`.
     #[inline]
     fn word(&mut self, word: u64) {
         let (low, high) = multiply(self.first ^ word, THIRD);
         (self.first, self.second) = (low ^ self.second, high);
     }
 
-    /// Two words side by side, for bytes.
+    /// Hashes two words in parallel, for byte slices.
     #[inline]
     fn two_words(&mut self, one: u64, other: u64) {
         let (low, high) = multiply(self.first ^ one, THIRD);
@@ -137,16 +162,16 @@ impl DigestStep {
 
 /// The hash of a message's content, computed once, when it is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Print {
+pub(super) struct ContentHash {
     first: u64,
     second: u64,
 }
 
-impl Print {
+impl ContentHash {
     pub(super) fn of(content: &impl Hash) -> Self {
         let mut step = DigestStep::default();
         content.hash(&mut step);
-        Print { first: step.first, second: step.second }
+        ContentHash { first: step.first, second: step.second }
     }
 }
 
@@ -203,7 +228,7 @@ impl Hasher for DigestStep {
         self.word(u64::try_from(i).expect("a usize fits 64 bits"));
     }
 
-    /// A derived `Hash` writes the number of an enum's variant as an `isize`.
+    /// A derived `Hash` writes an enum discriminant as an `isize`.
     #[inline]
     fn write_isize(&mut self, i: isize) {
         self.write_usize(i.cast_unsigned());
@@ -244,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn an_input_is_the_same_with_a_print_that_is_known() {
+    fn a_precomputed_content_hash_gives_the_same_result() {
         let response = |caught_up| {
             let response = BrokerHeartbeatResponse {
                 error: ErrorCode::None,
@@ -254,15 +279,15 @@ mod tests {
             };
             Arc::new(Response::BrokerHeartbeat(response))
         };
-        let of = |content: &Arc<Response>, print| {
+        let of = |content: &Arc<Response>, content_hash| {
             let mut step = DigestStep::default();
             let (conn, correlation) = (ConnId(1), CorrelationId(2));
             let response = Arc::clone(content);
-            step.input(&Input::Response { conn, correlation, response }, print);
+            step.input(&Input::Response { conn, correlation, response }, content_hash);
             (step.first, step.second)
         };
         let (one, other) = (response(true), response(false));
-        assert_eq!(of(&one, None), of(&one, Some(Print::of(&one))));
+        assert_eq!(of(&one, None), of(&one, Some(ContentHash::of(&one))));
         assert_ne!(of(&one, None), of(&other, None));
     }
 

@@ -1,4 +1,4 @@
-//! The events of a world: everything that is still to happen waits in its queue as one of these.
+//! The events in a world's queue.
 
 use std::sync::Arc;
 
@@ -11,49 +11,57 @@ use super::connection::{ConnectionRef, Message, Side};
 
 #[derive(Clone, Debug, Default)]
 pub(super) enum Event {
-    /// An empty place: the queue leaves it where it has taken an event out.
+    /// The placeholder that remains in the queue when an event is taken out.
     #[default]
     Taken,
-    /// The deadline of a process. If that has moved since, this event has an older token than the
-    /// process, and is ignored.
+    /// The deadline of a process. It is ignored if its token is outdated, because the deadline has
+    /// moved.
     Wake { process: ProcessId, token: u32 },
-    /// A message that `sender` has sent arrives at the other end of its connection.
+    /// A message from `sender` arrives at the other end of its connection.
     Message {
         connection: ConnectionRef,
         sender: Side,
         is_copy: bool,
-        /// Messages of one direction are numbered, from 0.
+        /// The zero-based sequence number of the message in its direction.
         number: u32,
         message: Message,
     },
-    /// A client's attempt to connect reaches the server; it is repeated a few times.
+    /// A connection attempt reaches the server. Lost attempts are retried a few times.
     Dial { connection: ConnectionRef, attempt: u32 },
-    /// The server's acceptance reaches the client.
+    /// The client learns that the server accepted the connection.
     Opened { connection: ConnectionRef },
-    /// The server's refusal reaches the client, or the client gives up.
+    /// The connection attempt was refused or timed out.
     Refused { connection: ConnectionRef },
-    /// A connection on which nothing arrives any more is given up at both ends.
+    /// A broken connection is closed at both ends.
     Broken { connection: ConnectionRef },
     /// An application calls its client.
     Call { process: ProcessId, call: CallId, op: Arc<Op> },
     /// The disk has flushed a log.
-    Flushed { process: ProcessId, life: IncarnationId, log: LogId, upto: LogPoint, writes: u64 },
+    Flushed {
+        process: ProcessId,
+        incarnation_id: IncarnationId,
+        log: LogId,
+        upto: LogPoint,
+        writes: u64,
+    },
     /// The disk has saved a file.
-    Saved { process: ProcessId, life: IncarnationId, file: FileKey },
-    /// Any other input, for one incarnation of a process: if it has died since, nobody gets it.
+    Saved { process: ProcessId, incarnation_id: IncarnationId, file: FileKey },
+    /// Any other input for one incarnation of a process. It is dropped if that incarnation has
+    /// ended.
     Input { process: ProcessId, incarnation: u32, input: Box<Input> },
-    /// A process that was paused takes the next of the inputs that came meanwhile.
+    /// A resumed process handles the next input that arrived during its pause.
     Inbox { process: ProcessId, incarnation: u32 },
-    /// The run has something to do: see [`World::control`](super::World::control).
+    /// An event of the caller. See [`World::control`](super::World::control).
     Control(u64),
 }
 
-/// Which incarnation of a process, and of its disk, an event belongs to.
+/// The incarnation of a process, and of its disk, that an event belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct IncarnationId {
     pub(super) incarnation: u32,
-    /// One more after each power loss or wipe, by which a disk forgets what it was about to do.
+    /// Incremented by each power loss or wipe, which cancels pending disk operations.
     pub(super) disk: u32,
 }
 
-const _: () = assert!(size_of::<Event>() <= 48, "an event stays small: the queue copies it");
+const _: () =
+    assert!(size_of::<Event>() <= 48, "events must stay small, because the queue copies them");

@@ -1,50 +1,49 @@
-//! The faults that a world can deliver, and how often it really did.
+//! Fault kinds and their counters.
 
 use strum::{IntoStaticStr, VariantArray};
 
-/// A kind of fault. One is counted when it really happens to something, not when it is asked for:
-/// by the world, or by the run where only the cluster's metadata shows it.
+/// A kind of fault. A fault is counted when it takes effect, not when it is requested. The world
+/// counts most faults. The caller counts those that only show in cluster metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case", const_into_str)]
 pub enum Fault {
-    /// A message vanished; later ones on its connection still arrive (harsher than TCP).
+    /// A message was lost, but later ones on its connection still arrive. TCP does not do this.
     Loss,
-    /// A connection went dead one way: a message and all that followed vanished, until both ends
-    /// were told that it is gone.
+    /// A connection failed in one direction. All messages were lost until both ends saw it close.
     Break,
     /// A message was delivered a second time.
     Duplicate,
     /// A message arrived after one that was sent later on its connection.
     Reorder,
-    /// A message took longer than the network's usual delay; what follows on its connection waits.
+    /// A message was delayed beyond the normal latency, and later ones on its connection waited.
     Delay,
-    /// A message took longer than the network's usual delay because its link lags.
+    /// A message was delayed beyond the normal latency because its link lags.
     Lag,
-    /// A bit of a record batch flipped on its way.
+    /// A bit of a record batch flipped in transit.
     Corrupt,
-    /// A message waited in a clogged link and went on when it was unclogged.
+    /// A message waited in a clogged link until it was unclogged.
     Clog,
-    /// A message, or the attempt to connect, met a blocked link.
+    /// A message or a connection attempt hit a blocked link.
     Block,
-    /// An open connection was reset: both ends are told, what is under way is gone.
+    /// An open connection was reset. Both ends see it close, and messages in flight are lost.
     Reset,
-    /// A message was delivered after its sender had closed the connection, or died.
+    /// A message was delivered after its sender had closed the connection or crashed.
     OldConnection,
-    /// A chosen message was kept back.
+    /// A selected message was held back.
     Hold,
-    /// A process died; what it wrote is in the page cache.
+    /// A process crashed. Its writes remain in the page cache.
     Crash,
-    /// A machine lost its power: a crash that also attacks what was not flushed.
+    /// A machine lost power: a crash that can also lose unflushed writes.
     PowerLoss,
-    /// A process stopped itself, and not because it was shut down: its disk failed.
+    /// A process halted itself because its disk failed.
     Halt,
-    /// A process stood still, as in a long garbage collection; counted at resumption.
+    /// A process was suspended, as in a long GC pause. Counted when it resumes.
     Pause,
     /// A process lost its disk.
     Wipe,
-    /// A process started with another config than it had before.
+    /// A process restarted with a different configuration.
     Reconfigure,
-    /// A power loss lost at least one write that was not flushed.
+    /// A power loss lost at least one unflushed write.
     LostWrites,
     /// A power loss kept a write that was not acknowledged as flushed.
     UnackedWrite,
@@ -52,31 +51,31 @@ pub enum Fault {
     TornWrite,
     /// A crash kept only a part of a file that was being replaced in place.
     TornFile,
-    /// The disk refused a write or a flush (EIO).
+    /// A write or a flush failed with EIO.
     DiskError,
-    /// The disk refused a write because it is full.
+    /// A write failed because the disk is full.
     DiskFull,
-    /// A flush, save or load waited in a stalled disk.
+    /// A flush, save or load waited for a stalled disk.
     DiskStall,
-    /// A flush, save or load took longer than disks usually take.
+    /// A flush, save or load took longer than the normal latency.
     DiskSlow,
     /// A bit of a stored batch flipped.
     BitRot,
-    /// A process read a wall clock that is off by a constant.
+    /// A process read a wall clock with a constant offset.
     ClockSkew,
     /// A process read clocks that run too fast or too slow.
     ClockDrift,
     /// A wall clock jumped.
     ClockJump,
-    /// A process read clocks that stand still.
+    /// A process read frozen clocks.
     ClockFreeze,
-    /// A broker, an application or a member of a group completed a controlled shutdown.
+    /// A broker, an application or a group member completed a controlled shutdown.
     Shutdown,
-    /// A reassignment is complete, and the partition has other replicas than before.
+    /// A reassignment completed and changed the replicas of a partition.
     Reassign,
-    /// An election that was asked for gave a partition another leader.
+    /// A requested election changed the leader of a partition.
     Elect,
-    /// A topic was deleted and another of its name was made.
+    /// A topic was deleted and recreated with the same name.
     Churn,
     /// A topic got more partitions.
     Grow,
@@ -84,26 +83,26 @@ pub enum Fault {
     Configure,
     /// A DeleteRecords request deleted records.
     Trim,
-    /// An operator's tool made a request.
+    /// An admin tool sent a request.
     Tool,
 }
 
 impl Fault {
     pub const ALL: &'static [Fault] = Fault::VARIANTS;
 
-    /// The name that reports and scenarios use.
+    /// Returns the name that reports and scenarios use.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.into_str()
     }
 
-    #[expect(clippy::as_conversions, reason = "nothing else gives a variant's place")]
+    #[expect(clippy::as_conversions, reason = "a cast is the only way to get a variant's index")]
     const fn index(self) -> usize {
         self as usize
     }
 }
 
-/// How often each fault was delivered.
+/// How often each fault took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultCounts([u64; Fault::ALL.len()]);
 
@@ -119,7 +118,7 @@ impl FaultCounts {
         self.0[fault.index()]
     }
 
-    /// All kinds in a fixed order, those that never happened too.
+    /// Returns the counts of all kinds in a fixed order, including zeros.
     pub fn iter(&self) -> impl Iterator<Item = (Fault, u64)> + '_ {
         Fault::ALL.iter().map(|fault| (*fault, self.get(*fault)))
     }

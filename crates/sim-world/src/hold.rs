@@ -1,11 +1,11 @@
-//! Holds: chosen messages are kept back until somebody lets them go.
+//! Holds, which keep selected messages back until they are released.
 
 use seedlog::message::{Api, Request, Response};
 
 use super::ProcessId;
 use super::link::Queued;
 
-/// Which messages to keep back. Fields that are `None` match everything.
+/// Selects the messages to hold back. A field that is `None` matches everything.
 #[derive(Clone, Debug)]
 pub struct Hold {
     pub api: Option<Api>,
@@ -14,16 +14,16 @@ pub struct Hold {
     pub to: Option<ProcessId>,
     /// A condition on the content.
     pub content: Option<fn(Payload<'_>) -> bool>,
-    /// How many matching messages pass before the first one is kept.
+    /// How many matching messages pass before the first one is held.
     pub skip: u64,
-    /// How many are kept at most; those after them pass.
+    /// The maximum number of messages to hold. Later ones pass.
     pub limit: u64,
-    /// Whether what follows on the same connection waits behind, as it would on TCP.
+    /// Whether later messages on the same connection also wait, as they would with TCP.
     pub in_order: bool,
 }
 
 impl Default for Hold {
-    /// Keeps the first message of any kind, and lets everything behind it pass.
+    /// Holds the first message of any kind, and lets all later ones pass.
     fn default() -> Self {
         Hold {
             api: None,
@@ -38,7 +38,7 @@ impl Default for Hold {
     }
 }
 
-/// Names a hold until it is released.
+/// Identifies a hold until it is released.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HoldId(pub(super) u32);
 
@@ -74,7 +74,7 @@ impl Payload<'_> {
 }
 
 impl Hold {
-    /// Whether a message is one that this hold looks for, `skip` and `limit` aside.
+    /// Returns whether a message matches the filter, ignoring `skip` and `limit`.
     #[must_use]
     pub fn matches(&self, from: ProcessId, to: ProcessId, payload: Payload<'_>) -> bool {
         self.from.is_none_or(|process| process == from)
@@ -85,17 +85,17 @@ impl Hold {
     }
 }
 
-/// A hold that is in force.
+/// The state of an installed hold.
 #[derive(Clone, Debug)]
 pub(super) struct ActiveHold {
     pub(super) id: HoldId,
     pub(super) hold: Hold,
-    /// Matching messages seen and kept so far.
+    /// The number of matching messages seen so far. `kept` counts those that were held.
     seen: u64,
     kept: u64,
-    /// How many of them were let go one by one.
+    /// The number of held messages that were released individually.
     let_go: u64,
-    /// What it keeps, in order: the messages, and what waits behind them.
+    /// Held messages (`true`) and those that wait behind them (`false`), in order.
     queue: Vec<(Queued, bool)>,
 }
 
@@ -104,7 +104,7 @@ impl ActiveHold {
         ActiveHold { id, hold, seen: 0, kept: 0, let_go: 0, queue: Vec::new() }
     }
 
-    /// Whether to keep a message that is sent now.
+    /// Returns whether to hold a message that is being sent, and counts it.
     pub(super) fn takes(&mut self, from: ProcessId, to: ProcessId, payload: Payload<'_>) -> bool {
         if self.kept == self.hold.limit || !self.hold.matches(from, to, payload) {
             return false;
@@ -121,13 +121,13 @@ impl ActiveHold {
         self.kept - self.let_go
     }
 
-    /// Puts a message behind the others: one that is kept, or one that waits for such.
+    /// Appends a message that is held, or that waits behind a held one.
     pub(super) fn put(&mut self, queued: Queued, is_kept: bool) {
         self.queue.push((queued, is_kept));
     }
 
-    /// Takes out the oldest kept messages, at most `count`, with what waits behind them. The hold
-    /// goes on.
+    /// Removes up to `count` of the oldest held messages, and those that wait behind them. The hold
+    /// stays active.
     pub(super) fn let_go(&mut self, count: u64) -> Vec<Queued> {
         let mut left = count.min(self.kept());
         self.let_go += left;
@@ -140,7 +140,7 @@ impl ActiveHold {
         self.queue.drain(..end).map(|(queued, _)| queued).collect()
     }
 
-    /// Everything that it still keeps, in order.
+    /// Returns all remaining messages in order.
     pub(super) fn into_queue(self) -> Vec<Queued> {
         self.queue.into_iter().map(|(queued, _)| queued).collect()
     }

@@ -1,7 +1,28 @@
-//! The world: processes, links, disks and clocks under one event queue.
+//! The discrete-event core of the seedlog simulator: processes, network links, disks and clocks,
+//! driven by one event queue.
 //!
-//! A world is plain data: a clone of it is a fork that goes on by itself. A world plans nothing by
-//! itself: a run asks for [`World::control`] events, and applies faults between two steps.
+//! A [`World`] runs state machines that implement [`Node`]. Each [`World::step`] advances simulated
+//! time to the next event, delivers one input to one process, and applies the effects that the
+//! process returns. An [`Observer`] sees every input and effect.
+//!
+//! # Determinism
+//!
+//! All randomness comes from a [`Seed`], with a separate stream for each link, disk and process.
+//! Every input and effect is hashed into a [`Digest`], so equal digests identify equal runs. A
+//! world is plain data: cloning it creates a fork that continues independently.
+//!
+//! # Faults
+//!
+//! - [`NetworkFaults`] and [`DiskFaults`] set latencies and the probabilities of random faults.
+//! - Methods such as [`World::crash`], [`World::block`] and [`World::hold`] inject one fault. The
+//!   world never schedules these itself. The caller requests [`World::control`] events and injects
+//!   faults between steps.
+//! - [`FaultCounts`] counts the faults that took effect.
+//! - [`Chances`] stores the random fault decisions of a run, so that it can be replayed.
+//!
+//! [`value`] has the durations, ranges and probabilities that scenarios use.
+//!
+//! This crate is internal. Depend on `seedlog-sim`, which re-exports it as `seedlog_sim::world`.
 
 mod chance;
 mod clock;
@@ -56,11 +77,11 @@ use self::queue::Queue;
 pub use self::seed::Seed;
 pub use crate::value::Draw;
 
-/// A machine that a world can start, and start again after a crash.
+/// A state machine that a world can start, and restart after a crash.
 pub trait Node: Machine {
     type Config: Clone;
 
-    /// Makes the process from what its disk holds. Its first input will be `Wake`.
+    /// Creates the process from the contents of its disk. Its first input is `Wake`.
     fn start(
         config: &Self::Config,
         seed: [u8; 32],
@@ -69,26 +90,26 @@ pub trait Node: Machine {
         out: &mut Effects,
     ) -> Self;
 
-    /// Asserts the invariants of the node's own state; called after every step.
+    /// Asserts the invariants of the node's own state. Called after every step.
     fn check(&self) {}
 }
 
-/// Names a process of a world; stays the same over its restarts.
+/// Identifies a process. The id does not change when the process restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId(pub u32);
 
-/// What a step delivered.
+/// The result of one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stepped {
-    /// One input, to this process.
+    /// One input was delivered to this process.
     Delivered(ProcessId),
-    /// The run's own event with that token is due: see [`World::control`].
+    /// The control event with this token is due. See [`World::control`].
     Control(u64),
-    /// Nothing is left to happen.
+    /// The event queue is empty.
     Idle,
 }
 
-/// The settings of all links and disks that have none of their own.
+/// The default settings of all links and disks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorldConfig {
     pub network: NetworkFaults,
@@ -107,13 +128,13 @@ impl Default for WorldConfig {
     }
 }
 
-/// Machines, links, disks and clocks, and everything that is still to happen to them.
+/// Processes, links, disks and clocks, and the queue of their pending events.
 #[derive(Clone)]
 pub struct World<N: Node> {
     seed: Seed,
-    /// The seed from which delays of links and disks are drawn. A replay may use another one.
+    /// The seed for link and disk latencies. A replay can use a different one than `seed`.
     delays: Seed,
-    /// Whether each moment has delays of its own, whatever was drawn before.
+    /// Whether latencies depend on the current time instead of on earlier draws.
     has_timed_delays: bool,
     time: Instant,
     queue: Queue<Event>,
@@ -133,9 +154,9 @@ pub struct World<N: Node> {
     crash_point: Option<CrashPoint>,
     is_cut_short: bool,
     crashed: Option<Box<Crashed>>,
-    /// Events in a row at the same time: see [`step`].
-    at_once: u64,
-    /// A buffer for the effects of a step, used again for each.
+    /// The number of consecutive events at the same simulated time, to detect livelock.
+    events_at_same_time: u64,
+    /// A reusable buffer for the effects of a step.
     out: Effects,
 }
 
@@ -145,7 +166,7 @@ impl ProcessId {
     }
 }
 
-/// Building.
+/// Setup.
 impl<N: Node> World<N> {
     #[must_use]
     pub fn new(seed: Seed, config: WorldConfig) -> Self {
@@ -171,45 +192,44 @@ impl<N: Node> World<N> {
             crash_point: None,
             is_cut_short: false,
             crashed: None,
-            at_once: 0,
+            events_at_same_time: 0,
             out: Effects::new(),
         }
     }
 
-    /// Draws the usual delays of links and disks from another seed. Before the first event only.
+    /// Draws link and disk latencies from another seed. Must be called before the first event.
     pub fn set_delays(&mut self, seed: Seed) {
-        assert!(self.links.len() == 0 && self.events == 0, "nothing has been drawn yet");
+        assert!(self.links.len() == 0 && self.events == 0, "latencies were already drawn");
         self.delays = seed;
         self.links.set_seed(seed);
     }
 
-    /// As [`Self::set_delays`], but a delay depends on nothing besides this seed, its link and the
-    /// moment: what is left out of a run does not change the delays of the rest.
+    /// Like [`Self::set_delays`], but a latency depends only on the seed, the link and the time.
+    /// Removing events from a run then leaves the other latencies unchanged.
     pub fn set_timed_delays(&mut self, seed: Seed) {
         self.set_delays(seed);
         self.has_timed_delays = true;
     }
 
-    /// Another moment has come.
-    fn draw_anew(&mut self) {
-        self.links.at_moment(self.delays, self.time.as_nanos());
+    /// Reseeds the latency streams after time has advanced.
+    fn reseed_for_current_time(&mut self) {
+        self.links.reseed_for_time(self.delays, self.time.as_nanos());
         for slot in &mut self.processes {
             slot.disk_stream = process::Stream::default();
         }
     }
 
-    /// From now on draws the usual delays of links and disks from another seed: a fork goes its own
-    /// way.
+    /// Draws all further link and disk latencies from another seed, so that a fork diverges.
     pub fn part_ways(&mut self, seed: Seed) {
         self.delays = seed;
-        self.links.begin_anew(seed);
+        self.links.reseed(seed);
         for slot in &mut self.processes {
             slot.disk_stream = process::Stream::default();
         }
     }
 
-    /// Adds a process that is down and whose disk is empty. Its host is `name`; it answers on any
-    /// port.
+    /// Adds a stopped process with an empty disk. Its host name is `name`, and it accepts
+    /// connections on any port.
     ///
     /// # Panics
     /// If the name is taken.
@@ -222,18 +242,18 @@ impl<N: Node> World<N> {
         id
     }
 
-    /// Puts a file on the disk of a process that is down, durably (formatting).
+    /// Writes a durable file to the disk of a stopped process, as formatting the storage does.
     pub fn format(&mut self, process: ProcessId, file: FileKey, content: Bytes) {
-        assert!(!self.is_up(process), "a disk is formatted while nobody uses it");
+        assert!(!self.is_up(process), "cannot format the disk of a running process");
         Arc::make_mut(&mut self.processes[process.index()].disk).format(file, content);
     }
 
-    /// Asks a client process for something, now. Ignored if it is down when the call arrives.
+    /// Queues an API call to a client process. The call is dropped if the process is down.
     pub fn call(&mut self, process: ProcessId, call: CallId, op: Arc<Op>) {
         self.push(self.time, Event::Call { process, call, op });
     }
 
-    /// At `at` (or now, if that is past) a step will return [`Stepped::Control`] with this token.
+    /// Schedules a [`Stepped::Control`] with this token at `at`, or now if `at` is in the past.
     pub fn control(&mut self, at: Instant, token: u64) {
         self.push(at.max(self.time), Event::Control(token));
     }
@@ -245,43 +265,43 @@ impl<N: Node> World<N> {
 
 /// Queries.
 impl<N: Node> World<N> {
-    /// Simulated time since the beginning; no process sees it.
+    /// Returns the true simulated time. Processes see only their own clocks.
     #[must_use]
     pub fn now(&self) -> Instant {
         self.time
     }
 
-    /// When the next event is due. It may do nothing, such as a timer that was set anew.
+    /// Returns the time of the next event. That event may be a no-op, such as an outdated timer.
     #[must_use]
     pub fn next_at(&self) -> Option<Instant> {
         self.queue.next_at().map(Instant::from_nanos)
     }
 
-    /// Whether a [`World::control`] with this token is still to come at this very time.
+    /// Returns whether a [`World::control`] event with this token is pending at the current time.
     pub fn has_control_now(&self, token: u64) -> bool {
         self.queue.left_now().any(|event| matches!(event, Event::Control(it) if *it == token))
     }
 
-    /// Inputs delivered so far.
+    /// Returns the number of inputs delivered so far.
     #[must_use]
     pub fn events(&self) -> u64 {
         self.events
     }
 
-    /// How much waits to happen: messages under way, deadlines, and so on.
+    /// Returns the number of queued events, such as messages in flight and timers.
     #[must_use]
     pub fn pending(&self) -> usize {
         self.queue.len()
     }
 
-    /// Connections that at least one end has open.
+    /// Returns the number of connections that are open at one end or both.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.connections.iter().count()
     }
 
-    /// The processes that this one is connected to and has exchanged messages with within that
-    /// time, sorted by id.
+    /// Returns the processes that have a connection to `process` that was used in the last
+    /// `within`, sorted by id.
     #[must_use]
     pub fn peers(&self, process: ProcessId, within: Duration) -> Vec<ProcessId> {
         let names = self.connections.of(process).into_iter();
@@ -306,8 +326,7 @@ impl<N: Node> World<N> {
         self.seed
     }
 
-    /// Counts a fault that only the run can see, such as a reassignment that the cluster has
-    /// completed.
+    /// Counts a fault that the world cannot observe itself, such as a completed reassignment.
     pub fn count(&mut self, fault: Fault) {
         self.faults.count(fault);
     }
@@ -317,7 +336,7 @@ impl<N: Node> World<N> {
         &self.faults
     }
 
-    /// All processes in the order they were added.
+    /// Returns all processes in the order in which they were added.
     pub fn processes(&self) -> impl Iterator<Item = ProcessId> + use<N> {
         let count = u32::try_from(self.processes.len()).expect("fewer than 2^32");
         (0..count).map(ProcessId)
@@ -333,13 +352,13 @@ impl<N: Node> World<N> {
         &self.processes[process.index()].name
     }
 
-    /// Where a process listens.
+    /// Returns the address of a process.
     #[must_use]
     pub fn endpoint(&self, process: ProcessId) -> Endpoint {
         Endpoint { host: Arc::clone(self.name(process)), port: 9092 }
     }
 
-    /// The machine, if the process is up (paused ones are).
+    /// Returns the state machine of a process if it is up. A paused process is up.
     #[must_use]
     pub fn node(&self, process: ProcessId) -> Option<&N> {
         self.processes[process.index()].node.as_ref()
@@ -350,7 +369,7 @@ impl<N: Node> World<N> {
         &self.processes[process.index()].config
     }
 
-    /// How often the process has been started.
+    /// Returns how many times the process has been started.
     #[must_use]
     pub fn incarnation(&self, process: ProcessId) -> u32 {
         self.processes[process.index()].incarnation
@@ -366,7 +385,7 @@ impl<N: Node> World<N> {
         self.processes[process.index()].is_paused
     }
 
-    /// What the clocks of a process show.
+    /// Returns the current time on the clocks of a process.
     #[must_use]
     pub fn clock(&self, process: ProcessId) -> Now {
         self.processes[process.index()].clock.read(self.time)

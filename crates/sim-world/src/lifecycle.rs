@@ -1,4 +1,4 @@
-//! Starts and ends of processes, pauses, and clocks. All of it happens at once, between two steps.
+//! Process, clock and disk faults. Each takes effect immediately, between two steps.
 
 use std::sync::Arc;
 
@@ -17,15 +17,15 @@ use super::{Node, ProcessId, World};
 
 /// Process faults.
 impl<N: Node> World<N> {
-    /// Starts a process that is down, from what its disk holds.
+    /// Starts a stopped process from the contents of its disk.
     ///
     /// # Panics
-    /// If it is up.
+    /// If the process is up.
     pub fn start(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
-        assert!(!self.is_up(process), "a process is started while it is down");
+        assert!(!self.is_up(process), "cannot start a running process");
         let slot = &mut self.processes[process.index()];
         slot.incarnation += 1;
-        slot.is_dark = false;
+        slot.is_powered_off = false;
         if std::mem::take(&mut slot.is_reconfigured) && slot.incarnation > 1 {
             self.faults.count(Fault::Reconfigure);
         }
@@ -41,29 +41,29 @@ impl<N: Node> World<N> {
         let token = slot.alarm.token.wrapping_add(1);
         slot.alarm = Alarm { at: Some(self.time), token, is_first: true, deadline: None };
         self.push(self.time, Event::Wake { process, token });
-        self.tell(process, Lifecycle::Started, observer);
-        self.carry_out(process, DigestStep::default(), out, observer);
+        self.notify_lifecycle(process, Lifecycle::Started, observer);
+        self.apply_effects(process, DigestStep::default(), out, observer);
     }
 
-    /// Kills a process that is up. Its page cache survives; peers see their connections close.
+    /// Kills a process if it is up. Its page cache survives, and peers see their connections close.
     pub fn crash(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
         if self.is_up(process) {
             self.end(process, Lifecycle::Crashed, observer);
         }
     }
 
-    /// The application closes its client: the process ends without a failure. Observers see it as
+    /// Ends a process normally, as when an application closes its client. Observers see it as
     /// halted.
     pub fn quit(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
         if self.is_up(process) {
             self.end_machine(process, Lifecycle::Halted);
             self.end_disk(process, ProcessEnd::Process);
-            self.tell(process, Lifecycle::Halted, observer);
+            self.notify_lifecycle(process, Lifecycle::Halted, observer);
         }
     }
 
-    /// Cuts the power of a process, up or down. Peers are not told: their connections hang until
-    /// they send into them and the machine is back.
+    /// Cuts the power of a process, whether it is up or down. Peers are not notified. Their
+    /// connections hang until they send on them after the machine is back.
     pub fn power_loss(
         &mut self,
         process: ProcessId,
@@ -73,20 +73,20 @@ impl<N: Node> World<N> {
         self.faults.count(Fault::PowerLoss);
         self.end_machine(process, Lifecycle::PowerLost);
         self.end_disk(process, ProcessEnd::Power(keeps));
-        self.processes[process.index()].is_dark = true;
-        self.tell(process, Lifecycle::PowerLost, observer);
+        self.processes[process.index()].is_powered_off = true;
+        self.notify_lifecycle(process, Lifecycle::PowerLost, observer);
     }
 
-    /// Pauses a process that is up. Its inputs wait.
+    /// Pauses a process if it is up. Its inputs are queued.
     pub fn pause(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
         let slot = &mut self.processes[process.index()];
         if slot.node.is_some() && !slot.is_paused {
             slot.is_paused = true;
-            self.tell(process, Lifecycle::Paused, observer);
+            self.notify_lifecycle(process, Lifecycle::Paused, observer);
         }
     }
 
-    /// Ends a pause. The process takes the inputs that waited; its clocks have gone on meanwhile.
+    /// Resumes a paused process, which then handles its queued inputs. Its clocks kept running.
     pub fn resume(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
         let slot = &mut self.processes[process.index()];
         if !slot.is_paused {
@@ -105,29 +105,29 @@ impl<N: Node> World<N> {
             self.push(self.time, Event::Inbox { process, incarnation });
         }
         self.faults.count(Fault::Pause);
-        self.tell(process, Lifecycle::Resumed, observer);
+        self.notify_lifecycle(process, Lifecycle::Resumed, observer);
     }
 
-    /// Empties the disk of a process that is down.
+    /// Empties the disk of a stopped process.
     ///
     /// # Panics
-    /// If it is up.
+    /// If the process is up.
     pub fn wipe(&mut self, process: ProcessId, observer: &mut impl Observer<N>) {
-        assert!(!self.is_up(process), "a disk is wiped while nobody uses it");
+        assert!(!self.is_up(process), "cannot wipe the disk of a running process");
         let slot = &mut self.processes[process.index()];
         slot.disk = Arc::new(Disk::blank(&slot.disk));
         self.faults.count(Fault::Wipe);
-        self.tell(process, Lifecycle::Wiped, observer);
+        self.notify_lifecycle(process, Lifecycle::Wiped, observer);
     }
 
-    /// The config that the process will start with next.
+    /// Sets the configuration for the next start of the process.
     pub fn reconfigure(&mut self, process: ProcessId, config: N::Config) {
         let slot = &mut self.processes[process.index()];
         slot.config = config;
         slot.is_reconfigured = true;
     }
 
-    /// A crash of the process alone, or its own halt.
+    /// Ends a process that crashed or halted itself. The machine keeps its power.
     pub(super) fn end(
         &mut self,
         process: ProcessId,
@@ -146,10 +146,10 @@ impl<N: Node> World<N> {
         }
         self.end_machine(process, how);
         self.end_disk(process, ProcessEnd::Process);
-        self.tell(process, how, observer);
+        self.notify_lifecycle(process, how, observer);
     }
 
-    /// Drops the machine, its timers and its ends of connections.
+    /// Drops the state machine and its timers, and closes its ends of all connections.
     pub(super) fn end_machine(&mut self, process: ProcessId, how: Lifecycle) {
         let slot = &mut self.processes[process.index()];
         slot.node = None;
@@ -159,7 +159,7 @@ impl<N: Node> World<N> {
         slot.alarm = Alarm { token: slot.alarm.token.wrapping_add(1), ..Alarm::default() };
         slot.clear_outbound();
         for (name, side) in self.connections.of(process) {
-            // It may be gone by now: a process can be connected to itself.
+            // The connection may already be freed, because a process can be connected to itself.
             let Some(connection) = self.connections.get_mut(name) else { continue };
             connection.end_mut(side).state = EndState::Closed;
             if connection.end(Side::Server).state == EndState::Opening {
@@ -179,7 +179,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    pub(super) fn tell(
+    pub(super) fn notify_lifecycle(
         &mut self,
         process: ProcessId,
         change: Lifecycle,
@@ -192,25 +192,25 @@ impl<N: Node> World<N> {
 
 /// Clock faults.
 impl<N: Node> World<N> {
-    /// The wall clock is off by that many milliseconds from the true time, from now on.
+    /// Sets the offset of the wall clock from the true time, in milliseconds.
     pub fn skew_clock(&mut self, process: ProcessId, ms: i64) {
         self.set_clock(process, |clock, now| clock.skew(now, ms));
     }
 
-    /// The wall clock jumps by that many milliseconds.
+    /// Moves the wall clock by `ms` milliseconds.
     pub fn jump_clock(&mut self, process: ProcessId, ms: i64) {
         self.set_clock(process, |clock, now| clock.jump(now, ms));
     }
 
-    /// Both clocks gain (or lose) that many microseconds a second.
+    /// Makes both clocks gain `ppm` microseconds per second, or lose them if it is negative.
     ///
     /// # Panics
-    /// If they would stand still or run backwards.
+    /// If the clocks would stop or run backward.
     pub fn drift_clock(&mut self, process: ProcessId, ppm: i32) {
         self.set_clock(process, |clock, now| clock.drift(now, ppm));
     }
 
-    /// Both clocks stand still, or go on from where they stood.
+    /// Stops both clocks, or resumes them from where they stopped.
     pub fn freeze_clock(&mut self, process: ProcessId, frozen: bool) {
         self.set_clock(process, |clock, now| clock.freeze(now, frozen));
     }
@@ -228,12 +228,12 @@ impl<N: Node> World<N> {
 
 /// Disk faults.
 impl<N: Node> World<N> {
-    /// Gives the disk of a process settings of its own.
+    /// Overrides the disk settings of one process.
     pub fn set_disk(&mut self, process: ProcessId, faults: super::DiskFaults) {
         self.processes[process.index()].disk_faults = Some(Arc::new(faults));
     }
 
-    /// Flushes, saves and loads do not end until the disk goes on.
+    /// Stalls or resumes a disk. While it is stalled, no flush, save or load completes.
     pub fn stall_disk(&mut self, process: ProcessId, stalled: bool) {
         let disk = Arc::make_mut(&mut self.processes[process.index()].disk);
         disk.is_stalled = stalled;
@@ -244,18 +244,19 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Every write fails while the disk is full.
+    /// Sets whether the disk is full. Every write to a full disk fails.
     pub fn fill_disk(&mut self, process: ProcessId, full: bool) {
         Arc::make_mut(&mut self.processes[process.index()].disk).is_full = full;
     }
 
-    /// The next write or flush of this log (of anything, if none is named) fails with EIO.
+    /// Fails the next write or flush of `log` with EIO. If `log` is `None`, any file or log
+    /// matches.
     pub fn fail_disk(&mut self, process: ProcessId, log: Option<seedlog::ids::LogId>) {
         Arc::make_mut(&mut self.processes[process.index()].disk).fails.push(log);
     }
 
-    /// Flips one bit, drawn from the disk's stream, in the stored batch that begins at `base` (in
-    /// any batch of the log, if none is named). False if there is no such batch.
+    /// Flips a random bit in the stored batch that begins at `base`, or in a random batch if `base`
+    /// is `None`. Returns false if there is no such batch.
     pub fn rot(
         &mut self,
         process: ProcessId,

@@ -1,4 +1,4 @@
-//! One direction between two processes: its faults, its delay and its own stream of randomness.
+//! Links. A link is one direction between two processes, with its own faults and random stream.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,26 +13,27 @@ use super::message_faults::MessageFaults;
 use super::seed::{Seed, SmallStream};
 use crate::value::{Ratio, Span};
 
-/// What a network does to messages of a link. `Default` is a fast local network without faults.
+/// The latency and fault probabilities of a link. The default is a fast local network without
+/// faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NetworkFaults {
-    /// The usual time on the way.
+    /// The normal one-way latency.
     pub latency: Span,
     pub loss: Ratio,
     pub duplicate: Ratio,
     pub corrupt: Ratio,
     pub reset: Ratio,
-    /// How often a message is lost as TCP loses one: nothing that follows on the connection arrives
-    /// either, and after `broken_for` both ends learn that the connection is gone.
+    /// The probability that a message and all later ones on its connection are lost, as when TCP
+    /// fails. After `broken_for`, both ends see the connection close.
     pub breaks: Ratio,
     pub broken_for: Span,
-    /// How often a message takes `delay_by` longer, and later ones overtake it.
+    /// The probability that a message takes `delay_by` longer, and later ones overtake it.
     pub reorder: Ratio,
-    /// How often a message takes `delay_by` longer, and later ones wait for it.
+    /// The probability that a message takes `delay_by` longer, and later ones wait for it.
     pub delay: Ratio,
     pub delay_by: Span,
-    /// How often messages that are under way when their sender closes the connection take
-    /// `delay_by` longer. They arrive when the sender may already use a new connection.
+    /// The probability that messages in flight take `delay_by` longer when their sender closes the
+    /// connection. By then the sender may already use a new connection.
     pub old_connection: Ratio,
 }
 
@@ -55,7 +56,7 @@ impl Default for NetworkFaults {
 }
 
 impl NetworkFaults {
-    /// Whether nothing but the usual delay can happen to a message.
+    /// Returns whether no per-message fault is enabled.
     fn is_quiet(&self) -> bool {
         let single = [self.loss, self.duplicate, self.corrupt, self.reorder, self.delay];
         let whole = [self.reset, self.breaks];
@@ -63,7 +64,7 @@ impl NetworkFaults {
     }
 }
 
-/// A message that waits for its link to be unclogged.
+/// A message that waits in a clogged link or a hold.
 #[derive(Clone, Debug)]
 pub(super) struct Queued {
     pub(super) connection: ConnectionRef,
@@ -71,35 +72,35 @@ pub(super) struct Queued {
     pub(super) message: Message,
 }
 
-/// One direction between two processes. It is small because a world with many nodes has many of
-/// them, and nearly every message uses one that is in no cache.
+/// One direction between two processes. It is kept small, because a large world has many links and
+/// most messages use one that is not in the CPU cache.
 #[derive(Clone, Debug)]
 pub(super) struct Link {
     stream: SmallStream,
-    /// Faults of its own; otherwise the world's.
+    /// Overrides the world's fault settings.
     own: Option<Arc<NetworkFaults>>,
     pub(super) is_blocked: bool,
     pub(super) is_clogged: bool,
 }
 
-/// What is drawn for one message.
+/// The latency and faults drawn for one message.
 pub(super) struct MessageDraw {
-    /// The usual time on the way, in nanoseconds.
+    /// The normal latency in nanoseconds.
     pub(super) latency: u64,
-    /// Whether a bit flips. Which one depends on the message, and is drawn later.
+    /// Whether a bit flips. The position depends on the message, and is drawn later.
     pub(super) is_corrupt: bool,
-    pub(super) trouble: MessageFaults,
+    pub(super) message_faults: MessageFaults,
 }
 
-/// All links that were ever used.
+/// All links that have been used.
 #[derive(Clone, Debug)]
 pub(super) struct Links {
     seed: Seed,
     common: Arc<NetworkFaults>,
     common_is_quiet: bool,
-    places: IndexMap<(ProcessId, ProcessId), u32, FxBuildHasher>,
+    indexes: IndexMap<(ProcessId, ProcessId), u32, FxBuildHasher>,
     links: Vec<Link>,
-    /// What waits in clogged links.
+    /// The messages waiting in clogged links.
     queues: BTreeMap<u32, Vec<Queued>>,
 }
 
@@ -109,7 +110,7 @@ impl Links {
             seed,
             common_is_quiet: common.is_quiet(),
             common: Arc::new(common),
-            places: IndexMap::default(),
+            indexes: IndexMap::default(),
             links: Vec::new(),
             queues: BTreeMap::new(),
         }
@@ -119,20 +120,20 @@ impl Links {
         self.seed = seed;
     }
 
-    /// Draws from another seed on all links, also on those that were used.
-    pub(super) fn begin_anew(&mut self, seed: Seed) {
+    /// Reseeds all links, including existing ones.
+    pub(super) fn reseed(&mut self, seed: Seed) {
         self.seed = seed;
         self.replace_streams(|a, b| SmallStream::new(seed, "link", a, b));
     }
 
-    /// What is drawn from now on depends on the moment.
-    pub(super) fn at_moment(&mut self, seed: Seed, moment: u64) {
+    /// Reseeds all links from `seed` and the time `moment`.
+    pub(super) fn reseed_for_time(&mut self, seed: Seed, moment: u64) {
         self.replace_streams(|a, b| SmallStream::of_moment(seed, a, b, moment));
     }
 
     fn replace_streams(&mut self, stream: impl Fn(u64, u64) -> SmallStream) {
-        for ((from, to), place) in &self.places {
-            self.links[wide(*place)].stream = stream(from.0.into(), to.0.into());
+        for ((from, to), index) in &self.indexes {
+            self.links[wide(*index)].stream = stream(from.0.into(), to.0.into());
         }
     }
 
@@ -146,11 +147,11 @@ impl Links {
         self.at_mut(link).own = own.map(Arc::new);
     }
 
-    /// The place of a link; it is made if need be, and stays.
+    /// Returns the index of a link, and creates the link on first use.
     pub(super) fn index(&mut self, from: ProcessId, to: ProcessId) -> u32 {
         let next = u32::try_from(self.links.len()).expect("fewer than 2^32 links");
-        let place = *self.places.entry((from, to)).or_insert(next);
-        if place == next {
+        let index = *self.indexes.entry((from, to)).or_insert(next);
+        if index == next {
             let (a, b) = (u64::from(from.0), u64::from(to.0));
             self.links.push(Link {
                 stream: SmallStream::new(self.seed, "link", a, b),
@@ -159,11 +160,11 @@ impl Links {
                 is_clogged: false,
             });
         }
-        place
+        index
     }
 
     pub(super) fn get(&self, from: ProcessId, to: ProcessId) -> Option<&Link> {
-        self.places.get(&(from, to)).map(|place| self.at(*place))
+        self.indexes.get(&(from, to)).map(|index| self.at(*index))
     }
 
     pub(super) fn at(&self, index: u32) -> &Link {
@@ -174,7 +175,7 @@ impl Links {
         &mut self.links[wide(index)]
     }
 
-    /// How many links there are: their places are `0..len`.
+    /// Returns the number of links. Their indexes are `0..len`.
     pub(super) fn len(&self) -> u32 {
         u32::try_from(self.links.len()).expect("fewer than 2^32 links")
     }
@@ -183,35 +184,35 @@ impl Links {
         self.queues.entry(index).or_default().push(queued);
     }
 
-    /// What waited in a link, in order.
+    /// Removes and returns the messages waiting in a link, in order.
     pub(super) fn dequeue(&mut self, index: u32) -> Vec<Queued> {
         self.queues.remove(&index).unwrap_or_default()
     }
 
-    /// The usual time on the way, for what is no message: attempts to connect, ends.
+    /// Draws a normal latency, for connection attempts and closes.
     pub(super) fn latency(&mut self, index: u32) -> Duration {
         self.with(index, |faults, rng| faults.latency.draw(rng))
     }
 
-    /// Whether closing a connection may delay what is under way on this link.
+    /// Returns whether closing a connection can delay messages in flight on this link.
     pub(super) fn may_linger(&self, index: u32) -> bool {
         let faults = self.at(index).own.as_ref().unwrap_or(&self.common);
         faults.old_connection.numerator > 0
     }
 
-    /// Whether it does, and by how much.
+    /// Draws the extra delay for messages in flight on a closed connection, if there is one.
     pub(super) fn lingers(&mut self, index: u32) -> Option<Duration> {
         self.with(index, |faults, rng| {
             faults.old_connection.draw(rng).then(|| faults.delay_by.draw(rng))
         })
     }
 
-    /// Whether a message takes longer than usual because its link has a delay of its own.
+    /// Returns whether the link's own settings made `latency` exceed the normal range.
     pub(super) fn lags(&self, index: u32, latency: u64) -> bool {
         self.at(index).own.is_some() && latency > nanos(self.common.latency.high())
     }
 
-    /// The time of a message on the way if nothing else can happen to it, in nanoseconds.
+    /// Draws a latency in nanoseconds if no fault can affect the link. Otherwise returns `None`.
     #[inline]
     pub(super) fn quiet_latency(&mut self, index: u32) -> Option<u64> {
         let Link { stream, own, is_blocked, is_clogged } = &mut self.links[wide(index)];
@@ -220,27 +221,27 @@ impl Links {
     }
 
     /// Draws the latency and the faults of a message.
-    pub(super) fn fate(&mut self, index: u32) -> MessageDraw {
+    pub(super) fn draw_message(&mut self, index: u32) -> MessageDraw {
         self.with(index, |faults, rng| {
             let latency = faults.latency.draw_nanos(rng);
-            let mut trouble = MessageFaults {
+            let mut message_faults = MessageFaults {
                 is_lost: faults.loss.draw(rng),
                 resets: faults.reset.draw(rng),
                 ..MessageFaults::default()
             };
             if faults.breaks.draw(rng) {
-                trouble.breaks = Some(faults.broken_for.draw_nanos(rng));
+                message_faults.breaks = Some(faults.broken_for.draw_nanos(rng));
             }
             let is_corrupt = faults.corrupt.draw(rng);
-            trouble.is_delayed = faults.delay.draw(rng);
-            trouble.is_loose = faults.reorder.draw(rng);
-            if trouble.is_delayed || trouble.is_loose {
-                trouble.late = faults.delay_by.draw_nanos(rng);
+            message_faults.is_delayed = faults.delay.draw(rng);
+            message_faults.is_loose = faults.reorder.draw(rng);
+            if message_faults.is_delayed || message_faults.is_loose {
+                message_faults.late = faults.delay_by.draw_nanos(rng);
             }
             if faults.duplicate.draw(rng) {
-                trouble.copy_after = Some(faults.delay_by.draw_nanos(rng));
+                message_faults.copy_after = Some(faults.delay_by.draw_nanos(rng));
             }
-            MessageDraw { latency, is_corrupt, trouble }
+            MessageDraw { latency, is_corrupt, message_faults }
         })
     }
 

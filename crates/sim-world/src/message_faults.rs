@@ -1,36 +1,36 @@
-//! What the network does to one message beyond the usual delay.
+//! The faults of a single message.
 
 use std::fmt;
 
 use super::corrupt::Flip;
 
-/// The faults that hit one message; none by default. Times are in nanoseconds.
+/// The faults that hit one message. The default is none. Times are in nanoseconds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageFaults {
     pub is_lost: bool,
     pub resets: bool,
-    /// It is lost, and so is all that follows on its connection. After this time both ends learn
-    /// that the connection is gone.
+    /// The message and all later ones on its connection are lost. After this time, both ends see
+    /// the connection close.
     pub breaks: Option<u64>,
     pub(super) flip: Option<Flip>,
-    /// It takes `late` longer, and what follows waits for it.
+    /// The message takes `late` longer, and later ones wait for it.
     pub is_delayed: bool,
-    /// It takes `late` longer, and later ones overtake it.
+    /// The message takes `late` longer, and later ones overtake it.
     pub is_loose: bool,
     pub late: u64,
-    /// How long after it a copy arrives.
+    /// A duplicate arrives this long after the message.
     pub copy_after: Option<u64>,
 }
 
 impl MessageFaults {
-    /// Whether nothing happens.
+    /// Returns whether the message has no fault.
     #[must_use]
     pub fn is_none(&self) -> bool {
         *self == MessageFaults::default()
     }
 
-    /// The same, without faults that change nothing, as the message is lost anyway.
-    pub(super) fn essence(self) -> Self {
+    /// Removes the faults that have no effect because the message is lost.
+    pub(super) fn normalized(self) -> Self {
         let MessageFaults { is_lost, resets, breaks, .. } = self;
         match (is_lost, resets, breaks) {
             (true, _, _) => MessageFaults { is_lost, ..MessageFaults::default() },
@@ -40,25 +40,25 @@ impl MessageFaults {
         }
     }
 
-    /// Reads what `Display` writes; None if it is malformed.
+    /// Parses the `Display` format. Returns `None` if `text` is malformed.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let mut trouble = MessageFaults::default();
+        let mut message_faults = MessageFaults::default();
         for word in text.split_whitespace() {
             let (name, numbers) = word.split_once(':').unwrap_or((word, ""));
             let time = || numbers.parse::<u64>().ok();
             match name {
-                "lost" => trouble.is_lost = true,
-                "reset" => trouble.resets = true,
-                "break" => trouble.breaks = Some(time()?),
-                "corrupt" => trouble.flip = Some(Flip::parse(numbers)?),
-                "delay" => (trouble.is_delayed, trouble.late) = (true, time()?),
-                "reorder" => (trouble.is_loose, trouble.late) = (true, time()?),
-                "copy" => trouble.copy_after = Some(time()?),
+                "lost" => message_faults.is_lost = true,
+                "reset" => message_faults.resets = true,
+                "break" => message_faults.breaks = Some(time()?),
+                "corrupt" => message_faults.flip = Some(Flip::parse(numbers)?),
+                "delay" => (message_faults.is_delayed, message_faults.late) = (true, time()?),
+                "reorder" => (message_faults.is_loose, message_faults.late) = (true, time()?),
+                "copy" => message_faults.copy_after = Some(time()?),
                 _ => return None,
             }
         }
-        Some(trouble)
+        Some(message_faults)
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_reads_the_same() {
+    fn display_and_parse_round_trip() {
         let flip = Some(Flip { chunk: 1, byte: 20, bit: 7 });
         let table = [
             (MessageFaults::default(), ""),
@@ -104,9 +104,9 @@ mod tests {
                 "delay:5 reorder:5",
             ),
         ];
-        for (trouble, text) in table {
-            assert_eq!(trouble.to_string(), text);
-            assert_eq!(MessageFaults::parse(text), Some(trouble));
+        for (message_faults, text) in table {
+            assert_eq!(message_faults.to_string(), text);
+            assert_eq!(MessageFaults::parse(text), Some(message_faults));
         }
         for wrong in ["gone", "delay", "delay:x", "corrupt:1/2", "copy:-1"] {
             assert_eq!(MessageFaults::parse(wrong), None, "{wrong}");
@@ -114,16 +114,16 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_gone_has_no_other_trouble() {
+    fn a_lost_message_has_no_other_faults() {
         let copied =
             MessageFaults { is_lost: true, copy_after: Some(1), ..MessageFaults::default() };
-        assert_eq!(copied.essence().to_string(), "lost");
+        assert_eq!(copied.normalized().to_string(), "lost");
         let late = MessageFaults {
             breaks: Some(7),
             is_delayed: true,
             late: 5,
             ..MessageFaults::default()
         };
-        assert_eq!(late.essence().to_string(), "break:7");
+        assert_eq!(late.normalized().to_string(), "break:7");
     }
 }

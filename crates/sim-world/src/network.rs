@@ -1,4 +1,4 @@
-//! Connections and what travels on them: dialling, sending, arriving, closing.
+//! Opens and closes connections, and transmits messages on them.
 
 use seedlog::ids::{ConnId, Endpoint};
 use seedlog::machine::{Input, Machine};
@@ -13,14 +13,13 @@ use super::link::{MessageDraw, NetworkFaults, Queued};
 use super::message_faults::MessageFaults;
 use super::{Node, ProcessId, World};
 
-/// After which times an unanswered attempt to connect is repeated, as TCP does, and how long after
-/// the last one it is given up. That makes 10 s, the default of Kafka's
-/// `socket.connection.setup.timeout.ms`.
+/// The waits before each retry of an unanswered connection attempt, as in TCP. With [`GIVE_UP`]
+/// after the last one they total 10 s, the default of Kafka's `socket.connection.setup.timeout.ms`.
 const REDIALS: [Duration; 3] =
     [Duration::from_secs(1), Duration::from_secs(2), Duration::from_secs(4)];
 const GIVE_UP: Duration = Duration::from_secs(3);
 
-/// Connecting, sending and closing, as processes ask for it.
+/// The network effects of processes.
 impl<N: Node> World<N> {
     pub(super) fn connect(&mut self, process: ProcessId, conn: ConnId, to: &Endpoint) {
         let Some(server) = self.find(&to.host) else {
@@ -38,8 +37,8 @@ impl<N: Node> World<N> {
         self.push(at, Event::Dial { connection: name, attempt: 0 });
     }
 
-    /// Sends on a connection. If that is closed, the message is dropped: the process may not know
-    /// yet.
+    /// Sends a message. It is dropped if the connection is closed, which the process may not have
+    /// seen yet.
     #[inline(always)]
     pub(super) fn send(
         &mut self,
@@ -63,7 +62,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// The end of a connection that a process names, if it has one that is not closed.
+    /// Resolves a process's connection id. Returns `None` if its end is closed.
     #[inline(always)]
     fn find_end(&self, process: ProcessId, conn: ConnId) -> Option<(ConnectionRef, Side)> {
         if conn.space() == 0 {
@@ -79,7 +78,7 @@ impl<N: Node> World<N> {
         if side == Side::Client {
             self.processes[process.index()].remove_outbound(conn);
         }
-        let connection = self.connections.get_mut(name).expect("an end names a connection");
+        let connection = self.connections.get_mut(name).expect("an open end has a connection");
         connection.end_mut(side).state = EndState::Closed;
         if connection.end(side.other()).state == EndState::Opening {
             self.connections.free(name);
@@ -89,7 +88,7 @@ impl<N: Node> World<N> {
         self.connections.free_if_over(name);
     }
 
-    /// Tells the other end that `side` is closed, once.
+    /// Sends `Fin` from `side`, unless it was already sent.
     pub(super) fn finish(&mut self, name: ConnectionRef, side: Side) {
         let Some(connection) = self.connections.get_mut(name) else { return };
         let direction = connection.direction_mut(side);
@@ -108,10 +107,10 @@ impl<N: Node> World<N> {
     }
 }
 
-/// Messages under way.
+/// Message transmission.
 impl<N: Node> World<N> {
-    /// The fast path, for nearly all messages: if no fault can hit a message, when it will arrive,
-    /// and its number.
+    /// The fast path for almost all messages. Returns the arrival time and sequence number of the
+    /// next message, or `None` if a fault could affect it.
     #[inline(always)]
     fn schedule(&mut self, name: ConnectionRef, sender: Side) -> Option<(Instant, u32)> {
         let direction = self.connections.get_mut(name)?.direction_mut(sender);
@@ -126,13 +125,13 @@ impl<N: Node> World<N> {
         Some((direction.last, number))
     }
 
-    /// Keeps a message back if a hold matches it, or sends it on its way.
+    /// Holds a message if a hold matches it, and routes it otherwise.
     fn transmit(&mut self, name: ConnectionRef, sender: Side, message: Message) {
         if self.holds.is_empty() {
             self.route(name, sender, message);
             return;
         }
-        let connection = self.connections.get_mut(name).expect("sent on a connection");
+        let connection = self.connections.get_mut(name).expect("the sender's connection exists");
         let from = connection.end(sender).process;
         let to = connection.end(sender.other()).process;
         let direction = connection.direction_mut(sender);
@@ -159,7 +158,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Takes a message over its link, unless that is blocked or clogged.
+    /// Sends a message over its link, unless the link is blocked or clogged.
     fn route(&mut self, name: ConnectionRef, sender: Side, mut message: Message) {
         if !matches!(message, Message::Fin)
             && let Some((at, number)) = self.schedule(name, sender)
@@ -184,16 +183,16 @@ impl<N: Node> World<N> {
             return;
         }
         let number = direction.sent;
-        let mut trouble = MessageFaults::default();
+        let mut message_faults = MessageFaults::default();
         let latency = if matches!(message, Message::Fin) {
             nanos(self.links.latency(direction.link))
         } else {
             let link = direction.link;
-            let fate = self.links.fate(link);
+            let drawn = self.links.draw_message(link);
             direction.sent = number.wrapping_add(1);
-            let latency = fate.latency;
-            trouble = self.settle(name, sender, fate, &message);
-            if !self.trouble(name, sender, &trouble, &mut message) {
+            let latency = drawn.latency;
+            message_faults = self.decide_faults(name, sender, drawn, &message);
+            if !self.apply_faults(name, sender, &message_faults, &mut message) {
                 return;
             }
             if self.links.lags(link, latency) {
@@ -201,15 +200,15 @@ impl<N: Node> World<N> {
             }
             latency
         };
-        let mut at = Instant::from_nanos(self.time.as_nanos() + latency + trouble.late);
-        if !trouble.is_loose {
-            let connection = self.connections.get_mut(name).expect("it was not reset");
+        let mut at = Instant::from_nanos(self.time.as_nanos() + latency + message_faults.late);
+        if !message_faults.is_loose {
+            let connection = self.connections.get_mut(name).expect("the connection was not reset");
             let direction = connection.direction_mut(sender);
             direction.last = direction.last.max(at);
             at = direction.last;
         }
         let connection = name;
-        if let Some(after) = trouble.copy_after {
+        if let Some(after) = message_faults.copy_after {
             let message = message.clone();
             let event = Event::Message { connection, sender, is_copy: true, number, message };
             self.push(Instant::from_nanos(at.as_nanos() + after), event);
@@ -217,63 +216,64 @@ impl<N: Node> World<N> {
         self.push(at, Event::Message { connection, sender, is_copy: false, number, message });
     }
 
-    /// What happens to a message: what was drawn, or at a replay what was recorded.
-    fn settle(
+    /// Returns the faults of a message: the drawn ones, or the recorded ones in a replay.
+    fn decide_faults(
         &mut self,
         name: ConnectionRef,
         sender: Side,
-        fate: MessageDraw,
+        drawn: MessageDraw,
         message: &Message,
     ) -> MessageFaults {
-        let mut trouble = fate.trouble;
-        let connection = self.connections.get(name).expect("it was just seen");
+        let mut message_faults = drawn.message_faults;
+        let connection = self.connections.get(name).expect("the connection exists");
         let link = connection.direction(sender).link;
-        if fate.is_corrupt && !trouble.is_lost && !trouble.resets {
-            trouble.flip = self.links.with(link, |_, rng| corrupt::choose(message, rng));
+        if drawn.is_corrupt && !message_faults.is_lost && !message_faults.resets {
+            message_faults.flip = self.links.with(link, |_, rng| corrupt::choose(message, rng));
         }
         if !self.chance_log.is_on() {
-            return trouble;
+            return message_faults;
         }
         let ends = (connection.end(sender).process, connection.end(sender.other()).process);
-        let payload = message.payload().expect("the end of a connection has no trouble");
-        self.chance_log.trouble(ends, payload, trouble)
+        let payload = message.payload().expect("`Fin` has no faults");
+        self.chance_log.message_faults(ends, payload, message_faults)
     }
 
-    /// Applies its faults to a message. False if it does not arrive.
-    fn trouble(
+    /// Applies faults to a message. Returns false if the message does not arrive.
+    fn apply_faults(
         &mut self,
         name: ConnectionRef,
         sender: Side,
-        trouble: &MessageFaults,
+        message_faults: &MessageFaults,
         message: &mut Message,
     ) -> bool {
-        if trouble.is_lost {
+        if message_faults.is_lost {
             self.faults.count(Fault::Loss);
             return false;
         }
-        if trouble.resets {
+        if message_faults.resets {
             self.faults.count(Fault::Reset);
             self.reset_connection(name);
             return false;
         }
-        if let Some(after) = trouble.breaks {
+        if let Some(after) = message_faults.breaks {
             self.faults.count(Fault::Break);
-            let connection = self.connections.get_mut(name).expect("it was not reset");
+            let connection = self.connections.get_mut(name).expect("the connection was not reset");
             connection.direction_mut(sender).gap = true;
             let at = Instant::from_nanos(self.time.as_nanos() + after);
             self.push(at, Event::Broken { connection: name });
             return false;
         }
-        if trouble.flip.is_some_and(|flip| corrupt::apply(message, flip)) {
+        if message_faults.flip.is_some_and(|flip| corrupt::apply(message, flip)) {
             self.faults.count(Fault::Corrupt);
         }
-        if trouble.is_delayed {
+        if message_faults.is_delayed {
             self.faults.count(Fault::Delay);
         }
         true
     }
 
-    /// A message reaches the other end. Returns the process there, and its id of the connection.
+    /// Handles the arrival of a message. Returns the receiving process and its id for the
+    /// connection.
     #[inline]
     pub(super) fn arrive(
         &mut self,
@@ -320,21 +320,22 @@ impl<N: Node> World<N> {
         Some((process, conn))
     }
 
-    /// A message arrives at an end that is closed. After a power loss the sender does not know
-    /// that; if the machine runs again, its TCP now answers with a reset.
+    /// Handles a message that arrives at a closed end, which the sender cannot know about after a
+    /// power loss. If the machine is running again, its TCP stack responds with a reset.
     fn bounce(&mut self, name: ConnectionRef, closed: Side) {
-        let connection = self.connections.get(name).expect("a message met its end");
+        let connection = self.connections.get(name).expect("the connection exists");
         let host = connection.end(closed).process;
-        if connection.end(closed).state == EndState::Closed && !self.processes[host.index()].is_dark
+        if connection.end(closed).state == EndState::Closed
+            && !self.processes[host.index()].is_powered_off
         {
             self.finish(name, closed);
         }
     }
 }
 
-/// Dialling.
+/// Connection setup.
 impl<N: Node> World<N> {
-    /// An attempt to connect reaches the server, or is lost on its way.
+    /// Handles a connection attempt, which reaches the server or is lost.
     pub(super) fn dial(&mut self, name: ConnectionRef, attempt: u32) {
         let Some(connection) = self.connections.get(name) else { return };
         let there = connection.direction(Side::Client).link;
@@ -346,7 +347,7 @@ impl<N: Node> World<N> {
             self.faults.count(Fault::Block);
         }
         let slot = &mut self.processes[server.index()];
-        if is_blocked || is_clogged || slot.is_dark {
+        if is_blocked || is_clogged || slot.is_powered_off {
             self.redial(name, attempt);
             return;
         }
@@ -357,14 +358,14 @@ impl<N: Node> World<N> {
             self.push(at, Event::Refused { connection: name });
             return;
         }
-        let connection = self.connections.get_mut(name).expect("just seen");
+        let connection = self.connections.get_mut(name).expect("the connection exists");
         connection.end_mut(Side::Server).state = EndState::Open;
         connection.direction_mut(Side::Server).last = at;
         self.push(at, Event::Opened { connection: name });
     }
 
     fn redial(&mut self, name: ConnectionRef, attempt: u32) {
-        let index = usize::try_from(attempt).expect("few attempts");
+        let index = usize::try_from(attempt).expect("the attempt number fits usize");
         match REDIALS.get(index) {
             Some(wait) => {
                 let at = self.time + *wait;
@@ -394,19 +395,21 @@ impl<N: Node> World<N> {
 
 /// Network faults.
 impl<N: Node> World<N> {
-    /// Faults of every link that has none of its own.
+    /// Sets the default faults of all links.
     pub fn set_network(&mut self, faults: NetworkFaults) {
         self.links.set_common(faults);
     }
 
-    /// Faults of one directed link; `None`: those of the world again.
+    /// Overrides the faults of one directed link. `None` restores the default.
     pub fn set_link(&mut self, from: ProcessId, to: ProcessId, faults: Option<NetworkFaults>) {
         self.links.set_own(from, to, faults);
     }
 
-    /// Messages from `from` to `to` vanish until the link is unblocked (those under way arrive).
-    /// Neither end is told; unblocking resets the connections that lost something, since TCP never
-    /// delivers what follows a loss.
+    /// Drops messages from `from` to `to` until the link is unblocked. Messages in flight still
+    /// arrive.
+    ///
+    /// Neither end is notified. Unblocking resets the connections that lost a message, because TCP
+    /// never delivers data after a gap.
     pub fn block(&mut self, from: ProcessId, to: ProcessId) {
         let link = self.links.index(from, to);
         self.links.at_mut(link).is_blocked = true;
@@ -438,7 +441,7 @@ impl<N: Node> World<N> {
         self.links.get(from, to).is_some_and(|link| link.is_blocked)
     }
 
-    /// Messages from `from` to `to` wait until the link is unclogged.
+    /// Queues messages from `from` to `to` until the link is unclogged.
     pub fn clog(&mut self, from: ProcessId, to: ProcessId) {
         let link = self.links.index(from, to);
         self.links.at_mut(link).is_clogged = true;
@@ -465,7 +468,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Resets all connections between two processes, whoever opened them; answers how many.
+    /// Resets all connections between two processes, in both directions. Returns their number.
     pub fn reset(&mut self, one: ProcessId, other: ProcessId) -> usize {
         let joining: Vec<ConnectionRef> = self
             .connections
@@ -480,7 +483,7 @@ impl<N: Node> World<N> {
         joining.len()
     }
 
-    /// Both ends that are still there see it closed; what is under way is gone.
+    /// Closes both ends of a connection and drops its messages in flight.
     pub(super) fn reset_connection(&mut self, name: ConnectionRef) {
         let Some(connection) = self.connections.get(name) else { return };
         let ends = [Side::Client, Side::Server].map(|side| (side, connection.end(side).clone()));
@@ -501,7 +504,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Keeps matching messages back from now on, as they are sent.
+    /// Holds back matching messages that are sent from now on.
     pub fn hold(&mut self, hold: Hold) -> HoldId {
         let id = HoldId(self.next_hold);
         self.next_hold += 1;
@@ -509,20 +512,20 @@ impl<N: Node> World<N> {
         id
     }
 
-    /// How many messages a hold keeps back now.
+    /// Returns how many messages a hold currently has.
     #[must_use]
     pub fn held(&self, hold: HoldId) -> u64 {
         self.holds.iter().find(|active| active.id == hold).map_or(0, ActiveHold::kept)
     }
 
-    /// Ends a hold and sends what it kept on its way, in order.
+    /// Ends a hold and sends its messages in order.
     pub fn release(&mut self, hold: HoldId) {
         for Queued { connection, sender, message } in self.unhold(hold) {
             self.route(connection, sender, message);
         }
     }
 
-    /// Sends the oldest messages of a hold on their way, `count` at most. The hold goes on.
+    /// Sends up to `count` of the oldest messages of a hold. The hold stays active.
     pub fn release_some(&mut self, hold: HoldId, count: u64) {
         let Some(active) = self.holds.iter_mut().find(|active| active.id == hold) else { return };
         for Queued { connection, sender, message } in active.let_go(count) {
@@ -530,8 +533,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Ends a hold and drops its messages. Only the closing of connections still reaches the other
-    /// end.
+    /// Ends a hold and drops its messages. Connection closes are still delivered.
     pub fn discard(&mut self, hold: HoldId) {
         for Queued { connection, sender, message } in self.unhold(hold) {
             if matches!(message, Message::Fin) {

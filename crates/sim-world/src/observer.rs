@@ -1,4 +1,4 @@
-//! What looks at a world from outside: checkers, traces, histories.
+//! The interface through which checkers, traces and histories watch a world.
 
 use seedlog::ids::CallId;
 use seedlog::machine::{Effect, Input};
@@ -8,16 +8,17 @@ use super::{Node, ProcessId, World};
 
 /// Hooks around every event. All do nothing by default; `()` observes nothing.
 pub trait Observer<N: Node> {
-    /// An input is about to be delivered; the process is still as it was.
+    /// Called before an input is delivered. The process has not changed yet.
     fn delivered(&mut self, _world: &World<N>, _process: ProcessId, _input: &Input) {}
 
-    /// A step (or a start) is over; its effects are about to be carried out, in this order.
+    /// Called after a step or a start, before its effects are applied in this order.
     fn effects(&mut self, _world: &World<N>, _process: ProcessId, _effects: &[Effect]) {}
 
-    /// Something happened to a process as a whole. Starts are told before their effects.
+    /// Called when a process starts, ends, pauses, resumes or is wiped. A start is reported before
+    /// its effects.
     fn lifecycle(&mut self, _world: &World<N>, _process: ProcessId, _change: Lifecycle) {}
 
-    /// A call of the application was answered.
+    /// Called when a client API call returns.
     fn returned(
         &mut self,
         _world: &World<N>,
@@ -30,18 +31,18 @@ pub trait Observer<N: Node> {
 
 impl<N: Node> Observer<N> for () {}
 
-/// What happens to a process as a whole.
+/// A lifecycle change of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lifecycle {
     Started,
-    /// The process died; the page cache lives. Calls without an answer never get one.
+    /// The process crashed and the page cache survives. Pending calls never return.
     Crashed,
-    /// The machine died; the disk shows already what survived.
+    /// The machine lost power. The disk already has only what survived.
     PowerLost,
     /// The process stopped itself.
     Halted,
     Paused,
     Resumed,
-    /// The disk is empty now.
+    /// The disk was emptied.
     Wiped,
 }

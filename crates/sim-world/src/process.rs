@@ -1,4 +1,4 @@
-//! One process: its machine while it is up, and what outlives the machine.
+//! One process: its state machine while it is up, and the state that survives a restart.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,8 +14,7 @@ use super::disk::{Disk, DiskFaults};
 use super::event::IncarnationId;
 use super::{Node, ProcessId};
 
-/// A stream of randomness that is made when it is first drawn from, and that forks share until
-/// then.
+/// A lazily created random stream. Forks share it until one of them draws.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stream(Option<Arc<Rng>>);
 
@@ -34,9 +33,9 @@ pub(super) struct Process<N: Node> {
     pub(super) node: Option<N>,
     pub(super) incarnation: u32,
     pub(super) is_paused: bool,
-    /// Lost its power and has not started since: nobody answers for it.
-    pub(super) is_dark: bool,
-    /// Inputs that came during a pause, until they are taken.
+    /// The machine lost power and has not restarted, so it sends no TCP resets.
+    pub(super) is_powered_off: bool,
+    /// Inputs that arrived during a pause and are not handled yet.
     pub(super) inbox: VecDeque<Input>,
     pub(super) alarm: Alarm,
     pub(super) clock: Clock,
@@ -44,19 +43,19 @@ pub(super) struct Process<N: Node> {
     pub(super) disk: Arc<Disk>,
     pub(super) disk_faults: Option<Arc<DiskFaults>>,
     pub(super) disk_stream: Stream,
-    /// The connections that it opened and has not seen closed, sorted by its own id of them.
+    /// The outbound connections that it has not seen close, sorted by its own connection id.
     outbound: Vec<(ConnId, ConnectionRef)>,
 }
 
-/// The wake that is in the queue for a process.
+/// The queued wake-up of a process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Alarm {
-    /// When it goes off, if there is one, and its token: wakes with older tokens are ignored.
+    /// The time of the wake-up, if there is one. Wake-ups with an older `token` are ignored.
     pub(super) at: Option<Instant>,
     pub(super) token: u32,
-    /// A process that has just started is woken whatever its deadline.
+    /// A process that has just started is woken regardless of its deadline.
     pub(super) is_first: bool,
-    /// What the process has named after its last step, by its own clock. Only a step changes it.
+    /// The deadline that the process returned after its last step, on its own clock.
     pub(super) deadline: Option<Instant>,
 }
 
@@ -69,7 +68,7 @@ impl<N: Node> Process<N> {
             node: None,
             incarnation: 0,
             is_paused: false,
-            is_dark: false,
+            is_powered_off: false,
             inbox: VecDeque::new(),
             alarm: Alarm::default(),
             clock: Clock::new(u64::from(id.0 + 1) * 1_000_000_000_000),
@@ -80,28 +79,30 @@ impl<N: Node> Process<N> {
         }
     }
 
-    pub(super) fn life(&self) -> IncarnationId {
-        IncarnationId { incarnation: self.incarnation, disk: self.disk.life }
+    pub(super) fn incarnation_id(&self) -> IncarnationId {
+        IncarnationId { incarnation: self.incarnation, disk: self.disk.incarnation }
     }
 
-    /// A connection that it opened.
+    /// Looks up an outbound connection.
     pub(super) fn outbound(&self, conn: ConnId) -> Option<ConnectionRef> {
-        let place = self.outbound.binary_search_by_key(&conn, |(conn, _)| *conn).ok()?;
-        Some(self.outbound[place].1)
+        let index = self.outbound.binary_search_by_key(&conn, |(conn, _)| *conn).ok()?;
+        Some(self.outbound[index].1)
     }
 
+    /// Registers an outbound connection.
+    ///
     /// # Panics
-    /// If the process has used the id before.
+    /// If the id is already in use.
     pub(super) fn add_outbound(&mut self, conn: ConnId, name: ConnectionRef) {
         match self.outbound.binary_search_by_key(&conn, |(conn, _)| *conn) {
-            Ok(_) => panic!("a connection id is used once"),
-            Err(place) => self.outbound.insert(place, (conn, name)),
+            Ok(_) => panic!("the connection id is already in use"),
+            Err(index) => self.outbound.insert(index, (conn, name)),
         }
     }
 
     pub(super) fn remove_outbound(&mut self, conn: ConnId) {
-        if let Ok(place) = self.outbound.binary_search_by_key(&conn, |(conn, _)| *conn) {
-            self.outbound.remove(place);
+        if let Ok(index) = self.outbound.binary_search_by_key(&conn, |(conn, _)| *conn) {
+            self.outbound.remove(index);
         }
     }
 

@@ -1,14 +1,13 @@
-//! The event queue: a calendar.
+//! The event queue, implemented as a calendar queue.
 //!
-//! Time is cut into days of some microseconds. A ring holds the days to come, each as the plain
-//! list of its events: to push is to append to a list, whatever the number of nodes. When a day
-//! comes, one pass over its list makes a small key of each event, the keys are sorted, and then
-//! read off. So the many messages that are in flight are fetched list by list, as they were
-//! written, and not one by one from all over the memory. Timers beyond the ring seldom share a day,
-//! and wait in a heap.
+//! Time is divided into buckets of about 16 µs, called days as in the literature. A ring holds the
+//! upcoming days, each as an unsorted list, so a push is an append regardless of the number of
+//! nodes. When a day becomes current, one pass builds a small key per event, and the keys are
+//! sorted. Messages in flight are therefore read list by list, which is cache friendly. Timers
+//! beyond the ring rarely share a day, and wait in a heap.
 //!
-//! Order is by time and then by the order of pushes, which is the order within a list: when a day
-//! enters the ring, its events move there from the heap before another one can be pushed.
+//! Events are ordered by time, and then by push order, which is the order within a list. When a day
+//! enters the ring, its events move there from the heap before any other event can be pushed.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -16,8 +15,8 @@ use std::collections::BinaryHeap;
 /// A day is 2^14 ns: about sixteen microseconds.
 const SHIFT: u32 = 14;
 const DAY: u64 = 1 << SHIFT;
-/// Days in the ring, one bit of a `u128` each: about two milliseconds, more than most messages and
-/// flushes take.
+/// The number of days in the ring, one per bit of a `u128`. They span about two milliseconds, which
+/// is longer than most messages and flushes take.
 const DAYS: u64 = 128;
 
 type List<T> = Vec<Entry<T>>;
@@ -30,41 +29,41 @@ struct Entry<T> {
 
 #[derive(Clone, Debug)]
 pub(super) struct Queue<T> {
-    /// The time popped last: nothing earlier may be pushed.
+    /// The time of the last popped event. Nothing earlier can be pushed.
     last: u64,
     len: usize,
     /// The day of `last`.
     day: u64,
     today: List<T>,
-    /// What is left of today, backwards: see [`key`].
+    /// The keys of today's remaining events, in reverse order. See [`key`].
     order: Vec<u64>,
-    /// The days after it, by their number modulo [`DAYS`], and a bit for each that has events.
+    /// The following days, indexed modulo [`DAYS`]. `occupied` has a bit for each day with events.
     ring: Vec<List<T>>,
     occupied: u128,
     far: Far<T>,
-    /// Empty lists of days that are over.
+    /// Empty lists of past days, kept for reuse.
     spare: Vec<List<T>>,
 }
 
-/// The events beyond the ring. They stay in their places while their keys move in the heap.
+/// The events beyond the ring. They stay in their slots, and only their keys move in the heap.
 #[derive(Clone, Debug)]
 struct Far<T> {
     keys: BinaryHeap<FarKey>,
-    places: Vec<Option<T>>,
+    slots: Vec<Option<T>>,
     free: Vec<usize>,
     pushes: u64,
 }
 
-/// Of an event: its time, the number of its push, and its place.
+/// The time, push number and slot of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct FarKey {
     at: u64,
     push: u64,
-    place: usize,
+    slot: usize,
 }
 
-/// The earliest is the greatest. One number is compared, since a branch for each part would often
-/// be guessed wrong.
+/// The earliest key is the greatest. It compares one 128-bit number, because a branch per field
+/// would often be mispredicted.
 impl Ord for FarKey {
     fn cmp(&self, other: &Self) -> Ordering {
         let number = |key: &FarKey| (u128::from(key.at) << 64) | u128::from(key.push);
@@ -80,40 +79,40 @@ impl PartialOrd for FarKey {
 
 impl<T> Far<T> {
     fn push(&mut self, at: u64, item: T) {
-        let place = self.free.pop().unwrap_or_else(|| {
-            self.places.push(None);
-            self.places.len() - 1
+        let slot = self.free.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
         });
-        self.places[place] = Some(item);
+        self.slots[slot] = Some(item);
         self.pushes += 1;
-        self.keys.push(FarKey { at, push: self.pushes, place });
+        self.keys.push(FarKey { at, push: self.pushes, slot });
     }
 
     fn next_at(&self) -> Option<u64> {
         self.keys.peek().map(|key| key.at)
     }
 
-    /// The earliest event, if its day is before that one.
+    /// Pops the earliest event if its day is before `day`.
     fn pop_before(&mut self, day: u64) -> Option<Entry<T>> {
         self.next_at().filter(|at| at >> SHIFT < day)?;
-        let FarKey { at, place, .. } = self.keys.pop()?;
-        self.free.push(place);
-        Some(Entry { at, item: self.places[place].take().expect("a key has its event") })
+        let FarKey { at, slot, .. } = self.keys.pop()?;
+        self.free.push(slot);
+        Some(Entry { at, item: self.slots[slot].take().expect("every key has an event") })
     }
 }
 
-/// The place of a day in the ring.
-fn place(day: u64) -> usize {
+/// Returns the index of a day in the ring.
+fn slot(day: u64) -> usize {
     usize::try_from(day % DAYS).expect("a small number fits")
 }
 
-/// A time of day and a place in the day's list: keys sort as events do.
-fn key(at: u64, place: usize) -> u64 {
-    let place = u32::try_from(place).expect("fewer than 2^32 events a day");
-    ((at % DAY) << 32) | u64::from(place)
+/// Packs the time of day and the index in the day's list, so that keys sort in event order.
+fn key(at: u64, slot: usize) -> u64 {
+    let slot = u32::try_from(slot).expect("fewer than 2^32 events a day");
+    ((at % DAY) << 32) | u64::from(slot)
 }
 
-fn place_in_day(key: u64) -> usize {
+fn index_in_day(key: u64) -> usize {
     usize::try_from(key % (1 << 32)).expect("32 bits fit")
 }
 
@@ -127,7 +126,7 @@ impl<T> Queue<T> {
             order: Vec::new(),
             ring: (0..DAYS).map(|_| Vec::new()).collect(),
             occupied: 0,
-            far: Far { keys: BinaryHeap::new(), places: Vec::new(), free: Vec::new(), pushes: 0 },
+            far: Far { keys: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), pushes: 0 },
             spare: Vec::new(),
         }
     }
@@ -136,25 +135,27 @@ impl<T> Queue<T> {
         self.len
     }
 
+    /// Pushes an event.
+    ///
     /// # Panics
-    /// If `at` is before the time popped last.
+    /// If `at` is before the last popped event.
     pub(super) fn push(&mut self, at: u64, item: T) {
         self.push_with(at, || item);
     }
 
-    /// Pushes an event that `make` builds right in the list. To build it elsewhere and copy it at
-    /// once would stall the processor until all its parts are written.
+    /// Pushes an event that `make` builds directly in the list. Building it elsewhere and copying
+    /// it immediately would stall the CPU until all its fields are written.
     ///
     /// # Panics
-    /// If `at` is before the time popped last.
+    /// If `at` is before the last popped event.
     #[inline(always)]
     pub(super) fn push_with(&mut self, at: u64, make: impl FnOnce() -> T) {
-        assert!(at >= self.last, "time does not go back");
+        assert!(at >= self.last, "cannot schedule an event in the past");
         self.len += 1;
         let day = at >> SHIFT;
         let list = match day - self.day {
             0 => {
-                self.expect_today(at);
+                self.insert_key(at);
                 &mut self.today
             }
             1..DAYS => self.list_of(day),
@@ -163,19 +164,19 @@ impl<T> Queue<T> {
         list.extend(std::iter::once_with(|| Entry { at, item: make() }));
     }
 
-    /// The list of a day in the ring, for an event that is about to be pushed.
+    /// Returns the list of a day in the ring, and marks the day as occupied.
     #[inline(always)]
     fn list_of(&mut self, day: u64) -> &mut List<T> {
-        let list = &mut self.ring[place(day)];
+        let list = &mut self.ring[slot(day)];
         if list.is_empty() {
-            self.occupied |= 1 << place(day);
+            self.occupied |= 1 << slot(day);
             *list = self.spare.pop().unwrap_or_default();
         }
         list
     }
 
-    /// Makes room in the order of today for an event that is about to be pushed.
-    fn expect_today(&mut self, at: u64) {
+    /// Inserts the key of an event that is about to be pushed to today's list.
+    fn insert_key(&mut self, at: u64) {
         if self.order.is_empty() {
             self.today.clear();
         }
@@ -184,37 +185,37 @@ impl<T> Queue<T> {
         self.order.insert(behind, key);
     }
 
-    /// The earliest event, the one pushed first if there are several; none that is later than
-    /// `end`. The caller takes it out of its place.
+    /// Pops the earliest event, unless it is later than `end`. Ties go to the first pushed. The
+    /// caller must move the event out of the returned slot.
     #[inline(always)]
     pub(super) fn pop_until(&mut self, end: u64) -> Option<(u64, &mut T)> {
-        if self.order.is_empty() && !self.turn(end) {
+        if self.order.is_empty() && !self.advance(end) {
             return None;
         }
-        let (at, place) = self.first()?;
+        let (at, slot) = self.first()?;
         if at > end {
             return None;
         }
         self.order.pop();
         self.last = at;
         self.len -= 1;
-        Some((at, &mut self.today[place].item))
+        Some((at, &mut self.today[slot].item))
     }
 
-    /// The events that are left of the time popped last.
+    /// Returns the remaining events that have the same time as the last popped one.
     pub(super) fn left_now(&self) -> impl Iterator<Item = &T> {
-        let entries = self.order.iter().rev().map(|key| &self.today[place_in_day(*key)]);
+        let entries = self.order.iter().rev().map(|key| &self.today[index_in_day(*key)]);
         entries.take_while(|entry| entry.at == self.last).map(|entry| &entry.item)
     }
 
-    /// The next event of today: its time, and its place in the list.
+    /// Returns the time and list index of today's next event.
     fn first(&self) -> Option<(u64, usize)> {
         let key = self.order.last()?;
-        Some(((self.day << SHIFT) + (key >> 32), place_in_day(*key)))
+        Some(((self.day << SHIFT) + (key >> 32), index_in_day(*key)))
     }
 
-    /// Goes on to the next day that has events; false if there is none by `end`.
-    fn turn(&mut self, end: u64) -> bool {
+    /// Advances to the next day with events. Returns false if no event is due by `end`.
+    fn advance(&mut self, end: u64) -> bool {
         let Some(next) = self.next_day().filter(|day| self.begins_by(*day, end)) else {
             return false;
         };
@@ -222,8 +223,8 @@ impl<T> Queue<T> {
             self.list_of(entry.at >> SHIFT).push(entry);
         }
         self.day = next;
-        self.occupied &= !(1 << place(next));
-        let list = std::mem::take(&mut self.ring[place(next)]);
+        self.occupied &= !(1 << slot(next));
+        let list = std::mem::take(&mut self.ring[slot(next)]);
         let mut over = std::mem::replace(&mut self.today, list);
         over.clear();
         self.spare.push(over);
@@ -231,13 +232,13 @@ impl<T> Queue<T> {
             self.order.push(key(only.at, 0));
         } else {
             let entries = self.today.iter().enumerate();
-            self.order.extend(entries.map(|(place, entry)| key(entry.at, place)));
+            self.order.extend(entries.map(|(slot, entry)| key(entry.at, slot)));
             self.order.sort_unstable_by_key(|key| Reverse(*key));
         }
         true
     }
 
-    /// The first day after the current one that has events.
+    /// Returns the first day after the current one that has events.
     fn next_day(&self) -> Option<u64> {
         if self.occupied == 0 {
             return self.far.next_at().map(|at| at >> SHIFT);
@@ -247,18 +248,18 @@ impl<T> Queue<T> {
         Some(tomorrow + u64::from(self.occupied.rotate_right(turned).trailing_zeros()))
     }
 
-    /// Whether the first event of that day is due by `end`.
+    /// Returns whether the first event of `day` is due by `end`.
     fn begins_by(&self, day: u64, end: u64) -> bool {
         day < end >> SHIFT || (day == end >> SHIFT && self.first_of(day) <= end)
     }
 
-    /// The time of the first event of the next day that has some.
+    /// Returns the time of the first event of `day`, which must be the next day with events.
     fn first_of(&self, day: u64) -> u64 {
-        let near = self.ring[place(day)].iter().map(|entry| entry.at).min();
+        let near = self.ring[slot(day)].iter().map(|entry| entry.at).min();
         near.or_else(|| self.far.next_at()).expect("the day has events")
     }
 
-    /// The time of the earliest event.
+    /// Returns the time of the earliest event.
     pub(super) fn next_at(&self) -> Option<u64> {
         match self.first() {
             Some((at, _)) => Some(at),
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_far_comes_before_what_was_pushed_later_for_the_same_time() {
+    fn push_order_survives_the_move_from_the_heap() {
         let mut queue = Queue::new();
         let at = 10 * DAYS * DAY;
         queue.push(at, "early");

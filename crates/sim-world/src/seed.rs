@@ -1,17 +1,18 @@
-//! One seed, many streams: what one draws never shifts what another draws.
+//! Derives independent random streams from one seed. Drawing from one stream never affects another.
 
 use seedlog::rng::Rng;
 
 use crate::value::Draw;
 
-/// The number that a run is made from.
+/// The number that determines a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seed(pub u64);
 
 impl Seed {
-    /// The 32 bytes of one stream: by purpose ("link", "disk", "workload", ..) and by entity.
+    /// Returns the key of the stream for a purpose (such as "link" or "disk") and an entity (`a`,
+    /// `b`).
     ///
-    /// They are a ChaCha key, so streams of keys that are alike have nothing in common.
+    /// The bytes are a ChaCha key, so similar keys give unrelated streams.
     #[must_use]
     pub fn bytes(self, purpose: &str, a: u64, b: u64) -> [u8; 32] {
         let mut bytes = [0; 32];
@@ -22,16 +23,15 @@ impl Seed {
         bytes
     }
 
-    /// The stream itself.
+    /// Returns the stream for the key from [`Self::bytes`].
     #[must_use]
     pub fn stream(self, purpose: &str, a: u64, b: u64) -> Rng {
         Rng::new(self.bytes(purpose, a, b))
     }
 }
 
-/// A stream in one word (SplitMix64), begun by a draw from ChaCha. A world has thousands of links
-/// and draws for each message: a generator of 300 bytes a link costs more in cache misses and forks
-/// than all the rest.
+/// A one-word SplitMix64 stream, seeded from ChaCha. A world has thousands of links and draws for
+/// every message. A 300-byte generator per link would dominate the cost of cache misses and forks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SmallStream(u64);
 
@@ -40,7 +40,8 @@ impl SmallStream {
         SmallStream(seed.stream(purpose, a, b).next_u64())
     }
 
-    /// One of many that last for a moment only: it has to be cheap.
+    /// Creates a stream for one instant. It skips ChaCha, because this happens whenever time
+    /// advances.
     pub(super) fn of_moment(seed: Seed, a: u64, b: u64, moment: u64) -> Self {
         let mut stream = SmallStream(seed.0);
         for part in [a, b, moment] {

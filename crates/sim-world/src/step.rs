@@ -1,4 +1,4 @@
-//! Delivers one event at a time, and carries out the effects.
+//! Delivers one event at a time, and applies the resulting effects.
 
 use std::hash::Hash;
 use std::sync::Arc;
@@ -11,64 +11,65 @@ use seedlog::time::{Duration, Instant};
 
 use super::connection::{ConnectionRef, Message, Side};
 use super::crash_point::is_write;
-use super::digest::{DigestStep, Print};
+use super::digest::{ContentHash, DigestStep};
 use super::event::Event;
 use super::observer::{Lifecycle, Observer};
 use super::{Node, ProcessId, Stepped, World};
 
-/// More events than that without any time passing: some process wakes itself for ever.
-const AT_ONCE: u64 = 1_000_000;
+/// This many events without time advancing indicate a livelock.
+const MAX_EVENTS_AT_SAME_TIME: u64 = 1_000_000;
 
-/// A deadline this late is none.
+/// A deadline at or after this time is treated as no deadline.
 const NEVER: Instant = Instant::from_nanos(1 << 62);
 
 impl<N: Node> World<N> {
-    /// Delivers exactly one event, and time moves on to it.
+    /// Advances time to the next event and delivers it.
     pub fn step(&mut self, observer: &mut impl Observer<N>) -> Stepped {
         self.step_until(Instant::FAR, observer).unwrap_or(Stepped::Idle)
     }
 
-    /// Delivers the next event if it is due by `end`; otherwise nothing, and time stays.
+    /// Delivers the next event if it is due by `end`. Otherwise returns `None`.
     pub fn step_until(&mut self, end: Instant, observer: &mut impl Observer<N>) -> Option<Stepped> {
         while let Some((at, event)) = self.queue.pop_until(end.as_nanos()) {
             let event = std::mem::take(event);
             let at = Instant::from_nanos(at);
             if at > self.time {
                 self.time = at;
-                self.at_once = 0;
+                self.events_at_same_time = 0;
                 if self.has_timed_delays {
-                    self.draw_anew();
+                    self.reseed_for_current_time();
                 }
             }
-            // Control events are not in the digest, since a replay has other ones.
+            // Control events are not in the digest, because a replay has different ones.
             if let Event::Control(token) = event {
                 return Some(Stepped::Control(token));
             }
-            let taker =
+            let receiver =
                 if let Event::Message { connection, sender, is_copy, number, message } = event {
                     self.receive(connection, sender, is_copy, number, message, observer)
                 } else if let Event::Inbox { process, incarnation } = event {
                     self.next_in_inbox(process, incarnation, observer)
                 } else {
-                    self.due(event)
-                        .and_then(|(process, input)| self.give(process, input, None, observer))
+                    self.due(event).and_then(|(process, input)| {
+                        self.deliver_or_queue(process, input, None, observer)
+                    })
                 };
-            if let Some(process) = taker {
+            if let Some(process) = receiver {
                 return Some(Stepped::Delivered(process));
             }
         }
         None
     }
 
-    /// Steps until `duration` has passed from now, events at its end included. Control events are
-    /// passed over: for tests and tools that have no timetable.
+    /// Steps until `duration` has passed, including events at the very end. Control events are
+    /// ignored, so this is only for tests and tools that schedule none.
     pub fn run_for(&mut self, duration: Duration, observer: &mut impl Observer<N>) {
         let end = self.time + duration;
         while self.step_until(end, observer).is_some() {}
         self.time = self.time.max(end);
     }
 
-    /// The input that an event turns into, if it still means something.
+    /// Converts an event to an input. Returns `None` if the event is outdated or has no input.
     #[inline(never)]
     fn due(&mut self, event: Event) -> Option<(ProcessId, Input)> {
         match event {
@@ -84,10 +85,12 @@ impl<N: Node> World<N> {
                 None
             }
             Event::Call { process, call, op } => Some((process, Input::Call { call, op })),
-            Event::Flushed { process, life, log, upto, writes } => {
-                self.flushed(process, life, log, upto, writes)
+            Event::Flushed { process, incarnation_id, log, upto, writes } => {
+                self.flushed(process, incarnation_id, log, upto, writes)
             }
-            Event::Saved { process, life, file } => self.saved(process, life, file),
+            Event::Saved { process, incarnation_id, file } => {
+                self.saved(process, incarnation_id, file)
+            }
             Event::Input { process, incarnation, input } => {
                 self.finished(process, incarnation, input)
             }
@@ -95,8 +98,8 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// A message reaches the other end of its connection. Its parts are passed one by one, and not
-    /// as an [`Event`], for speed: see [`super::queue::Queue::push_with`].
+    /// Delivers a message at the other end of its connection. For speed, it takes the fields
+    /// instead of an [`Event`]. See [`super::queue::Queue::push_with`].
     #[inline]
     fn receive(
         &mut self,
@@ -109,25 +112,24 @@ impl<N: Node> World<N> {
     ) -> Option<ProcessId> {
         let (process, conn) = self.arrive(name, sender, is_copy, number, &message)?;
         match message {
-            Message::Request(correlation, request, print) => {
+            Message::Request(correlation, request, content_hash) => {
                 let input = Input::Request { from: conn, correlation, request };
-                self.give(process, input, Some(print), observer)
+                self.deliver_or_queue(process, input, Some(content_hash), observer)
             }
-            Message::Response(correlation, response, print) => {
+            Message::Response(correlation, response, content_hash) => {
                 let input = Input::Response { conn, correlation, response };
-                self.give(process, input, Some(print), observer)
+                self.deliver_or_queue(process, input, Some(content_hash), observer)
             }
-            Message::Fin => self.give(process, Input::Closed { conn }, None, observer),
+            Message::Fin => self.deliver_or_queue(process, Input::Closed { conn }, None, observer),
         }
     }
 
-    /// Delivers an input. If the process is paused, or has older inputs to take, it waits in the
-    /// inbox.
-    fn give(
+    /// Delivers an input, or queues it if the process is paused or has older inputs.
+    fn deliver_or_queue(
         &mut self,
         process: ProcessId,
         input: Input,
-        print: Option<Print>,
+        content_hash: Option<ContentHash>,
         observer: &mut impl Observer<N>,
     ) -> Option<ProcessId> {
         let slot = &mut self.processes[process.index()];
@@ -136,7 +138,7 @@ impl<N: Node> World<N> {
             slot.inbox.push_back(input);
             return None;
         }
-        self.deliver(process, input, print, observer);
+        self.deliver(process, input, content_hash, observer);
         Some(process)
     }
 
@@ -145,14 +147,17 @@ impl<N: Node> World<N> {
         &mut self,
         process: ProcessId,
         input: Input,
-        print: Option<Print>,
+        content_hash: Option<ContentHash>,
         observer: &mut impl Observer<N>,
     ) {
         self.events += 1;
-        self.at_once += 1;
+        self.events_at_same_time += 1;
         let slot = &mut self.processes[process.index()];
         let name = &slot.name;
-        assert!(self.at_once < AT_ONCE, "time stands still: {name} wakes itself for ever");
+        assert!(
+            self.events_at_same_time < MAX_EVENTS_AT_SAME_TIME,
+            "livelock: {name} keeps waking itself without time advancing"
+        );
         let clock = &mut slot.clock;
         let now = clock.read(self.time);
         if !clock.unseen.is_empty() {
@@ -164,20 +169,19 @@ impl<N: Node> World<N> {
         }
         let mut step = DigestStep::default();
         (process.0, now).hash(&mut step);
-        step.input(&input, print);
+        step.input(&input, content_hash);
         observer.delivered(self, process, &input);
         let mut out = std::mem::take(&mut self.out);
-        let node = self.processes[process.index()].node.as_mut().expect("admitted, so it is up");
+        let node = self.processes[process.index()].node.as_mut().expect("the process is up");
         node.step(now, input, &mut out);
         if self.self_checks {
             node.check();
         }
-        self.carry_out(process, step, out, observer);
+        self.apply_effects(process, step, out, observer);
     }
 
-    /// Carries out the effects of a step or of a start, in their order. `step` has hashed the
-    /// input.
-    pub(super) fn carry_out(
+    /// Applies the effects of a step or a start in order. `step` already has the hash of the input.
+    pub(super) fn apply_effects(
         &mut self,
         process: ProcessId,
         mut step: DigestStep,
@@ -188,8 +192,8 @@ impl<N: Node> World<N> {
         observer.effects(self, process, out.as_slice());
         let mut halts = false;
         for effect in out.drain() {
-            // The content of a message is hashed once, below. Notes that only reports read, and new
-            // segments, are not in the digest: they change nothing in the run.
+            // Message content is hashed once, below. Report-only notes and segment rolls are not in
+            // the digest, because they do not affect the run.
             let is_aside =
                 matches!(&effect, Effect::Note(Noted::Application(note)) if note.is_aside());
             let is_aside = is_aside || matches!(effect, Effect::Roll { .. });
@@ -198,22 +202,24 @@ impl<N: Node> World<N> {
             }
             match effect {
                 Effect::Send { conn, correlation, request } => {
-                    let print = Print::of(&request);
-                    step.request(conn, correlation, print);
-                    self.send(process, conn, || Message::Request(correlation, request, print));
+                    let content_hash = ContentHash::of(&request);
+                    step.request(conn, correlation, content_hash);
+                    self.send(process, conn, || {
+                        Message::Request(correlation, request, content_hash)
+                    });
                 }
                 Effect::Respond { to, correlation, response } => {
-                    let print = Print::of(&response);
-                    step.response(to, correlation, print);
-                    self.respond(process, to, correlation, (response, print));
+                    let content_hash = ContentHash::of(&response);
+                    step.response(to, correlation, content_hash);
+                    self.respond(process, to, correlation, (response, content_hash));
                 }
                 Effect::Connect { conn, to } => self.connect(process, conn, &to),
                 Effect::Close { conn } => self.close(process, conn),
                 Effect::Return { call, outcome } => {
                     observer.returned(self, process, call, &outcome);
                 }
-                // Nothing is left to do for these: observers have seen the notes, and only the
-                // runtime limits the requests of a connection and keeps segments in files.
+                // These need no action. Observers have seen the notes, and only the real runtime
+                // limits requests per connection and stores segments in files.
                 Effect::Served { .. } | Effect::Note(_) | Effect::Roll { .. } => {}
                 Effect::Halt => {
                     halts = true;
@@ -247,23 +253,23 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Answers a request with what is on the disk now.
+    /// Sends a response, with stored ranges replaced by the current bytes on disk.
     #[inline(always)]
     fn respond(
         &mut self,
         process: ProcessId,
         to: ConnId,
         correlation: CorrelationId,
-        (mut response, mut print): (Arc<Response>, Print),
+        (mut response, mut content_hash): (Arc<Response>, ContentHash),
     ) {
         if self.resolve(process, &mut response) {
-            print = Print::of(&response);
+            content_hash = ContentHash::of(&response);
         }
-        self.send(process, to, || Message::Response(correlation, response, print));
+        self.send(process, to, || Message::Response(correlation, response, content_hash));
     }
 
-    /// Makes sure that the process is woken at its deadline. If it is to be woken earlier anyway,
-    /// nothing has to be done: it then looks at its deadline again.
+    /// Schedules a wake-up at the deadline of the process. An earlier wake-up is kept, because it
+    /// checks the deadline again.
     pub(super) fn arm(&mut self, process: ProcessId) {
         let slot = &mut self.processes[process.index()];
         let Some(deadline) = slot.alarm.deadline.filter(|_| !slot.is_paused) else { return };
@@ -278,7 +284,7 @@ impl<N: Node> World<N> {
         }
     }
 
-    /// Forgets the alarm and sets it anew: the clock has changed.
+    /// Cancels and reschedules the wake-up after a clock change.
     pub(super) fn rearm(&mut self, process: ProcessId) {
         let alarm = &mut self.processes[process.index()].alarm;
         if !alarm.is_first {
@@ -308,7 +314,7 @@ impl<N: Node> World<N> {
         None
     }
 
-    /// Delivers the oldest input that waited for a pause to end.
+    /// Delivers the oldest input that was queued during a pause.
     #[cold]
     fn next_in_inbox(
         &mut self,

@@ -1,4 +1,4 @@
-//! Carrying out what processes do to their disks, and telling them when it is done.
+//! Applies the disk effects of processes, and delivers their completions.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use super::{Node, ProcessId, World};
 use crate::value::{Draw as _, Span};
 
 impl<N: Node> World<N> {
-    /// Carries out an effect on the process's own disk.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller passes effects on disks only")]
+    /// Applies an effect to the process's disk.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller passes only disk effects")]
     #[inline(never)]
     pub(super) fn store(&mut self, process: ProcessId, effect: Effect) {
         let now = self.time;
@@ -26,15 +26,15 @@ impl<N: Node> World<N> {
             Effect::Append { log, .. } | Effect::Flush { log, .. }
                 if disk.fenced.contains(&log) => {}
             Effect::Append { log, base, batch } => {
-                let Some(fault) = self.refusal(process, Some(log), true) else {
+                let Some(fault) = self.write_fault(process, Some(log), true) else {
                     let (disk, faults) = self.disk_and_faults(process);
                     disk.append(now, log, base, batch, faults);
                     return;
                 };
                 if fault == Fault::DiskError {
-                    self.write_a_part(process, log, base, &batch);
+                    self.write_partially(process, log, base, &batch);
                 }
-                self.lose(process, log);
+                self.report_failed_write(process, log);
             }
             Effect::Flush { log, upto } => self.flush(process, log, upto),
             Effect::Save { file, value } => self.save(process, file, value),
@@ -53,12 +53,13 @@ impl<N: Node> World<N> {
             Effect::Rewrite { log, from, to, batches } => disk.rewrite(log, from, to, &batches),
             Effect::Remove { log } => disk.remove(log),
             Effect::Delete { file } => disk.delete(file),
-            other => unreachable!("{other:?} is no effect on a disk"),
+            other => unreachable!("{other:?} is not a disk effect"),
         }
     }
 
-    /// Tells a process that a write of a log failed; until it knows, nothing more is written there.
-    fn lose(&mut self, process: ProcessId, log: LogId) {
+    /// Reports a failed log write to the process. Later writes to that log are dropped until the
+    /// process receives the report.
+    fn report_failed_write(&mut self, process: ProcessId, log: LogId) {
         self.disk_and_faults(process).0.fenced.push(log);
         self.push_input(process, Input::Lost { log });
     }
@@ -74,7 +75,7 @@ impl<N: Node> World<N> {
         slot.disk_stream.get(|| self.delays.stream("disk", u64::from(process.0), moment))
     }
 
-    /// The disk, and dice for what a fault leaves of it.
+    /// Returns the disk, its settings, and the random source for the outcome of a disk fault.
     pub(super) fn disk_and_dice(
         &mut self,
         process: ProcessId,
@@ -87,7 +88,7 @@ impl<N: Node> World<N> {
         (Arc::make_mut(&mut slot.disk), faults, chance_log.dice(Subject::Disk(process), rng))
     }
 
-    /// How long an operation takes, where disks usually take `usual`.
+    /// Draws the latency of an operation, and counts a fault if it exceeds `usual`.
     fn draw(&mut self, process: ProcessId, span: Span, usual: Span) -> Duration {
         let time = span.draw(self.disk_rng(process));
         if time > usual.high() {
@@ -102,8 +103,13 @@ impl<N: Node> World<N> {
         self.push(self.time, Event::Input { process, incarnation, input });
     }
 
-    /// Whether the disk refuses a write (or a flush), and why.
-    fn refusal(&mut self, process: ProcessId, log: Option<LogId>, is_write: bool) -> Option<Fault> {
+    /// Returns the fault that makes this write or flush fail, if there is one.
+    fn write_fault(
+        &mut self,
+        process: ProcessId,
+        log: Option<LogId>,
+        is_write: bool,
+    ) -> Option<Fault> {
         let (disk, faults) = self.disk_and_faults(process);
         let error = faults.error;
         let directed = disk.fails.iter().position(|fails| fails.is_none() || *fails == log);
@@ -121,8 +127,8 @@ impl<N: Node> World<N> {
         Some(fault)
     }
 
-    /// What a write that failed with EIO may leave: nothing, or a part of the batch.
-    fn write_a_part(
+    /// Applies the remains of a write that failed with EIO: nothing, or a prefix of the batch.
+    fn write_partially(
         &mut self,
         process: ProcessId,
         log: LogId,
@@ -139,8 +145,8 @@ impl<N: Node> World<N> {
     }
 
     fn flush(&mut self, process: ProcessId, log: LogId, upto: LogPoint) {
-        if self.refusal(process, Some(log), false).is_some() {
-            self.lose(process, log);
+        if self.write_fault(process, Some(log), false).is_some() {
+            self.report_failed_write(process, log);
             return;
         }
         let span = self.disk_and_faults(process).1.flush;
@@ -148,12 +154,12 @@ impl<N: Node> World<N> {
         let now = self.time;
         let slot = &mut self.processes[process.index()];
         let (at, writes) = Arc::make_mut(&mut slot.disk).flush(now, time, log);
-        let life = slot.life();
-        self.push(at, Event::Flushed { process, life, log, upto, writes });
+        let incarnation_id = slot.incarnation_id();
+        self.push(at, Event::Flushed { process, incarnation_id, log, upto, writes });
     }
 
     fn save(&mut self, process: ProcessId, file: FileKey, value: bytes::Bytes) {
-        if let Some(fault) = self.refusal(process, None, true) {
+        if let Some(fault) = self.write_fault(process, None, true) {
             if fault == Fault::DiskError {
                 let (disk, _, mut dice) = self.disk_and_dice(process);
                 disk.save_failed(file, value, &mut dice);
@@ -167,29 +173,29 @@ impl<N: Node> World<N> {
         let now = self.time;
         let slot = &mut self.processes[process.index()];
         let at = Arc::make_mut(&mut slot.disk).save(now, time, file, value);
-        let life = slot.life();
-        self.push(at, Event::Saved { process, life, file });
+        let incarnation_id = slot.incarnation_id();
+        self.push(at, Event::Saved { process, incarnation_id, file });
     }
 
-    /// A flush ends. What it wrote is durable even if the process has died since.
+    /// Completes a flush. The data is durable even if the process has crashed in the meantime.
     pub(super) fn flushed(
         &mut self,
         process: ProcessId,
-        life: IncarnationId,
+        incarnation_id: IncarnationId,
         log: LogId,
         upto: LogPoint,
         writes: u64,
     ) -> Option<(ProcessId, Input)> {
         let slot = &mut self.processes[process.index()];
-        let present = slot.life();
-        if present.disk != life.disk {
+        let present = slot.incarnation_id();
+        if present.disk != incarnation_id.disk {
             return None;
         }
         if slot.disk.is_stalled {
             self.faults.count(Fault::DiskStall);
             Arc::make_mut(&mut slot.disk).waiting.push(Event::Flushed {
                 process,
-                life,
+                incarnation_id,
                 log,
                 upto,
                 writes,
@@ -197,24 +203,28 @@ impl<N: Node> World<N> {
             return None;
         }
         Arc::make_mut(&mut slot.disk).flushed(log, writes);
-        (present == life).then_some((process, Input::Flushed { log, upto }))
+        (present == incarnation_id).then_some((process, Input::Flushed { log, upto }))
     }
 
-    /// A save ends. Those of an earlier incarnation were settled when it ended.
+    /// Completes a save. Saves of an earlier incarnation were resolved when it ended.
     pub(super) fn saved(
         &mut self,
         process: ProcessId,
-        life: IncarnationId,
+        incarnation_id: IncarnationId,
         file: FileKey,
     ) -> Option<(ProcessId, Input)> {
         let now = self.time;
         let slot = &mut self.processes[process.index()];
-        if slot.life() != life || slot.node.is_none() {
+        if slot.incarnation_id() != incarnation_id || slot.node.is_none() {
             return None;
         }
         if slot.disk.is_stalled {
             self.faults.count(Fault::DiskStall);
-            Arc::make_mut(&mut slot.disk).waiting.push(Event::Saved { process, life, file });
+            Arc::make_mut(&mut slot.disk).waiting.push(Event::Saved {
+                process,
+                incarnation_id,
+                file,
+            });
             return None;
         }
         let (disk, faults) = self.disk_and_faults(process);
@@ -222,8 +232,8 @@ impl<N: Node> World<N> {
         Some((process, Input::Saved { file }))
     }
 
-    /// Any other input is due. It is dropped if the process has restarted since; a load waits while
-    /// the disk is stalled.
+    /// Handles any other input. It is dropped if the process has restarted. A load waits while the
+    /// disk is stalled.
     pub(super) fn finished(
         &mut self,
         process: ProcessId,
@@ -246,8 +256,8 @@ impl<N: Node> World<N> {
         Some((process, *input))
     }
 
-    /// Puts the bytes of stored ranges into an answer, as they are on the disk now; false if it has
-    /// none.
+    /// Replaces the stored ranges in a response with the current bytes on disk. Returns false if
+    /// there are none.
     pub(super) fn resolve(&self, process: ProcessId, response: &mut Arc<Response>) -> bool {
         let is_stored = |records: &Records| matches!(records, Records::Stored(_));
         let Response::Fetch(fetched) = response.as_ref() else { return false };

@@ -1,26 +1,26 @@
-//! The small values that scenarios name and seeds draw: durations, numbers, probabilities.
+//! Durations, ranges and probabilities that scenarios specify and seeds draw from.
 
 use std::fmt;
 
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, nanos};
 
-/// What draws are made from: full streams of randomness, and the small ones of links.
+/// A source of random numbers.
 pub trait Draw {
     fn next(&mut self) -> u64;
 
-    /// A number in `0..bound`, as [`Rng::below`] makes it.
+    /// Returns a number in `0..bound`, computed like [`Rng::below`].
     fn under(&mut self, bound: u64) -> u64 {
         let wide = u128::from(self.next()) * u128::from(bound);
         u64::try_from(wide >> 64).expect("the high half fits")
     }
 
-    /// True in `numerator` of `denominator` cases.
+    /// Returns true with the probability `numerator / denominator`.
     fn chance(&mut self, numerator: u64, denominator: u64) -> bool {
         self.under(denominator) < numerator
     }
 
-    /// An index into a sequence of `len` elements.
+    /// Returns a random index below `len`.
     fn place(&mut self, len: usize) -> usize {
         let bound = u64::try_from(len).expect("a length fits u64");
         usize::try_from(self.under(bound)).expect("an index fits usize")
@@ -33,13 +33,14 @@ impl Draw for Rng {
     }
 }
 
-/// The longest duration that a scenario may name: ten years. Sums of some stay far from overflow.
+/// The longest duration in a scenario: ten years. Sums of several cannot overflow.
 const LONGEST: u64 = 10 * 365 * 24 * 3_600 * 1_000_000_000;
 
-/// The units of a duration, for errors.
+/// The duration units, for error messages.
 pub const UNITS: &str = "us, ms, s, m or h";
 
-/// Reads `"10s"`, `"1.5s"`, `"1500ms"`, `"2 minutes"`, `"1h"`, `"30us"`, `"5ns"` or `"0"`.
+/// Parses a duration such as `"10s"`, `"1.5s"`, `"1500ms"`, `"2 minutes"`, `"1h"`, `"30us"`,
+/// `"5ns"` or `"0"`.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let text = text.trim();
@@ -68,7 +69,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     (nanos <= LONGEST).then(|| Duration::from_nanos(nanos))
 }
 
-/// A duration as scenarios write it: the largest unit that divides it.
+/// Formats a duration in scenario syntax, with the largest unit that divides it.
 #[must_use]
 pub fn print_duration(duration: Duration) -> String {
     let nanos = nanos(duration);
@@ -80,10 +81,10 @@ pub fn print_duration(duration: Duration) -> String {
     }
 }
 
-/// Durations from a shortest to a longest, one of which a seed draws.
+/// An inclusive range of durations to draw from.
 ///
-/// Kept in nanoseconds: a `Duration` splits them into seconds and a rest, and each draw would put
-/// them together again.
+/// It stores nanoseconds, because every draw would have to recombine the two fields of a
+/// `Duration`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Span {
     low: u64,
@@ -91,11 +92,13 @@ pub struct Span {
 }
 
 impl Span {
+    /// Creates a range.
+    ///
     /// # Panics
-    /// If the longest is shorter than the shortest.
+    /// If `high` is less than `low`.
     #[must_use]
     pub fn new(low: Duration, high: Duration) -> Self {
-        assert!(low <= high, "a span has a shortest and a longest duration");
+        assert!(low <= high, "the range of durations must be ascending");
         Span { low: nanos(low), high: nanos(high) }
     }
 
@@ -113,19 +116,19 @@ impl Span {
         (low <= high).then(|| Span::new(low, high))
     }
 
-    /// The shortest.
+    /// Returns the lower bound.
     #[must_use]
     pub fn low(self) -> Duration {
         Duration::from_nanos(self.low)
     }
 
-    /// The longest.
+    /// Returns the upper bound.
     #[must_use]
     pub fn high(self) -> Duration {
         Duration::from_nanos(self.high)
     }
 
-    /// Draws one; a span of one duration draws nothing.
+    /// Draws a duration. A range with a single value consumes no randomness.
     pub fn draw(self, rng: &mut impl Draw) -> Duration {
         Duration::from_nanos(self.draw_nanos(rng))
     }
@@ -146,7 +149,7 @@ impl fmt::Display for Span {
     }
 }
 
-/// Numbers from `low` to `high`, one of which a seed draws.
+/// An inclusive range of numbers to draw from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Range {
     pub low: u64,
@@ -169,7 +172,7 @@ impl Range {
         (low <= high).then_some(Range { low, high })
     }
 
-    /// Draws one; a range of one value draws nothing.
+    /// Draws a number. A range with a single value consumes no randomness.
     pub fn draw(&self, rng: &mut impl Draw) -> u64 {
         if self.low == self.high {
             return self.low;
@@ -197,7 +200,7 @@ impl Ratio {
 
     #[must_use]
     pub const fn new(numerator: u32, denominator: u32) -> Self {
-        assert!(denominator > 0, "a ratio has a denominator");
+        assert!(denominator > 0, "the denominator must not be zero");
         Ratio { numerator, denominator }
     }
 
@@ -209,7 +212,7 @@ impl Ratio {
         (denominator > 0 && numerator <= denominator).then_some(Ratio { numerator, denominator })
     }
 
-    /// Draws; what never or always happens draws nothing.
+    /// Returns true with this probability. A probability of 0 or 1 consumes no randomness.
     pub fn draw(self, rng: &mut impl Draw) -> bool {
         let Ratio { numerator, denominator } = self;
         numerator > 0
@@ -257,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_and_ratios_refuse_what_makes_no_sense() {
+    fn invalid_ranges_and_ratios_are_rejected() {
         assert_eq!(Span::parse("5ms..1ms"), None);
         assert_eq!(Range::parse("1..5"), Some(Range::new(1, 5)));
         assert_eq!(Range::parse("5..1"), None);

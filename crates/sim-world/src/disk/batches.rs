@@ -1,25 +1,25 @@
-//! A sequence of stored batches that a fork shares.
+//! A copy-on-write sequence of stored batches, shared between forks.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog::ids::Offset;
 
-/// One stored batch: whole, torn or rotten.
+/// A stored batch, which may be torn or corrupted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stored {
-    /// The base offset under which it was appended, whatever its bytes say.
+    /// The base offset at which it was appended, even if the bytes differ.
     pub(super) base: Offset,
     pub(super) bytes: Bytes,
 }
 
-/// Batches to a segment: what a fork may have to copy at its first append.
+/// Batches per segment. A fork copies at most this many on its first append.
 const SEGMENT: usize = 64;
 
 /// Sealed segments and an open tail, all shared between forks until one of them writes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Batches {
-    /// Full segments, oldest first; of the first one, `skip` batches are gone.
+    /// Full segments, oldest first. The first `skip` batches of the first segment are removed.
     sealed: Arc<Vec<Arc<Vec<Stored>>>>,
     skip: usize,
     tail: Arc<Vec<Stored>>,
@@ -34,7 +34,7 @@ impl Batches {
         }
     }
 
-    /// Takes the last batch off.
+    /// Removes the last batch.
     pub(super) fn pop(&mut self) -> Option<Stored> {
         if self.tail.is_empty() {
             self.tail = Arc::make_mut(&mut self.sealed).pop()?;
@@ -57,7 +57,7 @@ impl Batches {
         }
     }
 
-    /// Takes the first batches off, as long as `is_gone` says so.
+    /// Removes and returns the leading batches for which `is_gone` is true.
     pub(super) fn pop_front_while(&mut self, is_gone: impl Fn(&Stored) -> bool) -> Vec<Stored> {
         let mut gone = Vec::new();
         while let Some(first) = self.first().filter(|first| is_gone(first)) {
@@ -83,8 +83,8 @@ impl Batches {
             .chain(self.tail.iter())
     }
 
-    /// Batches from the first whose base is at or above `from`. Bases grow, unless a defect
-    /// appended behind a torn batch.
+    /// Returns the batches starting with the first whose base is at least `from`. Bases are
+    /// ascending, unless a defect appended after a torn batch.
     pub(super) fn from(&self, from: Offset) -> impl Iterator<Item = &Stored> {
         let begins_by =
             |segment: &Arc<Vec<Stored>>| segment.first().is_some_and(|first| first.base <= from);
@@ -104,7 +104,7 @@ impl Batches {
             .skip_while(move |stored| stored.base < from)
     }
 
-    /// Replaces everything.
+    /// Replaces all batches.
     pub(super) fn replace(&mut self, all: impl IntoIterator<Item = Stored>) {
         *self = Batches::default();
         for stored in all {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn both_ends_move_over_segment_borders() {
+    fn both_ends_move_across_segment_boundaries() {
         let mut batches = Batches::default();
         (0..200).for_each(|base| batches.push(stored(base)));
         assert_eq!(batches.pop_front_while(|stored| stored.base < Offset(70)).len(), 70);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fork_keeps_what_it_had() {
+    fn changes_to_a_fork_do_not_affect_the_original() {
         let mut batches = Batches::default();
         (0..100).for_each(|base| batches.push(stored(base)));
         let mut fork = batches.clone();

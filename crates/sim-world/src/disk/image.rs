@@ -1,8 +1,8 @@
-//! All that a crash may leave of a disk, by number: its images.
+//! Enumerates the disk images that a crash can leave.
 //!
-//! Of the saves under way any prefix has happened. If only the process dies, that is all: these
-//! images come first. If the power fails, each log also keeps any prefix of its writes that were
-//! not flushed, and the batch behind that is lost, or torn in its header or in its records.
+//! Any prefix of the pending saves may have completed. The first images cover only that, for a
+//! process crash. In a power loss, each log also keeps any prefix of its unflushed writes, and the
+//! next batch is lost, torn in its header, or torn in its records.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,10 @@ use super::{Disk, DiskFaults, PowerLoss, ProcessEnd};
 use crate::Seed;
 use crate::value::Draw;
 
-/// What may become of the first write that a log does not keep.
-const FATES: u64 = 3;
+/// The outcomes of the first write that a log does not keep: lost, torn header, or torn records.
+const OUTCOMES: u64 = 3;
 
-/// One image, as the numbers that [`Disk::end`] has to draw for it.
+/// One image, represented as the numbers that [`Disk::end`] must draw to produce it.
 pub(crate) struct Image {
     pub(crate) end: ProcessEnd,
     draws: VecDeque<u64>,
@@ -32,8 +32,10 @@ impl Draw for Image {
 }
 
 impl Disk {
-    /// One image, and how many there are. Of more than [`u64::MAX`], the first one after a power
-    /// loss keeps nothing, the last one everything, and each other number draws one.
+    /// Returns the image with this number, and the number of images.
+    ///
+    /// If the count saturates at [`u64::MAX`], the first power-loss image keeps nothing, the last
+    /// keeps everything, and any other number selects a random image.
     pub(crate) fn image(&mut self, number: u64, now: Instant, faults: &DiskFaults) -> (Image, u64) {
         if let Some(age) = faults.writeback {
             self.logs.values_mut().for_each(|log| log.written_back(now, age));
@@ -41,7 +43,7 @@ impl Disk {
         let logs = || self.logs.values().filter(|log| log.unflushed() > 0);
         let saves = 1 + u64::try_from(self.saves.len()).expect("a count fits");
         let of_power =
-            logs().fold(saves, |all, log| all.saturating_mul(FATES * log.unflushed() + 1));
+            logs().fold(saves, |all, log| all.saturating_mul(OUTCOMES * log.unflushed() + 1));
         let count = of_power.saturating_add(saves);
         let Some(mut rest) = number.checked_sub(saves) else {
             return (Image { end: ProcessEnd::Process, draws: [number].into() }, count);
@@ -58,17 +60,17 @@ impl Disk {
         };
         let mut draws = VecDeque::from_iter((saves > 1).then(|| digit(saves)));
         for log in logs() {
-            let digit = digit(FATES * log.unflushed() + 1);
-            let (kept, fate) = (digit / FATES, digit % FATES);
-            let tears = fate > 0 && log.is_append(kept);
+            let digit = digit(OUTCOMES * log.unflushed() + 1);
+            let (kept, outcome) = (digit / OUTCOMES, digit % OUTCOMES);
+            let tears = outcome > 0 && log.is_append(kept);
             draws.extend([kept, u64::from(!tears)]);
-            draws.extend(tears.then_some(if fate == 1 { IN_THE_HEADER } else { u64::MAX }));
+            draws.extend(tears.then_some(if outcome == 1 { IN_THE_HEADER } else { u64::MAX }));
         }
         (Image { end: ProcessEnd::Power(PowerLoss::Drawn), draws }, count)
     }
 }
 
-/// Bytes of a batch: behind its length, and before its records.
+/// A position in a batch that is after its length field and before its records.
 const IN_THE_HEADER: u64 = 30;
 
 #[cfg(test)]
@@ -83,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crash_takes_a_trim_back_unless_the_saves_before_it_have_ended_well() {
+    fn a_crash_undoes_a_trim_unless_earlier_saves_succeeded() {
         let (now, faults, log) = (Instant::ZERO, DiskFaults::default(), LogId(1));
         let file = FileKey::Producers(log);
         for (ends, fails, batches) in [(true, false, 0), (false, false, 1), (true, true, 1)] {
@@ -105,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn the_images_are_all_that_a_crash_may_leave() {
+    fn the_images_cover_every_crash_outcome() {
         let (mut disk, now, faults) = (Disk::default(), Instant::ZERO, DiskFaults::default());
         let logs = [LogId(1), LogId(2)];
         for (log, batches) in logs.into_iter().zip([3, 1]) {

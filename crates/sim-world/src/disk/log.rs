@@ -1,4 +1,4 @@
-//! One log on a disk: what is in the page cache, and how to take back what was not flushed.
+//! One log on a disk: its content in the page cache, and an undo log for unflushed writes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use crate::value::Draw;
 pub(super) struct DiskLog {
     pub(super) name: Arc<LogName>,
     pub(super) batches: Batches,
-    /// Batches before those, which are trimmed, but whose removal waits for saves.
+    /// Trimmed batches that precede `batches`. Their removal waits for pending saves.
     trimmed: Vec<Stored>,
-    /// Takes back the writes that are not durable, oldest first.
+    /// Undo entries for the writes that are not durable, oldest first.
     undo: VecDeque<Undo>,
-    /// Writes ever made, and how many of them are durable.
+    /// The total number of writes. `durable` counts those that are durable.
     pub(super) writes: u64,
     durable: u64,
-    /// When the last flush under way ends.
+    /// The completion time of the last pending flush.
     pub(super) busy_until: Instant,
 }
 
-/// A change, and how to take it back. It was made at `at`, or less than [`GRAIN`] later.
+/// An undo entry for a change made at `at`, or less than [`GRAIN`] later.
 #[derive(Clone, Debug)]
 struct Undo {
     at: Instant,
@@ -37,16 +37,16 @@ struct Undo {
 
 #[derive(Clone, Debug)]
 enum Change {
-    /// So many batches were appended.
+    /// This many batches were appended.
     Appends(u64),
-    /// These were taken off the end, in order.
+    /// These batches were removed from the end.
     Truncate(Vec<Stored>),
-    /// These were taken off the beginning, in order.
+    /// These batches were removed from the start.
     Trim(Vec<Stored>),
 }
 
 impl Undo {
-    /// How many writes it covers.
+    /// Returns the number of writes in this entry.
     fn writes(&self) -> u64 {
         match &self.change {
             Change::Appends(count) => *count,
@@ -55,12 +55,12 @@ impl Undo {
     }
 }
 
-/// Appends this close to each other share an entry.
+/// Appends within this interval share an undo entry.
 const GRAIN: Duration = Duration::from_secs(1);
 
 impl DiskLog {
-    /// An empty log. Its writes count on from `writes`, so that a flush of a log that was there
-    /// before it cannot be taken for one of its own.
+    /// Creates an empty log. Its write count continues from `writes`, so that a pending flush of a
+    /// previous log with the same id does not apply to it.
     pub(super) fn new(name: Arc<LogName>, writes: u64) -> Self {
         DiskLog {
             name,
@@ -74,7 +74,8 @@ impl DiskLog {
     }
 
     pub(super) fn append(&mut self, now: Instant, base: Offset, bytes: Bytes) {
-        // An empty log may go back before its start, and no two batches have one offset.
+        // An empty log can restart below its start offset, and two batches must not share an
+        // offset.
         if self.trimmed.last().is_some_and(|last| end_of(last) > base) {
             self.remove_trimmed(now);
         }
@@ -104,7 +105,7 @@ impl DiskLog {
         self.trimmed.extend(self.batches.pop_front_while(|stored| end_of(stored) <= to));
     }
 
-    /// From now on only a power loss brings back what was trimmed.
+    /// Removes the trimmed batches. After this, only a power loss restores them.
     pub(super) fn remove_trimmed(&mut self, now: Instant) {
         if !self.trimmed.is_empty() {
             self.writes += 1;
@@ -113,7 +114,7 @@ impl DiskLog {
         }
     }
 
-    /// The process has ended before it could remove what was trimmed.
+    /// Restores the trimmed batches, because the process ended before they were removed.
     pub(super) fn keep_trimmed(&mut self) {
         let trimmed = std::mem::take(&mut self.trimmed);
         if !trimmed.is_empty() {
@@ -126,7 +127,8 @@ impl DiskLog {
         self.batches.replace(first.into_iter().chain(rest));
     }
 
-    /// Replaces sealed batches, as Kafka's cleaner does: new files, flushed, then renamed.
+    /// Replaces sealed batches atomically, like Kafka's cleaner, which flushes new files and
+    /// renames them.
     pub(super) fn rewrite(&mut self, from: Offset, to: Offset, new: &[(Offset, Bytes)]) {
         let old: Vec<Stored> = self.batches.iter().cloned().collect();
         let kept_before = old.iter().take_while(|stored| stored.base < from);
@@ -151,7 +153,7 @@ impl DiskLog {
         }
     }
 
-    /// The first `writes` writes are durable.
+    /// Marks the first `writes` writes as durable.
     pub(super) fn flushed(&mut self, writes: u64) {
         while self.durable < writes {
             let Some(oldest) = self.undo.front_mut() else { break };
@@ -169,7 +171,7 @@ impl DiskLog {
         }
     }
 
-    /// What is older than `age` is durable: the kernel has written it back.
+    /// Marks writes older than `age` as durable, because the kernel has written them back.
     pub(super) fn written_back(&mut self, now: Instant, age: Duration) {
         while let Some(oldest) = self.undo.front()
             && now.since(oldest.at) > age + GRAIN
@@ -179,12 +181,12 @@ impl DiskLog {
         }
     }
 
-    /// How many writes a power loss may take back.
+    /// Returns the number of writes that a power loss can undo.
     pub(super) fn unflushed(&self) -> u64 {
         self.writes - self.durable
     }
 
-    /// Whether one of these is an append, by its number from 0.
+    /// Returns whether the unflushed write with this zero-based index is an append.
     pub(super) fn is_append(&self, write: u64) -> bool {
         let mut end = 0;
         let undo = self.undo.iter().find(|undo| {
@@ -194,7 +196,7 @@ impl DiskLog {
         undo.is_some_and(|undo| matches!(undo.change, Change::Appends(_)))
     }
 
-    /// Takes back unflushed writes as a power loss does. Returns which faults that were.
+    /// Undoes unflushed writes as a power loss does, and returns the resulting faults.
     pub(super) fn power_loss(&mut self, keeps: PowerLoss, rng: &mut impl Draw) -> Vec<Fault> {
         let unflushed = self.unflushed();
         if unflushed == 0 {
@@ -209,7 +211,7 @@ impl DiskLog {
         let mut faults = Vec::new();
         let mut first_lost = None;
         for _ in kept..unflushed {
-            first_lost = self.take_back();
+            first_lost = self.undo_last();
         }
         if kept < unflushed {
             faults.push(Fault::LostWrites);
@@ -230,8 +232,8 @@ impl DiskLog {
         faults
     }
 
-    /// Takes the last write back. Returns the batch if it was an append.
-    fn take_back(&mut self) -> Option<Stored> {
+    /// Undoes the last write. Returns the batch if the write was an append.
+    fn undo_last(&mut self) -> Option<Stored> {
         let last = self.undo.back_mut()?;
         match &mut last.change {
             Change::Appends(count) => {
@@ -262,10 +264,10 @@ impl DiskLog {
     }
 }
 
-/// Where the field `lastOffsetDelta` of a batch lies.
+/// The position of `lastOffsetDelta` in a batch.
 const LAST_OFFSET_DELTA: std::ops::Range<usize> = 23..27;
 
-/// The offset after a batch's last record; after its base if its header is torn.
+/// Returns the offset after the last record of a batch, or after its base if the header is torn.
 fn end_of(stored: &Stored) -> Offset {
     let delta = stored.bytes.get(LAST_OFFSET_DELTA).map_or(0, |bytes| {
         i32::from_be_bytes(bytes.try_into().expect("a range of four bytes")).max(0)
@@ -311,7 +313,7 @@ mod tests {
             let mut log = log();
             written(&mut log);
             for _ in kept..5 {
-                log.take_back();
+                log.undo_last();
             }
             assert_eq!(bases(&log), bases_left, "{kept} writes kept");
         }

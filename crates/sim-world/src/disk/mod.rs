@@ -1,4 +1,4 @@
-//! The disk of one process: small files, logs, and what a crash leaves of both.
+//! The disk of one process: small files, logs, and what survives a crash.
 
 mod batches;
 mod image;
@@ -17,19 +17,19 @@ use super::event::Event;
 use super::fault::Fault;
 use crate::value::{Draw, Ratio, Span};
 
-/// How a disk behaves.
+/// The latencies and fault settings of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskFaults {
-    /// Time of a flush, of a save and of a load.
+    /// The latency of a flush. `save` and `load` are the latencies of those operations.
     pub flush: Span,
     pub save: Span,
     pub load: Span,
-    /// How often a write or a flush fails with EIO.
+    /// The probability that a write or a flush fails with EIO.
     pub error: Ratio,
-    /// After how long the kernel writes a dirty page back by itself; none: never.
+    /// The age at which the kernel writes back a dirty page. `None` means never.
     pub writeback: Option<Duration>,
-    /// Checkpoint files are replaced in place and not flushed, so that a crash may tear them
-    /// (`Defect::CheckpointNotFsynced`). Off: a save is atomic and durable.
+    /// Whether checkpoint files are replaced in place without a flush, so that a crash can tear
+    /// them (`Defect::CheckpointNotFsynced`). If false, saves are atomic and durable.
     pub torn_saves: bool,
 }
 
@@ -46,23 +46,23 @@ impl Default for DiskFaults {
     }
 }
 
-/// What a power loss leaves of the writes that were not flushed.
+/// Which unflushed writes survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PowerLoss {
-    /// Any prefix of each log's writes, drawn; the next batch may be torn.
+    /// A random prefix of each log's writes. The next batch may be torn.
     Drawn,
-    /// Only what was flushed.
+    /// None of them.
     KeepNothing,
-    /// All of it.
+    /// All of them.
     KeepAll,
-    /// A drawn prefix, and for sure a part of the batch behind it if there is one.
+    /// A random prefix, and always a part of the next batch if there is one.
     Torn,
 }
 
-/// How a process ends, as its disk sees it.
+/// How a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProcessEnd {
-    /// The page cache lives on.
+    /// Only the process ended, so the page cache survives.
     Process,
     Power(PowerLoss),
 }
@@ -71,54 +71,53 @@ pub(super) enum ProcessEnd {
 pub struct Disk {
     files: BTreeMap<FileKey, Bytes>,
     logs: BTreeMap<LogId, DiskLog>,
-    /// Saves under way, oldest first; no value: the file was deleted meanwhile.
+    /// Pending saves, oldest first. The value is `None` if the file was deleted in the meantime.
     saves: VecDeque<(FileKey, Option<Bytes>)>,
-    /// A save has failed in this life of the process.
+    /// A save has failed in this incarnation of the process.
     pub(super) has_lost_save: bool,
-    /// When the last save or load under way ends.
+    /// The completion time of the last pending save or load.
     busy_until: Instant,
-    /// Checkpoint files that were saved and not flushed, and when: only with `torn_saves`.
+    /// Unflushed checkpoint files and the times of their saves. Used only with `torn_saves`.
     unflushed_files: BTreeMap<FileKey, Instant>,
-    /// The highest count of writes of a removed log. New logs count on from it.
+    /// The highest write count of any removed log. New logs continue from it.
     removed_writes: u64,
-    /// Which life of the disk this is: pending work of an earlier one is lost.
-    pub(super) life: u32,
+    /// The incarnation of the disk. Pending operations of earlier incarnations are dropped.
+    pub(super) incarnation: u32,
     pub(super) is_stalled: bool,
     pub(super) is_full: bool,
-    /// Errors that were asked for and are still to come: for one log, or None for whatever is
-    /// written next.
+    /// Pending injected errors, each for one log, or `None` for the next write of any kind.
     pub(super) fails: Vec<Option<LogId>>,
-    /// Logs of which a write failed and whose process has not been told yet. A driver that met an
-    /// error writes nothing behind it, so that no hole is left in the middle of a log.
+    /// Logs with a failed write that the process has not seen yet. Like a real driver, the disk
+    /// writes nothing after the failure, so a log never has a gap.
     pub(super) fenced: Vec<LogId>,
-    /// What ended while the disk stalled.
+    /// Completions that wait for a stall to end.
     pub(super) waiting: Vec<Event>,
 }
 
 /// Queries.
 impl Disk {
-    /// A file's content as a process that starts now would find it.
+    /// Returns the content of a file, as a process starting now would see it.
     #[must_use]
     pub fn file(&self, file: FileKey) -> Option<&Bytes> {
         self.files.get(&file)
     }
 
-    /// All logs by id.
+    /// Returns all logs, ordered by id.
     pub fn logs(&self) -> impl Iterator<Item = (LogId, &Arc<LogName>)> {
         self.logs.iter().map(|(id, log)| (*id, &log.name))
     }
 
-    /// The stored batches of a log, with the base offsets under which they were appended; none if
-    /// there is no such log.
+    /// Returns the stored batches of a log, each with the base offset at which it was appended. An
+    /// unknown log has none.
     pub fn batches(&self, log: LogId) -> impl Iterator<Item = (Offset, &Bytes)> {
         let log = self.logs.get(&log);
         log.into_iter().flat_map(|log| log.batches.iter().map(|one| (one.base, &one.bytes)))
     }
 
-    /// The empty disk that takes the place of a wiped one; it is as full and as slow.
+    /// Returns the empty replacement of a wiped disk. It stays full or stalled if the old one was.
     pub(super) fn blank(old: &Disk) -> Disk {
         Disk {
-            life: old.life.wrapping_add(1),
+            incarnation: old.incarnation.wrapping_add(1),
             is_stalled: old.is_stalled,
             is_full: old.is_full,
             ..Disk::default()
@@ -139,7 +138,7 @@ impl Disk {
         self.files.insert(file, content);
     }
 
-    /// Begins a save that takes `time`; answers when it ends.
+    /// Starts a save that takes `time`, and returns its completion time.
     pub(super) fn save(
         &mut self,
         now: Instant,
@@ -151,16 +150,16 @@ impl Disk {
         self.busy(now, time)
     }
 
-    /// Loads and saves end in their order.
+    /// Returns the completion time of a load or save. They complete in order.
     pub(super) fn busy(&mut self, now: Instant, time: Duration) -> Instant {
         self.busy_until = self.busy_until.max(now + time);
         self.busy_until
     }
 
-    /// The oldest save under way ends.
+    /// Completes the oldest pending save.
     pub(super) fn saved(&mut self, now: Instant, file: FileKey, faults: &DiskFaults) {
-        let (key, value) = self.saves.pop_front().expect("a save that ends was under way");
-        assert_eq!(key, file, "saves end in their order");
+        let (key, value) = self.saves.pop_front().expect("a completed save was pending");
+        assert_eq!(key, file, "saves complete in order");
         self.remove_trimmed(now);
         let Some(value) = value else { return };
         self.files.insert(file, value);
@@ -169,7 +168,7 @@ impl Disk {
         }
     }
 
-    /// A save that fails leaves the old or the new content.
+    /// Applies a failed save, which leaves either the old or the new content.
     pub(super) fn save_failed(&mut self, file: FileKey, value: Bytes, rng: &mut impl Draw) {
         if rng.chance(1, 2) {
             self.files.insert(file, value);
@@ -185,9 +184,9 @@ impl Disk {
     }
 }
 
-/// Logs. Reads and writes of a log that does not exist are bugs of the process.
+/// Logs. Writing to a log that does not exist is a bug in the process.
 impl Disk {
-    /// An empty log; one of the same id that was there is removed.
+    /// Creates an empty log, replacing any log with the same id.
     pub(super) fn create(&mut self, log: LogId, name: Arc<LogName>) {
         self.remove(log);
         self.logs.insert(log, DiskLog::new(name, self.removed_writes));
@@ -223,7 +222,8 @@ impl Disk {
         self.remove_trimmed(now);
     }
 
-    /// No trim overtakes a save.
+    /// Removes trimmed batches, unless a save is pending or has failed. A trim never overtakes a
+    /// save.
     fn remove_trimmed(&mut self, now: Instant) {
         if self.saves.is_empty() && !self.has_lost_save {
             self.logs.values_mut().for_each(|log| log.remove_trimmed(now));
@@ -236,28 +236,29 @@ impl Disk {
         self.log(log).rewrite(from, to, &new);
     }
 
-    /// Begins a flush; answers when it ends and which writes it will have made durable.
+    /// Starts a flush. Returns its completion time, and the write count that it makes durable.
     pub(super) fn flush(&mut self, now: Instant, time: Duration, log: LogId) -> (Instant, u64) {
         let log = self.log(log);
         log.busy_until = log.busy_until.max(now + time);
         (log.busy_until, log.writes)
     }
 
-    /// A flush ends. The log may be gone by now.
+    /// Completes a flush. The log may have been removed in the meantime.
     pub(super) fn flushed(&mut self, log: LogId, writes: u64) {
         if let Some(log) = self.logs.get_mut(&log) {
             log.flushed(writes);
         }
     }
 
-    /// Batches with `from <= base < to`.
+    /// Returns the batches with `from <= base < to`.
     pub(super) fn read(&self, log: LogId, from: Offset, to: Offset) -> Vec<Bytes> {
         let Some(log) = self.logs.get(&log) else { return Vec::new() };
         let range = log.batches.from(from).take_while(|stored| stored.base < to);
         range.map(|stored| stored.bytes.clone()).collect()
     }
 
-    /// Batches from the one that holds `from`, up to a size, but at least one.
+    /// Returns batches starting with the one that contains `from`, up to `max_bytes` but at least
+    /// one.
     pub(super) fn load(&self, log: LogId, from: Offset, max_bytes: u32) -> Arc<[Bytes]> {
         let Some(log) = self.logs.get(&log) else { return Arc::new([]) };
         let first = log.batches.iter().take_while(|stored| stored.base <= from).last();
@@ -279,7 +280,7 @@ impl Disk {
 
 /// Crashes, power losses and bit rot.
 impl Disk {
-    /// The process dies, or its machine loses power. Returns which faults the disk had by that.
+    /// Applies a crash or a power loss, and returns the disk faults that it caused.
     pub(super) fn end(
         &mut self,
         now: Instant,
@@ -292,7 +293,7 @@ impl Disk {
         self.has_lost_save = false;
         self.logs.values_mut().for_each(DiskLog::keep_trimmed);
         let ProcessEnd::Power(keeps) = end else { return delivered };
-        self.life = self.life.wrapping_add(1);
+        self.incarnation = self.incarnation.wrapping_add(1);
         self.waiting.clear();
         for log in self.logs.values_mut() {
             if let Some(age) = faults.writeback {
@@ -310,7 +311,7 @@ impl Disk {
         delivered
     }
 
-    /// Of the saves under way, any prefix has happened; the next one may be torn.
+    /// Applies a random prefix of the pending saves. The next save may be torn.
     fn end_saves(&mut self, faults: &DiskFaults, rng: &mut impl Draw) -> Vec<Fault> {
         let mut delivered = Vec::new();
         self.busy_until = Instant::ZERO;
@@ -332,7 +333,7 @@ impl Disk {
         delivered
     }
 
-    /// Keeps a part of a file only.
+    /// Truncates a file to a random prefix. Returns false if it is missing or empty.
     fn tear(&mut self, file: FileKey, rng: &mut impl Draw) -> bool {
         let Some(value) = self.files.get_mut(&file).filter(|value| !value.is_empty()) else {
             return false;
@@ -341,7 +342,7 @@ impl Disk {
         true
     }
 
-    /// Flips a bit of a stored batch: of the one at `base`, or of any.
+    /// Flips a bit in the stored batch at `base`, or in a random batch if `base` is `None`.
     pub(super) fn rot(&mut self, log: LogId, base: Option<Offset>, rng: &mut impl Draw) -> bool {
         let Some(log) = self.logs.get_mut(&log) else { return false };
         let index = match base {
@@ -364,7 +365,7 @@ impl Disk {
     }
 }
 
-/// The files that Kafka calls checkpoints: a broker can rebuild their content.
+/// Returns whether a file is a checkpoint, whose content a broker can rebuild.
 fn is_checkpoint(file: FileKey) -> bool {
     match file {
         FileKey::HighWatermarks
@@ -383,17 +384,17 @@ fn base_of(batch: &[u8]) -> Option<Offset> {
     Some(Offset(i64::from_be_bytes(bytes.try_into().expect("a range of eight bytes"))))
 }
 
-/// Where the part of a batch begins that its checksum protects, counting the magic byte and the
-/// checksum: Kafka cannot notice a flip of the base offset or of the leader epoch before it.
+/// The start of the part of a batch where corruption is detectable, including the magic byte and
+/// the CRC. Kafka cannot detect a flip in the base offset or the leader epoch before it.
 const PROTECTED: usize = 16;
 
-/// Draws a byte of the protected part of a batch, and a bit of it; none if it has no such part.
+/// Picks a byte and a bit in the protected part of a batch. Returns `None` if that part is empty.
 pub(super) fn place_to_flip(batch: &Bytes, rng: &mut impl Draw) -> Option<(usize, u64)> {
     let len = batch.len().checked_sub(PROTECTED).filter(|len| *len > 0)?;
     Some((PROTECTED + rng.place(len), rng.under(8)))
 }
 
-/// A copy with that bit flipped; none if the batch is shorter.
+/// Returns a copy with the bit flipped, or `None` if the batch is too short.
 pub(super) fn flip_at(batch: &Bytes, byte: usize, bit: u64) -> Option<Bytes> {
     let mut copy = batch.to_vec();
     *copy.get_mut(byte)? ^= 1 << bit;

@@ -13,7 +13,7 @@ fn sleeping() -> (World<Peer>, ProcessId) {
     (world, process)
 }
 
-/// When the process was woken by its deadline, in milliseconds of true time from the start.
+/// Returns the true time in milliseconds at which the deadline woke the process.
 fn woken_after(mut world: World<Peer>, process: ProcessId) -> Option<u128> {
     for _ in 0..5_000 {
         if world.node(process).expect("up").seen.len() > 1 {

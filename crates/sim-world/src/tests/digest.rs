@@ -1,4 +1,4 @@
-//! Digests: equal where they must be, and different wherever anything differs.
+//! Digests of equal runs are equal, and any difference changes them.
 
 use seedlog::ids::CallId;
 
@@ -6,7 +6,7 @@ use super::peer::*;
 use crate::value::Ratio;
 use crate::{Digest, NetworkFaults, PowerLoss, ProcessId, Stepped, World};
 
-/// A busy pair under faults, somewhere in the middle of its run.
+/// Returns a client and a server with faults and messages in flight.
 fn busy(seed: u64) -> (World<Peer>, ProcessId, ProcessId) {
     let (mut world, server, client) = pair(seed);
     let half = Ratio::new(1, 2);
@@ -19,7 +19,7 @@ fn busy(seed: u64) -> (World<Peer>, ProcessId, ProcessId) {
     });
     send(&mut world, client, 1..=50);
     world.run_for(millis(20), &mut ());
-    assert!(world.pending() > 10, "it stands in the middle");
+    assert!(world.pending() > 10, "messages are still in flight");
     (world, server, client)
 }
 
@@ -36,7 +36,7 @@ fn the_same_seed_twice_gives_the_same_digest_and_another_seed_another_one() {
 }
 
 #[test]
-fn a_fork_runs_on_as_its_origin_does_until_they_are_treated_differently() {
+fn a_fork_matches_its_origin_until_their_inputs_differ() {
     let (world, server, client) = busy(1);
     let fork = world.clone();
     assert_eq!(end(world.clone()), end(fork.clone()));
@@ -52,26 +52,30 @@ fn a_fork_runs_on_as_its_origin_does_until_they_are_treated_differently() {
     let mut all: Vec<Digest> = changed.into_iter().chain([end(world)]).collect();
     all.sort_unstable();
     all.dedup();
-    assert_eq!(all.len(), 5, "each change shows");
+    assert_eq!(all.len(), 5, "each change alters the digest");
 }
 
 #[test]
-fn the_first_event_at_which_two_runs_part_can_be_found() {
+fn the_digest_locates_the_first_divergent_event() {
     let (mut one, _, client) = busy(1);
     let mut other = one.clone();
     other.jump_clock(client, 1);
     let mut same = one.clone();
-    let mut parted = Vec::new();
+    let mut diverged = Vec::new();
     while one.pending() > 0 {
         let stepped = one.step(&mut ());
         assert_eq!(other.step(&mut ()), stepped);
         same.step(&mut ());
         assert_eq!(one.digest(), same.digest());
         if one.digest() != other.digest() {
-            parted.push(stepped);
+            diverged.push(stepped);
         }
     }
-    assert_eq!(parted[0], Stepped::Delivered(client), "the first to read the clock that jumped");
+    assert_eq!(
+        diverged[0],
+        Stepped::Delivered(client),
+        "the client is the first to read the changed clock"
+    );
 }
 
 #[test]

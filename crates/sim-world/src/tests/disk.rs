@@ -74,7 +74,7 @@ fn a_power_loss_keeps_any_prefix_of_what_was_not_flushed() {
 }
 
 #[test]
-fn a_flush_under_way_counts_only_when_it_ends_even_if_the_process_is_dead_by_then() {
+fn a_flush_is_durable_on_completion_even_after_a_crash() {
     for crash_after_ms in [0, 20] {
         let (mut world, process) = disk(1, writer);
         world.set_disk(
@@ -90,12 +90,16 @@ fn a_flush_under_way_counts_only_when_it_ends_even_if_the_process_is_dead_by_the
         assert_eq!(stored(&world, process), if crash_after_ms > 10 { 3 } else { 0 });
         world.start(process, &mut ());
         world.run_for(millis(50), &mut ());
-        assert_eq!(count(&world, process, is_flushed), 0, "an answer to another incarnation");
+        assert_eq!(
+            count(&world, process, is_flushed),
+            0,
+            "the completion belongs to an earlier incarnation"
+        );
     }
 }
 
 #[test]
-fn a_stalled_disk_ends_nothing_until_it_goes_on() {
+fn a_stalled_disk_completes_nothing_until_it_resumes() {
     let (mut world, process) = disk(1, writer);
     world.stall_disk(process, true);
     send(&mut world, process, 1..=1);
@@ -111,7 +115,7 @@ fn a_stalled_disk_ends_nothing_until_it_goes_on() {
 }
 
 #[test]
-fn an_error_loses_the_write_and_tells_the_process() {
+fn an_error_loses_the_write_and_is_reported() {
     let (mut world, process) = written(1, 2, 0);
     world.fail_disk(process, Some(LOG));
     send(&mut world, process, 3..=3);
@@ -126,7 +130,7 @@ fn an_error_loses_the_write_and_tells_the_process() {
 }
 
 #[test]
-fn nothing_is_written_behind_a_failed_write_until_the_process_knows() {
+fn writes_after_a_failure_are_dropped_until_it_is_reported() {
     let (mut world, process) = written(1, 2, 0);
     world.fail_disk(process, Some(LOG));
     send(&mut world, process, 3..=5);
@@ -136,11 +140,15 @@ fn nothing_is_written_behind_a_failed_write_until_the_process_knows() {
     send(&mut world, process, 6..=6);
     world.run_for(millis(10), &mut ());
     let last = world.disk(process).batches(LOG).last().expect("one");
-    assert_eq!((last.0, last.1.len()), (Offset(5), 40), "it may go on if it wants to");
+    assert_eq!(
+        (last.0, last.1.len()),
+        (Offset(5), 40),
+        "the process can write again after the error"
+    );
 }
 
 #[test]
-fn errors_come_as_often_as_their_ratio_says() {
+fn errors_occur_at_the_configured_rate() {
     let (mut world, process) = disk(1, writer);
     world.set_disk(process, DiskFaults { error: Ratio::new(1, 4), ..Default::default() });
     for number in 1..=100 {
@@ -153,7 +161,7 @@ fn errors_come_as_often_as_their_ratio_says() {
 }
 
 #[test]
-fn a_full_disk_takes_nothing_until_there_is_room() {
+fn a_full_disk_rejects_writes_until_it_has_space() {
     let (mut world, process) = disk(1, writer);
     world.fill_disk(process, true);
     send(&mut world, process, 1..=1);
@@ -185,7 +193,7 @@ fn rot_flips_one_bit_of_one_stored_batch() {
     assert_eq!(delivered(&world, Fault::BitRot), 2);
 }
 
-/// What a crash in the middle of a save leaves of the file, over many seeds.
+/// Returns the file that a crash during a save leaves, for each of many seeds.
 fn after_a_crash_in_a_save(faults: &DiskFaults, power: bool) -> Vec<Option<Bytes>> {
     let crash = |seed| {
         let (mut world, process) = disk(seed, writer);
@@ -212,7 +220,7 @@ fn a_crash_leaves_the_old_or_the_new_file() {
     assert!(files.iter().flatten().all(|file| file == NEW));
     assert!((10..40).contains(&files.iter().flatten().count()));
     let files = after_a_crash_in_a_save(&DiskFaults::default(), true);
-    assert!(files.iter().all(|file| file.as_deref() == Some(NEW)), "saved is durable");
+    assert!(files.iter().all(|file| file.as_deref() == Some(NEW)), "a completed save is durable");
 }
 
 #[test]
@@ -227,7 +235,7 @@ fn a_save_in_place_may_be_torn_by_a_crash_and_lost_by_a_power_loss() {
 }
 
 #[test]
-fn an_answer_that_names_stored_batches_is_sent_with_their_bytes() {
+fn stored_ranges_in_a_response_are_replaced_with_bytes() {
     let (world, process) = written(1, 5, 0);
     let range = LogRange { log: LOG, from: Offset(1), to: Offset(3), bytes: 80 };
     let partition = fetch::FetchedPartition {
@@ -247,7 +255,7 @@ fn an_answer_that_names_stored_batches_is_sent_with_their_bytes() {
         partitions: vec![partition],
     }));
     world.resolve(process, &mut response);
-    let Response::Fetch(response) = response.as_ref() else { panic!("it was one") };
+    let Response::Fetch(response) = response.as_ref() else { panic!("expected a Fetch response") };
     let chunks = response.partitions[0].records.chunks();
     assert_eq!(chunks.iter().map(|chunk| chunk[0]).collect::<Vec<_>>(), [2, 3]);
     assert_eq!(world.seed(), Seed(1));

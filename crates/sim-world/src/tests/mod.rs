@@ -1,4 +1,5 @@
-//! Conformance: every fault does what it says and is counted, and digests tell worlds apart.
+//! Tests that every fault has its documented effect and is counted, and that digests detect
+//! differences.
 
 mod clock;
 mod digest;

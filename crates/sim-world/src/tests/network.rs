@@ -10,7 +10,7 @@ use crate::{Fault, Hold, MessageKind, NetworkFaults, ProcessId, Seed, World, Wor
 
 const HALF: Ratio = Ratio::new(1, 2);
 
-/// Faults of the link from client to server only.
+/// Returns a connected pair with faults only on the link from the client to the server.
 fn to_server(faults: impl FnOnce(&mut NetworkFaults)) -> (World<Peer>, ProcessId, ProcessId) {
     let (mut world, server, client) = pair(7);
     let mut network = NetworkFaults::default();
@@ -99,7 +99,7 @@ fn corruption_flips_one_bit_that_the_checksum_protects() {
 }
 
 #[test]
-fn a_reset_closes_both_ends_and_loses_what_is_under_way() {
+fn a_reset_closes_both_ends_and_loses_messages_in_flight() {
     let (mut world, server, client) = to_server(|faults| faults.reset = Ratio::ALWAYS);
     send(&mut world, client, 1..=1);
     world.run_for(millis(10), &mut ());
@@ -109,7 +109,7 @@ fn a_reset_closes_both_ends_and_loses_what_is_under_way() {
 }
 
 #[test]
-fn a_break_takes_all_that_follows_one_way_until_both_ends_are_told() {
+fn a_break_loses_later_messages_one_way_until_both_ends_close() {
     let (mut world, server, client) = to_server(|faults| {
         faults.breaks = HALF;
         faults.broken_for = Span::exactly(millis(300));
@@ -119,16 +119,16 @@ fn a_break_takes_all_that_follows_one_way_until_both_ends_are_told() {
     let arrived = numbers(&world, server);
     let all: Vec<i64> = (1..=40).collect();
     assert!(arrived.len() < 40 && arrived == all[..arrived.len()], "{arrived:?}");
-    assert_eq!(count(&world, client, is_response), arrived.len(), "the way back is open");
+    assert_eq!(count(&world, client, is_response), arrived.len(), "the reverse direction works");
     let closed = |world: &World<Peer>, process| count(world, process, is_closed);
-    assert_eq!((closed(&world, server), closed(&world, client)), (0, 0), "nobody is told");
+    assert_eq!((closed(&world, server), closed(&world, client)), (0, 0), "no end is notified");
     world.run_for(millis(20), &mut ());
     assert_eq!((closed(&world, server), closed(&world, client)), (1, 1));
     assert_eq!((delivered(&world, Fault::Break), delivered(&world, Fault::Reset)), (1, 0));
 }
 
 #[test]
-fn whoever_closes_a_broken_connection_is_not_heard_before_it_is_given_up() {
+fn a_close_on_a_broken_connection_is_not_delivered() {
     let (mut world, server, client) = to_server(|faults| {
         faults.breaks = Ratio::ALWAYS;
         faults.broken_for = Span::exactly(millis(300));
@@ -142,7 +142,7 @@ fn whoever_closes_a_broken_connection_is_not_heard_before_it_is_given_up() {
 }
 
 #[test]
-fn a_reset_on_request_does_the_same() {
+fn an_injected_reset_closes_both_ends() {
     let (mut world, server, client) = pair(1);
     send(&mut world, client, 1..=1);
     assert_eq!(world.reset(server, client), 1);
@@ -153,7 +153,7 @@ fn a_reset_on_request_does_the_same() {
 }
 
 #[test]
-fn a_blocked_link_loses_one_way_and_healing_resets_what_lost() {
+fn a_blocked_link_loses_one_way_and_unblocking_resets_it() {
     for blocks_requests in [true, false] {
         let (mut world, server, client) = pair(1);
         let (from, to) = if blocks_requests { (client, server) } else { (server, client) };
@@ -163,7 +163,7 @@ fn a_blocked_link_loses_one_way_and_healing_resets_what_lost() {
         world.run_for(millis(2_000), &mut ());
         assert_eq!(numbers(&world, server).len(), if blocks_requests { 0 } else { 3 });
         assert_eq!(count(&world, client, is_response), 0);
-        assert_eq!(count(&world, client, is_closed), 0, "nobody is told");
+        assert_eq!(count(&world, client, is_closed), 0, "no end is notified");
         assert_eq!(delivered(&world, Fault::Block), 3);
         world.unblock(from, to);
         world.run_for(millis(10), &mut ());
@@ -177,7 +177,7 @@ fn a_blocked_link_loses_one_way_and_healing_resets_what_lost() {
     }
 }
 
-/// A client that starts with its link blocked, in one direction or the other.
+/// Starts a client whose link is blocked in one direction.
 fn dials_while_blocked(back: bool) -> (World<Peer>, ProcessId, ProcessId) {
     let mut world = World::new(Seed(1), WorldConfig::default());
     let server = add(&mut world, "server", server);
@@ -193,7 +193,7 @@ fn dials_while_blocked(back: bool) -> (World<Peer>, ProcessId, ProcessId) {
 }
 
 #[test]
-fn dialling_over_a_blocked_link_waits_for_healing_or_gives_up_after_ten_seconds() {
+fn connecting_over_a_blocked_link_retries_for_ten_seconds() {
     for back in [true, false] {
         let is_opened = |input: &Input| matches!(input, Input::Opened { .. });
         let (mut world, _, client) = dials_while_blocked(back);
@@ -211,16 +211,16 @@ fn dialling_over_a_blocked_link_waits_for_healing_or_gives_up_after_ten_seconds(
 }
 
 #[test]
-fn dialling_nobody_is_refused() {
+fn connecting_to_a_stopped_process_is_refused() {
     let (mut world, server, client) = pair(1);
     world.crash(server, &mut ());
     call(&mut world, client, RECONNECT);
     world.run_for(millis(10), &mut ());
-    assert_eq!(count(&world, client, is_closed), 1, "the old one it has closed itself");
+    assert_eq!(count(&world, client, is_closed), 1, "the client closed the old connection itself");
 }
 
 #[test]
-fn a_process_that_does_not_listen_yet_refuses_whoever_dials() {
+fn connections_are_refused_until_a_process_listens() {
     let is_opened = |input: &Input| matches!(input, Input::Opened { .. });
     let mut world = World::new(Seed(1), WorldConfig::default());
     let server = add(&mut world, "server", late);
@@ -278,7 +278,7 @@ fn a_hold_keeps_the_chosen_message_until_it_is_released() {
 }
 
 #[test]
-fn a_hold_may_ask_for_content_and_be_discarded() {
+fn a_hold_can_match_content_and_be_discarded() {
     let (mut world, server, client) = pair(1);
     let hold = world.hold(Hold {
         content: Some(|payload| {
@@ -311,9 +311,9 @@ fn a_held_message_of_a_closed_connection_still_arrives() {
     assert_eq!(count(&world, server, is_closed), 1);
 }
 
-/// The end of a connection waits behind its messages, and is none of them.
+/// A connection close waits behind held messages, but does not count as one.
 #[test]
-fn held_messages_are_let_go_one_by_one_over_closed_connections() {
+fn held_messages_are_released_one_by_one_on_closed_connections() {
     let (mut world, server, client) = pair(1);
     let hold = world.hold(Hold { limit: 2, ..hold_of(client, server) });
     send(&mut world, client, 1..=1);
@@ -330,7 +330,7 @@ fn held_messages_are_let_go_one_by_one_over_closed_connections() {
 }
 
 #[test]
-fn what_an_old_connection_still_carries_arrives_late() {
+fn messages_on_a_closed_connection_can_arrive_late() {
     let (mut world, server, client) = to_server(|faults| {
         faults.old_connection = Ratio::ALWAYS;
         faults.delay_by = Span::exactly(millis(50));

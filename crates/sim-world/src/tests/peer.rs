@@ -1,5 +1,5 @@
-//! A scripted process: it remembers what it saw, and answers as its test says.
-#![expect(clippy::wildcard_enum_match_arm, reason = "a script looks at a few inputs only")]
+//! A scripted test process that records its inputs.
+#![expect(clippy::wildcard_enum_match_arm, reason = "a script handles only a few inputs")]
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use seedlog::time::{Duration, Instant, Now};
 
 use crate::{Node, ProcessId, Seed, World, WorldConfig};
 
-/// What a peer does with an input.
+/// Handles one input of a peer.
 pub(super) type Script = fn(&mut Peer, &Input, &mut Effects);
 
 #[derive(Clone)]
@@ -76,7 +76,7 @@ pub(super) fn endpoint(name: &str) -> Endpoint {
     Endpoint { host: name.into(), port: 9092 }
 }
 
-/// A heartbeat whose offset is a number to know it by.
+/// Returns a heartbeat request that carries `number` as its offset.
 pub(super) fn numbered(number: i64) -> Arc<Request> {
     Arc::new(Request::BrokerHeartbeat(BrokerHeartbeatRequest {
         node: NodeId(1),
@@ -87,7 +87,7 @@ pub(super) fn numbered(number: i64) -> Arc<Request> {
     }))
 }
 
-/// The numbers of the requests that a peer has got, in order.
+/// Returns the numbers of the requests that a peer has received, in order.
 pub(super) fn numbers(world: &World<Peer>, process: ProcessId) -> Vec<i64> {
     let node = world.node(process).expect("up");
     let requests = node.seen.iter().filter_map(|(_, input)| match input {
@@ -115,7 +115,7 @@ pub(super) fn is_response(input: &Input) -> bool {
     matches!(input, Input::Response { .. })
 }
 
-/// Wakes once more, a second after its start.
+/// Wakes one more time, a second after the start.
 pub(super) fn sleeper(peer: &mut Peer, input: &Input, _: &mut Effects) {
     if let Input::Wake = input {
         peer.deadline = match peer.deadline {
@@ -125,7 +125,7 @@ pub(super) fn sleeper(peer: &mut Peer, input: &Input, _: &mut Effects) {
     }
 }
 
-/// Answers every request.
+/// Responds to every request.
 pub(super) fn server(_: &mut Peer, input: &Input, out: &mut Effects) {
     if let Input::Request { from, correlation, .. } = input {
         let response = Response::BrokerHeartbeat(BrokerHeartbeatResponse {
@@ -139,13 +139,13 @@ pub(super) fn server(_: &mut Peer, input: &Input, out: &mut Effects) {
     }
 }
 
-/// Opens its port at the first call.
+/// Starts listening at the first call.
 pub(super) fn late(peer: &mut Peer, input: &Input, _: &mut Effects) {
     peer.listens = matches!(input, Input::Call { .. });
 }
 
-/// Connects to `server` at once, and again when told; call N sends heartbeat N, a negative call
-/// does something else: see the constants below.
+/// Connects to `server` at start. Call N sends heartbeat N. The special calls are the constants
+/// below.
 pub(super) fn client(_: &mut Peer, input: &Input, out: &mut Effects) {
     match input {
         Input::Wake => out.push(Effect::Connect { conn: CONN, to: endpoint("server") }),
@@ -180,7 +180,7 @@ pub(super) const HALT: CallId = CallId(u64::MAX - 4);
 /// What [`SAVE`] writes.
 pub(super) const NEW: &[u8] = b"the new content";
 
-/// A batch of zeroes.
+/// Returns a Produce request with a batch of zeros.
 pub(super) fn produce() -> Arc<Request> {
     let partition = ProducePartition {
         topic: TopicRef::Name("t".into()),
@@ -196,7 +196,7 @@ pub(super) fn produce() -> Arc<Request> {
     }))
 }
 
-/// Creates a log at the first start. Call 0 flushes; call N appends the batch at N - 1 to it.
+/// Creates a log at the first start. Call 0 flushes it, and call N appends a batch at offset N - 1.
 pub(super) fn writer(peer: &mut Peer, input: &Input, out: &mut Effects) {
     match input {
         Input::Wake if peer.survived.logs.is_empty() => {
@@ -233,7 +233,7 @@ pub(super) fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// A server and a client with an open connection.
+/// Returns a server and a client with an open connection.
 pub(super) fn pair(seed: u64) -> (World<Peer>, ProcessId, ProcessId) {
     let mut world = World::new(Seed(seed), WorldConfig::default());
     let server = add(&mut world, "server", server);
@@ -254,7 +254,7 @@ pub(super) fn send(
     numbers.for_each(|number| call(world, client, CallId(number)));
 }
 
-/// One process with a log, with a script of its own.
+/// Returns a world with one started process that runs `script`.
 pub(super) fn disk(seed: u64, script: Script) -> (World<Peer>, ProcessId) {
     let mut world = World::new(Seed(seed), WorldConfig::default());
     let process = add(&mut world, "writer", script);

@@ -38,14 +38,18 @@ fn a_crash_closes_the_connections_and_a_restart_is_a_new_incarnation() {
 }
 
 #[test]
-fn a_process_that_is_down_takes_no_call_and_no_wake() {
+fn a_stopped_process_receives_no_calls_or_wakeups() {
     let (mut world, _, client) = pair(1);
     world.crash(client, &mut ());
     call(&mut world, client, CallId(1));
     world.run_for(millis(10), &mut ());
     assert_eq!(world.pending(), 0);
     world.crash(client, &mut ());
-    assert_eq!(world.delivered_faults().get(Fault::Crash), 1, "the dead do not die again");
+    assert_eq!(
+        world.delivered_faults().get(Fault::Crash),
+        1,
+        "crashing a stopped process is not counted"
+    );
 }
 
 #[test]
@@ -57,7 +61,7 @@ fn a_power_loss_leaves_peers_hanging_until_they_send_to_a_machine_that_is_back()
     assert_eq!(count(&world, client, is_closed), 0);
     world.start(server, &mut ());
     world.run_for(millis(500), &mut ());
-    assert_eq!(count(&world, client, is_closed), 0, "an idle connection learns nothing");
+    assert_eq!(count(&world, client, is_closed), 0, "an idle connection does not see the restart");
     send(&mut world, client, 2..=2);
     world.run_for(millis(10), &mut ());
     assert_eq!(count(&world, client, is_closed), 1);
@@ -103,7 +107,11 @@ fn a_pause_delays_the_deadline_and_may_begin_before_the_first_step() {
     world.run_for(millis(1), &mut ());
     assert_eq!(world.node(process).expect("up").seen.len(), 2);
     world.run_for(millis(60_000), &mut ());
-    assert_eq!(world.node(process).expect("up").seen.len(), 2, "the far future never comes");
+    assert_eq!(
+        world.node(process).expect("up").seen.len(),
+        2,
+        "`Instant::FAR` never wakes a process"
+    );
 }
 
 #[test]
@@ -148,14 +156,14 @@ fn a_wiped_process_finds_nothing_and_a_new_config_counts_at_the_next_start() {
     assert_eq!(world.delivered_faults().get(Fault::Reconfigure), 1);
     assert_eq!(world.delivered_faults().get(Fault::Wipe), 1);
     world.run_for(millis(10), &mut ());
-    assert_eq!(world.disk(process).logs().count(), 0, "the sleeper creates none");
+    assert_eq!(world.disk(process).logs().count(), 0, "the sleeper creates no log");
 }
 
-/// Writes down what it is told.
+/// Records every observer call.
 #[derive(Default)]
-struct Diary(Vec<String>);
+struct Recorder(Vec<String>);
 
-impl Observer<Peer> for Diary {
+impl Observer<Peer> for Recorder {
     fn delivered(&mut self, world: &World<Peer>, process: ProcessId, input: &Input) {
         let seen = world.node(process).expect("up").seen.len();
         let name = format!("{input:?}");
@@ -176,15 +184,15 @@ impl Observer<Peer> for Diary {
 }
 
 #[test]
-fn an_observer_is_told_before_each_step_and_before_its_effects_are_carried_out() {
-    let mut diary = Diary::default();
+fn an_observer_is_called_before_each_step_and_its_effects() {
+    let mut recorder = Recorder::default();
     let (mut world, process) = disk(1, writer);
     call(&mut world, process, CallId(1));
-    world.run_for(millis(1), &mut diary);
-    world.crash(process, &mut diary);
-    world.start(process, &mut diary);
+    world.run_for(millis(1), &mut recorder);
+    world.crash(process, &mut recorder);
+    world.start(process, &mut recorder);
     assert_eq!(
-        diary.0,
+        recorder.0,
         ["writer takes Call as number 1", "1 effects, 0 stored", "Crashed false", "Started true"]
     );
 }
