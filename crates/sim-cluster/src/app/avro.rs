@@ -1,5 +1,7 @@
-//! Values as Avro, each with the fingerprint of the schema that it was written with (Avro's
-//! single-object encoding).
+//! Avro's single-object encoding, in which each value carries the fingerprint of its writer schema.
+//!
+//! The messages of decoding errors are hashed into the digest of a run, so rewording one changes
+//! digests.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -16,20 +18,20 @@ use serde::de::DeserializeOwned;
 
 /// A type whose values have an Avro schema.
 pub trait Described: Serialize + DeserializeOwned + 'static {
-    /// The schema that its values are written with, as JSON.
+    /// The writer schema, as JSON.
     const SCHEMA: &'static str;
-    /// Older schemas, of values that may still be in a topic. Fields that these lack need a default
-    /// in [`Described::SCHEMA`].
+    /// Older schemas that values in a topic may still use. Fields that they lack need a default in
+    /// [`Described::SCHEMA`].
     const OLDER: &'static [&'static str] = &[];
 }
 
-/// What a value begins with; then comes the fingerprint of its schema, then its datum.
+/// The prefix of a value. It is followed by the schema fingerprint and the datum.
 const MARKER: [u8; 2] = [0xC3, 0x01];
 
 /// CRC-64-AVRO of a schema's canonical form, little-endian.
 type Fingerprint = [u8; 8];
 
-/// Writes values of one type by its schema, and reads those of older schemas too.
+/// A codec that writes values with the current schema, and also reads values of older schemas.
 pub struct Avro<T> {
     own: Fingerprint,
     schemas: BTreeMap<Fingerprint, Schema>,
@@ -41,8 +43,8 @@ fn fingerprint(schema: &Schema) -> Fingerprint {
     bytes.try_into().expect("a CRC of 64 bits has eight bytes")
 }
 
-/// The rest of a datum. The library reads a truncated union as null, so it is noted here whether it
-/// asked for more bytes than there were.
+/// The unread part of a datum. The library decodes a truncated union as null, so `is_short` records
+/// whether it read past the end.
 struct Datum<'a> {
     rest: &'a [u8],
     is_short: bool,
@@ -56,13 +58,17 @@ impl Read for Datum<'_> {
 }
 
 impl<T: Described> Avro<T> {
+    /// Creates the codec.
+    ///
     /// # Panics
     /// If a schema of the type is invalid.
     #[must_use]
     pub fn new() -> Self {
         let parse = |text: &str| match Schema::parse_str(text) {
             Ok(schema) => (fingerprint(&schema), schema),
-            Err(error) => panic!("{} has no schema: {error}", std::any::type_name::<T>()),
+            Err(error) => {
+                panic!("{} has an invalid Avro schema: {error}", std::any::type_name::<T>())
+            }
         };
         let (own, schema) = parse(T::SCHEMA);
         let mut schemas: BTreeMap<_, _> = T::OLDER.iter().map(|text| parse(text)).collect();
@@ -88,7 +94,7 @@ impl<T: Described> Codec<T> for Avro<T> {
         let mut bytes = [&MARKER[..], &self.own].concat();
         let writer = GenericDatumWriter::builder(&self.schemas[&self.own]).build();
         let written = writer.and_then(|writer| writer.write_ser(&mut bytes, value));
-        written.expect("values of a type follow its schema");
+        written.expect("the value matches the schema of its type");
         bytes.into()
     }
 
@@ -133,7 +139,7 @@ mod tests {
             {"name": "name", "type": ["null", "string"], "default": null}]}"#;
     }
 
-    /// As it became later.
+    /// A later version of `Seat`.
     #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
     struct Newer {
         row: i64,
@@ -154,14 +160,14 @@ mod tests {
     }
 
     fn reason<T: Described + std::fmt::Debug>(bytes: &[u8]) -> String {
-        Avro::<T>::new().decode(bytes).expect_err("it is malformed").0
+        Avro::<T>::new().decode(bytes).expect_err("the value is malformed").0
     }
 
     #[test]
     fn a_value_is_marker_fingerprint_and_datum() {
         let bytes = Avro::new().encode(&seat());
         assert_eq!(bytes[..2], [0xC3, 0x01]);
-        // -2 in zigzag; the union's second branch; a string of two.
+        // -2 in zigzag encoding, the union's second branch, and a string of length two.
         assert_eq!(bytes[10..], [3, 2, 4, b'a', b'b']);
         assert_eq!(Avro::new().decode(&bytes), Ok(seat()));
     }
@@ -169,12 +175,12 @@ mod tests {
     #[test]
     fn a_fingerprint_is_the_one_that_avro_publishes() {
         // share/test/data/schema-tests.txt of Apache Avro: "null".
-        let schema = Schema::parse_str("\"null\"").expect("it is one");
+        let schema = Schema::parse_str("\"null\"").expect("the schema is valid");
         assert_eq!(i64::from_le_bytes(fingerprint(&schema)), 7_195_948_357_588_979_594);
     }
 
     #[test]
-    fn a_reader_with_a_field_more_reads_what_was_written_before() {
+    fn a_newer_schema_reads_older_values() {
         let old = Avro::new().encode(&seat());
         let newer = Newer { row: -2, price: 12, name: Some("ab".into()) };
         assert_eq!(Avro::new().decode(&old), Ok(newer.clone()));
@@ -183,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_malformed_has_a_reason() {
+    fn malformed_values_have_an_error_message() {
         let good = Avro::new().encode(&seat());
         let cut = |end: usize| reason::<Seat>(&good[..end]);
         assert_eq!(cut(0), "it does not begin with C3 01");

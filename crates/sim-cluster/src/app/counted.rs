@@ -1,5 +1,4 @@
-//! The counters of an application agree with its notes, and no process has too many records in
-//! work.
+//! An invariant on the counters and the concurrency of an application.
 
 use std::sync::Arc;
 
@@ -10,12 +9,12 @@ use seedlog_sim_check::{Invariant, Visible};
 
 use super::AppTable;
 
-/// Each counter that has notes equals their number, no more records were processed than received,
-/// and no process had more records in work than it has workers.
+/// Checks that each counter equals the number of its events, that no more records were processed
+/// than received, and that no process has more records in progress than it has workers.
 #[derive(Clone)]
 pub struct Counted {
     group: Arc<str>,
-    /// Records in work at once, at most.
+    /// The maximum number of records in progress.
     workers: u64,
     noted: Counters,
     counted: Counters,
@@ -26,7 +25,7 @@ impl Counted {
     #[must_use]
     pub fn new(table: &AppTable) -> Self {
         let config = &table.config;
-        // A transaction may take all records that there is room for.
+        // A transaction can take all buffered records.
         let workers = match config.delivery {
             Delivery::AtMostOnce | Delivery::AtLeastOnce => config.workers,
             Delivery::ExactlyOnce => config.buffered_records,
@@ -36,7 +35,7 @@ impl Counted {
         Counted { group: Arc::clone(&table.group), workers, noted, counted, judged: 0 }
     }
 
-    /// The counters that have notes: what was counted, and how many notes there were.
+    /// Returns the name, the value and the number of events of each counter that has events.
     fn compared(&self) -> [(&'static str, u64, u64); 5] {
         let Counted { noted, counted, .. } = self;
         [
@@ -55,15 +54,23 @@ impl Counted {
         if let Some((name, counted, noted)) =
             self.compared().into_iter().find(|(_, counted, noted)| counted != noted)
         {
-            return Err(format!("group {group} has counted {counted} {name}, and noted {noted}"));
+            return Err(format!(
+                "the {name} counter of group {group} is {counted}, but the number of events is \
+                 {noted}"
+            ));
         }
         let Counters { received, processed, .. } = self.counted;
         if processed > received {
-            return Err(format!("group {group} has processed {processed} and received {received}"));
+            return Err(format!(
+                "group {group} processed {processed} records but received only {received}"
+            ));
         }
         if more.busiest > *workers {
             let busiest = more.busiest;
-            return Err(format!("a process of group {group} has {busiest} in work, of {workers}"));
+            return Err(format!(
+                "a process of group {group} has {busiest} records in progress, but the limit is \
+                 {workers}"
+            ));
         }
         Ok(())
     }
@@ -98,7 +105,7 @@ impl Invariant for Counted {
                 self.noted.dead_lettered += mine;
             }
             ApplicationNote::Duplicate { group, .. } => self.noted.duplicates += mine(group),
-            // A process writes this note last in each step, after all that it counts.
+            // A process emits this note last in each step, after all the events that it counts.
             ApplicationNote::Counters { group, counters } if *group == self.group => {
                 return self.judge(counters);
             }
@@ -143,12 +150,12 @@ mod tests {
         }
         notes.push(ApplicationNote::Counters { group: "another".into(), counters: WRONG });
         notes.push(ApplicationNote::Counters { group: "g".into(), counters });
-        let mut told = Ok(());
+        let mut result = Ok(());
         for note in notes {
-            told = claim.noted(&Event::Application(Arc::new(note)), Instant::ZERO);
+            result = claim.noted(&Event::Application(Arc::new(note)), Instant::ZERO);
         }
         assert_eq!(claim.judged, 1);
-        told
+        result
     }
 
     const RIGHT: Counters = Counters {
@@ -165,19 +172,31 @@ mod tests {
     const WRONG: Counters = Counters { failed: 9, ..RIGHT };
 
     #[test]
-    fn counters_that_agree_with_what_was_noted_are_right_and_no_others() {
+    fn counters_must_match_the_events() {
         assert_eq!(judged_by(RIGHT), Ok(()));
         let table = [
-            (WRONG, "group g has counted 9 failed, and noted 2"),
-            (Counters { processed: 2, ..RIGHT }, "group g has counted 2 processed, and noted 1"),
-            (Counters { retried: 0, ..RIGHT }, "group g has counted 0 retried, and noted 1"),
+            (WRONG, "the failed counter of group g is 9, but the number of events is 2"),
+            (
+                Counters { processed: 2, ..RIGHT },
+                "the processed counter of group g is 2, but the number of events is 1",
+            ),
+            (
+                Counters { retried: 0, ..RIGHT },
+                "the retried counter of group g is 0, but the number of events is 1",
+            ),
             (
                 Counters { dead_lettered: 0, ..RIGHT },
-                "group g has counted 0 dead-lettered, and noted 1",
+                "the dead-lettered counter of group g is 0, but the number of events is 1",
             ),
-            (Counters { duplicates: 2, ..RIGHT }, "group g has counted 2 duplicates, and noted 1"),
-            (Counters { received: 0, ..RIGHT }, "group g has processed 1 and received 0"),
-            (Counters { busiest: 3, ..RIGHT }, "a process of group g has 3 in work, of 2"),
+            (
+                Counters { duplicates: 2, ..RIGHT },
+                "the duplicates counter of group g is 2, but the number of events is 1",
+            ),
+            (Counters { received: 0, ..RIGHT }, "group g processed 1 records but received only 0"),
+            (
+                Counters { busiest: 3, ..RIGHT },
+                "a process of group g has 3 records in progress, but the limit is 2",
+            ),
         ];
         for (counters, expected) in table {
             assert_eq!(judged_by(counters), Err(expected.into()));

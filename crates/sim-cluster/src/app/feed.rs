@@ -1,4 +1,4 @@
-//! Feeds: the input that a user makes for applications.
+//! Feeds, which generate the input of applications.
 
 use bytes::Bytes;
 use seedlog::op::{Outcome, SendRecord};
@@ -6,44 +6,45 @@ use seedlog_sim_world::Draw;
 
 use super::ValueFormat;
 
-/// Makes records for an application, one at a time. A record that was not acknowledged is sent
-/// again until it is, as a client does that wants an answer.
+/// Generates input records for an application, one at a time. A record is sent again until it is
+/// acknowledged.
 pub trait Feed: Clone + Send + Sync + 'static {
-    /// The keys of a `[[feed]]` that only this kind knows.
+    /// Returns the `[[feed]]` keys that are specific to this kind.
     fn keys(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Takes one of [`Feed::keys`].
+    /// Sets one of [`Feed::keys`].
     ///
     /// # Errors
-    /// What is wrong with the value.
+    /// Returns a description of what is wrong with the value.
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        Err(format!("{key} = {value:?} means nothing here"))
+        Err(format!("{key} = {value:?} is not supported by this kind"))
     }
 
-    /// The formats of values that it can write; the first is the one that it has if none is named.
+    /// Returns the supported value formats. The first is the default.
     fn formats(&self) -> &'static [ValueFormat] {
         ValueFormat::OPAQUE
     }
 
-    /// Which of [`Feed::formats`] its values have. Said once, before the first record.
+    /// Selects one of [`Feed::formats`]. Called once, before the first record.
     fn write_in(&mut self, format: ValueFormat) {
         let _ = format;
     }
 
-    /// The next record; none: nothing this time. Whatever is random has to come from `dice`, so
-    /// that a seed always gives the same run. An empty topic stands for the one that the scenario
-    /// names.
+    /// Returns the next record, or `None` to skip this turn.
+    ///
+    /// All randomness must come from `dice`, so that a seed always gives the same run. An empty
+    /// topic name means the topic of the `[[feed]]`.
     fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord>;
 
-    /// A record was acknowledged, or will be sent again.
+    /// Called with the outcome of a send. A record that was not acknowledged will be sent again.
     fn answered(&mut self, record: &SendRecord, outcome: &Outcome) {
         let _ = (record, outcome);
     }
 }
 
-/// A record with key and value, for the topic that the scenario names.
+/// Returns a record with a key and a value, for the topic of the `[[feed]]`.
 #[must_use]
 pub fn keyed(key: impl Into<Bytes>, value: impl Into<Bytes>) -> SendRecord {
     SendRecord {
@@ -56,11 +57,11 @@ pub fn keyed(key: impl Into<Bytes>, value: impl Into<Bytes>) -> SendRecord {
     }
 }
 
-/// A [`Feed`] without its type.
+/// A type-erased [`Feed`].
 pub trait HostedFeed: Send + Sync {
     fn keys(&self) -> &'static [&'static str];
     /// # Errors
-    /// As [`Feed::set`].
+    /// See [`Feed::set`].
     fn set(&mut self, key: &str, value: &str) -> Result<(), String>;
     fn formats(&self) -> &'static [ValueFormat];
     fn write_in(&mut self, format: ValueFormat);

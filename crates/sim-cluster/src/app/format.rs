@@ -1,22 +1,22 @@
-//! Formats of values, by the names that scenarios use.
+//! The value formats that `format` selects in `[[app]]` and `[[feed]]`.
 
 use seedlog::client::app::format::Format;
 
 use super::avro::{Avro, Described};
 
-/// How the values of an application or a feed are written.
+/// The encoding of the values of an application or a feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueFormat {
-    /// Bytes that nobody decodes.
+    /// Opaque bytes.
     Bytes,
     Json,
     Avro,
 }
 
 impl ValueFormat {
-    /// Formats for values that have a type.
+    /// The formats for typed values.
     pub const TYPED: &'static [ValueFormat] = &[ValueFormat::Json, ValueFormat::Avro];
-    /// The format for applications that pass values on as they are.
+    /// The format for applications that pass values through unchanged.
     pub const OPAQUE: &'static [ValueFormat] = &[ValueFormat::Bytes];
     pub const ALL: [ValueFormat; 3] = [ValueFormat::Bytes, ValueFormat::Json, ValueFormat::Avro];
 
@@ -29,14 +29,14 @@ impl ValueFormat {
         }
     }
 
-    /// The format of a type's values.
+    /// Returns the codec for `T` in this format.
     ///
     /// # Panics
-    /// If it is bytes, which have no type.
+    /// If the format is [`ValueFormat::Bytes`].
     #[must_use]
     pub fn of<T: Described>(self) -> Format<T> {
         match self {
-            ValueFormat::Bytes => panic!("bytes have no type"),
+            ValueFormat::Bytes => panic!("the format \"bytes\" cannot encode typed values"),
             ValueFormat::Json => Format::json(),
             ValueFormat::Avro => Format::new(self.name(), Avro::<T>::new()),
         }

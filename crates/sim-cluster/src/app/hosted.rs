@@ -1,4 +1,4 @@
-//! An application as the simulator hosts it, whatever its type.
+//! The interface between the simulator and an application.
 
 use std::fmt;
 
@@ -6,21 +6,22 @@ use seedlog::client::app::journal::Entry;
 use seedlog::machine::{Effects, Input, Machine};
 use seedlog::time::{Instant, Now};
 
-/// A machine that may be hosted: anything that can be forked and sent between threads.
+/// A state machine that the simulator can run. It must support forks and threads.
 pub trait Application: Machine + Send + Sync + 'static {
-    /// Panics if its state contradicts itself. Called after each of its steps in tests.
+    /// Panics if the internal state is inconsistent. Called after each step when self-checks are
+    /// on.
     fn check(&self) {}
 
-    /// Rules of conduct want to see its [journal](Self::journal) from now on.
+    /// Starts keeping a [journal](Self::journal), which conformance checks read.
     fn keep_journal(&mut self) {}
 
-    /// What its last step has asked of the clients inside it, if it keeps a journal.
+    /// Returns the calls that the last step made to its embedded clients, if it keeps a journal.
     fn journal(&self) -> Option<&[Entry]> {
         None
     }
 }
 
-/// An [`Application`] without its type, so that a world can run machines that users have written.
+/// A type-erased [`Application`], so that a world can run user-defined state machines.
 pub trait HostedApp: Send + Sync {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects);
     fn deadline(&self) -> Option<Instant>;
@@ -28,10 +29,10 @@ pub trait HostedApp: Send + Sync {
     fn check(&self);
     fn clone_box(&self) -> Box<dyn HostedApp>;
 
-    /// As [`Application::keep_journal`].
+    /// See [`Application::keep_journal`].
     fn keep_journal(&mut self) {}
 
-    /// As [`Application::journal`].
+    /// See [`Application::journal`].
     fn journal(&self) -> Option<&[Entry]> {
         None
     }

@@ -1,4 +1,4 @@
-//! What makes an application: its kind, and what a process of it is started with.
+//! Application kinds, and the inputs for starting a process of one.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,48 +13,48 @@ use seedlog_sim_check::{Duty, Invariant, Pipeline};
 
 use super::{AppTable, Described, HostedApp, ValueFormat};
 
-/// One process of an application, as a scenario wants it.
+/// The configuration of one application process.
 #[derive(Clone, Debug)]
 pub struct HostSetup {
-    /// Its process: x1, x2, ..
+    /// The name of the process: x1, x2, ...
     pub client_id: Arc<str>,
-    /// From 1, among those of its `[[app]]`.
+    /// The one-based number of the process within its `[[app]]`.
     pub instance: u32,
     pub bootstrap: Arc<[Endpoint]>,
-    /// The store that stands beside the brokers, if the application has one.
+    /// The address of the external store, if the application uses it.
     pub store: Option<Endpoint>,
     pub defects: Defects,
-    /// What its `[[app]]` says.
+    /// The settings from `[[app]]`.
     pub table: Arc<AppTable>,
 }
 
 impl HostSetup {
-    /// The first of its output topics.
+    /// Returns the first output topic.
     ///
     /// # Panics
-    /// If its `[[app]]` names none.
+    /// If the `[[app]]` has no output.
     #[must_use]
     pub fn output(&self) -> TopicName {
         self.table.output.first().expect("the [[app]] has an output").clone()
     }
 
-    /// What its `[[app]]` says under a key of its own.
+    /// Returns the value of a user-defined key of the `[[app]]`.
     #[must_use]
     pub fn own(&self, key: &str) -> Option<&str> {
         self.table.own.get(key).map(|value| &**value)
     }
 
-    /// How values of that type are written and read, as its `[[app]]` says.
+    /// Returns the codec for `T` in the format of the `[[app]]`.
     ///
     /// # Panics
-    /// If they are bytes without a type.
+    /// If the format is `bytes`.
     #[must_use]
     pub fn format<T: Described>(&self) -> Format<T> {
         self.table.format.of()
     }
 }
 
-/// When and with what a process begins.
+/// The seed, time and disk contents with which a process starts.
 #[derive(Debug)]
 pub struct Begin {
     pub seed: [u8; 32],
@@ -62,76 +62,76 @@ pub struct Begin {
     pub survived: Survived,
 }
 
-/// What is wrong with a table: under which key, what, and the cure.
-pub type Refusal = (&'static str, String, &'static str);
+/// A problem with an `[[app]]`: the key, a description, and a suggested fix.
+pub type TableError = (&'static str, String, &'static str);
 
-/// A kind of application, by the name that scenarios use.
+/// A kind of application that `[[app]]` can name.
 pub trait AppKind: Send + Sync {
-    /// The keys of an `[[app]]` that only this kind knows.
+    /// Returns the `[[app]]` keys that are specific to this kind.
     fn keys(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Takes one of [`AppKind::keys`].
+    /// Sets one of [`AppKind::keys`].
     ///
     /// # Errors
-    /// What is wrong with the value.
+    /// Returns a description of what is wrong with the value.
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        Err(format!("{key} = {value:?} means nothing here"))
+        Err(format!("{key} = {value:?} is not supported by this kind"))
     }
 
-    /// The formats of values that it knows; the first is the one that it has if none is named.
+    /// Returns the supported value formats. The first is the default.
     fn formats(&self) -> &'static [ValueFormat] {
         ValueFormat::OPAQUE
     }
 
-    /// Whether it needs a store beside the brokers, whatever its `[[app]]` says.
+    /// Returns whether the kind always needs the external store, even without `store = true`.
     fn wants_store(&self) -> bool {
         false
     }
 
-    /// Whether it has nowhere to write without an output topic.
+    /// Returns whether the kind requires an output topic.
     fn needs_output(&self) -> bool {
         false
     }
 
-    /// The delivery mode that it needs, if it leaves no choice.
+    /// Returns the delivery mode, if the kind supports only one.
     fn delivery(&self) -> Option<Delivery> {
         None
     }
 
-    /// What else it writes, beside its outputs and its changelog.
+    /// Returns the topics that it writes to, other than its outputs and its changelog.
     fn writes(&self, table: &AppTable) -> Vec<TopicName> {
         let _ = table;
         Vec::new()
     }
 
-    /// What is wrong with its table, if something is.
-    fn refuses(&self, table: &AppTable) -> Option<Refusal> {
+    /// Validates the table, and returns the first problem.
+    fn refuses(&self, table: &AppTable) -> Option<TableError> {
         let _ = table;
         None
     }
 
-    /// What it makes of its input, for the checkers that know pipelines.
+    /// Returns its input-to-output pipelines, for the pipeline checkers.
     fn pipelines(&self, table: &AppTable) -> Vec<Pipeline> {
         let _ = table;
         Vec::new()
     }
 
-    /// What it has to make of records that it alone can read: [`AppTable::duty`], if its processes
-    /// note what they have processed.
+    /// Returns the required outputs for input that only the application can decode. Return
+    /// [`AppTable::duty`] if the processes report the records that they process.
     fn duty(&self, table: &AppTable) -> Option<Duty> {
         let _ = table;
         None
     }
 
-    /// What else must stay true of it.
+    /// Returns additional invariants of this kind.
     fn invariants(&self, table: &AppTable) -> Vec<Box<dyn Invariant>> {
         let _ = table;
         Vec::new()
     }
 
-    /// Starts one process of it.
+    /// Starts one process.
     fn start(&self, setup: &HostSetup, begin: Begin, out: &mut Effects) -> Box<dyn HostedApp>;
 
     fn clone_box(&self) -> Box<dyn AppKind>;

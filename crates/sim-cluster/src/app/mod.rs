@@ -1,12 +1,13 @@
-//! Applications in the simulator, and how a user's own get in.
+//! Simulated applications, both built-in and user-defined.
 //!
-//! An application is a machine on the client API (`seedlog::client::app`, or anybody's). A scenario
-//! names its kind in `[[app]]`; a [`Registry`] knows the kinds, and those that come with seedlog go
-//! through it as a user's do. What they work on is sent by `[[feed]]`s.
+//! An application is a state machine that uses the client API, usually through
+//! `seedlog::client::app`. A scenario selects its kind in `[[app]]`, and a `[[feed]]` produces its
+//! input. A [`Registry`] maps names to kinds. Built-in and user-defined kinds are registered in the
+//! same way.
 //!
-//! Both name the format of their values ([`ValueFormat`]). A type has an Avro schema by
-//! [`Described`]; a processor gets its format from [`HostSetup::format`], a feed from
-//! [`Feed::write_in`], an invariant of one's own from [`ValueFormat::of`].
+//! Applications and feeds have a [`ValueFormat`]. A type declares its Avro schema by implementing
+//! [`Described`]. A processor gets its format from [`HostSetup::format`], a feed from
+//! [`Feed::write_in`], and a custom invariant from [`ValueFormat::of`].
 
 mod avro;
 mod copy;
@@ -29,8 +30,12 @@ pub use counted::Counted;
 pub use feed::{Feed, HostedFeed, keyed};
 pub use format::ValueFormat;
 pub use hosted::{Application, HostedApp};
-pub use kind::{AppKind, Begin, HostSetup, Refusal};
+pub use kind::{AppKind, Begin, HostSetup, TableError};
 pub use processor::{ProcessorKind, host};
 pub use progress::{AppTally, Progress};
 pub use registry::{Registry, STORE};
 pub use table::{AppTable, FeedTable, duration, number, probability};
+
+/// Former name of [`TableError`].
+#[doc(hidden)]
+pub use TableError as Refusal;

@@ -1,4 +1,4 @@
-//! Applications around a [`Processor`]: those that come with seedlog, and a user's.
+//! Runs a built-in or user-defined [`Processor`] as an application.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ impl<P: Processor + Send + Sync + 'static> Application for App<P> {
     }
 }
 
-/// A kind of application whose processors are made by a function.
+/// An application kind whose processors are created by a function.
 #[derive(Clone)]
 pub struct ProcessorKind<F>(F);
 
@@ -53,7 +53,12 @@ where
     }
 
     fn start(&self, setup: &HostSetup, begin: Begin, out: &mut Effects) -> Box<dyn HostedApp> {
-        let who = || format!("{}, made for a process of the {}", setup.client_id, setup.table.name);
+        let who = || {
+            format!(
+                "{}, while creating a processor of the {} application",
+                setup.client_id, setup.table.name
+            )
+        };
         host(setup, blaming(who, || (self.0)(setup)), begin, out)
     }
 
@@ -62,19 +67,19 @@ where
     }
 }
 
-/// A processor that is watched. Notes tell what it asks for, and whether it emits to topics that
-/// the scenario does not have: a client would look for such a topic for ever.
+/// Wraps a processor to report its output, and to attribute its panics. It also reports records
+/// that are emitted to a topic outside the scenario, because a client would wait for it forever.
 #[derive(Clone)]
-struct Addressed<P> {
+struct Observed<P> {
     processor: P,
     kind: Arc<str>,
     topics: Arc<[TopicName]>,
     has_store: bool,
 }
 
-impl<P> Addressed<P> {
-    /// Notes what the processor has asked for.
-    fn look(&self, record: &ConsumedRecord, context: &mut Context<'_>) {
+impl<P> Observed<P> {
+    /// Reports the output of the processor for one record.
+    fn report(&self, record: &ConsumedRecord, context: &mut Context<'_>) {
         context.note(ApplicationNote::Worked(WorkedNote {
             group: Arc::clone(context.group()),
             topic: record.topic.clone(),
@@ -85,8 +90,8 @@ impl<P> Addressed<P> {
             emitted: context.emitted().into(),
             again_after: context.postponed(),
         }));
-        let is_astray = |to: &&TopicName| !self.topics.contains(to);
-        let found = context.emitted().iter().map(|emitted| &emitted.topic).find(is_astray);
+        let is_unknown = |to: &&TopicName| !self.topics.contains(to);
+        let found = context.emitted().iter().map(|emitted| &emitted.topic).find(is_unknown);
         let Some(to) = found.cloned() else { return };
         context.note(ApplicationNote::Astray(AstrayNote {
             group: Arc::clone(context.group()),
@@ -98,7 +103,7 @@ impl<P> Addressed<P> {
     }
 }
 
-impl<P: Processor> Processor for Addressed<P> {
+impl<P: Processor> Processor for Observed<P> {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let client = Arc::clone(context.client());
         let who = || describe(&self.kind, &client, record);
@@ -106,7 +111,7 @@ impl<P: Processor> Processor for Addressed<P> {
             self.processor.process(record, context);
             expect_store(self.has_store, context);
         });
-        self.look(record, context);
+        self.report(record, context);
     }
 
     fn answered(
@@ -122,44 +127,44 @@ impl<P: Processor> Processor for Addressed<P> {
             self.processor.answered(record, request, response, context);
             expect_store(self.has_store, context);
         });
-        self.look(record, context);
+        self.report(record, context);
     }
 
     fn assigned(&mut self, partitions: &[(TopicName, i32)]) {
-        let who = || format!("the {}, assigned partitions", self.kind);
+        let who = || format!("the {} application, in `assigned`", self.kind);
         blaming(who, || self.processor.assigned(partitions));
     }
 
     fn revoked(&mut self, partitions: &[(TopicName, i32)]) {
-        let who = || format!("the {}, revoked partitions", self.kind);
+        let who = || format!("the {} application, in `revoked`", self.kind);
         blaming(who, || self.processor.revoked(partitions));
     }
 
     fn closing(&mut self) {
-        let who = || format!("the {}, closing", self.kind);
+        let who = || format!("the {} application, in `closing`", self.kind);
         blaming(who, || self.processor.closing());
     }
 
     fn check(&self) {
-        blaming(|| format!("the {} in its check", self.kind), || self.processor.check());
+        blaming(|| format!("the {} application, in `check`", self.kind), || self.processor.check());
     }
 }
 
 /// # Panics
-/// If a store is called that is not there.
+/// If the processor called the external store, but its application has none.
 fn expect_store(has_store: bool, context: &Context<'_>) {
-    let cure = "say `store = true` in its [[app]]";
+    let fix = "set `store = true` in its [[app]]";
     let is_there = has_store || context.called().is_none();
-    assert!(is_there, "it calls an external store, and has none: {cure}");
+    assert!(is_there, "the processor calls an external store, but has none: {fix}");
 }
 
-/// Which process works on which record.
+/// Describes the process and the record, for panic messages.
 fn describe(kind: &str, client: &str, record: &ConsumedRecord) -> String {
     let ConsumedRecord { topic, partition, offset, .. } = record;
-    format!("{client}, a process of the {kind}, at {topic}-{partition} offset {offset}")
+    format!("{client} ({kind} application), at {topic}-{partition} offset {offset}")
 }
 
-/// A process of an application around that processor, as its scenario wants it.
+/// Starts an application process that runs `processor` with the settings in `setup`.
 pub fn host<P: Processor + Send + Sync + 'static>(
     setup: &HostSetup,
     processor: P,
@@ -180,7 +185,7 @@ pub fn host<P: Processor + Send + Sync + 'static>(
         changelog: table.changelog.clone(),
         store: setup.store.clone(),
     };
-    let processor = Addressed {
+    let processor = Observed {
         processor,
         kind: table.name.clone(),
         topics: Arc::clone(&table.topics),

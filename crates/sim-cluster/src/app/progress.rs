@@ -1,4 +1,4 @@
-//! How far applications have come, by what the coordinators of their groups have committed.
+//! Tracks the progress of applications, from committed offsets and processing events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,39 +9,39 @@ use seedlog::time::{Duration, Instant, millis};
 
 use super::AppTable;
 
-/// What applications have done.
+/// The progress and counters of all applications.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    /// The highest offset that a group has committed, by topic and partition.
+    /// The highest committed offset, by group, topic and partition.
     committed: BTreeMap<(Arc<str>, TopicName, i32), i64>,
-    /// Which offsets a group has processed, by topic and partition.
+    /// The processed offsets, by group, topic and partition.
     processed: BTreeMap<(Arc<str>, TopicName, i32), Vec<bool>>,
-    /// How many were processed in each second, each counted once.
+    /// The number of records that were processed for the first time in each second.
     seconds: Vec<u64>,
     pub tally: AppTally,
     /// The first record that was emitted to a topic that is not in the scenario.
     pub astray: Option<AstrayNote>,
 }
 
-/// How often applications did something.
+/// The counters of all applications.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AppTally {
-    /// What they count themselves.
+    /// The counters that applications keep themselves.
     pub counters: Counters,
-    /// Changes of the external store.
+    /// Updates applied to the external store.
     pub applied: u64,
-    /// Attempts at records whose values could not be read.
+    /// Attempts to process a record whose value could not be decoded.
     pub malformed: u64,
-    /// Records that were processed once more.
+    /// Records that were processed again.
     pub reprocessed: u64,
-    /// Records processed per second in the phase with faults, each counted once.
+    /// Distinct records processed per second during the safety phase.
     pub rate: u64,
-    /// The same for the twenty seconds of that phase in which the fewest were processed. A group
-    /// may stand still for ten, if coordinators and members crash in turn, and then catches up.
+    /// The same rate for the slowest 20 seconds of that phase. A shorter window could be empty: a
+    /// group can stall for 10 seconds if coordinators and members crash in turn.
     pub worst: u64,
 }
 
-/// The length in seconds of the time in which the fewest were processed.
+/// The window for [`AppTally::worst`], in seconds.
 const WINDOW: usize = 20;
 
 impl AppTally {
@@ -63,7 +63,7 @@ impl AppTally {
         "reprocessed",
     ];
 
-    /// By the names above, in their order.
+    /// Returns the counters in the order of [`Self::NAMES`].
     #[must_use]
     pub fn counts(&self) -> [(&'static str, u64); 14] {
         let AppTally { counters, applied, malformed, reprocessed, rate, worst } = *self;
@@ -87,13 +87,13 @@ impl AppTally {
     }
 }
 
-/// Whole seconds of a time.
+/// Returns the whole seconds of a duration.
 fn second(time: Duration) -> usize {
-    usize::try_from(time.as_secs()).expect("a run is short")
+    usize::try_from(time.as_secs()).expect("the seconds of a run fit usize")
 }
 
 impl Progress {
-    /// A process noted something, at that simulated time.
+    /// Records an event that a process emitted at the simulated time `at`.
     pub fn noted(&mut self, event: &Event, at: Instant) {
         if let Event::OffsetCommitted(note) = event {
             self.committed(note);
@@ -113,7 +113,7 @@ impl Progress {
             ApplicationNote::Processed { group, topic, partition, offset } => {
                 let key = (Arc::clone(group), topic.clone(), *partition);
                 let before = self.processed.entry(key).or_default();
-                let offset = usize::try_from(offset.0).expect("records have offsets");
+                let offset = usize::try_from(offset.0).expect("record offsets are not negative");
                 if before.len() <= offset {
                     before.resize(offset + 1, false);
                 }
@@ -127,7 +127,7 @@ impl Progress {
                 self.astray.get_or_insert_with(|| note.clone());
             }
             ApplicationNote::Counters { counters, .. } => self.tally.counters.add(counters),
-            // The application's own counters have these, or nobody counts them.
+            // These are covered by the application's own counters, or are not counted.
             ApplicationNote::Restored(_)
             | ApplicationNote::Rebalanced { .. }
             | ApplicationNote::Unsent(_)
@@ -146,19 +146,19 @@ impl Progress {
         self.seconds[second] += count;
     }
 
-    /// Sets the rates for the last `time` until now.
+    /// Computes the rates for the period of length `time` that ends at `now`.
     pub fn took(&mut self, time: Duration, now: Instant) {
         let until = second(now.since(Instant::ZERO));
         self.seconds.resize(until, 0);
         let windows = self.seconds[until.saturating_sub(second(time))..].windows(WINDOW);
         let fewest = windows.map(|window| window.iter().sum::<u64>()).min().unwrap_or(0);
-        self.tally.worst = fewest / u64::try_from(WINDOW).expect("it is small");
+        self.tally.worst = fewest / u64::try_from(WINDOW).expect("the window fits u64");
         let millis = u64::try_from(millis(time)).unwrap_or(0);
         let processed = self.tally.counters.processed.saturating_sub(self.tally.reprocessed);
         self.tally.rate = (processed * 1_000).checked_div(millis).unwrap_or(0);
     }
 
-    /// Whether an application has processed a record, or committed an offset.
+    /// Returns whether an application has processed a record or committed an offset.
     #[must_use]
     pub fn has_worked(&self, app: &AppTable) -> bool {
         let is_its = |(group, topic, _): &(Arc<str>, TopicName, i32)| {
@@ -168,8 +168,8 @@ impl Progress {
         self.processed.keys().any(is_its) || done.any(|(place, _)| is_its(place))
     }
 
-    /// Describes a partition that an application has not committed up to `highest`, its highest
-    /// acknowledged offset.
+    /// Returns a violation message if an application has not committed past `highest`, the highest
+    /// acknowledged offset of a partition.
     #[must_use]
     pub fn unprocessed(
         &self,
@@ -182,8 +182,8 @@ impl Progress {
         let committed = self.committed.get(&key).copied().unwrap_or(0);
         (app.input.contains(topic) && committed <= highest).then(|| {
             format!(
-                "group {} of the {} has come to {topic}-{partition} offset {committed} and no \
-                 further: up to offset {highest} all was acknowledged",
+                "group {} of the {} application is stuck at {topic}-{partition} offset \
+                 {committed}, but records up to offset {highest} were acknowledged",
                 app.group, app.name
             )
         })

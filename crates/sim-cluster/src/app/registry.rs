@@ -1,4 +1,4 @@
-//! Kinds of applications and of feeds, by the names that scenarios use.
+//! The registry of application and feed kinds.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,21 +12,21 @@ use super::store::StoreKind;
 use super::tickets::{TicketsFeed, TicketsKind};
 use super::{AppKind, HostedFeed};
 
-/// The kind of the store that stands beside the brokers.
+/// The kind name of the external store.
 pub const STORE: &str = "store";
 
-/// The kinds that `[[app]]` and `[[feed]]` may name: those that come with seedlog, and users' own.
+/// The built-in and user-defined kinds that `[[app]]` and `[[feed]]` can name.
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
     apps: BTreeMap<Arc<str>, Box<dyn AppKind>>,
     feeds: BTreeMap<Arc<str>, Box<dyn HostedFeed>>,
     makes: BTreeMap<Arc<str>, Makes>,
-    /// Keys that users have added to the `[[app]]` of a kind.
+    /// User-defined `[[app]]` keys, by kind.
     keys: BTreeMap<Arc<str>, Vec<Arc<str>>>,
 }
 
 impl Registry {
-    /// The applications that come with seedlog.
+    /// Returns a registry with the built-in applications and feeds.
     #[must_use]
     pub fn built_in() -> Self {
         let mut registry = Registry::default();
@@ -41,45 +41,51 @@ impl Registry {
         registry
     }
 
-    /// Adds a kind of application.
+    /// Adds an application kind.
     ///
     /// # Panics
-    /// If one of that name is there.
+    /// If the name is taken.
     pub fn add_app(&mut self, name: &str, kind: Box<dyn AppKind>) {
         let before = self.apps.insert(name.into(), kind);
-        assert!(before.is_none(), "there is an application {name:?} already: name yours otherwise");
+        assert!(
+            before.is_none(),
+            "an application named {name:?} already exists: choose another name"
+        );
     }
 
-    /// Adds a kind of feed.
+    /// Adds a feed kind.
     ///
     /// # Panics
-    /// If one of that name is there.
+    /// If the name is taken.
     pub fn add_feed(&mut self, name: &str, feed: Box<dyn HostedFeed>) {
         let before = self.feeds.insert(name.into(), feed);
-        assert!(before.is_none(), "there is a feed {name:?} already: name yours otherwise");
+        assert!(before.is_none(), "a feed named {name:?} already exists: choose another name");
     }
 
-    /// Says what an application of that name has to make of each record.
+    /// Sets the output that applications of this kind must produce for each input record.
     ///
     /// # Panics
-    /// If that was said before.
+    /// If it is already set.
     pub fn add_promise(&mut self, name: &str, makes: Makes) {
         let before = self.makes.insert(name.into(), makes);
-        assert!(before.is_none(), "{name:?} has a promise already: it has one at most");
+        assert!(
+            before.is_none(),
+            "the expected output of {name:?} is already set: call `promise` once per kind"
+        );
     }
 
-    /// Adds a key that an `[[app]]` of that name may have.
+    /// Allows an additional `[[app]]` key for this kind.
     pub fn add_key(&mut self, name: &str, key: &str) {
         self.keys.entry(name.into()).or_default().push(key.into());
     }
 
-    /// The keys that were added to an `[[app]]` of that name.
+    /// Returns the keys that were added for this kind.
     #[must_use]
     pub fn keys(&self, name: &str) -> &[Arc<str>] {
         self.keys.get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// What an application of that name has to make of each record, if that was said.
+    /// Returns the expected output of this kind, if it is set.
     #[must_use]
     pub fn makes(&self, name: &str) -> Option<Makes> {
         self.makes.get(name).cloned()
@@ -95,13 +101,13 @@ impl Registry {
         self.feeds.get(name).cloned()
     }
 
-    /// The names of all kinds that an `[[app]]` may have, sorted.
+    /// Returns the sorted names of the kinds that `[[app]]` can use.
     #[must_use]
     pub fn app_names(&self) -> Vec<&str> {
         self.apps.keys().map(|name| &**name).filter(|name| *name != STORE).collect()
     }
 
-    /// The names of all kinds of feeds, sorted.
+    /// Returns the sorted names of all feed kinds.
     #[must_use]
     pub fn feed_names(&self) -> Vec<&str> {
         self.feeds.keys().map(|name| &**name).collect()

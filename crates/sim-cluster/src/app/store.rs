@@ -1,4 +1,4 @@
-//! The store that stands beside the brokers.
+//! The external key-value store of applications.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ impl Application for Store {
     }
 }
 
-/// What every registry knows as [`STORE`](super::STORE). No `[[app]]` names it: it is there where
-/// an application wants one. It keeps everything in memory, so no fault source crashes it.
+/// The kind that is registered as [`STORE`](super::STORE). It has no `[[app]]`, and is added when
+/// an application needs it. It keeps its state in memory, so fault sources never crash it.
 #[derive(Clone)]
 pub struct StoreKind;
 

@@ -1,4 +1,4 @@
-//! The keys that an `[[app]]` or a `[[feed]]` of any kind has.
+//! The parsed `[[app]]` and `[[feed]]` tables.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,39 +11,38 @@ use seedlog_sim_world::value::{Ratio, Span, parse_duration};
 
 use super::{AppKind, HostedFeed, ValueFormat};
 
-/// The keys that an `[[app]]` of any kind has.
+/// A parsed `[[app]]`.
 #[derive(Clone, Debug)]
 pub struct AppTable {
     /// The kind's name.
     pub name: Arc<str>,
     pub kind: Box<dyn AppKind>,
-    /// Processes of it.
+    /// The number of processes.
     pub instances: u32,
     pub input: Vec<TopicName>,
     pub output: Vec<TopicName>,
-    /// The topic that keeps its state, with a partition for each one of its input.
+    /// The topic that stores its state, with one partition per input partition.
     pub changelog: Option<TopicName>,
-    /// Whether it has a store beside the brokers.
+    /// Whether it uses the external store.
     pub store: bool,
     pub group: Arc<str>,
-    /// Whether its members are static (KIP-345), with their processes' names as
-    /// `group.instance.id`.
+    /// Whether its members are static (KIP-345), with their process names as `group.instance.id`.
     pub is_static: bool,
-    /// How its values are written and read.
+    /// The encoding of its values.
     pub format: ValueFormat,
     /// All topics of the scenario.
     pub topics: Arc<[TopicName]>,
     pub config: AppConfig,
     pub consumer: ConsumerConfig,
     pub producer: ProducerConfig,
-    /// What it has to make of each record, if its user has said that.
+    /// The expected output for each input record, if the user has specified it.
     pub makes: Option<Makes>,
-    /// Its keys that a user has added to the kind.
+    /// The values of user-defined keys.
     pub own: BTreeMap<Arc<str>, Arc<str>>,
 }
 
 impl AppTable {
-    /// How often it delivers.
+    /// Returns the delivery guarantee.
     #[must_use]
     pub fn promise(&self) -> Promise {
         match self.config.delivery {
@@ -53,7 +52,7 @@ impl AppTable {
         }
     }
 
-    /// What it has to make of each record, as far as its user has said that.
+    /// Returns the topics, guarantee and expected output that the application is checked against.
     #[must_use]
     pub fn duty(&self) -> Duty {
         Duty {
@@ -72,7 +71,7 @@ impl AppTable {
     }
 }
 
-/// The keys that a `[[feed]]` of any kind has.
+/// A parsed `[[feed]]`.
 #[derive(Clone, Debug)]
 pub struct FeedTable {
     pub name: Arc<str>,
@@ -81,35 +80,35 @@ pub struct FeedTable {
     pub topic: TopicName,
     /// Time between two sends.
     pub every: Span,
-    /// Sends that may be unanswered.
+    /// The maximum number of unacknowledged sends.
     pub pending: u64,
-    /// Stop after so many new records; 0: go on.
+    /// The number of new records to send. 0 means no limit.
     pub records: u64,
-    /// How often a record is sent once more although it was acknowledged.
+    /// The probability that an acknowledged record is sent again.
     pub repeat: Ratio,
 }
 
-/// A duration among a kind's own keys.
+/// Parses the value of a kind-specific key as a duration.
 ///
 /// # Errors
-/// What it has to be.
+/// Returns a message that describes what was expected.
 pub fn duration(value: &str) -> Result<Duration, String> {
     parse_duration(value)
         .ok_or_else(|| format!("expected a duration such as \"10s\", found {value:?}"))
 }
 
-/// A whole number among a kind's own keys.
+/// Parses the value of a kind-specific key as a whole number.
 ///
 /// # Errors
-/// What it has to be.
+/// Returns a message that describes what was expected.
 pub fn number<T: std::str::FromStr>(value: &str) -> Result<T, String> {
     value.parse().map_err(|_| format!("expected a whole number, found {value:?}"))
 }
 
-/// A probability among a kind's own keys: `"2/1000"`.
+/// Parses the value of a kind-specific key as a probability, such as `"2/1000"`.
 ///
 /// # Errors
-/// What it has to be.
+/// Returns a message that describes what was expected.
 pub fn probability(value: &str) -> Result<Ratio, String> {
     Ratio::parse(value).ok_or_else(|| format!("expected a probability, found {value:?}"))
 }

@@ -1,4 +1,4 @@
-//! Builds a world from a scenario: every process with its settings, every server's disk formatted.
+//! Builds a world from a scenario: configures every process, and formats the disk of every server.
 
 use std::sync::Arc;
 
@@ -20,8 +20,7 @@ use crate::app::HostSetup;
 use crate::scenario::script::{Names, NodeExpr, ProcessSet, Role, Who};
 use crate::scenario::{CONTROLLER_BASE, Scenario};
 
-/// How many processes of each role there are. That gives every process its id and its name, fixed
-/// for a run.
+/// The number of processes of each role. It determines the id and name of every process.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub brokers: u32,
@@ -50,7 +49,7 @@ impl Cluster {
         }
     }
 
-    /// The names that scripts may use.
+    /// Returns the process names that scripts can use.
     #[must_use]
     pub fn names(&self) -> Names {
         Names {
@@ -64,7 +63,7 @@ impl Cluster {
         }
     }
 
-    /// How many processes come before those of this role.
+    /// Returns the id of the first process with this role.
     fn base(&self, role: Role) -> u32 {
         match role {
             Role::Broker => 0,
@@ -118,13 +117,13 @@ impl Cluster {
         Who { role: Role::App, number: number + 1 }
     }
 
-    /// A process by its name, as scripts have it.
+    /// Returns the script expression for a process.
     #[must_use]
     pub fn node_expr(&self, process: ProcessId) -> NodeExpr {
         NodeExpr::Who(self.who(process))
     }
 
-    /// That process alone, as scripts have it.
+    /// Returns the script expression for a set with only this process.
     #[must_use]
     pub fn only(&self, process: ProcessId) -> ProcessSet {
         ProcessSet::Nodes(vec![self.node_expr(process)])
@@ -135,13 +134,12 @@ impl Cluster {
         (base..base + self.count(role)).map(ProcessId)
     }
 
-    /// Brokers and controllers.
+    /// Returns the brokers and controllers.
     pub fn servers(&self) -> impl Iterator<Item = ProcessId> + use<> {
         (0..self.brokers + self.controllers).map(ProcessId)
     }
 
-    /// Everybody but brokers and controllers: producers, consumers, the admin client, stores, feeds
-    /// and applications.
+    /// Returns the producers, consumers, admin client, stores, feeds and applications.
     pub fn clients(&self) -> impl Iterator<Item = ProcessId> + use<> {
         (self.base(Role::Producer)..self.processes()).map(ProcessId)
     }
@@ -159,11 +157,11 @@ impl Cluster {
         ProcessId(self.base(Role::Admin))
     }
 
-    /// A server's node id.
+    /// Returns the node id of a server.
     #[must_use]
     pub fn node(&self, process: ProcessId) -> Option<NodeId> {
         let who = self.who(process);
-        let number = i32::try_from(who.number).expect("few processes");
+        let number = i32::try_from(who.number).expect("the process number is small");
         match who.role {
             Role::Broker => Some(NodeId(number)),
             Role::Controller => Some(NodeId(CONTROLLER_BASE + number)),
@@ -176,7 +174,7 @@ impl Cluster {
         }
     }
 
-    /// The process of a node id.
+    /// Returns the process with this node id.
     #[must_use]
     pub fn of_node(&self, node: NodeId) -> Option<ProcessId> {
         let number = |id: i32| u32::try_from(id).ok().filter(|number| *number > 0);
@@ -187,7 +185,7 @@ impl Cluster {
         (who.number <= self.count(who.role)).then(|| self.process(who))
     }
 
-    /// What formatting writes on a server's disk. A new disk gets a new directory id each time.
+    /// Returns the `meta.properties` of a server. Each formatting gives a new directory id.
     #[must_use]
     pub fn format(&self, seed: Seed, process: ProcessId, times_formatted: u64) -> Option<Bytes> {
         let node = self.node(process)?;
@@ -210,7 +208,7 @@ fn endpoint(name: &str) -> Endpoint {
     Endpoint { host: name.into(), port: 9092 }
 }
 
-/// Networks and disks before any fault.
+/// Returns the network and disk settings of a scenario, without faults.
 #[must_use]
 pub fn world_config(scenario: &Scenario) -> WorldConfig {
     let mut config = WorldConfig::default();
@@ -222,7 +220,7 @@ pub fn world_config(scenario: &Scenario) -> WorldConfig {
     config
 }
 
-/// A world with all processes of a scenario, all of them down, and their roles.
+/// Returns a world with all processes of a scenario, not yet started, and their roles.
 #[must_use]
 pub fn build(scenario: &Scenario, seed: Seed) -> (World<Process>, Cluster) {
     let cluster = Cluster::of(scenario);
@@ -230,7 +228,7 @@ pub fn build(scenario: &Scenario, seed: Seed) -> (World<Process>, Cluster) {
     for process in cluster.everybody() {
         let name = cluster.who(process).to_string();
         let added = world.add(&name, setup(scenario, &cluster, seed, process));
-        assert_eq!(added, process, "processes are numbered in the order of adding");
+        assert_eq!(added, process, "processes are numbered in the order in which they are added");
         if let Some(format) = cluster.format(seed, process, 0) {
             world.format(process, FileKey::MetaProperties, format);
         }
@@ -274,7 +272,8 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
             space: SPACE,
         })),
         Role::App | Role::Store => {
-            let (table, instance) = scenario.cast(who).expect("its processes were counted");
+            let (table, instance) =
+                scenario.cast(who).expect("the process belongs to an [[app]] or the store");
             let store = cluster.all(Role::Store).next().filter(|_| table.store);
             let setup = Arc::new(HostSetup {
                 client_id,
@@ -295,7 +294,7 @@ fn setup(scenario: &Scenario, cluster: &Cluster, seed: Seed, process: ProcessId)
     }
 }
 
-/// The settings of a producer. It may speak the first version of transactions.
+/// Returns the settings of a producer, which may use the transaction protocol before KIP-890.
 fn producer(scenario: &Scenario, who: Who) -> ProducerConfig {
     let mut config = scenario.producer.clone();
     if scenario.transactions.as_ref().is_some_and(|transactions| who.number <= transactions.old) {
@@ -304,13 +303,13 @@ fn producer(scenario: &Scenario, who: Who) -> ProducerConfig {
     config
 }
 
-/// The transactional id of a producer, if it has one.
+/// Returns the transactional id of a producer, if it has one.
 fn transactional_id(scenario: &Scenario, who: Who) -> Option<Arc<str>> {
     let transactions = scenario.transactions.as_ref()?;
     if who.role == Role::Producer { transactions.id(who.number - 1) } else { None }
 }
 
-/// The settings of a consumer. A member of the group may have a group protocol of its own.
+/// Returns the settings of a consumer, including a member-specific group protocol.
 fn consumer(scenario: &Scenario, who: Who) -> ConsumerConfig {
     let mut config = scenario.consumer.clone();
     let group = scenario.group.as_ref().filter(|group| who.number <= group.members);
@@ -320,7 +319,7 @@ fn consumer(scenario: &Scenario, who: Who) -> ConsumerConfig {
     config
 }
 
-/// The group of a consumer, if it is a member of one.
+/// Returns the group of a consumer, if it is a member.
 fn group(scenario: &Scenario, who: Who) -> Option<GroupSetup> {
     let group = scenario.group.as_ref().filter(|group| who.number <= group.members)?;
     let instance = group.instance(who.number - 1, &who.to_string());
@@ -341,7 +340,7 @@ fn server(
         Voter { key, endpoint: endpoint(&cluster.who(controller).to_string()) }
     });
     let racks = &scenario.cluster.racks;
-    let index = usize::try_from(who.number - 1).expect("few processes");
+    let index = usize::try_from(who.number - 1).expect("the process number is small");
     let rack = match who.role {
         Role::Broker if !racks.is_empty() => Some(racks[index % racks.len()].as_str().into()),
         Role::Broker

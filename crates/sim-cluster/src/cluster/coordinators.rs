@@ -1,5 +1,5 @@
-//! The state of every transaction and group, as coordinators report it from their committed logs,
-//! and how often a new coordinator took over in each state.
+//! Tracks the state of every transaction and group from coordinator events, and counts coordinator
+//! failovers by transaction state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use seedlog_sim_world::ProcessId;
 
 use crate::scenario::script::condition::STATES;
 
-/// One transactional id.
+/// The committed state of one transactional id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionSeen {
     pub state: TransactionState,
@@ -21,17 +21,17 @@ pub struct TransactionSeen {
     at: Offset,
 }
 
-/// One group.
+/// The state of one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSeen {
     /// The leader epoch of the coordinator that reported it.
     pub coordinator_epoch: LeaderEpoch,
     pub generation: i32,
-    /// Their ids, in order.
+    /// The sorted member ids.
     pub members: Vec<Arc<str>>,
 }
 
-/// A change of a transaction's state that a coordinator has just reported.
+/// A transaction state change that a coordinator has just reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Transition {
     pub process: ProcessId,
@@ -40,27 +40,27 @@ pub struct Transition {
     pub committed: bool,
 }
 
-/// All coordinators of a run, seen from outside.
+/// The observed state of all coordinators of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Coordinators {
     transactions: BTreeMap<Arc<str>, TransactionSeen>,
     groups: BTreeMap<Arc<str>, GroupSeen>,
     offsets: BTreeMap<(Arc<str>, TopicName, i32), (Offset, Offset)>,
-    /// Reported in the last step.
+    /// The transitions reported in the last step.
     transitions: Vec<Transition>,
     /// Partitions that got a leader in the last step.
     new_leaders: Vec<(PartitionId, LeaderEpoch)>,
     pub committed: u64,
     pub aborted: u64,
-    /// Groups that went on to a later generation.
+    /// The number of times that a group advanced to a later generation.
     pub rebalances: u64,
-    /// Static members that came back with a new member id and kept their partitions, without a new
-    /// generation (KIP-345).
+    /// The number of times that a static member rejoined with a new member id and kept its
+    /// partitions, without a new generation (KIP-345).
     pub rejoins: u64,
-    /// How often a new coordinator took over while some transaction was in each state, in the order
-    /// of [`STATES`].
+    /// The number of coordinator failovers while a transaction was in each state, in the order of
+    /// [`STATES`].
     takeovers: [u64; STATES.len()],
-    /// Group coordinators that took over while there was a group.
+    /// The number of group coordinator failovers while a group existed.
     pub group_takeovers: u64,
 }
 
@@ -115,7 +115,7 @@ impl Coordinators {
     fn group_noted(&mut self, note: &GroupNote) {
         let (coordinator_epoch, generation) = (note.coordinator_epoch, note.generation);
         let old = self.groups.get(&note.group);
-        // Late news from a coordinator that was replaced while it was paused do not count.
+        // Ignore late events from a coordinator that was replaced while it was paused.
         if old.is_some_and(|old| old.coordinator_epoch > coordinator_epoch) {
             return;
         }
@@ -145,20 +145,20 @@ impl Coordinators {
         self.groups.get(id).cloned()
     }
 
-    /// What a group has committed for a partition.
+    /// Returns the committed offset of a group for a partition.
     #[must_use]
     pub fn offset(&self, group: &Arc<str>, topic: &TopicName, partition: i32) -> Option<Offset> {
         let known = self.offsets.get(&(Arc::clone(group), topic.clone(), partition))?;
         Some(known.1).filter(|offset| *offset != Offset::NONE)
     }
 
-    /// How often a coordinator took over while some transaction was in a state.
+    /// Returns the number of coordinator failovers for each transaction state.
     pub fn takeovers(&self) -> impl Iterator<Item = (&'static str, u64)> {
         STATES.iter().zip(self.takeovers).map(|((name, _), count)| (*name, count))
     }
 
-    /// Counts the coordinators that took over in the last step, and returns the changes of
-    /// transactions that were reported in it.
+    /// Counts the coordinator failovers of the last step, and returns its transaction state
+    /// changes.
     pub fn take_transitions(&mut self, image: &Image) -> Vec<Transition> {
         let topic = |kind: CoordinatorKind| image.names.get(kind.topic()).copied();
         let transactions = topic(CoordinatorKind::Transaction);
@@ -175,13 +175,12 @@ impl Coordinators {
         std::mem::take(&mut self.transitions)
     }
 
-    /// Whether [`Self::take_transitions`] has anything to do.
+    /// Returns whether [`Self::take_transitions`] has anything to do.
     pub fn has_news(&self) -> bool {
         !self.transitions.is_empty() || !self.new_leaders.is_empty()
     }
 
-    /// A partition of `__transaction_state` got another leader, and so its transactions another
-    /// coordinator.
+    /// Counts a failover of one partition of `__transaction_state`.
     fn took_over(&mut self, shard: i32) {
         for ((_, state), count) in STATES.iter().zip(&mut self.takeovers) {
             let mut here = self.transactions.values().filter(|seen| seen.shard == shard);
@@ -190,7 +189,7 @@ impl Coordinators {
     }
 }
 
-/// How many members of a generation were replaced by others within it.
+/// Returns how many members were replaced without a change of generation.
 fn replaced(old: &GroupSeen, new: &GroupSeen) -> u64 {
     if old.generation != new.generation || old.members.len() != new.members.len() {
         return 0;
@@ -223,18 +222,18 @@ mod tests {
     }
 
     #[test]
-    fn a_later_generation_is_a_rebalance_and_another_member_within_one_a_rejoin() {
+    fn rebalances_and_static_rejoins_are_counted() {
         let table = [
             // epoch, generation, members, rebalances and rejoins so far
             (0, 1, &["a-1", "b-1"][..], (1, 0)),
-            // A new coordinator tells what it has read.
+            // A new coordinator reports the state that it loaded.
             (1, 1, &["b-1", "a-1"], (1, 0)),
             (1, 1, &["a-2", "b-1"], (1, 1)),
             (1, 2, &["a-2", "b-1", "c-1"], (2, 1)),
             (1, 3, &["a-2", "b-2"], (3, 1)),
-            // The one before it had stood still.
+            // The previous coordinator resumes after a pause.
             (0, 5, &["a-1", "b-1"], (3, 1)),
-            // One that was lost with its coordinator begins anew.
+            // A group that was lost with its coordinator starts over.
             (2, 1, &["a-3"], (3, 1)),
         ];
         let mut seen = Coordinators::default();
@@ -242,7 +241,7 @@ mod tests {
             seen.observe(ProcessId(0), &group(coordinator_epoch, generation, members));
             assert_eq!((seen.rebalances, seen.rejoins), counts, "{generation} {members:?}");
         }
-        assert_eq!(seen.group("g").expect("it was told").members.len(), 1);
+        assert_eq!(seen.group("g").expect("it was reported").members.len(), 1);
     }
 
     fn transaction(at: i64, to: TransactionState, committed: bool) -> Event {
@@ -261,26 +260,26 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_where_the_last_committed_record_says_whoever_reads_it_again() {
+    fn the_transaction_state_follows_the_last_committed_record() {
         use TransactionState::{CompleteCommit, Ongoing, PrepareCommit};
         let mut seen = Coordinators::default();
-        let told = [
+        let reports = [
             (0, Ongoing, true, Ongoing, 0),
             (1, PrepareCommit, false, Ongoing, 0),
             (1, PrepareCommit, true, PrepareCommit, 0),
             (2, CompleteCommit, true, CompleteCommit, 1),
-            // A new coordinator tells it once more.
+            // A new coordinator reports it again.
             (2, CompleteCommit, true, CompleteCommit, 1),
             (1, PrepareCommit, true, CompleteCommit, 1),
         ];
-        for (at, to, is_committed, state, committed) in told {
+        for (at, to, is_committed, state, committed) in reports {
             seen.observe(ProcessId(0), &transaction(at, to, is_committed));
-            let found = seen.transaction("t").expect("it was told").state;
+            let found = seen.transaction("t").expect("it was reported").state;
             assert_eq!((found, seen.committed), (state, committed), "{to:?} at {at}");
         }
         seen.took_over(2);
         seen.took_over(3);
         let moves: Vec<_> = seen.takeovers().filter(|(_, count)| *count > 0).collect();
-        assert_eq!(moves, [("CompleteCommit", 1)], "only of its own shard");
+        assert_eq!(moves, [("CompleteCommit", 1)], "only the failover of its own partition counts");
     }
 }

@@ -1,11 +1,11 @@
-//! A cluster of the core's own machines in a world: the role of each process, and its state.
+//! A simulated cluster: the processes of a scenario in a world, their roles, and their state.
 
 mod build;
+mod compression;
 mod coordinators;
-mod edge;
+pub mod fuzz;
 mod process;
 mod state;
-pub mod stray;
 mod timer;
 mod view;
 
@@ -15,3 +15,7 @@ pub use process::{Process, Setup};
 pub use state::{QuorumState, ReplicaState};
 pub use timer::Timer;
 pub use view::{View, newest_image};
+
+/// Former name of [`fuzz`].
+#[doc(hidden)]
+pub use fuzz as stray;

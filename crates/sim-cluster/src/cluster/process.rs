@@ -1,4 +1,4 @@
-//! One process of a cluster: any of the core's machines behind one type.
+//! One type for all kinds of processes in a cluster.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use seedlog_sim_check::codecs::CODECS;
 use seedlog_sim_world::Node;
 
 use crate::app::{Begin, HostSetup, HostedApp};
-use crate::cluster::edge::{Compressing, compress, opened};
-use crate::cluster::stray::Operator;
+use crate::cluster::compression::{Compressing, compress, decompress};
+use crate::cluster::fuzz::Operator;
 
-/// A machine of the core. Boxed, so that a world's table of processes stays small.
+/// The state machine of a process. The variants are boxed to keep the process table small.
 #[derive(Clone)]
 pub enum Process {
     Broker(Box<Broker>),
@@ -27,7 +27,7 @@ pub enum Process {
     App(Box<dyn HostedApp>),
 }
 
-/// What a process is started with.
+/// The configuration of a process.
 #[derive(Clone, Debug)]
 pub enum Setup {
     Broker(Arc<BrokerSetup>),
@@ -36,7 +36,7 @@ pub enum Setup {
     Consumer(Arc<ConsumerSetup>),
     Admin(Arc<AdminSetup>),
     App(Arc<HostSetup>),
-    /// One that keeps a journal for the rules of conduct.
+    /// An application that keeps a journal for conformance checks.
     WatchedApp(Arc<HostSetup>),
 }
 
@@ -49,9 +49,9 @@ impl Machine for Process {
                 machine.step(now, input, out);
                 compress(machine.setup().config.compression_type.into(), out);
             }
-            Process::Consumer(machine) => machine.step(now, opened(input), out),
+            Process::Consumer(machine) => machine.step(now, decompress(input), out),
             Process::Admin(machine) => machine.step(now, input, out),
-            Process::App(machine) => machine.step(now, opened(input), out),
+            Process::App(machine) => machine.step(now, decompress(input), out),
         }
     }
 

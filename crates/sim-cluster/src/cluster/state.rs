@@ -1,4 +1,4 @@
-//! The few things that are read out of the core's machines.
+//! Reads replica and quorum state from brokers and controllers.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use seedlog::controller::Controller;
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::metadata::Image;
 
-/// A replica at its broker.
+/// The state of a replica on its broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
     pub leads: bool,
@@ -18,7 +18,7 @@ pub struct ReplicaState {
     pub end: Offset,
 }
 
-/// A server in the metadata quorum.
+/// The state of a server in the metadata quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumState {
     pub epoch: i32,
@@ -26,7 +26,8 @@ pub struct QuorumState {
     pub high_watermark: Offset,
 }
 
-/// How far a controller has applied the metadata log, and the metadata that results.
+/// Returns the offset up to which a controller has applied the metadata log, and the resulting
+/// image.
 #[must_use]
 pub fn applied(controller: &Controller) -> (Offset, &Arc<Image>) {
     (controller.applied(), controller.image())

@@ -1,32 +1,32 @@
-//! What a run itself has to do at some time: its own events in the world's queue.
+//! The timers of the run itself, encoded as control events of the world.
 
 use seedlog::time::Instant;
 use seedlog_sim_world::{ProcessId, World};
 
 use super::Process;
 
-/// What is due when it goes off.
+/// The purpose of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timer {
     Boot,
-    /// Time to check whether the current phase is over.
+    /// Checks whether the current phase is over.
     Tick,
-    /// A step of the script begins, or has waited as long as it may.
+    /// A script step begins or times out.
     Script,
     ScriptTick,
-    /// A producer sends, by its place among the producers.
+    /// The producer with this index sends a record.
     Send(usize),
-    /// The next fault of a source begins, by its place among the sources.
+    /// The fault source with this index starts its next fault.
     FaultBegins(usize),
     /// The current fault of a source ends.
     FaultEnds(usize),
-    /// A stalled disk answers again.
+    /// A stalled disk resumes.
     DiskResumes(ProcessId),
-    /// A process that stopped itself is started again.
+    /// A process that halted itself is restarted.
     Supervise(ProcessId),
-    /// A client has something to do at a time that it has asked for.
+    /// A timer that a workload client has requested.
     Client(ProcessId),
-    /// A feed sends, by its place among the feeds.
+    /// The feed with this index sends a record.
     Feed(usize),
     /// The next decision of a recorded run.
     Replay,
@@ -35,7 +35,7 @@ pub enum Timer {
 const SHIFT: u32 = 32;
 
 impl Timer {
-    /// Goes off at that time, or now if that is past.
+    /// Schedules the timer at `at`, or now if `at` is in the past.
     pub fn set(self, world: &mut World<Process>, at: Instant) {
         world.control(at, self.encode());
     }
@@ -62,8 +62,10 @@ impl Timer {
         }
     }
 
+    /// Decodes a control token.
+    ///
     /// # Panics
-    /// If it is no timer.
+    /// If the token does not encode a timer.
     #[must_use]
     pub fn decode(token: u64) -> Self {
         let index = usize::try_from(token & u64::from(u32::MAX)).expect("32 bits fit usize");
@@ -81,7 +83,7 @@ impl Timer {
             9 => Timer::Replay,
             10 => Timer::Client(process),
             11 => Timer::Feed(index),
-            other => panic!("{other} names no timer"),
+            other => panic!("{other} is not a timer kind"),
         }
     }
 }
@@ -91,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_survive_their_encoding() {
+    fn timers_round_trip() {
         let all = [
             Timer::Boot,
             Timer::Tick,

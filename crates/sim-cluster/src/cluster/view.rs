@@ -1,5 +1,5 @@
-//! The state of a cluster as seen from outside: for scripts, for faults that aim at it, and to
-//! judge progress. No process sees it.
+//! A global view of the cluster for scripts, fault targeting and liveness checks. Simulated
+//! processes cannot see it.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use super::{Cluster, Coordinators, Process};
 use crate::scenario::Scenario;
 use crate::scenario::script::{Part, Role};
 
-/// All that can be looked up about a cluster. `image` is the newest metadata that a running
-/// controller has applied.
+/// Read access to the state of a cluster. `image` is the newest metadata that a running controller
+/// has applied.
 #[derive(Clone, Copy)]
 pub struct View<'a> {
     pub scenario: &'a Scenario,
@@ -26,7 +26,7 @@ pub struct View<'a> {
     pub coordinators: &'a Coordinators,
 }
 
-/// The image of the most advanced controller that is up, and how far that has applied the log.
+/// Returns the applied offset and the image of the most up-to-date running controller.
 #[must_use]
 pub fn newest_image(world: &World<Process>, cluster: &Cluster) -> Option<(Offset, Arc<Image>)> {
     let controllers = cluster.all(Role::Controller);
@@ -40,7 +40,7 @@ pub fn newest_image(world: &World<Process>, cluster: &Cluster) -> Option<(Offset
 }
 
 impl<'a> View<'a> {
-    /// A text for people, with the names of topics for their ids.
+    /// Replaces topic ids in `text` with topic names.
     #[must_use]
     pub fn name_topics(&self, mut text: String) -> String {
         for (name, id) in &self.image.names {
@@ -52,7 +52,7 @@ impl<'a> View<'a> {
         text
     }
 
-    /// The active controller. If two take themselves for it, the one with the later epoch.
+    /// Returns the active controller. If two consider themselves active, the later epoch wins.
     #[must_use]
     pub fn controller(&self) -> Option<ProcessId> {
         let controllers = self.cluster.all(Role::Controller);
@@ -63,7 +63,7 @@ impl<'a> View<'a> {
         active.max_by_key(|(quorum, _)| quorum.epoch).map(|(_, process)| process)
     }
 
-    /// Metadata as a server has applied it.
+    /// Returns the metadata that a server has applied.
     #[must_use]
     pub fn image_of(&self, process: ProcessId) -> Option<&'a Image> {
         let node = self.world.node(process)?;
@@ -84,7 +84,7 @@ impl<'a> View<'a> {
         self.image.partition(self.id(part)?).map(|partition| &**partition)
     }
 
-    /// A partition in a server's own image.
+    /// Returns a partition from the metadata of one server.
     #[must_use]
     pub fn partition_of(&self, process: ProcessId, part: &Part) -> Option<&'a PartitionImage> {
         let image = self.image_of(process)?;
@@ -93,14 +93,14 @@ impl<'a> View<'a> {
         image.partition(id).map(|partition| &**partition)
     }
 
-    /// The process of a node that is not [`NodeId::NONE`].
+    /// Returns the process of a node, or `None` for [`NodeId::NONE`].
     #[must_use]
     pub fn process(&self, node: NodeId) -> Option<ProcessId> {
         self.cluster.of_node(node)
     }
 
-    /// The leaders of the partitions of an internal topic. A broker that leads several is in the
-    /// list as often.
+    /// Returns the leader of each partition of an internal topic. A broker can appear more than
+    /// once.
     #[must_use]
     pub fn hosts(&self, kind: CoordinatorKind) -> Vec<ProcessId> {
         let topic = self.image.names.get(kind.topic());
@@ -109,20 +109,20 @@ impl<'a> View<'a> {
         partitions.filter_map(|partition| self.process(partition.leader)).collect()
     }
 
-    /// The broker that coordinates a group or a transactional id.
+    /// Returns the coordinator of a group or a transactional id.
     #[must_use]
     pub fn coordinator(&self, kind: CoordinatorKind, key: &str) -> Option<ProcessId> {
         let shard = shard_of(self.image, kind, key)?;
         self.process(self.image.partition(shard)?.leader)
     }
 
-    /// The state of a replica on its broker.
+    /// Returns the state of a replica on a broker.
     #[must_use]
     pub fn replica(&self, process: ProcessId, id: PartitionId) -> Option<ReplicaState> {
         state::replica(self.world.node(process)?.broker()?, id)
     }
 
-    /// A server's part in the metadata quorum.
+    /// Returns the state of a server in the metadata quorum.
     #[must_use]
     pub fn quorum(&self, process: ProcessId) -> Option<QuorumState> {
         let node = self.world.node(process)?;
@@ -133,7 +133,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// All partitions of the scenario's topics.
+    /// Returns the partitions that the scenario declares.
     #[must_use]
     pub fn partitions(&self) -> Vec<Part> {
         let topics = self.scenario.topics.iter();
@@ -144,7 +144,7 @@ impl<'a> View<'a> {
         parts.collect()
     }
 
-    /// The same, and then those that these topics have got since.
+    /// Returns the declared partitions, followed by those that were added to these topics later.
     pub fn partitions_with_grown(&self) -> Vec<Part> {
         let grown = self.scenario.topics.iter().flat_map(|topic| {
             let declared = usize::try_from(topic.partitions).expect("the range was checked");
@@ -153,7 +153,7 @@ impl<'a> View<'a> {
         self.partitions().into_iter().chain(grown).collect()
     }
 
-    /// The partitions that a topic has now.
+    /// Returns the current partitions of a topic.
     #[must_use]
     pub fn partitions_of(&self, topic: &TopicName) -> Vec<Part> {
         let known = self.image.names.get(topic).and_then(|id| self.image.topics.get(id));
@@ -161,7 +161,7 @@ impl<'a> View<'a> {
         (0..).take(count).map(|partition| Part { topic: topic.clone(), partition }).collect()
     }
 
-    /// Whether a broker runs in the incarnation that the controller has registered.
+    /// Returns whether the running incarnation of a broker is the one that is registered.
     #[must_use]
     pub fn is_registered(&self, node: NodeId) -> bool {
         let running = self.cluster.of_node(node).and_then(|process| self.world.node(process));
@@ -170,7 +170,7 @@ impl<'a> View<'a> {
         registered.is_some() && epoch == registered
     }
 
-    /// Whether a broker is registered in its running incarnation and may lead.
+    /// Returns whether the running incarnation of a broker is registered and can be a leader.
     #[must_use]
     pub fn serves(&self, process: ProcessId) -> bool {
         let Some(node) = self.cluster.node(process) else { return false };

@@ -9,23 +9,23 @@ use seedlog::time::Duration;
 use seedlog_sim_world::value::{Ratio, Span};
 
 use super::read::{Table, suggestion};
-use super::text::{Error, Place};
+use super::text::{Error, Location};
 use super::topics::Topic;
 use crate::app::{AppTable, FeedTable, Registry, STORE, ValueFormat};
 
-/// What the tables are read against.
+/// The context in which `[[app]]` and `[[feed]]` tables are read.
 pub struct AppDefaults<'a> {
     pub registry: &'a Registry,
     pub topics: &'a [Topic],
-    /// The settings of `[consumer]` and `[producer]`, with which an application begins.
+    /// The `[consumer]` and `[producer]` settings, which are an application's defaults.
     pub consumer: &'a ConsumerConfig,
     pub producer: &'a ProducerConfig,
-    /// The settings with which producers of transactions begin.
+    /// The default settings of transactional producers.
     pub transactional: &'a ProducerConfig,
 }
 
 impl<'a> AppDefaults<'a> {
-    /// Settings: those of consumers, of producers, and of producers that send transactions.
+    /// Creates the context from the consumer, producer and transactional producer settings.
     pub(super) fn new(
         registry: &'a Registry,
         topics: &'a [Topic],
@@ -39,44 +39,47 @@ impl<'a> AppDefaults<'a> {
     }
 }
 
-/// Reads all `[[app]]`.
+/// Reads all `[[app]]` tables.
 ///
 /// # Errors
-/// The first thing that is wrong, with its place and its cure.
-pub fn apps(root: &mut Table<'_>, around: &AppDefaults<'_>) -> Result<Vec<Arc<AppTable>>, Error> {
+/// Returns the first error, with its location and a suggested fix.
+pub fn apps(root: &mut Table<'_>, defaults: &AppDefaults<'_>) -> Result<Vec<Arc<AppTable>>, Error> {
     let mut apps = Vec::new();
     for table in root.tables("app")? {
-        let app = app(table, around, &apps)?;
+        let app = app(table, defaults, &apps)?;
         apps.push(Arc::new(app));
     }
     Ok(apps)
 }
 
-/// Reads all `[[feed]]`.
+/// Reads all `[[feed]]` tables.
 ///
 /// # Errors
-/// The first thing that is wrong, with its place and its cure.
-pub fn feeds(root: &mut Table<'_>, around: &AppDefaults<'_>) -> Result<Vec<Arc<FeedTable>>, Error> {
-    root.tables("feed")?.into_iter().map(|table| Ok(Arc::new(feed(table, around)?))).collect()
+/// Returns the first error, with its location and a suggested fix.
+pub fn feeds(
+    root: &mut Table<'_>,
+    defaults: &AppDefaults<'_>,
+) -> Result<Vec<Arc<FeedTable>>, Error> {
+    root.tables("feed")?.into_iter().map(|table| Ok(Arc::new(feed(table, defaults)?))).collect()
 }
 
-/// The kind that a table names, and where.
-fn kind(table: &mut Table<'_>, what: &str, known: &[&str]) -> Result<(Place, String), Error> {
+/// Reads the `kind` of a table and returns it with its location.
+fn kind(table: &mut Table<'_>, what: &str, known: &[&str]) -> Result<(Location, String), Error> {
     let (place, at) = (table.place(), table.place_of("kind"));
     match table.string("kind")? {
         Some(name) if known.contains(&&*name) => Ok((at, name)),
         Some(name) => {
-            let what = format!("unknown kind of {what} {name:?}");
+            let what = format!("unknown {what} kind {name:?}");
             Err(table.error("kind", at, what, &suggestion(&name, known)))
         }
         None => {
-            let cure = format!("add kind = {:?}", known.first().unwrap_or(&"mine"));
-            Err(table.error("kind", place, "it has no kind", &cure))
+            let fix = format!("add kind = {:?}", known.first().unwrap_or(&"mine"));
+            Err(table.error("kind", place, "missing key", &fix))
         }
     }
 }
 
-/// The format that a table names, of those that its kind knows.
+/// Reads the `format` of a table, which must be one that its kind supports.
 fn format(table: &mut Table<'_>, kind: &str, known: &[ValueFormat]) -> Result<ValueFormat, Error> {
     let at = table.place_of("format");
     let Some(name) = table.string("format")? else { return Ok(known[0]) };
@@ -84,60 +87,64 @@ fn format(table: &mut Table<'_>, kind: &str, known: &[ValueFormat]) -> Result<Va
         return Ok(*format);
     }
     let what = match ValueFormat::ALL.iter().any(|format| format.name() == name) {
-        true => format!("a {kind} has no values in {name}"),
+        true => format!("kind {kind} does not support the format {name}"),
         false => format!("unknown format {name:?}"),
     };
     let names: Vec<&str> = known.iter().map(|format| format.name()).collect();
     Err(table.error("format", at, what, &format!("one of: {}", names.join(", "))))
 }
 
-/// Topics of the scenario under one key.
+/// Reads a list of the scenario's topics from `key`.
 fn topics(
     table: &mut Table<'_>,
     key: &'static str,
-    around: &AppDefaults<'_>,
+    defaults: &AppDefaults<'_>,
 ) -> Result<Vec<TopicName>, Error> {
     let named = table.strings(key)?;
-    known(table, key, named, around)
+    known(table, key, named, defaults)
 }
 
-/// The topics of these names.
+/// Resolves topic names, and rejects names that the scenario does not define.
 fn known(
     table: &Table<'_>,
     key: &'static str,
-    named: Vec<(Place, String)>,
-    around: &AppDefaults<'_>,
+    named: Vec<(Location, String)>,
+    defaults: &AppDefaults<'_>,
 ) -> Result<Vec<TopicName>, Error> {
-    let known: Vec<&str> = around.topics.iter().map(|topic| &*topic.name).collect();
+    let known: Vec<&str> = defaults.topics.iter().map(|topic| &*topic.name).collect();
     let topic =
-        |(place, name): (Place, String)| match around.topics.iter().find(|t| *t.name == *name) {
+        |(place, name): (Location, String)| match defaults.topics.iter().find(|t| *t.name == *name)
+        {
             Some(topic) => Ok(topic.name.clone()),
             None => {
-                let what = format!("there is no topic {name:?}");
+                let what = format!("unknown topic {name:?}");
                 Err(table.error(key, place, what, &suggestion(&name, &known)))
             }
         };
     named.into_iter().map(topic).collect()
 }
 
-/// The changelog topic. `none`, or an empty name, removes one that was named before.
-fn changelog(table: &mut Table<'_>, around: &AppDefaults<'_>) -> Result<Option<TopicName>, Error> {
+/// Reads the changelog topic. `none` or an empty name means no changelog, so `--set` can remove it.
+fn changelog(
+    table: &mut Table<'_>,
+    defaults: &AppDefaults<'_>,
+) -> Result<Option<TopicName>, Error> {
     let mut named = table.strings("changelog")?;
     named.retain(|(_, name)| !name.is_empty() && name != "none");
-    Ok(known(table, "changelog", named, around)?.pop())
+    Ok(known(table, "changelog", named, defaults)?.pop())
 }
 
-/// Where the keys of an `[[app]]` are in the text; the table's own place for keys that it lacks.
-struct Places {
-    table: Place,
-    input: Place,
-    output: Place,
-    changelog: Place,
-    group: Place,
+/// The locations of the keys of an `[[app]]`. A missing key has the location of the table.
+struct KeyLocations {
+    table: Location,
+    input: Location,
+    output: Location,
+    changelog: Location,
+    group: Location,
 }
 
-/// An input that the application's own output reaches through other applications.
-fn comes_back<'a>(app: &'a AppTable, others: &'a [Arc<AppTable>]) -> Option<&'a TopicName> {
+/// Returns an input topic that the application's own output reaches through other applications.
+fn find_cycle<'a>(app: &'a AppTable, others: &'a [Arc<AppTable>]) -> Option<&'a TopicName> {
     let mut reached: Vec<&TopicName> = app.output.iter().collect();
     let mut next = 0;
     while let Some(topic) = reached.get(next).copied() {
@@ -152,25 +159,25 @@ fn comes_back<'a>(app: &'a AppTable, others: &'a [Arc<AppTable>]) -> Option<&'a 
     reached.into_iter().find(|topic| app.input.contains(topic))
 }
 
-/// Refuses an application that lacks a topic or a group, or that would read its own output.
-fn has_its_topics(
+/// Rejects an application that lacks a topic or a group, or that would read its own output.
+fn validate_topics(
     table: &Table<'_>,
     app: &AppTable,
-    places: &Places,
-    around: &AppDefaults<'_>,
+    places: &KeyLocations,
+    defaults: &AppDefaults<'_>,
     others: &[Arc<AppTable>],
 ) -> Result<(), Error> {
     if app.input.is_empty() {
         return Err(table.error(
             "input",
             places.input,
-            "it has no input",
-            "name a topic of the scenario",
+            "the application has no input topic",
+            "name one of the scenario's topics",
         ));
     }
     if app.group.is_empty() {
-        let cure = "name it, or leave the line out";
-        return Err(table.error("group", places.group, "a group needs a name", cure));
+        let fix = "set a name, or remove the line";
+        return Err(table.error("group", places.group, "the group id is empty", fix));
     }
     let looped = |topic: &&TopicName| app.input.contains(topic);
     let outputs = app.output.iter().find(looped).map(|topic| ("output", places.output, topic));
@@ -178,48 +185,49 @@ fn has_its_topics(
     if let Some((key, place, topic)) =
         outputs.or(logs.map(|topic| ("changelog", places.changelog, topic)))
     {
-        let what = format!("it would work on what it writes itself: {topic:?}");
-        return Err(table.error(key, place, what, "name another topic"));
+        let what = format!("the application would read its own output: {topic:?} is also an input");
+        return Err(table.error(key, place, what, "use another topic"));
     }
-    if let Some(topic) = comes_back(app, others) {
-        let what = format!("by way of the applications above it comes back to {topic:?}");
-        let cure = "name a topic that none of them reads: records would go round for ever";
-        return Err(table.error("output", places.output, what, cure));
+    if let Some(topic) = find_cycle(app, others) {
+        let what =
+            format!("the earlier applications route this output back to the input {topic:?}");
+        let fix = "use a topic that none of them reads, or records would loop forever";
+        return Err(table.error("output", places.output, what, fix));
     }
     let partitions = |name: &TopicName| {
-        around.topics.iter().find(|topic| topic.name == *name).map(|topic| topic.partitions)
+        defaults.topics.iter().find(|topic| topic.name == *name).map(|topic| topic.partitions)
     };
     if let Some(changelog) = &app.changelog
         && (app.input.len() > 1 || partitions(changelog) != partitions(&app.input[0]))
     {
-        let cure = "give it as many partitions as the one input has";
+        let fix = "use a single input topic, and give the changelog the same number of partitions";
         return Err(table.error(
             "changelog",
             places.changelog,
-            "it does not follow the input",
-            cure,
+            "the changelog is not co-partitioned with the input",
+            fix,
         ));
     }
     if app.output.is_empty() && app.kind.needs_output() {
         return Err(table.error(
             "output",
             places.input,
-            "it has no output",
-            "name a topic of the scenario",
+            "the application has no output topic",
+            "name one of the scenario's topics",
         ));
     }
     Ok(())
 }
 
-/// One `[[app]]`; the others are those before it.
+/// Reads one `[[app]]`. `others` are the applications that precede it.
 fn app(
     mut table: Table<'_>,
-    around: &AppDefaults<'_>,
+    defaults: &AppDefaults<'_>,
     others: &[Arc<AppTable>],
 ) -> Result<AppTable, Error> {
-    let (_, name) = kind(&mut table, "application", &around.registry.app_names())?;
-    let kind = around.registry.app(&name).expect("the name is one of the registry");
-    let places = Places {
+    let (_, name) = kind(&mut table, "application", &defaults.registry.app_names())?;
+    let kind = defaults.registry.app(&name).expect("the kind is in the registry");
+    let places = KeyLocations {
         table: table.place(),
         input: table.place_of("input"),
         output: table.place_of("output"),
@@ -229,30 +237,29 @@ fn app(
     let mut app = AppTable {
         instances: u32::try_from(table.number("instances", 1, 100)?.unwrap_or(1))
             .expect("the range was checked"),
-        input: topics(&mut table, "input", around)?,
-        output: topics(&mut table, "output", around)?,
-        changelog: changelog(&mut table, around)?,
+        input: topics(&mut table, "input", defaults)?,
+        output: topics(&mut table, "output", defaults)?,
+        changelog: changelog(&mut table, defaults)?,
         store: table.boolean("store")?.unwrap_or(false),
         group: table.word("group")?.unwrap_or_else(|| name.clone()).into(),
         is_static: table.boolean("static")?.unwrap_or(false),
         format: format(&mut table, &name, kind.formats())?,
-        topics: around.topics.iter().map(|topic| topic.name.clone()).collect(),
+        topics: defaults.topics.iter().map(|topic| topic.name.clone()).collect(),
         config: AppConfig::default(),
-        consumer: around.consumer.clone(),
-        producer: around.producer.clone(),
-        makes: around.registry.makes(&name),
+        consumer: defaults.consumer.clone(),
+        producer: defaults.producer.clone(),
+        makes: defaults.registry.makes(&name),
         own: BTreeMap::new(),
         name: name.into(),
         kind,
     };
-    has_its_topics(&table, &app, &places, around, others)?;
+    validate_topics(&table, &app, &places, defaults, others)?;
     let (path, prefix) = (table.nameless(), table.name(""));
     let mut settings = BTreeMap::new();
     for (place, key, value) in table.settings() {
-        let own = around.registry.keys(&app.name);
+        let own = defaults.registry.keys(&app.name);
         let result = set(&mut app, own, &key, &value);
-        result
-            .map_err(|(what, cure)| path.error(&format!("{prefix}.{key}"), place, what, &cure))?;
+        result.map_err(|(what, fix)| path.error(&format!("{prefix}.{key}"), place, what, &fix))?;
         settings.insert(key, place);
     }
     settings.insert("changelog".into(), places.changelog);
@@ -261,23 +268,24 @@ fn app(
     app.config.delivery = app.kind.delivery().unwrap_or(named);
     if app.is_exactly_once() {
         let own = ProducerConfig::NAMES.iter().filter(|name| settings.contains_key(**name));
-        app.producer = over(around.transactional, own, &app.producer);
+        app.producer = over(defaults.transactional, own, &app.producer);
     }
-    if let Some((key, what, cure)) = useless(&app, named, |key| settings.contains_key(key)) {
-        return Err(path.error(&format!("{prefix}.{key}"), settings[key], what, cure));
+    if let Some((key, what, fix)) = inapplicable_key(&app, named, |key| settings.contains_key(key))
+    {
+        return Err(path.error(&format!("{prefix}.{key}"), settings[key], what, fix));
     }
-    if let Some((key, what, cure)) = app.kind.refuses(&app) {
+    if let Some((key, what, fix)) = app.kind.refuses(&app) {
         let place = if key == "changelog" { places.changelog } else { places.input };
-        return Err(path.error(&format!("{prefix}.{key}"), place, what, cure));
+        return Err(path.error(&format!("{prefix}.{key}"), place, what, fix));
     }
     if let Some(topic) = app.kind.writes(&app).iter().find(|topic| !app.topics.contains(topic)) {
-        let what = format!("there is no topic {topic:?}, which it writes");
-        return Err(path.error(&prefix, places.table, what, "add it as one of [[topics]]"));
+        let what = format!("the application writes to the topic {topic:?}, which is not defined");
+        return Err(path.error(&prefix, places.table, what, "add it with [[topics]]"));
     }
     Ok(app)
 }
 
-/// `config`, with the values that `other` has for these names.
+/// Returns `config` with the settings in `names` copied from `other`.
 fn over<'a>(
     config: &ProducerConfig,
     names: impl Iterator<Item = &'a &'a str>,
@@ -285,39 +293,39 @@ fn over<'a>(
 ) -> ProducerConfig {
     let mut config = config.clone();
     for name in names {
-        let value = other.get(name).expect("it is the name of one");
-        config.set(name, &value).expect("what is printed can be read");
+        let value = other.get(name).expect("the setting name is known");
+        config.set(name, &value).expect("a printed setting can be parsed");
     }
     config
 }
 
-/// A key that its delivery mode has no use for: what is wrong with it, and its cure.
-fn useless(
+/// Returns a key that does not apply to the delivery mode, with the problem and a suggested fix.
+fn inapplicable_key(
     app: &AppTable,
     named: Delivery,
     has: impl Fn(&str) -> bool,
 ) -> Option<(&'static str, String, &'static str)> {
     let delivery = app.config.delivery;
     if has("delivery") && named != delivery {
-        let what = format!("this {} is {} only", app.name, delivery.print());
-        return Some(("delivery", what, "take it out"));
+        let what = format!("this {} application supports only {}", app.name, delivery.print());
+        return Some(("delivery", what, "remove the key"));
     }
-    // If the kind sets the delivery mode, these keys are for another of its designs.
+    // If the kind fixes the delivery mode, these keys apply to its other designs.
     if app.kind.delivery().is_some() {
         return None;
     }
     if has("workers") && app.is_exactly_once() {
-        let what = "a transaction takes its records one after another";
-        return Some(("workers", what.into(), "take it out"));
+        let what = "exactly-once processes records one at a time";
+        return Some(("workers", what.into(), "remove the key"));
     }
     if app.changelog.is_some() && !app.is_exactly_once() {
-        let cure = "set delivery = \"exactly-once\", or changelog = \"none\"";
-        return Some(("changelog", "only exactly-once keeps its state there".into(), cure));
+        let fix = "set delivery = \"exactly-once\", or changelog = \"none\"";
+        return Some(("changelog", "a changelog requires exactly-once delivery".into(), fix));
     }
     None
 }
 
-/// One setting of its own kind, or of its clients.
+/// Applies one setting to the application's kind, its runtime or its clients.
 fn set(
     app: &mut AppTable,
     own: &[Arc<str>],
@@ -368,17 +376,22 @@ fn set(
     Err(("unknown key".into(), suggestion(key, &known)))
 }
 
-fn feed(mut table: Table<'_>, around: &AppDefaults<'_>) -> Result<FeedTable, Error> {
-    let (_, name) = kind(&mut table, "feed", &around.registry.feed_names())?;
+fn feed(mut table: Table<'_>, defaults: &AppDefaults<'_>) -> Result<FeedTable, Error> {
+    let (_, name) = kind(&mut table, "feed", &defaults.registry.feed_names())?;
     let at = table.place_of("topic");
-    let topic = topics(&mut table, "topic", around)?;
+    let topic = topics(&mut table, "topic", defaults)?;
     let [topic] = &topic[..] else {
-        return Err(table.error("topic", at, "a feed fills one topic", "name one"));
+        return Err(table.error(
+            "topic",
+            at,
+            "a feed writes to exactly one topic",
+            "name one topic",
+        ));
     };
     let millis = Duration::from_millis;
     let every = table.place_of("every");
     let limit = u64::from(u32::MAX);
-    let mut own = around.registry.feed(&name).expect("the name is one of the registry");
+    let mut own = defaults.registry.feed(&name).expect("the kind is in the registry");
     let format = format(&mut table, &name, own.formats())?;
     own.write_in(format);
     let mut feed = FeedTable {
@@ -392,8 +405,9 @@ fn feed(mut table: Table<'_>, around: &AppDefaults<'_>) -> Result<FeedTable, Err
         name: name.into(),
     };
     if feed.every.high() < Duration::from_micros(1) {
-        let what = format!("{} between one and the next: time would stand still", feed.every);
-        return Err(table.error("every", every, what, "let at least 1us pass"));
+        let what =
+            format!("the interval {} is too short for simulated time to advance", feed.every);
+        return Err(table.error("every", every, what, "use at least 1us"));
     }
     let (path, prefix) = (table.nameless(), table.name(""));
     for (place, key, value) in table.settings() {
@@ -405,19 +419,18 @@ fn feed(mut table: Table<'_>, around: &AppDefaults<'_>) -> Result<FeedTable, Err
             all.extend(known);
             Err(("unknown key".into(), suggestion(&key, &all)))
         };
-        result
-            .map_err(|(what, cure)| path.error(&format!("{prefix}.{key}"), place, what, &cure))?;
+        result.map_err(|(what, fix)| path.error(&format!("{prefix}.{key}"), place, what, &fix))?;
     }
     Ok(feed)
 }
 
-/// The store of a scenario, if one of its applications wants one.
+/// Returns the external store of the scenario, if one of its applications uses it.
 #[must_use]
-pub fn store(apps: &[Arc<AppTable>], around: &AppDefaults<'_>) -> Option<Arc<AppTable>> {
+pub fn store(apps: &[Arc<AppTable>], defaults: &AppDefaults<'_>) -> Option<Arc<AppTable>> {
     apps.iter().any(|app| app.store).then(|| {
         Arc::new(AppTable {
             name: STORE.into(),
-            kind: around.registry.app(STORE).expect("every registry has a store"),
+            kind: defaults.registry.app(STORE).expect("every registry has a store"),
             instances: 1,
             input: Vec::new(),
             output: Vec::new(),
@@ -428,15 +441,15 @@ pub fn store(apps: &[Arc<AppTable>], around: &AppDefaults<'_>) -> Option<Arc<App
             format: ValueFormat::Bytes,
             topics: Arc::from([]),
             config: AppConfig::default(),
-            consumer: around.consumer.clone(),
-            producer: around.producer.clone(),
+            consumer: defaults.consumer.clone(),
+            producer: defaults.producer.clone(),
             makes: None,
             own: BTreeMap::new(),
         })
     })
 }
 
-/// The topics that neither a feed nor an application writes.
+/// Returns the topics that no feed or application writes to.
 #[must_use]
 pub fn unwritten(
     topics: &[Topic],

@@ -1,4 +1,4 @@
-//! Reads what may not happen to anybody's records.
+//! Reads `[claims]`: upper bounds on lost, duplicated and delayed records.
 
 use std::fmt::{self, Display, Formatter};
 use std::sync::Arc;
@@ -6,77 +6,86 @@ use std::sync::Arc;
 use seedlog::time::{Duration, millis};
 use seedlog_sim_world::value::{parse_duration, print_duration};
 
+use super::alias;
 use super::group::GroupWork;
 use super::named::named;
 use super::read::{Table, suggestion};
-use super::text::{Error, Place};
+use super::text::{Error, Location};
 use super::topics::Topic;
 use crate::app::AppTable;
 
 named!(
-    /// What may happen to records, as their users call it.
-    Harm {
-        /// Acknowledged, and not there any more.
+    /// A kind of delivery problem that a claim can limit.
+    ClaimKind {
+        /// An acknowledged record is missing from the log.
         Lost,
-        /// Given up by its producer.
+        /// A send failed.
         Failed,
-        /// Never worked on by a group that should have.
+        /// A group never processed a record that it should have.
         Skipped,
-        /// Worked on more than once.
+        /// A record was processed more than once. The scenario key is `reprocessed`.
         Repeated,
-        /// Written more than once.
+        /// A record was written more than once. The scenario key is `duplicated`.
         Doubled,
-        /// Written behind a later record of its producer.
+        /// A record was written after a later record of the same producer.
         Reordered,
-        /// Clients that were fenced by others of the same name.
+        /// A client was fenced by another client with the same transactional or instance id.
         Fenced,
-        /// How long somebody could not write or read.
+        /// The time for which a client could not write or read.
         Blocked,
     }
 );
 
-impl Harm {
-    /// The total. Waits may be at the same time, so the longest counts; everything else adds up.
+impl ClaimKind {
+    /// Returns the key in `[claims]`, which text output also uses. JSON output uses
+    /// [`name`](Self::name).
+    #[must_use]
+    pub fn key(self) -> &'static str {
+        alias::claim_key(self.name())
+    }
+
+    /// Combines counts. Waits can overlap, so `Blocked` takes the maximum. Other kinds take the
+    /// sum.
     pub fn total(self, counts: impl Iterator<Item = u64>) -> u64 {
-        if self == Harm::Blocked { counts.max().unwrap_or(0) } else { counts.sum() }
+        if self == ClaimKind::Blocked { counts.max().unwrap_or(0) } else { counts.sum() }
     }
 }
 
-/// Whose records a claim is about.
+/// The records that a claim applies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Whose {
+pub enum Scope {
     Everybodys,
     Topic(String),
     Group(String),
 }
 
-/// What a run may do to records at most.
+/// An upper bound on one kind of delivery problem.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    pub harm: Harm,
-    pub whose: Whose,
-    /// Records; of [`Harm::Blocked`] milliseconds.
+    pub harm: ClaimKind,
+    pub whose: Scope,
+    /// The bound: milliseconds for [`ClaimKind::Blocked`], otherwise a count.
     pub most: u64,
 }
 
 impl Display for Claim {
-    /// As scenarios have it.
+    /// Formats the claim in scenario syntax.
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match &self.whose {
-            Whose::Everybodys => {}
-            Whose::Topic(topic) => write!(f, "topics.{topic}.")?,
-            Whose::Group(group) => write!(f, "groups.{group}.")?,
+            Scope::Everybodys => {}
+            Scope::Topic(topic) => write!(f, "topics.{topic}.")?,
+            Scope::Group(group) => write!(f, "groups.{group}.")?,
         }
         let Claim { harm, most, .. } = self;
-        if *harm == Harm::Blocked {
+        if *harm == ClaimKind::Blocked {
             let time = print_duration(Duration::from_millis(*most));
             return write!(f, "blocked = {time:?}");
         }
-        write!(f, "{} = {most}", harm.name())
+        write!(f, "{} = {most}", harm.key())
     }
 }
 
-/// `[claims]`: `lost = 0`, `groups.g.skipped = 0`, `blocked = "10s"`.
+/// Reads `[claims]`, such as `lost = 0`, `groups.g.skipped = 0` or `blocked = "10s"`.
 pub(super) fn claims(
     root: &mut Table<'_>,
     topics: &[Topic],
@@ -91,12 +100,12 @@ pub(super) fn claims(
     for (place, key, value) in table.settings() {
         let claim = claim(root, place, &key, &value)?;
         let (name, known) = match &claim.whose {
-            Whose::Everybodys => ("", &[""][..]),
-            Whose::Topic(topic) => (topic.as_str(), &topics[..]),
-            Whose::Group(group) => (group.as_str(), &groups[..]),
+            Scope::Everybodys => ("", &[""][..]),
+            Scope::Topic(topic) => (topic.as_str(), &topics[..]),
+            Scope::Group(group) => (group.as_str(), &groups[..]),
         };
         if !known.contains(&name) {
-            let what = format!("there is no {name:?} in this scenario");
+            let what = format!("the scenario has no topic or group {name:?}");
             return Err(root.error(
                 &format!("claims.{key}"),
                 place,
@@ -109,41 +118,57 @@ pub(super) fn claims(
     Ok(claims)
 }
 
-fn claim(root: &Table<'_>, place: Place, key: &str, value: &str) -> Result<Claim, Error> {
-    let error = |what: String, cure: &str| root.error(&format!("claims.{key}"), place, what, cure);
+fn claim(root: &Table<'_>, place: Location, key: &str, value: &str) -> Result<Claim, Error> {
+    let error = |what: String, fix: &str| root.error(&format!("claims.{key}"), place, what, fix);
     let scope = |scope| key.strip_prefix(scope).and_then(|rest: &str| rest.rsplit_once('.'));
     let (whose, word) = match (scope("topics."), scope("groups.")) {
-        (Some((topic, word)), _) => (Whose::Topic(topic.into()), word),
-        (_, Some((group, word))) => (Whose::Group(group.into()), word),
-        (None, None) => (Whose::Everybodys, key),
+        (Some((topic, word)), _) => (Scope::Topic(topic.into()), word),
+        (_, Some((group, word))) => (Scope::Group(group.into()), word),
+        (None, None) => (Scope::Everybodys, key),
     };
-    let Some(harm) = Harm::parse(word) else {
-        let known = [Harm::NAMES, &["topics", "groups"]].concat();
+    let Some(harm) = ClaimKind::ALL.iter().copied().find(|kind| kind.key() == word) else {
+        let keys = ClaimKind::ALL.iter().map(|kind| kind.key());
+        let known: Vec<&str> = keys.chain(["topics", "groups"]).collect();
         return Err(error("unknown claim".into(), &suggestion(word, &known)));
     };
     let fits = match whose {
-        Whose::Everybodys => true,
-        Whose::Topic(_) => {
-            !matches!(harm, Harm::Failed | Harm::Skipped | Harm::Repeated | Harm::Fenced)
+        Scope::Everybodys => true,
+        Scope::Topic(_) => !matches!(
+            harm,
+            ClaimKind::Failed | ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Fenced
+        ),
+        Scope::Group(_) => {
+            matches!(harm, ClaimKind::Skipped | ClaimKind::Repeated | ClaimKind::Blocked)
         }
-        Whose::Group(_) => matches!(harm, Harm::Skipped | Harm::Repeated | Harm::Blocked),
     };
     if !fits {
-        let cure = "topics are lost, doubled, reordered and blocked; groups are skipped, repeated \
-                    and blocked";
-        return Err(error(format!("{word} is not said of that"), cure));
+        let fix = "topics support lost, duplicated, reordered and blocked; groups support skipped, \
+             reprocessed and blocked";
+        return Err(error(format!("{word} does not apply here"), fix));
     }
-    let most = if harm == Harm::Blocked {
+    let most = if harm == ClaimKind::Blocked {
         parse_duration(value).and_then(|time| u64::try_from(millis(time)).ok())
     } else {
         value.parse().ok()
     };
     let Some(most) = most else {
-        let cure = if harm == Harm::Blocked { "write a time: \"10s\"" } else { "write a number" };
-        return Err(error(format!("{value:?} says not how much may happen"), cure));
+        let fix = if harm == ClaimKind::Blocked {
+            "write a duration such as \"10s\""
+        } else {
+            "write a number"
+        };
+        return Err(error(format!("{value:?} is not a valid bound"), fix));
     };
     Ok(Claim { harm, whose, most })
 }
+
+/// Former name of [`ClaimKind`].
+#[doc(hidden)]
+pub use ClaimKind as Harm;
+
+/// Former name of [`Scope`].
+#[doc(hidden)]
+pub use Scope as Whose;
 
 #[cfg(test)]
 mod tests {
@@ -157,28 +182,28 @@ mod tests {
     }
 
     #[test]
-    fn claims_say_how_much_may_happen_and_to_whom() {
-        let claims = read("lost = 0\nblocked = \"10s\"\n[claims.groups.\"g.1\"]\nrepeated = 5");
+    fn claims_have_a_kind_a_scope_and_a_bound() {
+        let claims = read("lost = 0\nblocked = \"10s\"\n[claims.groups.\"g.1\"]\nreprocessed = 5");
         let claim = |harm, whose, most| Claim { harm, whose, most };
         let expected = vec![
-            claim(Harm::Blocked, Whose::Everybodys, 10_000),
-            claim(Harm::Repeated, Whose::Group("g.1".into()), 5),
-            claim(Harm::Lost, Whose::Everybodys, 0),
+            claim(ClaimKind::Blocked, Scope::Everybodys, 10_000),
+            claim(ClaimKind::Repeated, Scope::Group("g.1".into()), 5),
+            claim(ClaimKind::Lost, Scope::Everybodys, 0),
         ];
         assert_eq!(claims, Ok(expected));
     }
 
     #[test]
-    fn what_is_no_claim_is_refused_with_its_cure() {
-        for (line, cure) in [
+    fn invalid_claims_are_rejected_with_a_fix() {
+        for (line, fix) in [
             ("loss = 0", "did you mean \"lost\"?"),
             ("lost = \"none\"", "write a number"),
-            ("topics.orders.repeated = 0", "groups are skipped, repeated"),
+            ("topics.orders.reprocessed = 0", "groups support skipped, reprocessed"),
             ("topics.order.lost = 0", "did you mean \"orders\"?"),
-            ("blocked = 10", "write a time: \"10s\""),
+            ("blocked = 10", "write a duration such as \"10s\""),
         ] {
             let error = read(line).expect_err(line);
-            assert!(error.starts_with("s.toml:3: claims.") && error.contains(cure), "{error}");
+            assert!(error.starts_with("s.toml:3: claims.") && error.contains(fix), "{error}");
         }
     }
 }

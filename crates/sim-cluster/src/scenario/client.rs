@@ -1,38 +1,41 @@
-//! The defaults of real clients, which `client = ".."` sets: each of one version, from its sources.
+//! The defaults of real clients, selected with `client = ".."`. Each is taken from the sources of
+//! one version.
 //!
-//! Settings have Kafka's names, whatever a client calls them. What a scenario sets itself wins.
-//! Left out are defaults that Kafka's own client has as well, and what has no setting here: how a
-//! client picks a partition, and that KafkaJS sends a whole request again when one of its
-//! partitions was refused.
+//! Settings use Kafka's names, even if the client calls them something else. A scenario's own
+//! settings take precedence. Defaults that equal those of the Java client are omitted. Two
+//! differences are not modeled: how a client picks a partition, and that KafkaJS retries a whole
+//! request when one of its partitions fails.
 
 use seedlog::config::{ConsumerConfig, ProducerConfig};
 
 use super::named::named;
 
 named!(
-    /// Whose clients a scenario has.
+    /// The client library whose defaults a scenario uses.
     Client {
-        /// Kafka's own, 4.3.0.
+        /// The Apache Kafka Java client 4.3.0.
         Java,
-        /// 2.15.0, with everything that is built on it: confluent-kafka for Python, Go and .NET, ..
+        /// librdkafka 2.15.0, and clients built on it, such as confluent-kafka for Python, Go and
+        /// .NET.
         Librdkafka,
-        /// 1.60.1.
+        /// Sarama 1.60.1.
         Sarama,
-        /// 2.2.4.
+        /// KafkaJS 2.2.4.
         #[strum(to_string = "kafkajs")]
         KafkaJs,
     }
 );
 
 named!(
-    /// Which offset a member commits that processes several records at once.
+    /// The offset that a member commits when it processes records concurrently.
     CommitPosition {
-        /// After the last that it has taken, done or not: as an application that commits what
-        /// enters a queue, and as Kafka's own auto-commit beside a pool of threads.
+        /// After the last polled record, whether or not it is processed. Models an application that
+        /// commits what it enqueues, and Java's auto-commit with a thread pool.
         Taken,
-        /// After the highest that is done, even if earlier ones are not: Sarama's MarkMessage.
+        /// After the highest processed record, even if earlier ones are unfinished. Models Sarama's
+        /// `MarkMessage`.
         Highest,
-        /// Up to the first that is not done.
+        /// Up to the first unfinished record.
         Done,
     }
 );
@@ -42,20 +45,20 @@ type Settings = &'static [(&'static str, &'static str)];
 /// The defaults of one client.
 struct Preset {
     producer: Settings,
-    /// More defaults for idempotent producers: the client sets them then, or wants them set.
+    /// Additional settings that the client applies or requires for idempotent producers.
     idempotent: Settings,
     consumer: Settings,
-    /// Records that a poll gives.
+    /// The maximum number of records per poll.
     poll_records: u64,
-    /// Which offset a member commits that processes several records at once.
+    /// The offset that a member commits when it processes records concurrently.
     position: Option<CommitPosition>,
 }
 
 /// "No limit", in milliseconds.
-const EVER: &str = "2147483647";
+const UNLIMITED: &str = "2147483647";
 
 /// apache/kafka 4.3.0: clients/src/main/java/org/apache/kafka/clients/producer/ProducerConfig.java
-/// and ../consumer/ConsumerConfig.java. All other defaults of theirs are the settings' own here.
+/// and ../consumer/ConsumerConfig.java. All other Java defaults are already seedlog's defaults.
 const JAVA: Preset = Preset {
     producer: &[],
     idempotent: &[],
@@ -64,7 +67,7 @@ const JAVA: Preset = Preset {
     position: None,
 };
 
-/// confluentinc/librdkafka 2.15.0: CONFIGURATION.md, but where another file is named.
+/// confluentinc/librdkafka 2.15.0: from CONFIGURATION.md, unless another file is named.
 const LIBRDKAFKA: Preset = Preset {
     producer: &[
         ("acks", "all"),
@@ -84,14 +87,14 @@ const LIBRDKAFKA: Preset = Preset {
         ("producer.sequence.restart", "all"),
         ("reconnect.backoff.ms", "100"),
         ("reconnect.backoff.max.ms", "10000"),
-        // socket.timeout.ms: its request.timeout.ms is for the broker alone.
+        // socket.timeout.ms. librdkafka's request.timeout.ms applies only on the broker.
         ("request.timeout.ms", "60000"),
         ("retries", "2147483647"),
     ],
     idempotent: &[("max.in.flight.requests.per.connection", "5")],
     consumer: &[
-        // src/rdkafka_op.c, rd_kafka_fetch_op_app_prepare: enable.auto.offset.store; a timer of
-        // src/rdkafka_cgrp.c commits it.
+        // src/rdkafka_op.c, rd_kafka_fetch_op_app_prepare: enable.auto.offset.store. A timer in
+        // src/rdkafka_cgrp.c commits the stored offset.
         ("auto.commit.in.background", "true"),
         ("auto.commit.interval.ms", "5000"),
         ("auto.offset.reset", "latest"),
@@ -111,17 +114,17 @@ const LIBRDKAFKA: Preset = Preset {
     position: None,
 };
 
-/// IBM/sarama 1.60.1: config.go, but where another file is named.
+/// IBM/sarama 1.60.1: from config.go, unless another file is named.
 const SARAMA: Preset = Preset {
     producer: &[
         ("acks", "1"),
         ("batch.size", "1048576"),
-        // None: its retries are counted.
-        ("delivery.timeout.ms", EVER),
+        // No timeout: the client limits the number of retries instead.
+        ("delivery.timeout.ms", UNLIMITED),
         ("enable.idempotence", "false"),
         ("linger.ms", "0"),
-        // Net.MaxOpenRequests is 5, but async_producer.go, partitionMuter, sends a partition's next
-        // batch when the last one has come back.
+        // Net.MaxOpenRequests is 5, but partitionMuter in async_producer.go sends the next batch of
+        // a partition only after the response to the previous one.
         ("max.in.flight.requests.per.connection", "1"),
         ("max.request.size", "1048576"),
         ("metadata.max.age.ms", "600000"),
@@ -137,8 +140,8 @@ const SARAMA: Preset = Preset {
         ("auto.offset.reset", "latest"),
         ("heartbeat.interval.ms", "3000"),
         ("isolation.level", "read_uncommitted"),
-        // None: consumer_group.go leaves only when it is closed.
-        ("max.poll.interval.ms", EVER),
+        // No timeout: consumer_group.go leaves the group only when it is closed.
+        ("max.poll.interval.ms", UNLIMITED),
         ("metadata.max.age.ms", "600000"),
         ("partition.assignment.strategy", "range"),
         ("rebalance.timeout.ms", "60000"),
@@ -153,14 +156,14 @@ const SARAMA: Preset = Preset {
     position: Some(CommitPosition::Highest),
 };
 
-/// tulios/kafkajs 2.2.4: src/index.js, src/producer/index.js and src/consumer/index.js, but where
+/// tulios/kafkajs 2.2.4: from src/index.js, src/producer/index.js and src/consumer/index.js, unless
 /// another file is named.
 const KAFKAJS: Preset = Preset {
     producer: &[
         // src/producer/messageProducer.js
         ("acks", "all"),
-        // None: its retries are counted.
-        ("delivery.timeout.ms", EVER),
+        // No timeout: the client limits the number of retries instead.
+        ("delivery.timeout.ms", UNLIMITED),
         ("enable.idempotence", "false"),
         ("linger.ms", "0"),
         // maxInFlightRequests: no limit
@@ -168,7 +171,7 @@ const KAFKAJS: Preset = Preset {
         ("metadata.max.age.ms", "300000"),
         // src/cluster/index.js
         ("request.timeout.ms", "30000"),
-        // src/retry/defaults.js: five times, after 0.3 s and then after twice as long each time.
+        // src/retry/defaults.js: five retries, with a backoff that starts at 0.3 s and doubles.
         ("retries", "5"),
         ("retry.backoff.ms", "300"),
         ("retry.backoff.max.ms", "4800"),
@@ -184,11 +187,11 @@ const KAFKAJS: Preset = Preset {
         ("fetch.max.bytes", "10485760"),
         ("fetch.max.wait.ms", "5000"),
         ("heartbeat.interval.ms", "3000"),
-        // src/consumer/runner.js, heartbeat: between two messages, and two batches
+        // src/consumer/runner.js, heartbeat: sent only between messages and between batches
         ("heartbeat.while.working", "false"),
         ("isolation.level", "read_committed"),
-        // None: src/consumer/consumerGroup.js leaves only when it is stopped.
-        ("max.poll.interval.ms", EVER),
+        // No timeout: src/consumer/consumerGroup.js leaves the group only when it is stopped.
+        ("max.poll.interval.ms", UNLIMITED),
         ("metadata.max.age.ms", "300000"),
         ("partition.assignment.strategy", "roundrobin"),
         ("rebalance.timeout.ms", "60000"),
@@ -197,8 +200,8 @@ const KAFKAJS: Preset = Preset {
         ("retry.backoff.max.ms", "4800"),
         ("session.timeout.ms", "30000"),
     ],
-    // A poll is a batch (eachBatch). If each message takes long, a poll of one is closer:
-    // src/consumer/runner.js, processEachMessage, sends a heartbeat after each.
+    // A poll models one batch (eachBatch). For slow messages, a poll size of one is more accurate:
+    // processEachMessage in src/consumer/runner.js sends a heartbeat after each message.
     poll_records: 500,
     position: None,
 };
@@ -213,36 +216,36 @@ impl Client {
         }
     }
 
-    /// The client's defaults for producers.
+    /// Returns the client's producer defaults.
     #[must_use]
     pub fn producer(self, is_idempotent: bool) -> ProducerConfig {
         let preset = self.preset();
         let mut config = ProducerConfig::default();
         let own = if is_idempotent { preset.idempotent } else { &[] };
         for (name, value) in preset.producer.iter().chain(own) {
-            config.set(name, value).expect("a test sets them all");
+            config.set(name, value).expect("preset settings are valid");
         }
         config.enable_idempotence |= is_idempotent;
         config
     }
 
-    /// The client's defaults for consumers.
+    /// Returns the client's consumer defaults.
     #[must_use]
     pub fn consumer(self) -> ConsumerConfig {
         let mut config = ConsumerConfig::default();
         for (name, value) in self.preset().consumer {
-            config.set(name, value).expect("a test sets them all");
+            config.set(name, value).expect("preset settings are valid");
         }
         config
     }
 
-    /// The most records that one of its polls takes.
+    /// Returns the maximum number of records per poll.
     #[must_use]
     pub fn poll_records(self) -> u64 {
         self.preset().poll_records
     }
 
-    /// Which offset its members commit if they process several records at once.
+    /// Returns the offset that the client commits when it processes records concurrently.
     #[must_use]
     pub fn position(self) -> Option<CommitPosition> {
         self.preset().position
@@ -262,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn every_client_is_made_of_settings_that_are_there_and_fit_together() {
+    fn every_preset_is_valid_and_consistent() {
         for client in Client::ALL {
             for is_idempotent in [false, true] {
                 assert_eq!(client.producer(is_idempotent).is_idempotent(), {
@@ -277,9 +280,9 @@ mod tests {
         }
     }
 
-    /// What people set most, or stumble over.
+    /// Covers the settings that users most often change or overlook.
     #[test]
-    fn clients_differ_as_their_sources_say() {
+    fn presets_match_the_client_sources() {
         let shown = |client: &Client| {
             let (producer, consumer) = (client.producer(false), client.consumer());
             let sent = ["acks", "enable.idempotence", "retries", "metadata.max.age.ms"];
@@ -301,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_scenario_says_itself_wins() {
+    fn scenario_settings_override_the_preset() {
         let text = "client = \"sarama\"\n[producer]\nretries = 9\n[consumer]\n\
                     auto.offset.reset = \"earliest\"\n[workload]\npoll-records = 7\n\
                     [group]\nworkers = 4\nposition = \"done\"\n";
@@ -309,12 +312,13 @@ mod tests {
         assert_eq!((scenario.producer.retries, scenario.workload.poll_records), (9, 7));
         assert_eq!(scenario.producer.acks, AcksSetting::Leader);
         assert_eq!(scenario.consumer.get("auto.offset.reset").as_deref(), Some("earliest"));
-        let workers = scenario.group.and_then(|group| group.workers).expect("it has some");
+        let workers =
+            scenario.group.and_then(|group| group.workers).expect("the group has workers");
         assert_eq!((workers.count, workers.position), (4, CommitPosition::Done));
     }
 
     #[test]
-    fn who_wants_idempotent_sends_gets_them_as_the_client_does() {
+    fn idempotence_applies_the_clients_in_flight_limit() {
         let text = "[producer]\nenable.idempotence = true\n";
         for (client, in_flight) in [("java", 5), ("librdkafka", 5), ("sarama", 1), ("kafkajs", 1)] {
             let scenario = parse(&format!("client = {client:?}\n{text}"));
@@ -324,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn an_application_that_delivers_exactly_once_has_idempotent_sends_from_any_client() {
+    fn exactly_once_applications_are_idempotent_with_every_client() {
         let text = "[consumer]\nauto.offset.reset = \"earliest\"\n[[topics]]\nname = \"in\"\n\
                     [[topics]]\nname = \"out\"\n[workload]\nproducers = 0\n[[feed]]\n\
                     kind = \"messages\"\ntopic = \"in\"\n[[app]]\nkind = \"copy\"\ninput = \"in\"\n\
@@ -337,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_client_nothing_changes() {
+    fn the_default_producer_matches_java() {
         let (plain, java) = (parse(""), parse("client = \"java\"\n"));
         assert_eq!(plain.producer, java.producer);
         assert_eq!(plain.producer, ProducerConfig::default());

@@ -1,24 +1,24 @@
-//! Reads `[[draw]]`: settings that every run draws for itself, as no claim should depend on them.
+//! Reads `[[draw]]`: settings that each run picks by seed, because no claim should depend on them.
 
 use super::read::Table;
-use super::text::{Error, Place};
+use super::text::{Error, Location};
 
-/// One setting, and what it may be.
+/// A setting and its possible values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DrawnSetting {
-    /// `consumer.partition.assignment.strategy`.
+    /// The dotted key, such as `consumer.partition.assignment.strategy`.
     pub key: String,
     pub of: Vec<String>,
-    /// The number of its random stream: what others draw does not depend on this one.
+    /// The index of its random stream, which keeps the draws independent of each other.
     pub(super) number: u64,
-    pub(super) place: Place,
+    pub(super) place: Location,
 }
 
 impl DrawnSetting {
-    /// Reads all `[[draw]]` but those whose setting a `--set` gives.
+    /// Reads all `[[draw]]` tables, except those whose setting is given by `--set`.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its place and its cure.
+    /// Returns the first error, with its location and a suggested fix.
     pub(super) fn read(
         root: &mut Table<'_>,
         overrides: &[String],
@@ -29,19 +29,19 @@ impl DrawnSetting {
             let key = table.string("key")?.unwrap_or_default();
             let of: Vec<String> = table.strings("of")?.into_iter().map(|(_, text)| text).collect();
             if of.is_empty() {
-                let cure = "add of = [\"..\", \"..\"]";
-                return Err(table.error("of", place, "nothing to draw", cure));
+                let fix = "add of = [\"..\", \"..\"]";
+                return Err(table.error("of", place, "no values to draw from", fix));
             }
             table.end()?;
             Ok(DrawnSetting { key, of, number, place })
         };
         let mut draws: Vec<DrawnSetting> = (0..).zip(tables).map(read).collect::<Result<_, _>>()?;
-        draws.retain(|draw| !overrides.iter().any(|set| draw.is_settled(set)));
+        draws.retain(|draw| !overrides.iter().any(|set| draw.is_overridden_by(set)));
         Ok(draws)
     }
 
-    /// Whether a `--set` says what would be drawn, for all or for one application.
-    fn is_settled(&self, set: &str) -> bool {
+    /// Returns whether a `--set` overrides this setting, globally or for one application.
+    fn is_overridden_by(&self, set: &str) -> bool {
         let key = set.split_once('=').map_or(set, |(key, _)| key).trim();
         let of_app = key.strip_prefix("app.").and_then(|key| key.split_once('.'));
         let of_apps = self.key.split_once('.').filter(|(section, _)| *section != "group");

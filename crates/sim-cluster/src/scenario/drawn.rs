@@ -1,4 +1,4 @@
-//! The settings that each run draws for itself, by its seed.
+//! Applies the `[[draw]]` settings of a run.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::read::Table;
 use super::text::Error;
 use crate::app::AppTable;
 
-/// Tries each value that may be drawn, so that a wrong one is refused before any run.
+/// Validates every value that can be drawn, so that an invalid one is rejected before any run.
 pub(super) fn try_all(
     draw: &DrawnSetting,
     root: &Table<'_>,
@@ -22,19 +22,19 @@ pub(super) fn try_all(
 ) -> Result<(), Error> {
     for value in &draw.of {
         let tried = scenario.clone().set(&draw.key, value);
-        tried.map_err(|(what, cure)| root.error(&draw.key, draw.place, what, cure))?;
+        tried.map_err(|(what, fix)| root.error(&draw.key, draw.place, what, fix))?;
     }
     Ok(())
 }
 
-/// What is wrong with a value, and how to mend it.
-type Refused = (String, &'static str);
+/// The problem with a value, and a suggested fix.
+type Rejection = (String, &'static str);
 
 impl Scenario {
-    /// The scenario with the settings that this seed draws.
+    /// Returns the scenario with the settings that `seed` draws.
     ///
     /// # Panics
-    /// If a value is refused that was taken when the scenario was read.
+    /// If a value is rejected although it was validated when the scenario was read.
     #[must_use]
     pub fn drawn_by(self: &Arc<Self>, seed: Seed) -> Arc<Scenario> {
         if self.draws.is_empty() {
@@ -44,14 +44,14 @@ impl Scenario {
         for draw in &self.draws {
             let mut rng: Rng = seed.stream("draw", draw.number, 0);
             let value = &draw.of[rng.index(draw.of.len())];
-            own.set(&draw.key, value).expect("it was tried when it was read");
+            own.set(&draw.key, value).expect("the value was validated when the scenario was read");
             own.drawn.push((draw.key.clone(), value.clone()));
         }
         own.draws.clear();
         Arc::new(own)
     }
 
-    /// Takes over what a recorded run has drawn.
+    /// Applies the settings that a recorded run drew, instead of drawing them.
     pub fn fix(&mut self, drawn: &[(String, String)]) -> Result<(), String> {
         self.draws.clear();
         for (key, value) in drawn {
@@ -61,12 +61,12 @@ impl Scenario {
         Ok(())
     }
 
-    /// Sets one setting of all clients, applications among them, of all servers or of all topics.
-    fn set(&mut self, key: &str, value: &str) -> Result<(), Refused> {
+    /// Applies one setting to all clients (including applications), all servers or all topics.
+    fn set(&mut self, key: &str, value: &str) -> Result<(), Rejection> {
         let plain = |what: String| (what, "");
         let (section, name) = key.split_once('.').unwrap_or((key, ""));
         match (section, name) {
-            // No client could agree with a broker that counts otherwise.
+            // Producers and brokers must wrap sequence numbers at the same value.
             ("broker", "producer.sequence.max") => {
                 self.broker.set(name, value).map_err(plain)?;
                 self.set("producer.producer.sequence.max", value)
@@ -100,7 +100,9 @@ impl Scenario {
             ("group", "commit") => self.set_commit(value),
             ("group", "work") => {
                 let work = Span::parse(value);
-                let work = work.ok_or_else(|| plain(format!("{value:?} is no time to work")))?;
+                let work = work.ok_or_else(|| {
+                    plain(format!("{value:?} is not a duration or a range of durations"))
+                })?;
                 self.group.as_mut().ok_or_else(no_group)?.work = work;
                 Ok(())
             }
@@ -112,15 +114,16 @@ impl Scenario {
             }
             ("app", _) => self.set_of_apps(name, value).map_err(plain),
             _ => {
-                let cure = "draw a setting of [broker], [controller], [quorum], [topic], \
+                let fix = "draw a setting of [broker], [controller], [quorum], [topic], \
                             [consumer], [producer] or [[app]], network.delay, a latency of \
                             [disk], group.static, group.commit, group.work or app.static";
-                Err(("cannot be drawn".into(), cure))
+                Err(("this key cannot be drawn".into(), fix))
             }
         }
     }
 
-    /// An application keeps its delivery if its kind or its changelog needs that one.
+    /// Applies a setting to all applications. `delivery` skips those whose kind or changelog fixes
+    /// it.
     fn set_of_apps(&mut self, name: &str, value: &str) -> Result<(), String> {
         AppConfig::default().set(name, value)?;
         let is_free = |app: &AppTable| app.kind.delivery().is_none() && app.changelog.is_none();
@@ -137,12 +140,15 @@ impl Scenario {
         Ok(())
     }
 
-    fn set_commit(&mut self, value: &str) -> Result<(), Refused> {
+    fn set_commit(&mut self, value: &str) -> Result<(), Rejection> {
         let mode = CommitMode::parse(value)
-            .ok_or_else(|| (format!("unknown commit {value:?}"), "see `sim script`"))?;
+            .ok_or_else(|| (format!("unknown commit mode {value:?}"), "see `sim script`"))?;
         let group = self.group.as_mut().ok_or_else(no_group)?;
         if group.delivery == MemberDelivery::AtMostOnce && mode != CommitMode::Sync {
-            return Err((format!("{value:?} at most once"), "at most once needs \"sync\""));
+            return Err((
+                format!("{value:?} conflicts with at-most-once delivery"),
+                "at-most-once requires commit = \"sync\"",
+            ));
         }
         group.commit = mode;
         self.consumer.enable_auto_commit = group.is_client_to_commit();
@@ -150,16 +156,18 @@ impl Scenario {
     }
 }
 
-fn span(value: &str) -> Result<Span, Refused> {
-    Span::parse(value).ok_or_else(|| (format!("{value:?} is no time"), "write \"1ms..5ms\""))
+fn span(value: &str) -> Result<Span, Rejection> {
+    Span::parse(value).ok_or_else(|| {
+        (format!("{value:?} is not a duration or a range of durations"), "write \"1ms..5ms\"")
+    })
 }
 
-fn no_group() -> Refused {
-    ("there is no group".into(), "add [group]")
+fn no_group() -> Rejection {
+    ("the scenario has no group".into(), "add [group]")
 }
 
-fn boolean(value: &str) -> Result<bool, Refused> {
-    value.parse().map_err(|_| (format!("{value:?} is neither true nor false"), ""))
+fn boolean(value: &str) -> Result<bool, Rejection> {
+    value.parse().map_err(|_| (format!("expected true or false, found {value:?}"), ""))
 }
 
 #[cfg(test)]
@@ -171,8 +179,8 @@ mod tests {
     }
 
     #[test]
-    fn each_seed_draws_for_itself_and_the_same_again() {
-        let text = "# Whoever assigns.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
+    fn draws_vary_by_seed_and_are_reproducible() {
+        let text = "# Any assignor works.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
                     [[draw]]\nkey = \"consumer.partition.assignment.strategy\"\n\
                     of = [\"range\", \"sticky\"]\n\
                     [[draw]]\nkey = \"group.static\"\nof = [\"true\", \"false\"]\n";
@@ -180,7 +188,7 @@ mod tests {
         let mut seen: Vec<_> = (0..20).map(|seed| scenario.drawn_by(Seed(seed))).collect();
         assert_eq!(seen[3].drawn, scenario.drawn_by(Seed(3)).drawn);
         for one in &seen {
-            let group = one.group.as_ref().expect("it has one");
+            let group = one.group.as_ref().expect("the scenario has a group");
             let strategy = ("range", "sticky");
             let found = (one.drawn[0].1.as_str(), one.drawn[1].1.as_str());
             assert!(found.0 == strategy.0 || found.0 == strategy.1);
@@ -192,25 +200,26 @@ mod tests {
     }
 
     #[test]
-    fn what_is_set_is_not_drawn_and_the_rest_is_drawn_as_before() {
-        let text = "# Whoever assigns.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
+    fn an_override_removes_one_draw_and_keeps_the_others() {
+        let text = "# Any assignor works.\n[workload]\nconsumers = 2\n[group]\nmembers = 2\n\
                     [[draw]]\nkey = \"consumer.partition.assignment.strategy\"\n\
                     of = [\"range\", \"sticky\"]\n\
                     [[draw]]\nkey = \"group.static\"\nof = [\"true\", \"false\"]\n";
         let set = "consumer.partition.assignment.strategy=roundrobin";
         let drawn = |overrides: &[String], seed| {
-            let scenario = Scenario::parse("s.toml", text, overrides).expect("it reads");
+            let scenario =
+                Scenario::parse("s.toml", text, overrides).expect("the scenario is valid");
             Arc::new(scenario).drawn_by(Seed(seed)).drawn.clone()
         };
         for seed in 0..8 {
-            let [_, other] = &drawn(&[], seed)[..] else { panic!("it draws two") };
+            let [_, other] = &drawn(&[], seed)[..] else { panic!("two settings are drawn") };
             assert_eq!(drawn(&[set.into()], seed), std::slice::from_ref(other));
         }
     }
 
     #[test]
-    fn what_was_drawn_is_taken_over_whatever_the_seed() {
-        let text = "# Whoever assigns.\n[[draw]]\nkey = \"broker.producer.epoch.max\"\n\
+    fn recorded_draws_apply_to_any_seed() {
+        let text = "# Any assignor works.\n[[draw]]\nkey = \"broker.producer.epoch.max\"\n\
                     of = [\"5\", \"9\"]\n";
         let mut scenario = parse(text).unwrap_or_else(|error| panic!("{error}"));
         let drawn = [("broker.producer.epoch.max".to_string(), "7".to_string())];
@@ -220,16 +229,16 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_before_a_run_draws_it() {
+    fn invalid_draws_are_rejected_when_the_scenario_is_read() {
         for (key, of, what) in [
             ("consumer.fetch.max.byte", "1", "unknown"),
             ("consumer.partition.assignment.strategy", "fair", "fair"),
-            ("group.static", "true", "there is no group"),
-            ("group.work", "5ms..1ms", "\"5ms..1ms\" is no time to work"),
-            ("workload.keys", "1", "cannot be drawn"),
+            ("group.static", "true", "the scenario has no group"),
+            ("group.work", "5ms..1ms", "\"5ms..1ms\" is not a duration"),
+            ("workload.keys", "1", "this key cannot be drawn"),
         ] {
             let text = format!("# A.\n[[draw]]\nkey = {key:?}\nof = [{of:?}]\n");
-            let error = parse(&text).expect_err("it says something wrong").to_string();
+            let error = parse(&text).expect_err("the scenario is invalid").to_string();
             assert!(error.starts_with("s.toml:3") && error.contains(what), "{error}");
         }
     }

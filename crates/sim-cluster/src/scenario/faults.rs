@@ -1,4 +1,4 @@
-//! Reads the sources of faults.
+//! Reads `[[fault]]`.
 
 use seedlog::event::TransactionState;
 use seedlog::ids::TopicName;
@@ -7,110 +7,111 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog_sim_world::Fault;
 use seedlog_sim_world::value::{Ratio, Span};
 
-use super::cue::Cue;
 use super::named::named;
 use super::read::{Table, ms, one_of, pace, suggestion};
 use super::script::action::api;
 use super::script::condition::{STATES, state_of};
 use super::text::Error;
 use super::topics::Topic;
+use super::trigger::Trigger;
 
-/// A source of faults of one kind, which happen again and again.
+/// A source that repeatedly injects faults of one kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSource {
     pub kind: FaultKind,
     pub target: Target,
-    /// Waits until a coordinator notes a transaction in this state, and then hits that coordinator
-    /// at once.
+    /// Waits until a coordinator moves a transaction to this state, then hits that coordinator
+    /// immediately.
     pub when: Option<TransactionState>,
-    /// Waits until a server has done this, and then hits that server.
-    pub cue: Option<Cue>,
-    /// The topics whose partitions it is aimed at; none: those of the scenario.
+    /// Waits for this event on a server, then hits that server.
+    pub cue: Option<Trigger>,
+    /// The topics whose partitions are targeted. Empty means the scenario's topics.
     pub topics: Vec<TopicName>,
-    /// The kinds of messages that it holds or loses; none: all.
+    /// The APIs whose messages are held or lost. Empty means all.
     pub apis: Vec<Api>,
-    /// Between the end of one and the begin of the next.
+    /// The time from the end of one fault to the start of the next.
     pub every: Span,
-    /// How long one lasts; none: for ever.
+    /// The duration of one fault. `None` means permanent.
     pub lasts: Option<Span>,
-    /// Whether it exists at all in a run, drawn by seed.
+    /// The probability that the source is active in a run.
     pub exists: Ratio,
-    /// How much, where the kind has a measure: a disk's slowness, a clock's jump, a link's delay.
+    /// The magnitude of the fault: added disk latency, size of a clock jump, or added link delay.
     pub amount: Span,
-    /// How many there are at most; 0: no limit.
+    /// The maximum number of faults. 0 means no limit.
     pub count: u64,
 }
 
 named!(
-    /// What a fault source does.
+    /// The kind of fault that a source injects.
     FaultKind {
-        /// The process dies, its page cache stays; it starts again after `for`.
+        /// The process is killed and the page cache survives. The process restarts after `for`.
         Crash,
-        /// The machine loses power: what was not flushed is lost, kept or torn.
+        /// The machine loses power. Unflushed writes are lost, kept or torn.
         Power,
-        /// It stands still (a long GC), and comes back as a zombie.
+        /// The process is suspended, as in a long GC pause, and resumes with stale state.
         Pause,
-        /// Its disk is replaced by an empty one.
+        /// The disk is replaced with an empty one.
         Wipe,
-        /// A controlled shutdown, then a start.
+        /// A controlled shutdown, followed by a restart.
         Shutdown,
-        /// Cut off from everybody, both ways.
+        /// The process can neither send nor receive.
         Isolate,
-        /// It sends, but hears nothing.
+        /// The process can send but receives nothing.
         Deafen,
-        /// It hears, but nothing it sends arrives.
+        /// The process can receive, but nothing that it sends arrives.
         Mute,
-        /// All processes fall into two groups that do not hear each other.
+        /// The network is partitioned into two groups.
         Split,
-        /// One link, one way.
+        /// One link is blocked in one direction.
         Cut,
-        /// One link, one way: messages queue, and arrive all at once at the end.
+        /// One link queues messages in one direction, and delivers them all when the fault ends.
         Clog,
         /// All connections of a process are reset.
         Reset,
-        /// One link, one way, takes `amount` longer.
+        /// One link has `amount` more latency in one direction.
         Lag,
-        /// The disk answers `amount` later.
+        /// Disk operations take `amount` longer.
         DiskSlow,
-        /// The disk does nothing for a while.
+        /// The disk completes no operations.
         DiskStall,
         /// The next write fails.
         DiskError,
-        /// Every write fails until there is space again.
+        /// Every write fails until the fault ends.
         DiskFull,
-        /// A bit flips in what is stored; it is noticed when the process next reads it.
+        /// A stored bit flips. The process detects it on the next read.
         DiskRot,
-        /// The wall clock jumps by up to `amount`, either way.
+        /// The wall clock jumps forward or backward by up to `amount`.
         ClockJump,
-        /// The wall clock stands still.
+        /// The wall clock stops.
         ClockFreeze,
-        /// A random partition moves to other replicas.
+        /// A random partition is reassigned to other replicas.
         Reassign,
         /// Preferred leaders are elected.
         Elect,
-        /// A topic beside the workload's is made and removed.
+        /// A topic outside the workload is created and deleted.
         Churn,
-        /// A topic's settings change and change back.
+        /// A topic setting is changed and later restored.
         Configure,
-        /// Records at the beginning of a partition are deleted, now and then all there are.
+        /// Records are deleted from the start of a partition, sometimes all of them.
         Trim,
-        /// A topic beside the workload's gets more partitions.
+        /// A topic outside the workload gets more partitions.
         Grow,
-        /// All processes one after the other: a rolling restart.
+        /// A rolling restart.
         Roll,
-        /// Cut off from the brokers, the controllers or both, while clients still reach it.
+        /// The server cannot reach the brokers, the controllers or both, but clients still reach
+        /// it.
         Strand,
-        /// A few messages of one kind come late, with what follows them on their connections.
+        /// A few messages of one API are delayed, along with later messages on their connections.
         Hold,
-        /// A few messages of one kind are lost.
+        /// A few messages of one API are lost.
         Lose,
-        /// An operator's tool asks something, rightly or wrongly.
+        /// An admin tool sends a random request, which may be invalid.
         Tool,
     }
 );
 
 named!(
-    /// Which processes a fault is aimed at.
+    /// The processes that a fault targets.
     Target {
         Broker,
         Controller,
@@ -118,27 +119,27 @@ named!(
         Server,
         /// The leader of a random partition.
         Leader,
-        /// A broker that follows a random partition.
+        /// A follower of a random partition.
         Follower,
         ActiveController,
-        /// The broker that coordinates some group.
+        /// A broker that is a group coordinator.
         GroupCoordinator,
-        /// The broker that coordinates some transactions.
+        /// A broker that is a transaction coordinator.
         TransactionCoordinator,
         Producer,
         Consumer,
         App,
         Feed,
-        /// The store of applications. No other target includes it. It keeps everything in memory,
-        /// so it cannot crash.
+        /// The external store of applications. No other target includes it. It keeps its state in
+        /// memory, so it cannot crash.
         Store,
         Client,
         Anyone,
     }
 );
 
-/// What others call a fault, and its name here.
-const OTHER_WORDS: [(&str, &str); 12] = [
+/// Common synonyms of fault kinds, used to suggest the right name.
+const SYNONYMS: [(&str, &str); 12] = [
     ("kill", "crash"),
     ("die", "crash"),
     ("stop", "shutdown"),
@@ -161,26 +162,25 @@ fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
     let place = table.place();
     let at = table.place_of("kind");
     let Some(name) = table.string("kind")? else {
-        return Err(table.error("kind", place, "a fault without a kind", "add kind = \"crash\""));
+        return Err(table.error("kind", place, "missing key", "add kind = \"crash\""));
     };
     let Some(kind) = FaultKind::parse(&name) else {
-        let meant =
-            OTHER_WORDS.iter().find(|(word, _)| *word == name).map_or(&*name, |(_, own)| own);
-        let cure = suggestion(meant, FaultKind::NAMES);
-        return Err(table.error("kind", at, format!("unknown fault {name:?}"), &cure));
+        let meant = SYNONYMS.iter().find(|(word, _)| *word == name).map_or(&*name, |(_, own)| own);
+        let fix = suggestion(meant, FaultKind::NAMES);
+        return Err(table.error("kind", at, format!("unknown fault {name:?}"), &fix));
     };
     let at = table.place_of("target");
     let target = match table.string("target")? {
         None => default_target(kind),
         Some(name) => Target::parse(&name).ok_or_else(|| {
-            let cure = suggestion(&name, Target::NAMES);
-            table.error("target", at, format!("unknown target {name:?}"), &cure)
+            let fix = suggestion(&name, Target::NAMES);
+            table.error("target", at, format!("unknown target {name:?}"), &fix)
         })?,
     };
     use FaultKind::{Crash, Power, Shutdown, Wipe};
     if target == Target::Store && matches!(kind, Crash | Power | Shutdown | Wipe) {
-        let what = format!("{name:?} of the store, which keeps everything in memory");
-        return Err(table.error("target", at, what, "pause, isolate or clog it"));
+        let what = format!("{name:?} cannot target the store, which keeps its state in memory");
+        return Err(table.error("target", at, what, "use pause, isolate or clog"));
     }
     let (when, cue) = when(&mut table, target)?;
     let fault = FaultSource {
@@ -188,7 +188,7 @@ fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
         target,
         when,
         cue,
-        topics: aimed_topics(&mut table, topics)?,
+        topics: target_topics(&mut table, topics)?,
         apis: apis(&mut table, kind)?,
         every: pace(&mut table, ms(1))?.unwrap_or(Span::new(ms(2_000), ms(10_000))),
         lasts: lasts(&mut table, kind)?,
@@ -200,8 +200,8 @@ fn fault(mut table: Table<'_>, topics: &[Topic]) -> Result<FaultSource, Error> {
     Ok(fault)
 }
 
-/// Faults that take a process away: only these may last for ever.
-const ABSENCES: [FaultKind; 6] = [
+/// Faults that make a process unavailable. Only these can be permanent.
+const OUTAGES: [FaultKind; 6] = [
     FaultKind::Crash,
     FaultKind::Power,
     FaultKind::Wipe,
@@ -210,50 +210,54 @@ const ABSENCES: [FaultKind; 6] = [
     FaultKind::Isolate,
 ];
 
-/// `for = "2s..8s"`, or `for = "ever"`: none.
+/// Reads `for = "2s..8s"`. Returns `None` for `for = "ever"`.
 fn lasts(table: &mut Table<'_>, kind: FaultKind) -> Result<Option<Span>, Error> {
     let at = table.place_of("for");
     if !table.says("for", "ever") {
-        let span = table.span("for").map_err(|error| match ABSENCES.contains(&kind) {
-            true => Error { cure: "or \"ever\", for who never comes back".into(), ..error },
+        let span = table.span("for").map_err(|error| match OUTAGES.contains(&kind) {
+            true => Error { cure: "or write \"ever\" for a permanent fault".into(), ..error },
             false => error,
         })?;
         return Ok(Some(span.unwrap_or(Span::new(ms(500), ms(5_000)))));
     }
-    if !ABSENCES.contains(&kind) {
-        let what = format!("{:?} takes nobody away, and does not last for ever", kind.name());
-        let absences = ABSENCES.map(FaultKind::name).join(", ");
-        let cure = format!("say for how long, or take one of these: {absences}");
-        return Err(table.error("for", at, what, &cure));
+    if !OUTAGES.contains(&kind) {
+        let what = format!("a {:?} fault cannot be permanent", kind.name());
+        let absences = OUTAGES.map(FaultKind::name).join(", ");
+        let fix = format!("give a duration, or use one of these kinds: {absences}");
+        return Err(table.error("for", at, what, &fix));
     }
     Ok(None)
 }
 
-/// `when = "PrepareCommit"`, or `when = "leads"`.
+/// Reads `when`: a transaction state such as `"PrepareCommit"`, or a trigger such as `"leads"`.
 fn when(
     table: &mut Table<'_>,
     target: Target,
-) -> Result<(Option<TransactionState>, Option<Cue>), Error> {
+) -> Result<(Option<TransactionState>, Option<Trigger>), Error> {
     let at = table.place_of("when");
-    let names = [&STATES.map(|(name, _)| name), Cue::NAMES].concat();
+    let names = [&STATES.map(|(name, _)| name), Trigger::NAMES].concat();
     let read =
-        |name: &str| Some((state_of(name), Cue::parse(name))).filter(|it| *it != (None, None));
+        |name: &str| Some((state_of(name), Trigger::parse(name))).filter(|it| *it != (None, None));
     let (state, cue) = one_of(table, "when", &names, read)?.unwrap_or_default();
     if state.is_some() && target != Target::TransactionCoordinator {
-        let what = format!("a transaction's state, aimed at {:?}", target.name());
-        let cure = "set target = \"transaction-coordinator\"";
-        return Err(table.error("when", at, what, cure));
+        let what =
+            format!("a transaction state cannot be used with the target {:?}", target.name());
+        let fix = "set target = \"transaction-coordinator\"";
+        return Err(table.error("when", at, what, fix));
     }
     if cue.is_some()
         && !matches!(target, Target::Broker | Target::Controller | Target::Server | Target::Anyone)
     {
-        let what = format!("strikes the server that has done it, and not {:?}", target.name());
-        return Err(table.error("when", at, what, "leave the target out"));
+        let what = format!(
+            "this trigger hits the server that caused it, and cannot be used with the target {:?}",
+            target.name()
+        );
+        return Err(table.error("when", at, what, "remove the target"));
     }
     Ok((state, cue))
 }
 
-fn aimed_topics(table: &mut Table<'_>, topics: &[Topic]) -> Result<Vec<TopicName>, Error> {
+fn target_topics(table: &mut Table<'_>, topics: &[Topic]) -> Result<Vec<TopicName>, Error> {
     let internal =
         [CoordinatorKind::Group, CoordinatorKind::Transaction].map(CoordinatorKind::topic);
     let known: Vec<&str> = topics.iter().map(|topic| &*topic.name).chain(internal).collect();
@@ -275,15 +279,15 @@ fn apis(table: &mut Table<'_>, kind: FaultKind) -> Result<Vec<Api>, Error> {
     let read = names.map(|(at, name)| match matches!(kind, FaultKind::Hold | FaultKind::Lose) {
         true => api(&name).map_err(|what| table.error("apis", at, what, "")),
         false => {
-            let what = format!("{:?} strikes no single messages", kind.name());
-            Err(table.error("apis", at, what, "take kind = \"hold\" or \"lose\""))
+            let what = format!("a {:?} fault does not apply to individual messages", kind.name());
+            Err(table.error("apis", at, what, "use kind = \"hold\" or \"lose\""))
         }
     });
     read.collect()
 }
 
 impl FaultSource {
-    /// Whether it waits for a state, once its time has come.
+    /// Returns whether the source waits for a `when` condition after its interval has elapsed.
     #[must_use]
     pub fn waits(&self) -> bool {
         self.when.is_some() || self.cue.is_some()
@@ -291,7 +295,7 @@ impl FaultSource {
 }
 
 impl FaultKind {
-    /// What is counted when a fault of this kind has happened.
+    /// Returns the counter that a fault of this kind increments.
     #[must_use]
     pub const fn counted_as(self) -> Fault {
         match self {

@@ -1,4 +1,4 @@
-//! What consumers do that are members of a group.
+//! Reads `[group]`: the behavior of consumer group members.
 
 use std::sync::Arc;
 
@@ -9,89 +9,91 @@ use seedlog_sim_world::value::Span;
 use super::client::{Client, CommitPosition};
 use super::named::named;
 use super::read::{Table, one_of, u32_of};
-use super::text::{Error, Place};
+use super::text::{Error, Location};
 use super::workload::WorkloadSettings;
 
 named!(
-    /// Who commits a member's positions.
+    /// How a member commits its offsets.
     CommitMode {
-        /// The client, every so often.
+        /// The client commits periodically (`enable.auto.commit`).
         Auto,
-        /// The application, which waits for the answer before it goes on.
+        /// The application commits and waits for the response.
         Sync,
-        /// The application, which does not wait.
+        /// The application commits without waiting.
         Async,
-        /// Nobody but a script.
+        /// Only a script commits.
         None,
     }
 );
 
 named!(
-    /// What a member does first with the records of a poll.
+    /// The order in which a member processes and commits the records of a poll.
     MemberDelivery {
-        /// Its work; then it commits.
+        /// Process, then commit.
         AtLeastOnce,
-        /// It commits; then its work.
+        /// Commit, then process.
         AtMostOnce,
     }
 );
 
-/// Several records are worked on at once.
+/// Settings for processing records concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Workers {
     pub count: usize,
     pub position: CommitPosition,
 }
 
-/// Members of one group.
+/// The members of one consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupWork {
     pub id: Arc<str>,
-    /// How many consumers are members: the first ones. The others read everything by themselves.
+    /// The first `members` consumers join the group. The others read all partitions without a
+    /// group.
     pub members: u32,
     pub commit: CommitMode,
     pub delivery: MemberDelivery,
-    /// Whether members are static (KIP-345), with their processes' names as `group.instance.id`.
+    /// Whether members are static (KIP-345), with their process names as `group.instance.id`.
     pub is_static: bool,
-    /// The `group.instance.id`s of static members, given in turn, so that two may have the same;
-    /// empty: see `is_static`.
+    /// The `group.instance.id` values, assigned round-robin, so two members can share one. If
+    /// empty, `is_static` applies.
     pub instances: Vec<Arc<str>>,
-    /// The protocols of members, given in turn, instead of `group.protocol`; empty: that.
+    /// The group protocols, assigned round-robin. If empty, `group.protocol` applies.
     pub protocols: Vec<GroupProtocol>,
-    /// How long a member works on what a poll gave it; with workers, on each record.
+    /// The processing time per poll, or per record if there are workers.
     pub work: Span,
-    /// None: a member works on what a poll gave, and polls again.
+    /// If `None`, a member finishes the records of one poll before it polls again.
     pub workers: Option<Workers>,
-    /// How long a member stays before it leaves and joins again; zero: for ever.
+    /// How long a member stays before it leaves and rejoins. Zero means it never leaves.
     pub stay: Span,
-    /// Off: only a script subscribes, polls and commits.
+    /// If false, only a script subscribes, polls and commits.
     pub automatic: bool,
 }
 
 impl GroupWork {
-    /// The `group.instance.id` of the member of that number, from 0, whose process has this name.
+    /// Returns the `group.instance.id` of a member, given its zero-based index and its process
+    /// name.
     #[must_use]
     pub fn instance(&self, number: u32, process: &str) -> Option<Arc<str>> {
-        let index = usize::try_from(number).expect("few members");
+        let index = usize::try_from(number).expect("the member index fits usize");
         let named = self.instances.get(index % self.instances.len().max(1));
         named.cloned().or_else(|| self.is_static.then(|| process.into()))
     }
 
-    /// The protocol of the member of that number, from 0, if it has one of its own.
+    /// Returns the protocol of the member with this zero-based index, if `protocols` sets one.
     #[must_use]
     pub fn protocol(&self, number: u32) -> Option<GroupProtocol> {
-        let index = usize::try_from(number).expect("few members");
+        let index = usize::try_from(number).expect("the member index fits usize");
         self.protocols.get(index % self.protocols.len().max(1)).copied()
     }
 
-    /// Whether the members' client commits, and not their application.
+    /// Returns whether the client commits automatically, instead of the application.
     #[must_use]
     pub fn is_client_to_commit(&self) -> bool {
         let counts = self.workers.is_some_and(|own| own.position != CommitPosition::Taken);
         self.commit == CommitMode::Auto && !counts
     }
 
-    /// Whether nothing is committed that is not done.
+    /// Returns whether members commit only records that they have processed.
     #[must_use]
     pub fn commits_what_is_done(&self, consumer: &ConsumerConfig) -> bool {
         let done = |workers: Workers| workers.position == CommitPosition::Done;
@@ -102,7 +104,7 @@ impl GroupWork {
     /// Reads `[group]`.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its place and its cure.
+    /// Returns the first error, with its location and a suggested fix.
     pub(super) fn read(
         root: &mut Table<'_>,
         workload: &WorkloadSettings,
@@ -116,7 +118,12 @@ impl GroupWork {
         let members = table.number("members", 1, u64::from(u32::MAX))?;
         if members.is_some_and(|members| members > consumers) {
             let what = format!("there are only {consumers} consumers");
-            return Err(table.error("members", place, what, "more consumers under [workload]"));
+            return Err(table.error(
+                "members",
+                place,
+                what,
+                "lower it, or raise workload.consumers",
+            ));
         }
         let commit = one_of(&mut table, "commit", CommitMode::NAMES, CommitMode::parse)?;
         let commit = commit.unwrap_or(CommitMode::Auto);
@@ -135,25 +142,30 @@ impl GroupWork {
             automatic: table.boolean("automatic")?.unwrap_or(true),
         };
         if group.id.is_empty() {
-            let cure = "name it, or leave the line out";
-            return Err(table.error("id", name, "a group needs a name", cure));
+            let fix = "set a name, or remove the line";
+            return Err(table.error("id", name, "the group id is empty", fix));
         }
         if group.delivery == MemberDelivery::AtMostOnce && group.workers.is_some() {
-            let what = "at most once, with several records in work";
-            let cure = "set position = \"taken\" instead";
-            return Err(table.error("delivery", delivered, what, cure));
+            let what = "at-most-once cannot be used with workers";
+            let fix = "set position = \"taken\" instead";
+            return Err(table.error("delivery", delivered, what, fix));
         }
         table.end()?;
         if group.delivery == MemberDelivery::AtMostOnce && group.commit != CommitMode::Sync {
             let what =
-                format!("{:?}, which knows of no commit before its work", group.commit.name());
-            return Err(root.error("group.commit", at, what, "at most once needs \"sync\""));
+                format!("{:?} does not complete a commit before processing", group.commit.name());
+            return Err(root.error(
+                "group.commit",
+                at,
+                what,
+                "at-most-once requires commit = \"sync\"",
+            ));
         }
         Ok(Some(group))
     }
 }
 
-/// `workers = 8` and `position = "highest"`.
+/// Reads `workers` and `position`.
 fn workers(
     table: &mut Table<'_>,
     commit: CommitMode,
@@ -166,7 +178,7 @@ fn workers(
         if position.is_none() {
             return Ok(None);
         }
-        let what = "one record after the other is worked on: what is done is committed";
+        let what = "position has no effect without workers";
         return Err(table.error("position", at, what, "add workers = 8"));
     };
     let usual = match commit {
@@ -177,7 +189,7 @@ fn workers(
     Ok(Some(Workers { count: usize::try_from(count).expect("the range was checked"), position }))
 }
 
-fn names(names: Vec<(Place, String)>) -> Vec<Arc<str>> {
+fn names(names: Vec<(Location, String)>) -> Vec<Arc<str>> {
     names.into_iter().map(|(_, name)| name.into()).collect()
 }
 
@@ -186,7 +198,7 @@ fn protocols(table: &mut Table<'_>) -> Result<Vec<GroupProtocol>, Error> {
     for (at, word) in table.strings("protocols")? {
         let protocol = GroupProtocol::parse(&word).map_err(|expected| {
             let what = format!("unknown protocol {word:?}");
-            table.error("protocols", at, what, &format!("take {expected}"))
+            table.error("protocols", at, what, &format!("use {expected}"))
         })?;
         protocols.push(protocol);
     }
@@ -198,7 +210,7 @@ mod tests {
     use crate::scenario::Scenario;
 
     #[test]
-    fn members_have_the_names_that_they_are_given_in_turn_or_those_of_their_processes() {
+    fn instance_ids_are_round_robin_or_process_names() {
         for (keys, names) in [
             ("", [None, None, None]),
             ("static = true", [Some("k1"), Some("k2"), Some("k3")]),
@@ -206,8 +218,8 @@ mod tests {
             ("static = true\ninstances = [\"a\"]", [Some("a"), Some("a"), Some("a")]),
         ] {
             let text = format!("# A.\n[workload]\nconsumers = 3\n[group]\n{keys}\n");
-            let scenario = Scenario::parse("s.toml", &text, &[]).expect("it is well written");
-            let group = scenario.group.expect("it has one");
+            let scenario = Scenario::parse("s.toml", &text, &[]).expect("the scenario is valid");
+            let group = scenario.group.expect("the scenario has a group");
             for (number, name) in (0..).zip(names) {
                 let found = group.instance(number, &format!("k{}", number + 1));
                 assert_eq!(found.as_deref(), name, "{keys:?}");
@@ -216,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn members_speak_the_protocols_that_they_are_given_in_turn() {
+    fn protocols_are_assigned_round_robin() {
         use seedlog::config::GroupProtocol::{Classic, Consumer};
         for (keys, protocols) in [
             ("", [None, None, None]),
@@ -226,17 +238,17 @@ mod tests {
             ),
         ] {
             let text = format!("# A.\n[workload]\nconsumers = 3\n[group]\n{keys}\n");
-            let scenario = Scenario::parse("s.toml", &text, &[]).expect("it is well written");
-            let group = scenario.group.expect("it has one");
+            let scenario = Scenario::parse("s.toml", &text, &[]).expect("the scenario is valid");
+            let group = scenario.group.expect("the scenario has a group");
             assert_eq!([0, 1, 2].map(|number| group.protocol(number)), protocols, "{keys:?}");
         }
         let text = "# A.\n[group]\nprotocols = [\"new\"]\n";
-        let error = Scenario::parse("s.toml", text, &[]).expect_err("there is none of that name");
-        assert!(error.to_string().contains("take one of: classic consumer"), "{error}");
+        let error = Scenario::parse("s.toml", text, &[]).expect_err("the protocol is unknown");
+        assert!(error.to_string().contains("use one of: classic consumer"), "{error}");
     }
 
     #[test]
-    fn workers_count_on_their_client_unless_their_application_commits() {
+    fn the_commit_position_defaults_by_client_and_commit_mode() {
         use crate::scenario::CommitPosition::{Done, Highest, Taken};
         for (client, keys, position) in [
             ("", "", Taken),
@@ -246,8 +258,8 @@ mod tests {
             ("client = \"librdkafka\"", "", Taken),
         ] {
             let text = format!("# A.\n{client}\n[group]\nworkers = 3\n{keys}\n");
-            let scenario = Scenario::parse("s.toml", &text, &[]).expect("it is well written");
-            let group = scenario.group.expect("it has one");
+            let scenario = Scenario::parse("s.toml", &text, &[]).expect("the scenario is valid");
+            let group = scenario.group.expect("the scenario has a group");
             assert_eq!(group.workers.map(|own| own.position), Some(position), "{client} {keys}");
             let by_client = keys.is_empty() && position == Taken;
             assert_eq!(scenario.consumer.enable_auto_commit, by_client, "{client} {keys}");
@@ -257,8 +269,9 @@ mod tests {
             ("workers = 2\ncommit = \"sync\"\ndelivery = \"at-most-once\"", "set position"),
         ] {
             let text = format!("# A.\n[group]\n{keys}\n");
-            let told = Scenario::parse("s.toml", &text, &[]).expect_err("it says something wrong");
-            assert!(told.to_string().contains(error), "{told}");
+            let message =
+                Scenario::parse("s.toml", &text, &[]).expect_err("the scenario is invalid");
+            assert!(message.to_string().contains(error), "{message}");
         }
     }
 }

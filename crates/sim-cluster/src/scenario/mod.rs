@@ -1,14 +1,14 @@
 #![doc = include_str!("language.md")]
 
+mod alias;
 mod apps;
-mod asks;
-mod atlas;
 pub mod claims;
 pub mod client;
-mod contradiction;
-mod cue;
+mod conflict;
 mod draw;
 mod drawn;
+mod environment;
+mod fault_budget;
 mod faults;
 pub mod group;
 mod model;
@@ -17,32 +17,41 @@ mod parse;
 mod phases;
 pub mod read;
 mod recovery;
+mod requested_faults;
 pub mod require;
 pub mod script;
 mod servers;
 mod settings;
 pub mod starter;
-mod surroundings;
 pub mod text;
 mod topics;
 pub mod transactions;
+mod trigger;
 mod workload;
 
-pub use atlas::Atlas;
 pub use client::{Client, CommitPosition};
-pub use cue::Cue;
 pub use draw::DrawnSetting;
+pub use environment::{ClockErrors, DiskTimes, Network, RatioRange};
+pub use fault_budget::FaultBudget;
 pub use faults::{FaultKind, FaultSource, Target};
 pub use group::{CommitMode, GroupWork, MemberDelivery, Workers};
 pub use model::Scenario;
 pub use phases::Phases;
 pub use require::{Limit, Requirement};
 pub use servers::{CONTROLLER_BASE, Servers};
-pub use surroundings::{ClockErrors, DiskTimes, Network, RatioRange};
 pub use text::Error;
 pub use topics::Topic;
 pub use transactions::TransactionSettings;
+pub use trigger::Trigger;
 pub use workload::WorkloadSettings;
+
+/// Former name of [`FaultBudget`].
+#[doc(hidden)]
+pub use FaultBudget as Atlas;
+
+/// Former name of [`Trigger`].
+#[doc(hidden)]
+pub use Trigger as Cue;
 
 #[cfg(test)]
 mod tests;

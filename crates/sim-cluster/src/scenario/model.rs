@@ -1,4 +1,4 @@
-//! What a scenario says, once it is read and found possible.
+//! A parsed and validated scenario.
 
 use std::sync::Arc;
 
@@ -8,32 +8,32 @@ use seedlog::config::{
 };
 use seedlog::defect::Defects;
 
-use super::atlas::Atlas;
 use super::claims::Claim;
 use super::draw::DrawnSetting;
+use super::environment::{ClockErrors, DiskTimes, Network};
+use super::fault_budget::FaultBudget;
 use super::faults::FaultSource;
 use super::group::GroupWork;
 use super::phases::Phases;
 use super::require::{Limit, Requirement};
 use super::script::{Role, Step, Who};
 use super::servers::Servers;
-use super::surroundings::{ClockErrors, DiskTimes, Network};
 use super::topics::Topic;
 use super::transactions::TransactionSettings;
 use super::workload::WorkloadSettings;
 use crate::app::{AppTable, FeedTable};
 
-/// One situation and the claim that it tests.
+/// A cluster, a workload, faults, and the claim that they test.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// The file's name without its ending.
+    /// The file name without its extension.
     pub name: String,
-    /// The file as the user named it.
+    /// The path as the user gave it.
     pub file: Arc<str>,
     pub claim: String,
-    /// The `--set` overrides it was read with, for the line that reproduces a run.
+    /// The `--set` overrides as the user gave them, for the command that reproduces a run.
     pub overrides: Vec<String>,
-    /// The seed of a run that names none.
+    /// The default seed.
     pub seed: u64,
     pub cluster: Servers,
     pub topics: Vec<Topic>,
@@ -49,54 +49,53 @@ pub struct Scenario {
     pub disk: DiskTimes,
     pub clock: ClockErrors,
     pub faults: Vec<FaultSource>,
-    /// Draws per seed which faults exist, and how often.
+    /// Whether each seed draws which faults are active, and how often.
     pub swarm: bool,
-    /// Whether each step is held to the rules of conduct, too.
+    /// Whether conformance checks are on (the `conformance` key).
     pub conduct: bool,
-    pub atlas: Atlas,
+    pub atlas: FaultBudget,
     pub workload: WorkloadSettings,
-    /// Some consumers are members of a group.
+    /// The consumer group, if there is one.
     pub group: Option<GroupWork>,
-    /// The assignor of the group's leader, if a user has written one.
+    /// A user-defined assignor for the group leader.
     pub assignor: Option<CustomAssignor>,
-    /// Some producers send transactions.
+    /// The settings of transactional producers, if there are any.
     pub transactions: Option<TransactionSettings>,
-    /// Their processes are x1, x2, .. in this order.
+    /// The applications. Their processes are named x1, x2, ... in this order.
     pub apps: Vec<Arc<AppTable>>,
-    /// The store of those that want one.
+    /// The external store, if an application uses it.
     pub store: Option<Arc<AppTable>>,
-    /// Named f1, f2, ..
+    /// The feeds, named f1, f2, ...
     pub feeds: Vec<Arc<FeedTable>>,
     pub steps: Vec<Step>,
     pub require: Vec<Requirement>,
-    /// What may not happen to records: a run in which it does is violated.
+    /// Upper bounds on delivery problems. A run that exceeds one is violated.
     pub claims: Vec<Claim>,
-    /// What may be counted at most: the run is violated otherwise.
+    /// Upper bounds on counters. A run that exceeds one is violated.
     pub limits: Vec<Limit>,
-    /// The codes of promises of which a run has to break one first. Scenarios of the zoo say so of
-    /// the defect that they switch on.
+    /// Invariant codes. The first violation of a run is expected to be one of them. Zoo scenarios
+    /// use this to name the effect of their defect.
     pub violates: Vec<Arc<str>>,
     /// Settings that each run draws.
     pub draws: Vec<DrawnSetting>,
-    /// What this run has drawn.
+    /// The keys and values that this run drew.
     pub drawn: Vec<(String, String)>,
 }
 
 impl Scenario {
-    /// How many processes play applications.
+    /// Returns the number of application processes.
     #[must_use]
     pub fn app_processes(&self) -> u32 {
         self.apps.iter().map(|app| app.instances).sum()
     }
 
-    /// How many processes feed them.
+    /// Returns the number of feed processes.
     #[must_use]
     pub fn feed_processes(&self) -> u32 {
-        u32::try_from(self.feeds.len()).expect("few feeds")
+        u32::try_from(self.feeds.len()).expect("the number of feeds fits u32")
     }
 
-    /// The `[[app]]` that a process runs, or that of the store, and the process's number among
-    /// those that run the same, from 1.
+    /// Returns the `[[app]]` (or the store) that a process runs, and its one-based instance number.
     #[must_use]
     pub fn cast(&self, who: Who) -> Option<(&Arc<AppTable>, u32)> {
         if who.role == Role::Store {

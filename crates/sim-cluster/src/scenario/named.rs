@@ -1,7 +1,7 @@
-//! Enums whose variants scenarios call by a name.
+//! A macro for enums whose variants have names in scenario files.
 
-/// Derives the names, and says in one place what such an enum offers. A name is its variant's in
-/// kebab case, unless `#[strum(to_string = "..")]` says otherwise.
+/// Defines an enum with `ALL`, `NAMES`, `name` and `parse`. A name is the variant in kebab case,
+/// unless `#[strum(to_string = "..")]` overrides it.
 macro_rules! named {
     ($(#[$meta:meta])* $name:ident { $($variants:tt)* }) => {
         $(#[$meta])*
@@ -14,7 +14,7 @@ macro_rules! named {
 
         impl $name {
             pub const ALL: &'static [$name] = <$name as strum::VariantArray>::VARIANTS;
-            /// The names that scenarios use.
+            /// The names of all variants.
             pub const NAMES: &'static [&'static str] = <$name as strum::VariantNames>::VARIANTS;
 
             #[must_use]

@@ -1,4 +1,4 @@
-//! From text to a [`Scenario`]: reads every section, applies defaults, refuses what is impossible.
+//! Parses text into a [`Scenario`]: reads every section, applies defaults and validates the result.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,49 +9,49 @@ use seedlog::ids::TopicName;
 use seedlog::time::Duration;
 
 use super::apps::{self, unwritten};
-use super::atlas::atlas;
 use super::claims::claims;
 use super::client::Client;
-use super::contradiction::contradictions;
+use super::conflict::check_conflicts;
 use super::draw::DrawnSetting;
 use super::drawn::try_all;
+use super::environment::{clock, disk, network};
+use super::fault_budget::fault_budget;
 use super::faults::faults;
 use super::group::GroupWork;
 use super::model::Scenario;
 use super::phases::phases;
 use super::read::{Table, one_of, suggestion, u32_of};
-use super::require::{promises, requirements};
+use super::require::{expected_violations, requirements};
 use super::script;
 use super::servers::{self, Servers, cluster};
-use super::settings::{place_of_setting, set_all, settings};
+use super::settings::{set_all, setting_location, settings};
 use super::starter::read_scenario;
-use super::surroundings::{clock, disk, network};
-use super::text::{Error, Place, Text};
+use super::text::{Error, Location, Text};
 use super::topics::topics;
 use super::transactions::TransactionSettings;
 use super::workload::{WorkloadSettings, workload};
 use crate::app::{AppTable, FeedTable, Registry};
 
 impl Scenario {
-    /// Reads a scenario from text; `file` is its name in errors.
+    /// Parses a scenario from text. `file` is the name to show in errors.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its place and its cure.
+    /// Returns the first error, with its location and a suggested fix.
     pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Scenario, Error> {
         Scenario::parse_with(file, text, overrides, &Registry::built_in())
     }
 
-    /// Reads a scenario from text that may name those kinds of applications and feeds.
+    /// Parses a scenario that can use the application and feed kinds in `registry`.
     ///
     /// # Errors
-    /// As [`Scenario::parse`].
+    /// See [`Scenario::parse`].
     pub fn parse_with(
         file: &str,
         text: &str,
         overrides: &[String],
         registry: &Registry,
     ) -> Result<Scenario, Error> {
-        let text = Text::parse(file, text, overrides)?;
+        let text = Text::parse_scenario(file, text, overrides)?;
         let mut root = Table::root(&text);
         let cluster = cluster(&mut root)?;
         let topics = topics(&mut root, &cluster)?;
@@ -59,20 +59,20 @@ impl Scenario {
         let clients = root.place_of("workload");
         let mut workload = workload(&mut root, client)?;
         workload.poll_records = poll_records(&text)?.unwrap_or(workload.poll_records);
-        let atlas = atlas(&mut root, &cluster, &topics, &workload)?;
+        let atlas = fault_budget(&mut root, &cluster, &topics, &workload)?;
         let group = GroupWork::read(&mut root, &workload, client)?;
         let transactions = TransactionSettings::read(&mut root, &workload)?;
         let consumer = consumer(&mut root, &text, group.as_ref(), client)?;
         let transacts = transactions.is_some();
         let (producer, transactional) = producers(&mut root, &text, transacts, client)?;
         let own = (&consumer, &producer, &transactional);
-        let around = apps::AppDefaults::new(registry, &topics, own);
-        let (apps, feeds) = (apps::apps(&mut root, &around)?, apps::feeds(&mut root, &around)?);
-        let store = apps::store(&apps, &around);
-        give_topics(&root, clients, &mut workload, unwritten(&topics, &apps, &feeds))?;
+        let defaults = apps::AppDefaults::new(registry, &topics, own);
+        let (apps, feeds) = (apps::apps(&mut root, &defaults)?, apps::feeds(&mut root, &defaults)?);
+        let store = apps::store(&apps, &defaults);
+        assign_topics(&root, clients, &mut workload, unwritten(&topics, &apps, &feeds))?;
         let names = names(&cluster, &workload, (&apps[..], &feeds[..], store.is_some()));
         let (broker, controller, quorum) = servers::configs(&mut root, &text, &cluster)?;
-        let (phases, says_liveness) = phases(&mut root)?;
+        let (phases, has_liveness) = phases(&mut root)?;
         let (require, limits) = requirements(&mut root, &workload)?;
         let mut scenario = Scenario {
             name: stem(file),
@@ -93,13 +93,13 @@ impl Scenario {
             clock: clock(&mut root)?,
             faults: faults(&mut root, &topics)?,
             swarm: root.boolean("swarm")?.unwrap_or(false),
-            conduct: root.boolean("conduct")?.unwrap_or(phases.calm > Duration::ZERO),
+            conduct: root.boolean("conformance")?.unwrap_or(phases.calm > Duration::ZERO),
             atlas,
             steps: script::steps(&mut root, &names)?,
             require,
             limits,
             claims: claims(&mut root, &topics, group.as_ref(), &apps)?,
-            violates: promises(&mut root)?,
+            violates: expected_violations(&mut root)?,
             draws: DrawnSetting::read(&mut root, overrides)?,
             drawn: Vec::new(),
             group,
@@ -112,24 +112,24 @@ impl Scenario {
             topics,
             workload,
         };
-        if !says_liveness {
+        if !has_liveness {
             scenario.phases.liveness = scenario.recovery_time();
         }
-        whole(scenario, root, &text)
+        validate(scenario, root, &text)
     }
 
-    /// Reads a scenario file, or a starter by its name.
+    /// Loads a scenario file, or a starter by its name.
     ///
     /// # Errors
-    /// If it cannot be read, or says something wrong.
+    /// If the scenario cannot be read or is invalid.
     pub fn load(path: &Path, overrides: &[String]) -> Result<Scenario, Error> {
         Scenario::load_with(path, overrides, &Registry::built_in())
     }
 
-    /// Reads a scenario file, or a starter, that may name those kinds of applications and feeds.
+    /// Loads a scenario that can use the application and feed kinds in `registry`.
     ///
     /// # Errors
-    /// As [`Scenario::load`].
+    /// See [`Scenario::load`].
     pub fn load_with(
         path: &Path,
         overrides: &[String],
@@ -138,8 +138,8 @@ impl Scenario {
         let file = path.display().to_string();
         let text = read_scenario(path)?;
         if text.trim().is_empty() {
-            let (key, what) = (String::new(), "says nothing".into());
-            let cure = "begin with a comment that states its claim".into();
+            let (key, what) = (String::new(), "the scenario is empty".into());
+            let cure = "start it with a comment that states its claim".into();
             return Err(Error { place: file, key, what, cure });
         }
         Scenario::parse_with(&file, &text, overrides, registry)
@@ -152,14 +152,14 @@ fn stem(file: &str) -> String {
 }
 
 fn consumer_set(config: &mut ConsumerConfig, name: &str, value: &str) -> Result<(), String> {
-    // It says how the application polls.
+    // This is a workload setting, which `poll_records` reads.
     if name == MAX_POLL_RECORDS {
         return Ok(());
     }
     config.set(name, value)
 }
 
-/// `transaction.protocol = 1`, of all clients that send transactions.
+/// Reads `transaction.protocol`, which applies to all transactional clients.
 fn transaction_protocol(root: &mut Table<'_>, producer: &mut ProducerConfig) -> Result<(), Error> {
     let Some(mut table) = root.table("transaction")? else { return Ok(()) };
     let at = table.place_of("protocol");
@@ -171,7 +171,7 @@ fn transaction_protocol(root: &mut Table<'_>, producer: &mut ProducerConfig) -> 
     table.end()
 }
 
-/// `[consumer] max.poll.records`, as Kafka calls it: `[workload] poll-records` is the same.
+/// Reads `[consumer] max.poll.records`, Kafka's name for `[workload] poll-records`.
 fn poll_records(text: &Text) -> Result<Option<u64>, Error> {
     let mut root = Table::root(text);
     let settings = root.table("consumer")?.map(Table::settings).unwrap_or_default();
@@ -179,15 +179,20 @@ fn poll_records(text: &Text) -> Result<Option<u64>, Error> {
     let Some((place, _, value)) = setting else { return Ok(None) };
     let number = value.parse().ok().filter(|number| *number > 0);
     number.map(Some).ok_or_else(|| {
-        let what = format!("{value:?} is no number of records");
-        root.error(&format!("consumer.{MAX_POLL_RECORDS}"), place, what, "write a number from 1")
+        let what = format!("{value:?} is not a valid number of records");
+        root.error(
+            &format!("consumer.{MAX_POLL_RECORDS}"),
+            place,
+            what,
+            "use a whole number of at least 1",
+        )
     })
 }
 
 const MAX_POLL_RECORDS: &str = "max.poll.records";
 
-/// The settings of consumers: what a scenario leaves open is what its checks need, or its client's
-/// own.
+/// Reads the consumer settings. Defaults come from `client`. Without `client`, consumers start at
+/// the earliest offset, so that they read every record.
 fn consumer(
     root: &mut Table<'_>,
     text: &Text,
@@ -196,7 +201,7 @@ fn consumer(
 ) -> Result<ConsumerConfig, Error> {
     let mut consumer = client.map_or_else(ConsumerConfig::default, Client::consumer);
     set_all(&mut consumer, root, "consumer", ConsumerConfig::NAMES, consumer_set)?;
-    let is_open = place_of_setting(text, "consumer", "auto.offset.reset").is_none();
+    let is_open = setting_location(text, "consumer", "auto.offset.reset").is_none();
     if client.is_none() && is_open {
         consumer.auto_offset_reset = OffsetReset::Earliest;
     }
@@ -206,7 +211,7 @@ fn consumer(
     Ok(consumer)
 }
 
-/// The settings of producers, and of those that send transactions.
+/// Reads the settings of the workload's producers, and those of transactional producers.
 fn producers(
     root: &mut Table<'_>,
     text: &Text,
@@ -230,15 +235,15 @@ fn producers(
     Ok((producer, transactional))
 }
 
-/// Producers send to those topics that no feed or application writes.
-fn give_topics(
+/// Assigns to the producers the topics that no feed or application writes to.
+fn assign_topics(
     root: &Table<'_>,
-    place: Place,
+    place: Location,
     workload: &mut WorkloadSettings,
     topics: Vec<TopicName>,
 ) -> Result<(), Error> {
     if workload.automatic && workload.producers > 0 && topics.is_empty() {
-        let what = "nothing is left to write for producers: feeds and applications write all";
+        let what = "producers have no topic, because feeds and applications write to all of them";
         let cure = "set it to 0, or add a topic";
         return Err(root.error("workload.producers", place, what, cure));
     }
@@ -246,15 +251,15 @@ fn give_topics(
     Ok(())
 }
 
-/// Refuses settings that contradict each other, and keys that nobody has read.
-fn whole(scenario: Scenario, root: Table<'_>, text: &Text) -> Result<Scenario, Error> {
+/// Rejects invalid draws, unknown keys and conflicting settings.
+fn validate(scenario: Scenario, root: Table<'_>, text: &Text) -> Result<Scenario, Error> {
     scenario.draws.iter().try_for_each(|draw| try_all(draw, &root, &scenario))?;
     root.end()?;
-    contradictions(text, &scenario)?;
+    check_conflicts(text, &scenario)?;
     Ok(scenario)
 }
 
-/// Whom a script may name, with its applications, its feeds, and whether there is a store.
+/// Returns the number of processes of each role that a script can name.
 fn names(
     cluster: &Servers,
     workload: &WorkloadSettings,
@@ -271,7 +276,7 @@ fn names(
     }
 }
 
-/// `defects = ["truncate-to-hw"]`, `defects = "none"`.
+/// Reads `defects = ["truncate-to-hw"]` or `defects = "none"`.
 fn defects(root: &mut Table<'_>) -> Result<Defects, Error> {
     let mut defects = Defects::NONE;
     for (place, name) in root.strings("defects")? {

@@ -1,24 +1,26 @@
-//! Reads how long the phases of a run last.
+//! Reads `[phases]`.
 
 use seedlog::time::Duration;
 
 use super::read::{Table, ms};
 use super::text::Error;
 
-/// How long things last.
+/// The durations of the phases of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Phases {
-    /// Until the cluster serves and the topics exist; not reached in time: undecided.
+    /// The time allowed for the cluster to start and create the topics. If it is exceeded, the run
+    /// is undecided.
     pub boot: Duration,
-    /// Faults rage. A script ends this phase when it ends.
+    /// The phase in which faults are injected. With a script, it ends when the script ends.
     pub safety: Duration,
-    /// A core heals and has to make progress; zero: no such phase.
+    /// The time allowed for a healed core of the cluster to make progress. Zero skips the phase.
     pub liveness: Duration,
-    /// Then clients work again, until nothing has gone wrong for so long; zero: no such phase.
+    /// The `stabilization` key: clients then resume work until they have seen no error for this
+    /// long. Zero skips the phase.
     pub calm: Duration,
 }
 
-/// `[phases]`, and whether it says how long the last one is: otherwise timeouts do.
+/// Reads `[phases]`. Also returns whether `liveness` is set. If not, it is derived from timeouts.
 pub(super) fn phases(root: &mut Table<'_>) -> Result<(Phases, bool), Error> {
     let mut phases = Phases {
         boot: ms(60_000),
@@ -31,7 +33,7 @@ pub(super) fn phases(root: &mut Table<'_>) -> Result<(Phases, bool), Error> {
     phases.safety = table.duration("safety")?.unwrap_or(phases.safety);
     let liveness = table.duration("liveness")?;
     phases.liveness = liveness.unwrap_or(phases.liveness);
-    phases.calm = table.duration("calm")?.unwrap_or(phases.calm);
+    phases.calm = table.duration("stabilization")?.unwrap_or(phases.calm);
     table.end()?;
     Ok((phases, liveness.is_some()))
 }

@@ -1,28 +1,27 @@
-//! Reads typed values out of scenario text: each key once, unknown keys are errors.
+//! Reads typed values from scenario text. Each key is read once, and unknown keys are errors.
 
 use std::collections::BTreeMap;
 
 use seedlog_sim_world::value::{Range, Ratio, Span, UNITS, parse_duration, print_duration};
 
-use super::text::{Error, Kind, Place, Text, Value};
+use super::text::{Error, Kind, Location, Text, Value};
 pub use seedlog::config::suggestion;
 use seedlog::time::Duration;
 
-/// A table that is being read. Every key that it takes is crossed off; [`Table::end`] refuses the
-/// rest.
+/// A table that is being read. Reading a key removes it, and [`Table::end`] rejects the rest.
 pub struct Table<'t> {
     text: &'t Text,
     path: String,
-    place: Place,
+    place: Location,
     entries: BTreeMap<&'t str, &'t Value>,
     known: Vec<&'static str>,
 }
 
-/// What a value has to be, and how to read it.
+/// Converts a value, or returns a description of what was expected.
 type ReadValue<'r, T> = &'r dyn Fn(&Kind) -> Result<T, String>;
 
 impl<'t> Table<'t> {
-    /// The whole file.
+    /// Returns the top-level table.
     #[must_use]
     pub fn root(text: &'t Text) -> Self {
         let Kind::Table(table) = &text.root.kind else { panic!("the root of TOML is a table") };
@@ -33,24 +32,24 @@ impl<'t> Table<'t> {
     fn of(text: &'t Text, path: String, value: &'t Value) -> Result<Self, Error> {
         let Kind::Table(table) = &value.kind else {
             let what = format!("expected a table, found {}", value.kind.name());
-            return Err(text.error(value.place, &path, what, "open it with [..]"));
+            return Err(text.error(value.place, &path, what, "write it as a [table]"));
         };
         let entries = table.iter().map(|(key, value)| (key.as_str(), value)).collect();
         Ok(Table { text, path, place: value.place, entries, known: Vec::new() })
     }
 
     #[must_use]
-    pub fn place(&self) -> Place {
+    pub fn place(&self) -> Location {
         self.place
     }
 
-    /// Where a key of this table is in the text; the table's own place if it has no such key.
+    /// Returns the location of `key`, or that of the table if the key is missing.
     #[must_use]
-    pub fn place_of(&self, key: &str) -> Place {
+    pub fn place_of(&self, key: &str) -> Location {
         self.entries.get(key).map_or(self.place, |value| value.place)
     }
 
-    /// A table without a path, for errors that give the full name of a key.
+    /// Returns an empty table without a path, for errors that supply the full key.
     #[must_use]
     pub fn nameless(&self) -> Table<'t> {
         Table {
@@ -62,7 +61,7 @@ impl<'t> Table<'t> {
         }
     }
 
-    /// The dotted name of a key of this table.
+    /// Returns the full dotted name of `key`.
     #[must_use]
     pub fn name(&self, key: &str) -> String {
         match (self.path.is_empty(), key.is_empty()) {
@@ -72,10 +71,10 @@ impl<'t> Table<'t> {
         }
     }
 
-    /// An error about `key` of this table, at the key's own line if it is there.
+    /// Creates an error about `key` of this table at the location `at`.
     #[must_use]
-    pub fn error(&self, key: &str, at: Place, what: impl Into<String>, cure: &str) -> Error {
-        self.text.error(at, &self.name(key), what.into(), cure)
+    pub fn error(&self, key: &str, at: Location, what: impl Into<String>, fix: &str) -> Error {
+        self.text.error(at, &self.name(key), what.into(), fix)
     }
 
     /// Takes a raw value.
@@ -95,8 +94,10 @@ impl<'t> Table<'t> {
         }
     }
 
+    /// Reads an integer.
+    ///
     /// # Errors
-    /// If the value is there and no whole number in `low..=high`.
+    /// If the value is not a whole number in `low..=high`.
     pub fn number(&mut self, key: &'static str, low: u64, high: u64) -> Result<Option<u64>, Error> {
         self.read(key, &|kind| match kind {
             Kind::Integer(digits) => digits
@@ -110,8 +111,10 @@ impl<'t> Table<'t> {
         })
     }
 
+    /// Reads a boolean.
+    ///
     /// # Errors
-    /// If the value is there and not true or false.
+    /// If the value is not a boolean.
     pub fn boolean(&mut self, key: &'static str) -> Result<Option<bool>, Error> {
         self.read(key, &|kind| match kind {
             Kind::Boolean(value) => Ok(*value),
@@ -121,10 +124,11 @@ impl<'t> Table<'t> {
         })
     }
 
-    /// A word, where settings may begin with the same key: `group`, and `group.protocol`.
+    /// Reads a string whose key can also be the prefix of settings, as in `group` and
+    /// `group.protocol`.
     ///
     /// # Errors
-    /// If the value is there and neither text nor a table.
+    /// If the value is neither a string nor a table.
     pub fn word(&mut self, key: &'static str) -> Result<Option<String>, Error> {
         match self.entries.get(key).map(|value| &value.kind) {
             Some(Kind::Table(_)) => Ok(None),
@@ -132,36 +136,43 @@ impl<'t> Table<'t> {
         }
     }
 
+    /// Reads a string.
+    ///
     /// # Errors
-    /// If the value is there and no string.
+    /// If the value is not a string.
     pub fn string(&mut self, key: &'static str) -> Result<Option<String>, Error> {
         self.read(key, &|kind| string(kind).map(str::to_string).ok_or("a string".into()))
     }
 
+    /// Reads a duration such as `"10s"`.
+    ///
     /// # Errors
-    /// If the value is there and no duration such as "10s".
+    /// If the value is not a duration.
     pub fn duration(&mut self, key: &'static str) -> Result<Option<Duration>, Error> {
         self.read(key, &|kind| {
             string(kind)
                 .and_then(parse_duration)
-                .ok_or(format!("a duration such as \"10s\" (in {UNITS}), of ten years at most"))
+                .ok_or(format!("a duration such as \"10s\" (in {UNITS}, at most ten years)"))
         })
     }
 
+    /// Reads a duration, or a range such as `"1ms..50ms"`.
+    ///
     /// # Errors
-    /// If the value is there and no range of durations such as "1ms..50ms".
+    /// If the value is neither.
     pub fn span(&mut self, key: &'static str) -> Result<Option<Span>, Error> {
         self.read(key, &|kind| {
             let expected = || {
                 format!(
-                    "a duration or rising range \"1ms..50ms\" (in {UNITS}), of ten years at most"
+                    "a duration or an ascending range such as \"1ms..50ms\" (in {UNITS}, at most \
+                     ten years)"
                 )
             };
             string(kind).and_then(Span::parse).ok_or_else(expected)
         })
     }
 
-    /// Whether a key has that word as its value. If so, the key is taken.
+    /// Takes `key` and returns true if its value is `word`. Otherwise leaves the key in place.
     pub fn says(&mut self, key: &'static str, word: &str) -> bool {
         let says = self.entries.get(key).is_some_and(|value| string(&value.kind) == Some(word));
         if says {
@@ -170,31 +181,35 @@ impl<'t> Table<'t> {
         says
     }
 
+    /// Reads a probability such as `"2/1000"`.
+    ///
     /// # Errors
-    /// If the value is there and no probability such as "2/1000".
+    /// If the value is not a probability.
     pub fn ratio(&mut self, key: &'static str) -> Result<Option<Ratio>, Error> {
         self.read(key, &|kind| {
             string(kind).and_then(Ratio::parse).ok_or("a probability such as \"2/1000\"".into())
         })
     }
 
+    /// Reads a number, or a range such as `"10..200"`.
+    ///
     /// # Errors
-    /// If the value is there and no number or range of numbers such as "10..200".
+    /// If the value is neither.
     pub fn range(&mut self, key: &'static str) -> Result<Option<Range>, Error> {
         self.read(key, &|kind| {
             let parsed = match kind {
                 Kind::Integer(text) | Kind::Text(text) => Range::parse(text),
                 Kind::Boolean(_) | Kind::Array(_) | Kind::Table(_) | Kind::Other(_) => None,
             };
-            parsed.ok_or("a number or a rising range \"10..200\"".into())
+            parsed.ok_or("a number or an ascending range such as \"10..200\"".into())
         })
     }
 
-    /// A string or an array of strings, each with its place.
+    /// Reads a string or an array of strings, each with its location.
     ///
     /// # Errors
-    /// If something else stands there.
-    pub fn strings(&mut self, key: &'static str) -> Result<Vec<(Place, String)>, Error> {
+    /// If the value is neither.
+    pub fn strings(&mut self, key: &'static str) -> Result<Vec<(Location, String)>, Error> {
         let Some(value) = self.take(key) else { return Ok(Vec::new()) };
         let wrong = |place, kind: &Kind| {
             let what = format!("expected a string or an array of strings, found {}", shown(kind));
@@ -219,45 +234,50 @@ impl<'t> Table<'t> {
         }
     }
 
-    /// A table inside this one.
+    /// Reads a nested table.
     ///
     /// # Errors
-    /// If the value is there and no table.
+    /// If the value is not a table.
     pub fn table(&mut self, key: &'static str) -> Result<Option<Table<'t>>, Error> {
         let Some(value) = self.take(key) else { return Ok(None) };
         Table::of(self.text, self.name(key), value).map(Some)
     }
 
-    /// An array of tables (`[[key]]`).
+    /// Reads an array of tables (`[[key]]`).
     ///
     /// # Errors
-    /// If the value is there and something else.
+    /// If the value is not an array of tables.
     pub fn tables(&mut self, key: &'static str) -> Result<Vec<Table<'t>>, Error> {
         let Some(value) = self.take(key) else { return Ok(Vec::new()) };
         let Kind::Array(items) = &value.kind else {
             let what = format!("expected an array of tables, found {}", value.kind.name());
-            return Err(self.error(key, value.place, what, "open each with [[..]]"));
+            return Err(self.error(
+                key,
+                value.place,
+                what,
+                "start each table with [[double brackets]]",
+            ));
         };
         let path = self.name(key);
         let table = |(index, item)| Table::of(self.text, format!("{path}[{index}]"), item);
         items.iter().enumerate().map(table).collect()
     }
 
-    /// Everything in this table as Kafka settings: nested keys joined by dots, values as text.
-    /// A `--set` wins over the file's own line.
+    /// Returns the remaining entries as Kafka settings: nested keys joined by dots, and values as
+    /// text. A `--set` takes precedence over the file.
     #[must_use]
-    pub fn settings(self) -> Vec<(Place, String, String)> {
-        let mut found: BTreeMap<String, (Place, String)> = BTreeMap::new();
+    pub fn settings(self) -> Vec<(Location, String, String)> {
+        let mut found: BTreeMap<String, (Location, String)> = BTreeMap::new();
         for (key, value) in &self.entries {
             flatten(key, value, &mut found);
         }
         found.into_iter().map(|(key, (place, value))| (place, key, value)).collect()
     }
 
-    /// Refuses keys that were not taken.
+    /// Rejects the keys that were not read.
     ///
     /// # Errors
-    /// The first key (by line) that is not known, with the nearest one that is.
+    /// Returns the first unknown key in line order, and suggests the closest known key.
     pub fn end(self) -> Result<(), Error> {
         let unknown = self.entries.iter().min_by_key(|(key, value)| (value.place, **key));
         let Some((key, value)) = unknown else { return Ok(()) };
@@ -265,7 +285,7 @@ impl<'t> Table<'t> {
     }
 }
 
-/// One of some words.
+/// Reads a string that must be one of `known`.
 pub(super) fn one_of<T>(
     table: &mut Table<'_>,
     key: &'static str,
@@ -277,21 +297,21 @@ pub(super) fn one_of<T>(
     match parse(&word) {
         Some(value) => Ok(Some(value)),
         None => {
-            let cure = suggestion(&word, known);
-            Err(table.error(key, at, format!("unknown {key} {word:?}"), &cure))
+            let fix = suggestion(&word, known);
+            Err(table.error(key, at, format!("unknown {key} {word:?}"), &fix))
         }
     }
 }
 
-/// The time between two sends or faults: its upper end is at least `least`, or time would stand
-/// still.
+/// Reads `every`, the interval between sends or faults. Its upper bound must be at least `least`,
+/// or simulated time would not advance.
 pub(super) fn pace(table: &mut Table<'_>, least: Duration) -> Result<Option<Span>, Error> {
     let place = table.place_of("every");
     let Some(every) = table.span("every")? else { return Ok(None) };
     if every.high() < least {
-        let what = format!("{every} between one and the next: time would stand still");
-        let cure = format!("let at least {} pass", print_duration(least));
-        return Err(table.error("every", place, what, &cure));
+        let what = format!("the interval {every} is too short for simulated time to advance");
+        let fix = format!("use at least {}", print_duration(least));
+        return Err(table.error("every", place, what, &fix));
     }
     Ok(Some(every))
 }
@@ -313,7 +333,7 @@ fn string(kind: &Kind) -> Option<&str> {
     }
 }
 
-/// A value in an error: short ones themselves, others by their type.
+/// Formats a value for an error: a scalar as written, anything else by its type.
 fn shown(kind: &Kind) -> String {
     match kind {
         Kind::Text(text) => format!("{text:?}"),
@@ -323,7 +343,7 @@ fn shown(kind: &Kind) -> String {
     }
 }
 
-fn flatten(key: &str, value: &Value, found: &mut BTreeMap<String, (Place, String)>) {
+fn flatten(key: &str, value: &Value, found: &mut BTreeMap<String, (Location, String)>) {
     let text = match &value.kind {
         Kind::Table(table) => {
             for (inner, value) in table {
@@ -368,18 +388,19 @@ mod tests {
         assert_eq!(
             settings,
             vec![
-                (Place::Line(2), "min.insync.replicas".into(), "2".into()),
-                (Place::Set(0), "retention.ms".into(), "5".into()),
+                (Location::Line(2), "min.insync.replicas".into(), "2".into()),
+                (Location::Set(0), "retention.ms".into(), "5".into()),
             ]
         );
     }
 
     #[test]
-    fn a_wrong_unit_is_refused() {
+    fn a_wrong_unit_is_rejected() {
         let text = Text::parse("s.toml", "length = \"10 parsecs\"\n", &[]).unwrap();
         assert_eq!(
             Table::root(&text).duration("length").unwrap_err().to_string(),
-            "s.toml:1: length: expected a duration such as \"10s\" (in us, ms, s, m or h), of ten years at most, found \"10 parsecs\""
+            "s.toml:1: length: expected a duration such as \"10s\" (in us, ms, s, m or h, at \
+             most ten years), found \"10 parsecs\""
         );
     }
 }

@@ -1,22 +1,23 @@
-//! How long a healthy core may need until everything goes on.
+//! Computes the default length of the liveness phase.
 
 use seedlog::config::{ConsumerConfig, GroupProtocol, ProducerConfig};
 use seedlog::time::Duration;
 
 use super::model::Scenario;
 
-/// What elections, back-offs and reading to the end take besides.
+/// Additional time for elections, backoffs and reading to the end of the log.
 const CATCH_UP: Duration = Duration::from_secs(60);
 
-/// A client first sends to a leader that is gone, and then asks it who leads now.
+/// A client can time out twice: on a request to the dead leader, and on a Metadata request to the
+/// same broker.
 const REQUESTS: u32 = 2;
 
 impl Scenario {
-    /// The timeouts in force that may have to run out one after the other once faults are over: a
-    /// dead broker is fenced, requests to it are given up, its replicas leave the ISR, a
-    /// transaction that nobody ends is aborted, a member that is gone loses its partitions, and one
-    /// that did not get the answer to its JoinGroup asks again. Whoever expects progress sooner
-    /// blames correct clients.
+    /// Returns the sum of the timeouts that may expire in sequence after faults end.
+    ///
+    /// In the worst case, a dead broker is fenced, requests to it time out, its replicas leave the
+    /// ISR, an abandoned transaction is aborted, a dead member loses its partitions, and a member
+    /// retries a JoinGroup whose response was lost. A shorter deadline could fail correct clients.
     #[must_use]
     pub fn recovery_time(&self) -> Duration {
         let consumes = self.group.as_ref().map(|_| &self.consumer);
@@ -30,7 +31,8 @@ impl Scenario {
         let own = own.map(|protocol| self.session_of(*protocol, &self.consumer));
         let session = session.max(longest(&mut own.into_iter()));
         let transaction = longest(&mut transactors.map(|producer| self.transaction(producer)));
-        // A partition whose replicas stay away refuses a send until its producer gives it up.
+        // After a permanent fault, a partition may reject a send until the delivery timeout
+        // expires.
         let refused = self.faults.iter().any(|fault| fault.lasts.is_none());
         let refused = if refused { self.producer.delivery_timeout } else { Duration::ZERO };
         self.controller.broker_session_timeout
@@ -42,7 +44,7 @@ impl Scenario {
             + CATCH_UP
     }
 
-    /// How long a member that is gone keeps its partitions, and how long others may wait for it.
+    /// Returns how long a dead member keeps its partitions, plus how long a rebalance waits for it.
     fn session(&self, consumer: &ConsumerConfig) -> Duration {
         self.session_of(consumer.group_protocol, consumer)
     }
@@ -54,7 +56,7 @@ impl Scenario {
         }
     }
 
-    /// How long a transaction that nobody ends stays open.
+    /// Returns how long an abandoned transaction stays open.
     fn transaction(&self, producer: &ProducerConfig) -> Duration {
         producer.transaction_timeout + self.broker.transaction_timeout_sweep_interval
     }
@@ -66,17 +68,17 @@ mod tests {
 
     fn liveness(text: &str) -> Duration {
         let text = format!("# Nothing is lost.\n{text}");
-        Scenario::parse("s.toml", &text, &[]).expect("a sound scenario").phases.liveness
+        Scenario::parse("s.toml", &text, &[]).expect("the scenario is valid").phases.liveness
     }
 
     #[test]
-    fn the_last_phase_follows_the_timeouts_in_force() {
+    fn the_liveness_phase_follows_the_configured_timeouts() {
         let alone = liveness("");
         let table = [
             ("[controller]\nbroker.session.timeout.ms = 19000", 10),
             ("[broker]\nreplica.lag.time.max.ms = 20000", -10),
             ("[producer]\nrequest.timeout.ms = 40000", 20),
-            // Nobody is in a group: no session runs out.
+            // Without a group, the session timeout does not apply.
             ("[consumer]\nsession.timeout.ms = 90000", 0),
             ("[group]\n[consumer]\nsession.timeout.ms = 90000", 90 + 305),
             ("[group]\n[consumer]\nmax.poll.interval.ms = 60000", 45 + 65),
@@ -84,8 +86,8 @@ mod tests {
             ("[transactions]\n[producer]\ntransaction.timeout.ms = 5000", 15),
         ];
         for (text, more) in table {
-            let seconds = i64::try_from(liveness(text).as_secs()).expect("it is short");
-            let before = i64::try_from(alone.as_secs()).expect("it is short");
+            let seconds = i64::try_from(liveness(text).as_secs()).expect("the duration fits i64");
+            let before = i64::try_from(alone.as_secs()).expect("the duration fits i64");
             assert_eq!(seconds - before, more, "{text}");
         }
         assert_eq!(liveness("[phases]\nliveness = \"7s\""), Duration::from_secs(7));

@@ -1,4 +1,4 @@
-//! Reads what a run has to have done.
+//! Reads `require` and `violates`.
 
 use std::sync::Arc;
 
@@ -12,32 +12,31 @@ use super::text::Error;
 use super::workload::WorkloadSettings;
 use crate::app::AppTally;
 
-/// What a run has to have done, or it is undecided: `acked >= 100`, `fault.crash >= 1`, `check.R4
-/// >= 1`.
+/// A lower bound on a counter, such as `acked >= 100`. A run that misses it is undecided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement {
-    /// `acked`, `consumed`, `consumed.percent` (per 100 acknowledged), `leaders`, `controllers`,
-    /// `fault.KIND`, `check.CODE`, `sometimes.NAME`.
+    /// The counter, such as `acked`, `consumed`, `consumed.percent` (per 100 acknowledged),
+    /// `leaders`, `controllers`, `fault.KIND`, `check.CODE` or `sometimes.NAME`.
     pub name: String,
     pub at_least: u64,
 }
 
-/// What a run may have done at most: `fenced <= 0`. The names are those of [`Requirement`].
+/// An upper bound on a counter, such as `fenced <= 0`. The names are those of [`Requirement`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
     pub name: String,
     pub at_most: u64,
 }
 
-/// Codes of the promises that a run itself watches: progress, what a script asserts, and what the
-/// scenario claims.
-pub const PROMISES: [&str; 3] = ["L0", "S1", "S2"];
+/// The codes of the invariants that the run loop checks itself: liveness, script assertions, and
+/// the scenario's claims.
+pub const RUN_INVARIANTS: [&str; 3] = ["L0", "S1", "S2"];
 
-/// What coordinators and applications count, beside `coordinators.STATE`.
+/// The counters of clients and coordinators, other than `coordinators.STATE`.
 pub const COUNTERS: [&str; 7] =
     ["reordered", "committed", "aborted", "fenced", "refused", "rebalances", "rejoins"];
 
-/// Whether coordinators or applications count something under that name.
+/// Returns whether `name` is a counter of coordinators or applications.
 #[must_use]
 pub fn is_counter(name: &str) -> bool {
     let state = name.strip_prefix("coordinators.");
@@ -45,7 +44,7 @@ pub fn is_counter(name: &str) -> bool {
     moved || COUNTERS.contains(&name) || AppTally::NAMES.contains(&name)
 }
 
-/// Whether a run counts something under that name.
+/// Returns whether `name` is a counter that `require` can use.
 fn is_counted(name: &str) -> bool {
     if let Some(fault) = name.strip_prefix("fault.") {
         return Fault::ALL.iter().any(|known| known.name() == fault);
@@ -60,21 +59,21 @@ fn is_counted(name: &str) -> bool {
         || matches!(name, "acked" | "consumed" | "consumed.percent" | "leaders" | "controllers")
 }
 
-/// `violates = ["R3", "R4"]`.
-pub(super) fn promises(root: &mut Table<'_>) -> Result<Vec<Arc<str>>, Error> {
+/// Reads `violates = ["R3", "R4"]`.
+pub(super) fn expected_violations(root: &mut Table<'_>) -> Result<Vec<Arc<str>>, Error> {
     let mut codes = Vec::new();
     for (place, code) in root.strings("violates")? {
         let checked = Check::ALL.iter().any(|check| check.code() == code);
-        if !checked && !PROMISES.contains(&&*code) {
-            let cure = "write the code of a promise, such as R4; a report lists them";
-            return Err(root.error("violates", place, format!("unknown code {code:?}"), cure));
+        if !checked && !RUN_INVARIANTS.contains(&&*code) {
+            let fix = "use the code of an invariant, such as R4; the report of a run lists them";
+            return Err(root.error("violates", place, format!("unknown code {code:?}"), fix));
         }
         codes.push(Arc::from(code));
     }
     Ok(codes)
 }
 
-/// `require = ["acked >= 100", "fault.crash >= 1", "fenced <= 0"]`.
+/// Reads `require = ["acked >= 100", "fault.crash >= 1", "fenced <= 0"]`.
 pub(super) fn requirements(
     root: &mut Table<'_>,
     workload: &WorkloadSettings,
@@ -91,7 +90,7 @@ pub(super) fn requirements(
             continue;
         }
         let Some((name, at_least)) = read(">=") else {
-            let cure = "write NAME >= NUMBER or NAME <= NUMBER with acked, consumed, \
+            let fix = "write NAME >= NUMBER or NAME <= NUMBER with acked, consumed, \
                         consumed.percent, leaders, \
                         controllers, reordered, committed, aborted, fenced, refused, \
                         rebalances, rejoins, coordinators.STATE, \
@@ -99,7 +98,7 @@ pub(super) fn requirements(
                         applied, failed, retries, deadletters, duplicates, paused, busiest, \
                         malformed, reprocessed, \
                         fault.KIND, check.CODE or sometimes.NAME";
-            return Err(root.error("require", place, format!("cannot read {text:?}"), cure));
+            return Err(root.error("require", place, format!("invalid requirement {text:?}"), fix));
         };
         let absent = match name.as_str() {
             "acked" if workload.producers == 0 => Some("producers"),
@@ -107,11 +106,15 @@ pub(super) fn requirements(
             _ => None,
         };
         if let Some(clients) = absent.filter(|_| at_least > 0) {
-            let what = format!("{text:?} of no {clients}");
-            let cure = format!("raise workload.{clients}, or take it out");
-            return Err(root.error("require", place, what, &cure));
+            let what = format!("{text:?} cannot be met without {clients}");
+            let fix = format!("raise workload.{clients}, or remove the requirement");
+            return Err(root.error("require", place, what, &fix));
         }
         list.push(Requirement { name, at_least });
     }
     Ok((list, limits))
 }
+
+/// Former name of [`RUN_INVARIANTS`].
+#[doc(hidden)]
+pub use RUN_INVARIANTS as PROMISES;

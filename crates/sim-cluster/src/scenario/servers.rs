@@ -1,23 +1,23 @@
-//! Reads `[cluster]`, and the settings of its brokers, controllers and their quorum.
+//! Reads `[cluster]`, `[broker]`, `[controller]` and `[quorum]`.
 
 use seedlog::config::{BrokerConfig, ControllerConfig, QuorumConfig};
 
 use super::read::{Table, u32_of};
-use super::settings::{place_of_setting, settings};
+use super::settings::{setting_location, settings};
 use super::text::{Error, Text};
 
-/// How many servers there are, and in which racks.
+/// The number of servers, and their racks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Servers {
-    /// Named b1, b2, .. with node ids 1, 2, ..
+    /// Brokers are named b1, b2, ... and have node ids 1, 2, ...
     pub brokers: u32,
-    /// Named c1, c2, .. with node ids 101, 102, ..
+    /// Controllers are named c1, c2, ... and have node ids 101, 102, ...
     pub controllers: u32,
-    /// Given to the brokers in turn; empty: no racks.
+    /// Racks, assigned to the brokers round-robin. Empty means no racks.
     pub racks: Vec<String>,
 }
 
-/// The node id of the first controller is one above this.
+/// Controller N has the node id `CONTROLLER_BASE + N`.
 pub const CONTROLLER_BASE: i32 = 100;
 
 /// Reads `[cluster]`.
@@ -32,21 +32,22 @@ pub(super) fn cluster(root: &mut Table<'_>) -> Result<Servers, Error> {
         racks: table.strings("racks")?.into_iter().map(|(_, rack)| rack).collect(),
     };
     if cluster.controllers.is_multiple_of(2) {
-        let what = format!("{} controllers have no better majority", cluster.controllers);
-        return Err(table.error("controllers", place, what, "take an odd number"));
+        let what =
+            format!("{} controllers tolerate no more failures than one fewer", cluster.controllers);
+        return Err(table.error("controllers", place, what, "use an odd number"));
     }
     table.end()?;
     Ok(cluster)
 }
 
-/// Settings of brokers, controllers and their quorum; what all of them have, the brokers are given.
+/// Reads the broker, controller and quorum settings. Shared settings are taken from `[broker]`.
 pub(super) fn configs(
     root: &mut Table<'_>,
     text: &Text,
     cluster: &Servers,
 ) -> Result<(BrokerConfig, ControllerConfig, QuorumConfig), Error> {
     let mut broker = settings(root, "broker", &BrokerConfig::all_names(), BrokerConfig::set)?;
-    keep_small(text, cluster, &mut broker);
+    size_internal_topics(text, cluster, &mut broker);
     let names = ControllerConfig::all_names();
     let mut controller = settings(root, "controller", &names, ControllerConfig::set)?;
     controller.follow(&broker);
@@ -55,10 +56,10 @@ pub(super) fn configs(
     Ok((broker, controller, quorum))
 }
 
-/// Internal topics of a size that fits a short run on few brokers, unless the text says another.
-fn keep_small(text: &Text, cluster: &Servers, broker: &mut BrokerConfig) {
+/// Sizes the internal topics for a short run on few brokers, unless the scenario sets their sizes.
+fn size_internal_topics(text: &Text, cluster: &Servers, broker: &mut BrokerConfig) {
     const PARTITIONS: i32 = 4;
-    let given = |name: &str| place_of_setting(text, "broker", name).is_some();
+    let given = |name: &str| setting_location(text, "broker", name).is_some();
     let factor = i16::try_from(cluster.brokers.min(3)).expect("at most three");
     if !given("offsets.topic.num.partitions") {
         broker.offsets_topic_partitions = PARTITIONS;

@@ -1,9 +1,9 @@
 //! Reads sections of Kafka settings, which keep Kafka's names.
 
 use super::read::{Table, suggestion};
-use super::text::{Error, Place, Text};
+use super::text::{Error, Location, Text};
 
-/// One section of Kafka settings.
+/// Reads one section of Kafka settings over the defaults.
 pub(super) fn settings<C: Default>(
     root: &mut Table<'_>,
     section: &'static str,
@@ -15,7 +15,7 @@ pub(super) fn settings<C: Default>(
     Ok(config)
 }
 
-/// The same, over what is set already.
+/// Reads one section of Kafka settings into an existing `config`.
 pub(super) fn set_all<C>(
     config: &mut C,
     root: &mut Table<'_>,
@@ -26,23 +26,23 @@ pub(super) fn set_all<C>(
     let Some(table) = root.table(section)? else { return Ok(()) };
     for (place, name, value) in table.settings() {
         set(config, &name, &value).map_err(|what| {
-            root.error(&format!("{section}.{name}"), place, what, &setting_cure(&name, known))
+            root.error(&format!("{section}.{name}"), place, what, &setting_hint(&name, known))
         })?;
     }
     Ok(())
 }
 
-/// How to mend a setting: its name, unless that is known.
-pub(super) fn setting_cure(name: &str, known: &[&str]) -> String {
+/// Suggests a setting name, or returns an empty string if `name` is known.
+pub(super) fn setting_hint(name: &str, known: &[&str]) -> String {
     if known.contains(&name) { String::new() } else { suggestion(name, known) }
 }
 
-/// Where a table gives a setting.
-pub(super) fn place_in(table: Table<'_>, name: &str) -> Option<Place> {
+/// Returns the location of a setting in `table`.
+pub(super) fn location_in(table: Table<'_>, name: &str) -> Option<Location> {
     table.settings().into_iter().find(|(_, key, _)| key == name).map(|(place, ..)| place)
 }
 
-/// Where the text itself gives a setting of a section.
-pub(super) fn place_of_setting(text: &Text, section: &'static str, name: &str) -> Option<Place> {
-    place_in(Table::root(text).table(section).ok()??, name)
+/// Returns the location of a setting in `section`, or `None` if the scenario does not set it.
+pub(super) fn setting_location(text: &Text, section: &'static str, name: &str) -> Option<Location> {
+    location_in(Table::root(text).table(section).ok()??, name)
 }

@@ -1,15 +1,15 @@
-//! Scenarios that come with the command, each under a name: to run, or to begin with.
+//! The built-in scenarios, which can be run by name or written to a file with `sim new`.
 
 use std::path::Path;
 
 use super::read::suggestion;
 use super::text::{Error, claim, read_file};
 
-/// One of them.
+/// A built-in scenario.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Starter {
     pub name: &'static str,
-    /// The whole file, with what it teaches.
+    /// The text of the file, including its comments.
     pub text: &'static str,
 }
 
@@ -23,7 +23,7 @@ macro_rules! starters {
 }
 
 impl Starter {
-    /// All, in the order in which somebody new may want them.
+    /// All starters, in the order in which `sim new` lists them.
     pub const ALL: &'static [Starter] = starters! {
         "consumer-crash"
         "stuck-consumer"
@@ -37,19 +37,21 @@ impl Starter {
         "lost-disk"
     };
 
+    /// Returns the starter with this name.
+    ///
     /// # Errors
-    /// That there is none of that name, with those that are like it.
+    /// If there is none. The error suggests similar names.
     pub fn named(name: &str) -> Result<&'static Starter, Error> {
         let known: Vec<&str> = Starter::ALL.iter().map(|starter| starter.name).collect();
         Starter::ALL.iter().find(|starter| starter.name == name).ok_or_else(|| Error {
             place: name.into(),
             key: String::new(),
-            what: "neither a file nor a scenario of `sim` has that name".into(),
-            cure: format!("{} (`sim new` tells what each is)", suggestion(name, &known)),
+            what: "no such file or built-in scenario".into(),
+            cure: format!("{} (`sim new` describes each one)", suggestion(name, &known)),
         })
     }
 
-    /// The file that it is written to if nobody names another.
+    /// Returns the default file name for `sim new`.
     #[must_use]
     pub fn file(&self) -> String {
         format!("{}.toml", self.name)
@@ -61,10 +63,11 @@ impl Starter {
     }
 }
 
-/// The text of a scenario that a user named: a file's, or a starter's where no file has that name.
+/// Returns the text of the file at `path`, or of the starter with that name if there is no such
+/// file.
 ///
 /// # Errors
-/// Why there is none.
+/// If the file cannot be read, or there is no such starter.
 pub fn read_scenario(path: &Path) -> Result<String, Error> {
     let name = path.to_str().filter(|name| !name.contains(['/', '\\', '.']) && *name != "-");
     match name {
@@ -72,8 +75,8 @@ pub fn read_scenario(path: &Path) -> Result<String, Error> {
         Some(_) | None => {
             let is_its = |starter: &&Starter| path == Path::new(&starter.file());
             let cure = match Starter::ALL.iter().find(is_its) {
-                Some(starter) => format!("`sim new {}` writes it", starter.name),
-                None => "name a scenario file, or one that `sim new` lists".into(),
+                Some(starter) => format!("create it with `sim new {}`", starter.name),
+                None => "name a scenario file, or a built-in scenario that `sim new` lists".into(),
             };
             read_file(path, &cure)
         }
@@ -87,9 +90,11 @@ mod tests {
     #[test]
     fn every_file_is_a_starter_that_begins_with_its_claim() {
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/starters");
-        let entries = std::fs::read_dir(folder).expect("the starters are there");
+        let entries = std::fs::read_dir(folder).expect("the starters directory exists");
         let mut files: Vec<String> = entries
-            .map(|entry| entry.expect("an entry reads").file_name().to_string_lossy().into_owned())
+            .map(|entry| {
+                entry.expect("the entry is readable").file_name().to_string_lossy().into_owned()
+            })
             .collect();
         files.sort_unstable();
         let mut known: Vec<String> = Starter::ALL.iter().map(Starter::file).collect();

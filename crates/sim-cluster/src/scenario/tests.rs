@@ -1,4 +1,4 @@
-//! What scenario text may and may not say.
+//! Tests of scenario parsing and its error messages.
 
 mod manual;
 
@@ -19,8 +19,8 @@ fn an_empty_scenario_is_a_small_cluster() {
     assert_eq!(scenario.topics[0].replication_factor, 3);
 }
 
-/// Texts, and what is told of each.
-const REFUSED: &[(&str, &str)] = &[
+/// Invalid scenarios and their error messages.
+const INVALID: &[(&str, &str)] = &[
     (
         "[cluster]\nbrokers = 2\n[[topics]]\nname = \"a\"\nreplication-factor = 3",
         "s.toml:5: topics[0].replication-factor: 3 replicas on 2 brokers; \
@@ -28,8 +28,8 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "[cluster]\ncontrollers = 2",
-        "s.toml:2: cluster.controllers: 2 controllers have no better majority; \
-         take an odd number",
+        "s.toml:2: cluster.controllers: 2 controllers tolerate no more failures than one fewer; \
+         use an odd number",
     ),
     (
         "[topic]\nmin.insync.replica = 2",
@@ -57,12 +57,13 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "[workload]\nevery = 5000",
-        "s.toml:2: workload.every: expected a duration or rising range \"1ms..50ms\" (in us, \
-         ms, s, m or h), of ten years at most, found 5000",
+        "s.toml:2: workload.every: expected a duration or an ascending range such as \
+         \"1ms..50ms\" (in us, ms, s, m or h, at most ten years), found 5000",
     ),
     (
         "[[topics]]\nname = \"a\"\npartitions = 10000\n[[topics]]\nname = \"b\"\npartitions = 1",
-        "s.toml:6: topics[1].partitions: 10001 partitions; at most 10000 in all topics together",
+        "s.toml:6: topics[1].partitions: 10001 partitions in total; use at most 10000 across all \
+         topics",
     ),
     (
         "[[step]]\ndo = [\n  \"crash b9\",\n]",
@@ -71,28 +72,28 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "[[fault]]\nkind = \"crash\"\nevery = \"0s..0s\"",
-        "s.toml:3: fault[0].every: 0s..0s between one and the next: time would stand still; \
-         let at least 1ms pass",
+        "s.toml:3: fault[0].every: the interval 0s..0s is too short for simulated time to \
+         advance; use at least 1ms",
     ),
     (
         "[workload]\nevery = \"0\"",
-        "s.toml:2: workload.every: 0s..0s between one and the next: time would stand still; \
-         let at least 1us pass",
+        "s.toml:2: workload.every: the interval 0s..0s is too short for simulated time to \
+         advance; use at least 1us",
     ),
     (
         "[workload]\nevery = \"5s..1s\"",
-        "s.toml:2: workload.every: expected a duration or rising range \"1ms..50ms\" (in us, \
-         ms, s, m or h), of ten years at most, found \"5s..1s\"",
+        "s.toml:2: workload.every: expected a duration or an ascending range such as \
+         \"1ms..50ms\" (in us, ms, s, m or h, at most ten years), found \"5s..1s\"",
     ),
     (
         "[clock]\nskew = \"5000000h\"",
-        "s.toml:2: clock.skew: expected a duration or rising range \"1ms..50ms\" (in us, \
-         ms, s, m or h), of ten years at most, found \"5000000h\"",
+        "s.toml:2: clock.skew: expected a duration or an ascending range such as \"1ms..50ms\" \
+         (in us, ms, s, m or h, at most ten years), found \"5000000h\"",
     ),
     (
         "[workload]\npadding = \"9..1\"",
-        "s.toml:2: workload.padding: expected a number or a rising range \"10..200\", \
-         found \"9..1\"",
+        "s.toml:2: workload.padding: expected a number or an ascending range such as \
+         \"10..200\", found \"9..1\"",
     ),
     (
         "[topic]\nsegment.bytes = 0",
@@ -109,42 +110,41 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "[[topics]]\nname = \"a\"\n[[topics]]\nname = \"a\"",
-        "s.toml:4: topics[1].name: a second topic \"a\"; each has a name of its own",
+        "s.toml:4: topics[1].name: duplicate topic \"a\"; give each topic a unique name",
     ),
     (
         "require = [\"acked >= 1\"]\n[workload]\nproducers = 0",
-        "s.toml:1: require: \"acked >= 1\" of no producers; \
-         raise workload.producers, or take it out",
+        "s.toml:1: require: \"acked >= 1\" cannot be met without producers; raise \
+         workload.producers, or remove the requirement",
     ),
     (
         "[network]\nloss = \"5/1000..1/1000\"",
-        "s.toml:2: network.loss: expected a probability such as \"2/1000\", \
-         found \"5/1000..1/1000\"; or a range of two: \"0/1000..5/1000\"",
+        "s.toml:2: network.loss: expected a probability such as \"2/1000\", found \
+         \"5/1000..1/1000\"; a range must be ascending, as in \"0/1000..5/1000\"",
     ),
     (
         "[producer]\nmax.in.flight.requests.per.connection = 6",
-        "s.toml:2: producer.max.in.flight.requests.per.connection: 6 in flight with \
-         idempotence; brokers remember five batches of a producer: lower it",
+        "s.toml:2: producer.max.in.flight.requests.per.connection: 6 is too many with \
+         idempotence; use at most 5, the number of batches that a broker remembers per producer",
     ),
     (
         "[producer]\nproducer.sequence.max = 9",
-        "s.toml:2: producer.producer.sequence.max: 9, but 2147483647 at brokers; \
-         set broker.producer.sequence.max to the same",
+        "s.toml:2: producer.producer.sequence.max: 9, but brokers use 2147483647; set \
+         broker.producer.sequence.max to the same value",
     ),
     (
         "[broker]\nproducer.sequence.max = 8\n[producer]\nproducer.sequence.max = 8",
-        "s.toml:4: producer.producer.sequence.max: numbers from 0 to 8; \
-         brokers remember five batches, 5 are on their way: take no less than 9",
+        "s.toml:4: producer.producer.sequence.max: the range 0 to 8 is too small; brokers \
+         remember 5 batches and 5 can be in flight: use at least 9",
     ),
     (
         "[consumer]\nauto.offset.reset = \"none\"",
-        "s.toml:2: consumer.auto.offset.reset: none; nobody would ever begin to read: \
-         take earliest or latest",
+        "s.toml:2: consumer.auto.offset.reset: none; consumers would never start reading: use \
+         earliest or latest",
     ),
     (
         "[producer]\ndelivery.timeout.ms = 9",
-        "s.toml:2: producer.delivery.timeout.ms: 9 ms; \
-         take no less than linger.ms + request.timeout.ms",
+        "s.toml:2: producer.delivery.timeout.ms: 9 ms; use at least linger.ms + request.timeout.ms",
     ),
     (
         "[[step]]\ndo = \"send p1 orders 99999999\"",
@@ -158,35 +158,35 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "\"one\\nkey\" = 1",
-        "s.toml:1: one key: unknown key; one of: admin, app, atlas, broker, claims, client, clock, \
-         cluster, conduct, consumer, controller, defects, disk, draw, fault, feed, group, network, \
-         phases, producer, quorum, require, seed, step, swarm, topic, topics, transaction, \
-         transactions, violates, workload",
+        "s.toml:1: one key: unknown key; one of: admin, app, broker, claims, client, clock, \
+         cluster, conformance, consumer, controller, defects, disk, draw, fault, fault_budget, \
+         feed, group, network, phases, producer, quorum, require, seed, step, swarm, topic, \
+         topics, transaction, transactions, violates, workload",
     ),
     (
         "[[step]]\ndo = \"release late\"",
-        "s.toml:2: step[0].do: no step before holds \"late\"; take it out in \"release late\"; \
+        "s.toml:2: step[0].do: no earlier step holds \"late\"; remove it in \"release late\"; \
          see `sim script`",
     ),
     (
         "[[step]]\nbind = \"old = leader(orders-0)\"\n[[step]]\nwhen = \"up($odl)\"",
-        "s.toml:4: step[1].when: no step before binds \"odl\"; did you mean \"old\"? in \
+        "s.toml:4: step[1].when: no earlier step binds \"odl\"; did you mean \"old\"? in \
          \"up($odl)\"; see `sim script`",
     ),
     (
         "[[fault]]\nkind = \"crash\"\nwhen = \"PrepareCommit\"",
-        "s.toml:3: fault[0].when: a transaction's state, aimed at \"server\"; \
+        "s.toml:3: fault[0].when: a transaction state cannot be used with the target \"server\"; \
          set target = \"transaction-coordinator\"",
     ),
     (
         "[[fault]]\nkind = \"crash\"\ntarget = \"store\"",
-        "s.toml:3: fault[0].target: \"crash\" of the store, which keeps everything in memory; \
-         pause, isolate or clog it",
+        "s.toml:3: fault[0].target: \"crash\" cannot target the store, which keeps its state in \
+         memory; use pause, isolate or clog",
     ),
     (
         "[group]\ndelivery = \"at-most-once\"\ncommit = \"async\"",
-        "s.toml:3: group.commit: \"async\", which knows of no commit before its work; \
-         at most once needs \"sync\"",
+        "s.toml:3: group.commit: \"async\" does not complete a commit before processing; \
+         at-most-once requires commit = \"sync\"",
     ),
     (
         "seed = -1",
@@ -195,14 +195,14 @@ const REFUSED: &[(&str, &str)] = &[
 ];
 
 #[test]
-fn what_is_wrong_is_told_with_file_line_key_and_cure() {
-    for (text, expected) in REFUSED {
+fn errors_name_the_file_line_key_and_fix() {
+    for (text, expected) in INVALID {
         assert_eq!(parse(text).unwrap_err(), *expected, "{text}");
     }
 }
 
 #[test]
-fn a_set_overrides_and_is_blamed_for_its_own_mistakes() {
+fn overrides_apply_and_their_errors_name_the_flag() {
     let scenario = |set: &str| {
         let text = "defects = \"truncate-to-hw\"\n[topic]\nmin.insync.replicas = 2\n";
         Scenario::parse("s.toml", text, &[set.to_string()]).map_err(|error| error.to_string())
@@ -216,11 +216,11 @@ fn a_set_overrides_and_is_blamed_for_its_own_mistakes() {
     );
     assert_eq!(
         scenario("nonsense").unwrap_err(),
-        "--set: nonsense: no value; write --set key=value"
+        "--set: nonsense: missing value; write --set key=value"
     );
 }
 
-/// Lines that are nearly right, to get deep into the readers.
+/// Generates nearly valid lines, which reach deep into the parser.
 fn line() -> impl Strategy<Value = String> {
     let keys = prop::sample::select(vec![
         "[cluster]",
@@ -277,19 +277,20 @@ fn line() -> impl Strategy<Value = String> {
     ]
 }
 
-/// The texts of all scenarios, to be damaged.
+/// Returns the text of every scenario file, as input for mutation.
 fn texts() -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
     let folders = [root.clone(), root.join("zoo"), root.join("holes")];
-    let entries = folders.iter().flat_map(|folder| std::fs::read_dir(folder).expect("is there"));
+    let entries =
+        folders.iter().flat_map(|folder| std::fs::read_dir(folder).expect("the directory exists"));
     let mut paths: Vec<_> = entries.map(|entry| entry.expect("reads").path()).collect();
     paths.retain(|path| path.is_file());
     paths.sort();
-    paths.iter().map(|path| std::fs::read_to_string(path).expect("is text")).collect()
+    paths.iter().map(|path| std::fs::read_to_string(path).expect("the file is UTF-8")).collect()
 }
 
-/// What a slip of the hand puts in place of a word.
-const SLIPS: [&str; 24] = [
+/// Replacement words that simulate typos.
+const TYPOS: [&str; 24] = [
     "",
     "0",
     "-1",
@@ -316,23 +317,22 @@ const SLIPS: [&str; 24] = [
     "name",
 ];
 
-/// One slip after the other: at each, a word of a line is replaced, or the line doubled, moved or
-/// dropped.
-fn damaged(text: &str, slips: &[(usize, usize, usize)]) -> String {
+/// Applies each typo in turn: replaces a word, or duplicates, swaps or deletes a line.
+fn damaged(text: &str, typos: &[(usize, usize, usize)]) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_string).collect();
-    for (line, word, slip) in slips.iter().copied() {
+    for (line, word, typo) in typos.iter().copied() {
         if lines.is_empty() {
             break;
         }
         let (at, other) = (line % lines.len(), word % lines.len());
-        match slip % (SLIPS.len() + 3) {
+        match typo % (TYPOS.len() + 3) {
             0 => drop(lines.remove(at)),
             1 => lines.insert(at, lines[at].clone()),
             2 => lines.swap(at, other),
-            slip => {
+            typo => {
                 let mut words: Vec<&str> = lines[at].split(' ').collect();
                 let place = word % words.len();
-                words[place] = SLIPS[slip - 3];
+                words[place] = TYPOS[typo - 3];
                 lines[at] = words.join(" ");
             }
         }
@@ -344,12 +344,12 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     #[test]
-    fn damaged_scenarios_read_or_are_refused_in_one_line(
+    fn damaged_scenarios_parse_or_fail_with_one_line(
         which in any::<prop::sample::Index>(),
-        slips in prop::collection::vec((0_usize..200, 0_usize..50, 0_usize..100), 1..4),
+        typos in prop::collection::vec((0_usize..200, 0_usize..50, 0_usize..100), 1..4),
     ) {
         let texts = texts();
-        if let Err(error) = parse(&damaged(&texts[which.index(texts.len())], &slips)) {
+        if let Err(error) = parse(&damaged(&texts[which.index(texts.len())], &typos)) {
             prop_assert!(error.starts_with("s.toml:"), "{error}");
             prop_assert!(!error.contains(char::is_control), "{error:?}");
         }

@@ -1,4 +1,4 @@
-//! Scenario text as a tree of values that remember where they stand, and the errors that say so.
+//! Scenario text as a tree of values with source locations, and the errors that refer to them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,23 +9,27 @@ use std::sync::{Arc, OnceLock};
 
 use toml::de::{DeTable, DeValue};
 
+use super::alias::{self, ALIASES, Alias, Clash};
+
 /// Where a value comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
-    /// A line of the scenario file, from 1.
+pub enum Location {
+    /// A one-based line of the scenario file.
     Line(u32),
-    /// A `--set` on the command line, by its position.
+    /// The `--set` argument with this index.
     Set(u32),
 }
 
-/// A scenario that cannot be run: one line that says where, what, and how to mend it.
+/// An error in a scenario. It displays as one line with the location, the problem and the fix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     /// `file:line`, or `--set`.
     pub place: String,
-    /// The dotted key; empty if the text is no TOML.
+    /// The dotted key. Empty if the error is not about one key.
     pub key: String,
+    /// The problem.
     pub what: String,
+    /// The suggested fix. May be empty.
     pub cure: String,
 }
 
@@ -40,7 +44,7 @@ impl fmt::Display for Error {
         if !cure.is_empty() {
             line.push_str(&format!("; {cure}"));
         }
-        // Whatever a quoted key or a name holds: it stays one line.
+        // Keep the message on one line, even if a quoted key or a name contains control characters.
         let shown = |c: char| if c.is_control() { ' ' } else { c };
         line.chars().try_for_each(|c| f.write_char(shown(c)))
     }
@@ -48,10 +52,10 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Reads a file that a user named.
+/// Reads a text file, or standard input for `-`. `cure` is the fix to suggest if that fails.
 ///
 /// # Errors
-/// Why it cannot be read; with the line, if it is no UTF-8.
+/// If the file cannot be read or decoded. A decoding error includes the line.
 pub fn read_file(path: &Path, cure: &str) -> Result<String, Error> {
     let file = path.display().to_string();
     let error =
@@ -59,11 +63,11 @@ pub fn read_file(path: &Path, cure: &str) -> Result<String, Error> {
     let bytes = if file == "-" { standard_input() } else { std::fs::read(path) };
     let bytes = bytes.map_err(|e| error(file.clone(), format!("cannot be read: {e}"), cure))?;
     decoded(&bytes).map_err(|line| {
-        error(format!("{file}:{line}"), "is no UTF-8 text".into(), "save it as UTF-8")
+        error(format!("{file}:{line}"), "is not valid UTF-8".into(), "save it as UTF-8")
     })
 }
 
-/// All of the standard input, however often it is asked for: a recording wants the text again.
+/// Returns all of standard input. The result is cached, because a recording reads the text again.
 fn standard_input() -> std::io::Result<Vec<u8>> {
     static READ: OnceLock<Vec<u8>> = OnceLock::new();
     if READ.get().is_none() {
@@ -74,7 +78,7 @@ fn standard_input() -> std::io::Result<Vec<u8>> {
     Ok(READ.get().cloned().unwrap_or_default())
 }
 
-/// Text as editors save it: UTF-8, or UTF-16 that says so by the mark at its beginning.
+/// Decodes UTF-8, or UTF-16 with a byte order mark. The error is the number of the invalid line.
 pub fn decoded(bytes: &[u8]) -> Result<String, usize> {
     let wide = |order: fn([u8; 2]) -> u16| {
         let units = bytes[2..].chunks(2).map(|pair| order([pair[0], *pair.get(1).unwrap_or(&0)]));
@@ -94,27 +98,28 @@ pub fn decoded(bytes: &[u8]) -> Result<String, usize> {
     }
 }
 
-/// A value with the place where it stands.
+/// A value and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
     pub kind: Kind,
-    pub place: Place,
+    pub place: Location,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Text(String),
-    /// As written, without underscores: settings take any width.
+    /// The digits without underscores. Kept as text, because settings have different integer
+    /// widths.
     Integer(String),
     Boolean(bool),
     Array(Vec<Value>),
     Table(BTreeMap<String, Value>),
-    /// A float or a date: no key takes one.
+    /// A type that no key accepts, such as a float or a date.
     Other(&'static str),
 }
 
 impl Kind {
-    /// The type's name, for errors.
+    /// Returns the name of the type, for error messages.
     #[must_use]
     pub fn name(&self) -> &'static str {
         match self {
@@ -137,11 +142,29 @@ pub struct Text {
 }
 
 impl Text {
-    /// Parses TOML and puts the overrides (`key=value`) in.
+    /// Parses TOML and applies the overrides (`key=value`). Keys are kept as written.
     ///
     /// # Errors
-    /// If the text is no TOML, or an override is none.
+    /// If the text is not valid TOML, or an override is malformed.
     pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Text, Error> {
+        Text::parse_with(file, text, overrides, &[])
+    }
+
+    /// Parses a scenario like [`Text::parse`], and replaces the former names of keys with their
+    /// current names, both in the file and in the overrides.
+    ///
+    /// # Errors
+    /// Like [`Text::parse`], and if a table has both names of a key.
+    pub fn parse_scenario(file: &str, text: &str, overrides: &[String]) -> Result<Text, Error> {
+        Text::parse_with(file, text, overrides, ALIASES)
+    }
+
+    fn parse_with(
+        file: &str,
+        text: &str,
+        overrides: &[String],
+        aliases: &[Alias],
+    ) -> Result<Text, Error> {
         let lines = Lines::of(text);
         let table = DeTable::parse(text).map_err(|error| Error {
             place: match error.span() {
@@ -150,28 +173,39 @@ impl Text {
             },
             key: String::new(),
             what: error.message().replace('\n', ", "),
-            cure: "write it as TOML".into(),
+            cure: "fix the TOML syntax".into(),
         })?;
-        let mut root = table_value(table.get_ref(), &lines, Place::Line(1));
+        let root = table_value(table.get_ref(), &lines, Location::Line(1));
+        let mut parsed = Text { file: file.into(), root, claim: claim(text) };
+        parsed.rename_keys(aliases)?;
         for (index, text) in overrides.iter().enumerate() {
-            let place = Place::Set(u32::try_from(index).unwrap_or(u32::MAX));
-            set(&mut root, text, place)?;
+            let place = Location::Set(u32::try_from(index).unwrap_or(u32::MAX));
+            set(&mut parsed.root, text, place, aliases)?;
+            // The value can be an inline table with former names in it.
+            parsed.rename_keys(aliases)?;
         }
-        Ok(Text { file: file.into(), root, claim: claim(text) })
+        Ok(parsed)
     }
 
-    /// An error at `place`.
+    fn rename_keys(&mut self, aliases: &[Alias]) -> Result<(), Error> {
+        alias::rename_keys(aliases, "", &mut self.root).map_err(|Clash { place, old, new }| {
+            let what = format!("this is the former name of {new}, which is also set");
+            self.error(place, &old, what, &format!("keep only {new}"))
+        })
+    }
+
+    /// Creates an error at `place`.
     #[must_use]
-    pub fn error(&self, place: Place, key: &str, what: String, cure: &str) -> Error {
+    pub fn error(&self, place: Location, key: &str, what: String, cure: &str) -> Error {
         let place = match place {
-            Place::Line(line) => format!("{}:{line}", self.file),
-            Place::Set(_) => "--set".to_string(),
+            Location::Line(line) => format!("{}:{line}", self.file),
+            Location::Set(_) => "--set".to_string(),
         };
         Error { place, key: key.into(), what, cure: cure.into() }
     }
 }
 
-/// The first comment line: what the scenario claims.
+/// Returns the claim of a scenario: its first non-empty line, if that is a comment.
 pub(super) fn claim(text: &str) -> String {
     let first = text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or("");
     first.strip_prefix('#').map(|claim| claim.trim().to_string()).unwrap_or_default()
@@ -192,15 +226,15 @@ impl Lines {
     }
 }
 
-fn table_value(table: &DeTable<'_>, lines: &Lines, place: Place) -> Value {
+fn table_value(table: &DeTable<'_>, lines: &Lines, place: Location) -> Value {
     let entries = table.iter().map(|(key, value)| {
-        let place = Place::Line(lines.line(key.span().start));
+        let place = Location::Line(lines.line(key.span().start));
         (key.get_ref().to_string(), value_of(value.get_ref(), lines, place, value.span().start))
     });
     Value { kind: Kind::Table(entries.collect()), place }
 }
 
-fn value_of(value: &DeValue<'_>, lines: &Lines, place: Place, start: usize) -> Value {
+fn value_of(value: &DeValue<'_>, lines: &Lines, place: Location, start: usize) -> Value {
     let kind = match value {
         DeValue::String(text) => Kind::Text(text.to_string()),
         DeValue::Integer(number) if number.radix() == 10 => {
@@ -212,13 +246,13 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, place: Place, start: usize) -> V
             items
                 .iter()
                 .map(|item| {
-                    let place = Place::Line(lines.line(item.span().start));
+                    let place = Location::Line(lines.line(item.span().start));
                     value_of(item.get_ref(), lines, place, item.span().start)
                 })
                 .collect(),
         ),
         DeValue::Table(table) => {
-            let header = Place::Line(lines.line(start));
+            let header = Location::Line(lines.line(start));
             return Value { kind: table_value(table, lines, header).kind, place };
         }
         DeValue::Float(_) => Kind::Other("a float"),
@@ -227,8 +261,8 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, place: Place, start: usize) -> V
     Value { kind, place }
 }
 
-/// Puts one `key=value` in. The value is TOML if it reads as such, otherwise a plain string.
-fn set(root: &mut Value, text: &str, place: Place) -> Result<(), Error> {
+/// Applies one `key=value`. The value is parsed as TOML if possible, and is a string otherwise.
+fn set(root: &mut Value, text: &str, place: Location, aliases: &[Alias]) -> Result<(), Error> {
     let error = |key: &str, what: &str, cure: &str| Error {
         place: "--set".into(),
         key: key.into(),
@@ -236,19 +270,23 @@ fn set(root: &mut Value, text: &str, place: Place) -> Result<(), Error> {
         cure: cure.into(),
     };
     let Some((key, value)) = text.split_once('=') else {
-        return Err(error(text, "no value", "write --set key=value"));
+        return Err(error(text, "missing value", "write --set key=value"));
     };
-    // Errors say `fault[0].for`; whoever copies that from them means `fault.0.for`.
+    // Errors print `fault[0].for`, so accept that form as well as `fault.0.for`.
     let (key, value) = (&*key.trim().replace('[', ".").replace(']', ""), value.trim());
     let lines = Lines::of(value);
     let kind = match DeValue::parse(value) {
-        Ok(parsed) => repaint(value_of(parsed.get_ref(), &lines, place, 0), place).kind,
+        Ok(parsed) => relocate(value_of(parsed.get_ref(), &lines, place, 0), place).kind,
         Err(_) => Kind::Text(value.to_string()),
     };
     let mut at = root;
-    for part in key.split('.') {
+    for part in alias::current_key(aliases, key, &kind).split('.') {
         if part.is_empty() {
-            return Err(error(key, "an empty key", "name a key of the scenario, with dots"));
+            return Err(error(
+                key,
+                "the key has an empty part",
+                "use a dotted scenario key, such as cluster.brokers",
+            ));
         }
         let next = match &mut at.kind {
             Kind::Table(table) => table
@@ -256,10 +294,14 @@ fn set(root: &mut Value, text: &str, place: Place) -> Result<(), Error> {
                 .or_insert_with(|| Value { kind: Kind::Table(BTreeMap::new()), place }),
             Kind::Array(items) => match part.parse::<usize>().ok().and_then(|i| items.get_mut(i)) {
                 Some(item) => item,
-                None => return Err(error(key, "no such element", "count elements from 0")),
+                None => return Err(error(key, "no such element", "indexes start at 0")),
             },
             Kind::Text(_) | Kind::Integer(_) | Kind::Boolean(_) | Kind::Other(_) => {
-                return Err(error(key, "goes below a value that is no table", "use its own key"));
+                return Err(error(
+                    key,
+                    "a prefix of this key is not a table",
+                    "set that prefix instead",
+                ));
             }
         };
         at = next;
@@ -268,19 +310,23 @@ fn set(root: &mut Value, text: &str, place: Place) -> Result<(), Error> {
     Ok(())
 }
 
-/// The same value, all of it at one place.
-fn repaint(value: Value, place: Place) -> Value {
+/// Returns the value with the location of it and all its children set to `place`.
+fn relocate(value: Value, place: Location) -> Value {
     let kind = match value.kind {
         Kind::Array(items) => {
-            Kind::Array(items.into_iter().map(|item| repaint(item, place)).collect())
+            Kind::Array(items.into_iter().map(|item| relocate(item, place)).collect())
         }
         Kind::Table(table) => {
-            Kind::Table(table.into_iter().map(|(key, item)| (key, repaint(item, place))).collect())
+            Kind::Table(table.into_iter().map(|(key, item)| (key, relocate(item, place))).collect())
         }
         kind @ (Kind::Text(_) | Kind::Integer(_) | Kind::Boolean(_) | Kind::Other(_)) => kind,
     };
     Value { kind, place }
 }
+
+/// Former name of [`Location`].
+#[doc(hidden)]
+pub use Location as Place;
 
 #[cfg(test)]
 mod tests {
@@ -293,19 +339,19 @@ mod tests {
     }
 
     #[test]
-    fn values_know_their_lines_and_overrides_replace_them() {
+    fn values_keep_their_lines_and_overrides_replace_them() {
         let text = "[a]\nb = 1\n\n[a.c]\nd = \"x\"\n";
         let parsed = Text::parse("f", text, &["a.c.d=7".into(), "a.e = none".into()]).unwrap();
         let Kind::Table(root) = &parsed.root.kind else { panic!("a table") };
         let Kind::Table(a) = &root["a"].kind else { panic!("a table") };
-        assert_eq!(a["b"], Value { kind: Kind::Integer("1".into()), place: Place::Line(2) });
-        assert_eq!(a["e"], Value { kind: Kind::Text("none".into()), place: Place::Set(1) });
+        assert_eq!(a["b"], Value { kind: Kind::Integer("1".into()), place: Location::Line(2) });
+        assert_eq!(a["e"], Value { kind: Kind::Text("none".into()), place: Location::Set(1) });
         let Kind::Table(c) = &a["c"].kind else { panic!("a table") };
-        assert_eq!(c["d"], Value { kind: Kind::Integer("7".into()), place: Place::Set(0) });
+        assert_eq!(c["d"], Value { kind: Kind::Integer("7".into()), place: Location::Set(0) });
     }
 
     #[test]
-    fn an_element_is_named_as_errors_name_it() {
+    fn overrides_accept_both_index_forms() {
         for key in ["a.1.b", "a[1].b"] {
             let text = "[[a]]\nb = 1\n[[a]]\nb = 2\n";
             let parsed = Text::parse("f", text, &[format!("{key}=7")]).unwrap();
@@ -315,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_reads_the_same_however_it_was_saved() {
+    fn all_supported_encodings_decode_to_the_same_text() {
         let text = "# Größe.\r\nseed = 1\n";
         let wide = |mark: u16, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
             std::iter::once(mark).chain(text.encode_utf16()).flat_map(order).collect()
@@ -330,13 +376,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_toml_is_refused_with_its_line() {
+    fn syntax_errors_name_their_location() {
         let error = Text::parse("f.toml", "a = 1\nb =\n", &[]).unwrap_err();
         assert_eq!(error.place, "f.toml:2");
         let error = Text::parse("f.toml", "a = 1\n", &["a.b=1".into()]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "--set: a.b: goes below a value that is no table; use its own key"
+            "--set: a.b: a prefix of this key is not a table; set that prefix instead"
         );
     }
 }

@@ -6,7 +6,7 @@ use seedlog::config::TopicConfig;
 
 use super::read::{Table, u32_of};
 use super::servers::Servers;
-use super::settings::setting_cure;
+use super::settings::setting_hint;
 use super::text::{Error, Kind, Value};
 
 /// A topic that exists before the workload starts.
@@ -15,16 +15,16 @@ pub struct Topic {
     pub name: Arc<str>,
     pub partitions: u32,
     pub replication_factor: u32,
-    /// Broker numbers by partition; empty: the controller places them.
+    /// The replicas of each partition, as broker numbers. If empty, the controller assigns them.
     pub assignments: Vec<Vec<u32>>,
-    /// Under Kafka's names: what `[topic]` and the topic's own `config` say.
+    /// Kafka topic settings, from `[topic]` and the topic's own `config`.
     pub config: Vec<(Arc<str>, Arc<str>)>,
 }
 
 /// A setting's name and value.
 type TextPair = (Arc<str>, Arc<str>);
 
-/// The partitions of all topics of a scenario: more would take too long to create.
+/// The limit on partitions across all topics. More would take too long to create.
 const MAX_PARTITIONS: u32 = 10_000;
 
 pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topic>, Error> {
@@ -39,13 +39,18 @@ pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topi
         let counted = (table.place_of("partitions"), table.name("partitions"));
         let topic = topic(table, cluster, &defaults)?;
         if topics.iter().any(|other: &Topic| other.name == topic.name) {
-            let what = format!("a second topic {:?}", topic.name);
-            return Err(root.error(&name, place, what, "each has a name of its own"));
+            let what = format!("duplicate topic {:?}", topic.name);
+            return Err(root.error(&name, place, what, "give each topic a unique name"));
         }
         all += topic.partitions;
         if all > MAX_PARTITIONS {
-            let cure = format!("at most {MAX_PARTITIONS} in all topics together");
-            return Err(root.error(&counted.1, counted.0, format!("{all} partitions"), &cure));
+            let fix = format!("use at most {MAX_PARTITIONS} across all topics");
+            return Err(root.error(
+                &counted.1,
+                counted.0,
+                format!("{all} partitions in total"),
+                &fix,
+            ));
         }
         topics.push(topic);
     }
@@ -58,7 +63,7 @@ pub(super) fn topics(root: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Topi
     Ok(topics)
 }
 
-/// Kafka settings of a topic as the admin will send them, after a check.
+/// Validates Kafka topic settings, and returns them as the admin client will send them.
 fn topic_settings(
     root: &Table<'_>,
     section: &str,
@@ -68,8 +73,8 @@ fn topic_settings(
     let mut list = Vec::new();
     for (place, name, value) in table.settings() {
         config.set(&name, &value).map_err(|what| {
-            let cure = setting_cure(&name, &TopicConfig::all_names());
-            root.error(&format!("{section}.{name}"), place, what, &cure)
+            let fix = setting_hint(&name, &TopicConfig::all_names());
+            root.error(&format!("{section}.{name}"), place, what, &fix)
         })?;
         list.push((Arc::from(name), Arc::from(value)));
     }
@@ -80,12 +85,12 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
     let place = table.place_of("name");
     let counted = [table.place_of("partitions"), table.place_of("replication-factor")];
     let Some(name) = table.string("name")? else {
-        return Err(table.error("name", place, "a topic without a name", "add name = \"orders\""));
+        return Err(table.error("name", place, "missing key", "add name = \"orders\""));
     };
     let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     if name.is_empty() || name.len() > 249 || !name.chars().all(legal) {
-        let cure = "letters, digits, '.', '_' and '-', 249 of them at most";
-        return Err(table.error("name", place, format!("{name:?} names no topic"), cure));
+        let fix = "use 1 to 249 letters, digits, '.', '_' or '-'";
+        return Err(table.error("name", place, format!("{name:?} is not a valid topic name"), fix));
     }
     let assignments = assignments(&mut table, cluster)?;
     let count = u64::try_from(assignments.len()).expect("a length fits u64");
@@ -94,7 +99,7 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
         && partitions != count
     {
         let what = format!("{partitions} partitions, but assignments for {count}");
-        return Err(table.error("partitions", counted[0], what, "take one of them out"));
+        return Err(table.error("partitions", counted[0], what, "remove one of the two keys"));
     }
     let given = table.number("replication-factor", 1, 99)?;
     let default = assignments.first().map_or(u64::from(cluster.brokers.min(3)), |first| {
@@ -103,8 +108,8 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
     let replication_factor = u32_of(given.unwrap_or(default));
     if replication_factor > cluster.brokers {
         let what = format!("{replication_factor} replicas on {} brokers", cluster.brokers);
-        let cure = "lower it, or raise cluster.brokers";
-        return Err(table.error("replication-factor", counted[1], what, cure));
+        let fix = "lower it, or raise cluster.brokers";
+        return Err(table.error("replication-factor", counted[1], what, fix));
     }
     let mut config = defaults.to_vec();
     if let Some(own) = table.table("config")? {
@@ -119,12 +124,12 @@ fn topic(mut table: Table<'_>, cluster: &Servers, defaults: &[TextPair]) -> Resu
     Ok(Topic { name: name.into(), partitions, replication_factor, assignments, config })
 }
 
-/// `assignments = [[1, 2, 3], [2, 3, 1]]`: brokers by partition.
+/// Reads `assignments = [[1, 2, 3], [2, 3, 1]]`: the replicas of each partition.
 fn assignments(table: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Vec<u32>>, Error> {
     let Some(value) = table.take("assignments") else { return Ok(Vec::new()) };
     let wrong = |place, what: String| {
-        let cure = "write a list of broker numbers for each partition: [[1, 2, 3]]";
-        Err(table.error("assignments", place, what, cure))
+        let fix = "write a list of broker numbers for each partition: [[1, 2, 3]]";
+        Err(table.error("assignments", place, what, fix))
     };
     let Kind::Array(rows) = &value.kind else {
         return wrong(value.place, format!("expected an array, found {}", value.kind.name()));
@@ -138,16 +143,21 @@ fn assignments(table: &mut Table<'_>, cluster: &Servers) -> Result<Vec<Vec<u32>>
         for item in items {
             match broker_number(item, cluster) {
                 Some(broker) if !replicas.contains(&broker) => replicas.push(broker),
-                Some(broker) => return wrong(item.place, format!("broker {broker} twice")),
+                Some(broker) => {
+                    return wrong(item.place, format!("broker {broker} is listed twice"));
+                }
                 None => {
-                    let what = format!("not a broker from 1 to {}", cluster.brokers);
+                    let what = format!("expected a broker number from 1 to {}", cluster.brokers);
                     return wrong(item.place, what);
                 }
             }
         }
         let first = partitions.first().map_or(replicas.len(), Vec::len);
         if replicas.is_empty() || replicas.len() != first {
-            return wrong(row.place, "partitions with different numbers of replicas".into());
+            return wrong(
+                row.place,
+                "all partitions must have the same, nonzero number of replicas".into(),
+            );
         }
         partitions.push(replicas);
     }

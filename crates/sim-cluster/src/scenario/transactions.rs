@@ -1,4 +1,4 @@
-//! What producers do that send transactions.
+//! Reads `[transactions]`.
 
 use std::sync::Arc;
 
@@ -8,18 +8,19 @@ use super::read::{Table, u32_of};
 use super::text::Error;
 use super::workload::WorkloadSettings;
 
-/// Producers that send everything in transactions.
+/// The behavior of transactional producers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionSettings {
-    /// How many producers send transactions: the first ones do.
+    /// The first `producers` producers are transactional.
     pub producers: u32,
-    /// Records of one transaction.
+    /// The number of records per transaction.
     pub size: Range,
-    /// How many transactions their application aborts.
+    /// The probability that the application aborts a transaction.
     pub aborts: Ratio,
-    /// Transactional ids, given in turn; empty: the processes' names.
+    /// Transactional ids, assigned round-robin. If empty, the process names are used.
     pub ids: Vec<Arc<str>>,
-    /// The first so many are clients from before KIP-890, whatever `transaction.protocol` says.
+    /// The first `old` producers use the protocol before KIP-890, regardless of
+    /// `transaction.protocol`.
     pub old: u32,
 }
 
@@ -27,7 +28,7 @@ impl TransactionSettings {
     /// Reads `[transactions]`.
     ///
     /// # Errors
-    /// The first thing that is wrong, with its place and its cure.
+    /// Returns the first error, with its location and a suggested fix.
     pub(super) fn read(
         root: &mut Table<'_>,
         workload: &WorkloadSettings,
@@ -45,14 +46,14 @@ impl TransactionSettings {
         Ok(Some(transactions))
     }
 
-    /// The transactional id of a producer, from 0; none if it sends without.
+    /// Returns the transactional id of the producer with this zero-based index, if it has one.
     #[must_use]
     pub fn id(&self, producer: u32) -> Option<Arc<str>> {
         if producer >= self.producers {
             return None;
         }
         let own = || Arc::from(format!("p{}", producer + 1));
-        let index = usize::try_from(producer).expect("few producers");
+        let index = usize::try_from(producer).expect("the producer index fits usize");
         Some(self.ids.get(index % self.ids.len().max(1)).cloned().unwrap_or_else(own))
     }
 }

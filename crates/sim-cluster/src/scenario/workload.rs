@@ -1,4 +1,4 @@
-//! Reads what clients do.
+//! Reads `[workload]`.
 
 use std::sync::Arc;
 
@@ -9,31 +9,31 @@ use super::client::Client;
 use super::read::{Table, ms, pace, u32_of};
 use super::text::Error;
 
-/// What the clients do.
+/// The behavior of the workload's producers and consumers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkloadSettings {
-    /// Named p1, p2, ..
+    /// Producers are named p1, p2, ...
     pub producers: u32,
-    /// Named k1, k2, ..; each reads all partitions of all topics from the start, unless it is a
-    /// member of a group.
+    /// Consumers are named k1, k2, ... A consumer outside a group reads all partitions of all
+    /// topics.
     pub consumers: u32,
     /// Time between two sends of one producer.
     pub every: Span,
-    /// Distinct keys of one producer; 0: records without keys.
+    /// The number of distinct keys per producer. 0 means records have no key.
     pub keys: u64,
-    /// Bytes of a value beside its identity.
+    /// The bytes of padding in a value, in addition to its unique id.
     pub padding: Range,
-    /// Sends that a producer may have unanswered.
+    /// The maximum number of unacknowledged sends per producer.
     pub pending: u64,
-    /// Stop after so many records of each producer; 0: go on.
+    /// The number of records per producer. 0 means no limit.
     pub records: u64,
-    /// Off: only a script sends.
+    /// If false, only a script sends.
     pub automatic: bool,
-    /// The most records that a poll takes.
+    /// The maximum number of records per poll.
     pub poll_records: u64,
-    /// How often a send or a poll comes with a call that applications seldom make.
+    /// The `rare_calls` key: the probability that a send or poll comes with a rarely used call.
     pub whims: Ratio,
-    /// What producers send to: all topics but those that feeds and applications write.
+    /// The topics that producers write to: all except those that feeds and applications write to.
     pub topics: Vec<Arc<str>>,
 }
 
@@ -71,9 +71,14 @@ pub(super) fn workload(
     workload.automatic = table.boolean("automatic")?.unwrap_or(workload.automatic);
     let poll_records = table.number("poll-records", 1, limit)?;
     workload.poll_records = poll_records.unwrap_or(workload.poll_records);
-    workload.whims = table.ratio("whims")?.unwrap_or(workload.whims);
+    workload.whims = table.ratio("rare_calls")?.unwrap_or(workload.whims);
     if workload.padding.high > 1 << 20 {
-        return Err(table.error("padding", paddings, "values above a mebibyte", "pad less"));
+        return Err(table.error(
+            "padding",
+            paddings,
+            "the padding exceeds 1 MiB",
+            "use at most 1048576",
+        ));
     }
     table.end()?;
     Ok(workload)

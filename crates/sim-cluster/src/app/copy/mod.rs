@@ -6,12 +6,12 @@ use seedlog_sim_check::{Content, Pipeline};
 
 use super::{AppKind, AppTable, Begin, HostSetup, HostedApp, host};
 
-/// A copy has the key and value of the original.
+/// The expected output: the key and value of the input.
 fn copied(content: Content) -> Content {
     content
 }
 
-/// Copies its first input to its first output.
+/// Copies its inputs to its first output.
 #[derive(Clone)]
 pub struct CopyKind;
 

@@ -1,5 +1,5 @@
-//! What must stay true of a ledger: L1 to L4 for its money, by what its store has applied or by its
-//! committed postings, and A2 for the receipts that it gives.
+//! The invariants of a ledger. L1 to L4 check its money, from store updates or committed postings.
+//! A2 checks its receipts.
 
 mod conservation;
 mod fold;
@@ -14,7 +14,7 @@ pub use conservation::Conservation;
 pub use fold::DeterministicFold;
 pub use overdraft::NoOverdraft;
 pub use readable::Readable;
-pub use receipts::{Promised, Receipts};
+pub use receipts::{ReceiptGuarantees, Receipts};
 pub use spends::{FundingLimit, NoDoubleSpend};
 pub use stale::LedgerCycles;
 pub use units::WholeUnits;

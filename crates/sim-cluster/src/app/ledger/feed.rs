@@ -1,4 +1,4 @@
-//! Requests to a ledger.
+//! The feed of ledger requests.
 
 use seedlog::client::app::format::Format;
 use seedlog::client::app::ledger::format::{Action, LedgerRequest};
@@ -8,24 +8,24 @@ use seedlog_sim_world::value::Ratio;
 
 use crate::app::{Feed, ValueFormat, keyed, number, probability};
 
-/// Funds every account once, and then spends and transfers, with request ids that stay the same
-/// however often a request is sent.
+/// Funds every account once, and then sends spends and transfers. A request keeps its id when it is
+/// sent again.
 #[derive(Clone)]
 pub struct LedgerFeed {
     accounts: u64,
-    /// What an account is funded with.
+    /// The amount of each funding.
     funds: i64,
-    /// How many of the requests are transfers; the others spend.
+    /// The share of withdrawals that are transfers. The others are spends.
     transfers: Ratio,
-    /// How many of the requests bring new money, once every account has some.
+    /// The share of requests that are fundings, after the initial ones.
     funding: Ratio,
-    /// How many of the spends name the funding that they draw on.
+    /// The share of spends that name the funding that they draw on.
     drawn: Ratio,
-    /// First letters of its request ids: feeds of one ledger need different ones.
+    /// The prefix of request ids. Feeds of the same ledger need different prefixes.
     prefix: String,
     format: Format<LedgerRequest>,
     made: u64,
-    /// The requests that have funded each account.
+    /// The ids of the fundings of each account.
     fundings: Vec<Vec<String>>,
 }
 
@@ -54,7 +54,7 @@ fn name(account: u64) -> String {
 
 impl LedgerFeed {
     fn fund(&mut self, account: u64, id: &str) -> Action {
-        let index = usize::try_from(account).expect("accounts are few");
+        let index = usize::try_from(account).expect("the account number fits usize");
         if self.fundings.len() <= index {
             self.fundings.resize_with(index + 1, Vec::new);
         }
@@ -62,28 +62,30 @@ impl LedgerFeed {
         Action::Fund { account: name(account), amount: self.funds }
     }
 
-    /// Takes half of what an account is funded with, or more: two such requests use up all of it,
-    /// or overdraw the account, often only just.
+    /// Returns a spend or a transfer of at least half a funding. Two such requests use up a funding
+    /// or overdraw it, often by a small amount.
     fn take(&self, dice: &mut dyn Draw) -> Action {
-        let (whom, all) = (dice.under(self.accounts), self.funds);
+        let (account, all) = (dice.under(self.accounts), self.funds);
         let more = u64::try_from(all / 2).expect("funds are positive");
         let over = if dice.chance(1, 2) { dice.under(2) } else { dice.under(more) + 1 };
-        let amount = all / 2 + i64::try_from(over).expect("it is small");
+        let amount = all / 2 + i64::try_from(over).expect("the amount fits i64");
         let transfers = self.accounts > 1
             && dice.chance(self.transfers.numerator.into(), self.transfers.denominator.into());
         if transfers {
-            let other = (whom + 1 + dice.under(self.accounts - 1)) % self.accounts;
-            return Action::Transfer { from: name(whom), to: name(other), amount };
+            let other = (account + 1 + dice.under(self.accounts - 1)) % self.accounts;
+            return Action::Transfer { from: name(account), to: name(other), amount };
         }
         let drawn = dice.chance(self.drawn.numerator.into(), self.drawn.denominator.into());
-        let fundings = &self.fundings[usize::try_from(whom).expect("accounts are few")];
+        let fundings =
+            &self.fundings[usize::try_from(account).expect("the account number fits usize")];
         let count = u64::try_from(fundings.len()).expect("a length fits");
-        // One of the newest, so that several spends draw on the same one.
+        // Pick a recent funding, so that several spends draw on the same one.
         let which = |dice: &mut dyn Draw| {
-            usize::try_from(count - 1 - dice.under(count.min(NEWEST))).expect("below a length")
+            usize::try_from(count - 1 - dice.under(count.min(NEWEST)))
+                .expect("the index fits usize")
         };
         let funding = drawn.then(|| fundings[which(dice)].clone());
-        Action::Spend { account: name(whom), amount, funding }
+        Action::Spend { account: name(account), amount, funding }
     }
 }
 
@@ -107,7 +109,7 @@ impl Feed for LedgerFeed {
             }
         }
         if self.accounts == 0 || self.funds < 2 {
-            return Err("there is one account at least, with two of money at least".into());
+            return Err("accounts must be at least 1, and funds at least 2".into());
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! `kind = "ledger"`: a ledger in one of three designs, requests to it, and what must stay true.
+//! `kind = "ledger"`: a ledger in one of three designs, with its feed and its invariants.
 
 mod claims;
 mod feed;
@@ -15,17 +15,19 @@ use seedlog::ids::TopicName;
 use seedlog::machine::Effects;
 use seedlog_sim_check::{Invariant, Values};
 
-use super::{AppKind, AppTable, Begin, HostSetup, HostedApp, Refusal, ValueFormat, host, number};
+use super::{
+    AppKind, AppTable, Begin, HostSetup, HostedApp, TableError, ValueFormat, host, number,
+};
 use claims::{
     Conservation, DeterministicFold, FundingLimit, LedgerCycles, NoDoubleSpend, NoOverdraft,
-    Promised, Readable, Receipts, WholeUnits,
+    Readable, ReceiptGuarantees, Receipts, WholeUnits,
 };
 pub use feed::LedgerFeed;
 use posted::LedgerReader;
 use schemas::formats;
 
 /// Reads requests from its first input. Writes postings to its first output, and receipts to its
-/// second one, if there is one.
+/// second output if there is one.
 #[derive(Clone)]
 pub struct LedgerKind {
     design: Design,
@@ -73,13 +75,15 @@ impl AppKind for LedgerKind {
         })
     }
 
-    fn refuses(&self, table: &AppTable) -> Option<Refusal> {
+    fn refuses(&self, table: &AppTable) -> Option<TableError> {
         let lacks = self.design == Design::Transactions && table.changelog.is_none();
-        let cure = "name a topic with as many partitions as its input has";
-        lacks.then(|| ("changelog", "transactions keep balances in a changelog".into(), cure))
+        let fix = "set it to a topic with as many partitions as the input";
+        lacks.then(|| {
+            ("changelog", "the transactions design stores balances in a changelog".into(), fix)
+        })
     }
 
-    /// It sends itself requests for the second halves of transfers.
+    /// The ledger writes the second half of each transfer to its own input.
     fn writes(&self, table: &AppTable) -> Vec<TopicName> {
         table.input.clone()
     }
@@ -89,7 +93,7 @@ impl AppKind for LedgerKind {
         let requests = Values::new(table.input[0].clone(), formats.requests).shared();
         let postings = Values::new(table.output[0].clone(), formats.postings).shared();
         let reader = || LedgerReader::new(requests.clone(), postings.clone());
-        // If an event breaks several, only the first is reported: the plainest come first.
+        // Only the first violation of an event is reported, so the simplest invariants come first.
         let mut all: Vec<Box<dyn Invariant>> = vec![
             Box::new(Readable::new(requests.clone(), postings.clone())),
             Box::new(NoDoubleSpend::new(reader())),
@@ -103,13 +107,13 @@ impl AppKind for LedgerKind {
             all.push(Box::new(WholeUnits::new(reader())));
         }
         if let Some(receipts) = table.output.get(1) {
-            let promised = Promised {
+            let guarantees = ReceiptGuarantees {
                 group: Arc::clone(&table.group),
                 limit: self.limit,
                 once: self.design == Design::Transactions,
             };
             let receipts = Values::new(receipts.clone(), formats.receipts);
-            all.push(Box::new(Receipts::new(reader(), requests.clone(), receipts, promised)));
+            all.push(Box::new(Receipts::new(reader(), requests.clone(), receipts, guarantees)));
         }
         all
     }

@@ -1,4 +1,4 @@
-//! What is done for a ledger's requests, as its store notes it, or as its postings say.
+//! Extracts the balance changes of a ledger from store updates or from postings.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,9 +13,9 @@ use seedlog::ids::{Offset, TopicName};
 use seedlog::time::{Instant, millis};
 use seedlog_sim_check::{Values, Visible};
 
-/// By whom something was done, or where it is written, and when.
+/// The origin and time of a balance change.
 #[derive(Clone, Debug)]
-pub struct Trail {
+pub struct Origin {
     pub what: WrittenIn,
     /// Simulated time.
     pub at: Instant,
@@ -23,13 +23,13 @@ pub struct Trail {
 
 #[derive(Clone, Debug)]
 pub enum WrittenIn {
-    /// The application process that asked the store for it.
+    /// The application process that sent the store update.
     Store { by: Arc<str> },
-    /// The posting that says so.
+    /// The position of the posting.
     Log { topic: TopicName, partition: i32, offset: Offset },
 }
 
-impl fmt::Display for Trail {
+impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = millis(self.at.since(Instant::ZERO));
         let (seconds, rest) = (ms / 1_000, ms % 1_000);
@@ -43,43 +43,43 @@ impl fmt::Display for Trail {
     }
 }
 
-/// What was done to one account for a request.
+/// One change to one account, made for a request.
 #[derive(Clone, Debug)]
 pub struct Posted {
     pub request: Arc<str>,
-    /// What the request asks for as a whole, if that is known.
+    /// The whole request, if it is known.
     pub action: Option<Action>,
     pub account: Arc<str>,
-    /// What the request does to the account.
+    /// The change that the request intends.
     pub delta: i64,
-    /// By how much the balance changed. That is something else than `delta` if a request writes
-    /// over a balance that has changed since it was read.
+    /// The actual change of the balance. It differs from `delta` if the request overwrites a
+    /// balance that has changed since it was read.
     pub changed: i64,
-    /// The balance after it, if its writer keeps one.
+    /// The resulting balance, if the writer keeps one.
     pub left: Option<i64>,
     pub overwrites: bool,
-    /// What the spent money comes from, if that was said.
+    /// The funding that a spend draws on, if it names one.
     pub funding: Option<Arc<str>>,
-    pub trail: Trail,
+    pub origin: Origin,
 }
 
 impl Posted {
-    /// The balance that the request had read.
+    /// Returns the balance that the request read.
     #[must_use]
     pub fn read(&self) -> Option<i64> {
         self.left.map(|left| left - self.delta)
     }
 
-    /// What the request is for.
+    /// Describes the request.
     #[must_use]
     pub fn asked(&self) -> String {
         match &self.action {
-            Some(Action::Fund { account, amount }) => format!("brings {amount} to {account}"),
+            Some(Action::Fund { account, amount }) => format!("deposits {amount} into {account}"),
             Some(Action::Spend { account, amount, funding: None }) => {
-                format!("spends {amount} of {account}")
+                format!("spends {amount} from {account}")
             }
             Some(Action::Spend { account, amount, funding: Some(funding) }) => {
-                format!("spends {amount} of {account}, out of funding {funding}")
+                format!("spends {amount} from {account}, out of funding {funding}")
             }
             Some(Action::Transfer { from, to, amount }) => {
                 format!("moves {amount} from {from} to {to}")
@@ -93,21 +93,21 @@ impl Posted {
 
 impl fmt::Display for Posted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "request {} ({}; {})", self.request, self.asked(), self.trail)
+        write!(f, "request {} ({}; {})", self.request, self.asked(), self.origin)
     }
 }
 
-/// Reads the topics of a ledger, and the notes of its store.
+/// Reads the topics of a ledger, and the updates of its store.
 #[derive(Clone, Debug)]
 pub struct LedgerReader {
     requests: Values<LedgerRequest>,
     postings: Values<Posting>,
     asked: IndexMap<Arc<str>, Action, FxBuildHasher>,
-    /// The last request that has written over each account's balance.
+    /// The last request that overwrote the balance of each account.
     writers: BTreeMap<Arc<str>, Arc<str>>,
 }
 
-/// What a request does to an account.
+/// Returns the change that a request intends for an account.
 fn wanted(action: &Action, account: &str) -> Option<i64> {
     let sum = |sides: [(&str, i64); 2]| {
         sides.into_iter().find(|(name, _)| *name == account).map(|(_, delta)| delta)
@@ -126,7 +126,7 @@ impl LedgerReader {
         LedgerReader { requests, postings, asked: IndexMap::default(), writers: BTreeMap::new() }
     }
 
-    /// Remembers a request, or returns what a posting says. Malformed records are passed over.
+    /// Records a request, or returns the change in a posting. Malformed records are skipped.
     pub fn visible(&mut self, visible: &Visible<'_>) -> Option<Posted> {
         if let Some(Ok(request)) = self.requests.read(visible) {
             self.requested(&request);
@@ -150,13 +150,13 @@ impl LedgerReader {
             left: posting.balance,
             overwrites: false,
             funding: posting.funding.map(Into::into),
-            trail: Trail { what: place, at: visible.at },
+            origin: Origin { what: place, at: visible.at },
         }
     }
 
     fn requested(&mut self, request: &LedgerRequest) {
         match &request.action {
-            // The second half of a transfer: the request for the whole is known already.
+            // The second half of a transfer. The whole request is already known.
             Action::Credit { .. } => {}
             action @ (Action::Fund { .. } | Action::Spend { .. } | Action::Transfer { .. }) => {
                 self.asked.insert(request.id.as_str().into(), action.clone());
@@ -164,7 +164,7 @@ impl LedgerReader {
         }
     }
 
-    /// What a store has done in one unit.
+    /// Returns the changes of one atomic store update.
     #[inline]
     pub fn noted(&mut self, event: &Event, at: Instant) -> Vec<Posted> {
         let Event::Application(note) = event else { return Vec::new() };
@@ -179,7 +179,8 @@ impl LedgerReader {
             let Some(account) = change.key.strip_prefix("balance:") else { continue };
             if applied.overwrites {
                 let writer = self.writers.insert(account.into(), Arc::clone(&applied.id));
-                // The request had no answer and writes the same balance once more: nothing changes.
+                // A retry after a lost response writes the same balance again, which changes
+                // nothing.
                 if change.delta == 0 && writer.as_ref() == Some(&applied.id) {
                     continue;
                 }
@@ -198,14 +199,14 @@ impl LedgerReader {
                 left: Some(change.balance),
                 overwrites: applied.overwrites,
                 funding: funding.map(Into::into),
-                trail: Trail { what: WrittenIn::Store { by: Arc::clone(&applied.by) }, at },
+                origin: Origin { what: WrittenIn::Store { by: Arc::clone(&applied.by) }, at },
             });
         }
         found
     }
 }
 
-/// What identifies a claim: its name, its check, and how often it judged.
+/// Implements the `Invariant` methods that all ledger invariants share.
 macro_rules! identity {
     ($name:ident, $check:ident) => {
         fn name(&self) -> &str {
@@ -231,7 +232,7 @@ macro_rules! identity {
 }
 pub(super) use identity;
 
-/// For claims that judge each change of an account by itself.
+/// Implements `Invariant` for a type whose `moved` method checks each balance change separately.
 macro_rules! claim {
     ($name:ident, $check:ident) => {
         $crate::app::ledger::posted::identity!($name, $check);

@@ -1,10 +1,10 @@
-//! Requests, postings and receipts as Avro.
+//! The Avro schemas of requests, postings and receipts.
 
 use seedlog::client::app::ledger::format::{Formats, LedgerRequest, Posting, Receipt};
 
 use crate::app::{Described, ValueFormat};
 
-/// Each action's fields, those of other actions null: as flat as in JSON.
+/// A flat record, as in JSON. The fields of other actions are null.
 impl Described for LedgerRequest {
     const SCHEMA: &'static str = r#"{"type": "record", "name": "LedgerRequest", "fields": [
         {"name": "id", "type": "string"},
@@ -31,7 +31,7 @@ impl Described for Receipt {
         {"name": "accepted", "type": "boolean"}]}"#;
 }
 
-/// The formats of a ledger's values.
+/// Returns the codecs for a ledger's values.
 pub fn formats(format: ValueFormat) -> Formats {
     Formats { requests: format.of(), postings: format.of(), receipts: format.of() }
 }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_survives_its_own_bytes() {
+    fn every_value_round_trips() {
         let of = |format: ValueFormat| {
             let formats = formats(format);
             let (account, amount) = ("a".to_owned(), i64::MIN);

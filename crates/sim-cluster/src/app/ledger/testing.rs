@@ -1,4 +1,4 @@
-//! Histories of a ledger, for tests.
+//! Builds ledger histories for tests.
 
 use std::sync::Arc;
 
@@ -13,9 +13,9 @@ use seedlog::record::Record;
 use seedlog::time::{Duration, Instant, Timestamp};
 use seedlog_sim_check::{Invariant, Values, Visible};
 
-use super::posted::{LedgerReader, Posted, Trail, WrittenIn};
+use super::posted::{LedgerReader, Origin, Posted, WrittenIn};
 
-/// A change of an account, of which only the request is known.
+/// Returns a balance change whose request content is unknown.
 pub fn posting(request: &str, account: &str, delta: i64) -> Posted {
     Posted {
         request: request.into(),
@@ -26,7 +26,7 @@ pub fn posting(request: &str, account: &str, delta: i64) -> Posted {
         left: None,
         overwrites: false,
         funding: None,
-        trail: Trail { what: WrittenIn::Store { by: "x1".into() }, at: Instant::ZERO },
+        origin: Origin { what: WrittenIn::Store { by: "x1".into() }, at: Instant::ZERO },
     }
 }
 
@@ -42,7 +42,7 @@ pub fn transfer(from: &str, to: &str, amount: i64) -> Action {
     Action::Transfer { from: from.into(), to: to.into(), amount }
 }
 
-/// Reads a ledger whose topics are `requests` and `postings`.
+/// Returns a reader for the topics `requests` and `postings`.
 pub fn reader() -> LedgerReader {
     LedgerReader::new(requests(), Values::new("postings", Format::json()))
 }
@@ -51,17 +51,17 @@ pub fn requests() -> Values<LedgerRequest> {
     Values::new("requests", Format::json())
 }
 
-/// What an invariant is shown of such a ledger. Each step comes a second after the one before.
+/// Feeds a history to an invariant. Each step is one second after the previous one.
 #[derive(Clone)]
-pub struct Shown<I> {
+pub struct Harness<I> {
     pub invariant: I,
     seconds: u64,
     offset: i64,
 }
 
-impl<I: Invariant> Shown<I> {
+impl<I: Invariant> Harness<I> {
     pub fn new(invariant: I) -> Self {
-        Shown { invariant, seconds: 0, offset: 0 }
+        Harness { invariant, seconds: 0, offset: 0 }
     }
 
     fn now(&mut self) -> Instant {
@@ -87,12 +87,12 @@ impl<I: Invariant> Shown<I> {
         self.record(topic, None, Some(value))
     }
 
-    /// A record of the changelog `balances`.
+    /// Appends a record to the changelog `balances`.
     pub fn keeps(&mut self, key: &'static str, value: Option<&'static str>) {
         assert_eq!(self.record("balances", Some(key.into()), value.map(Into::into)), Ok(()));
     }
 
-    /// Somebody has read that changelog.
+    /// Reports that a process restored its state from the changelog.
     pub fn restores(&mut self, upto: i64, digest: u64) -> Result<(), String> {
         self.happens(ApplicationNote::Restored(RestoredNote {
             by: "x1".into(),
@@ -108,7 +108,7 @@ impl<I: Invariant> Shown<I> {
         self.invariant.noted(&Event::Application(Arc::new(note)), at)
     }
 
-    /// A group has done with requests below an offset.
+    /// Commits `offset` of the requests for a group.
     pub fn commits(&mut self, group: &str, offset: i64) {
         let note = OffsetNote {
             group: group.into(),
@@ -158,7 +158,7 @@ impl<I: Invariant> Shown<I> {
         self.happens(ApplicationNote::Applied(note))
     }
 
-    /// The store changes accounts in one unit: each by how much, and to what.
+    /// Applies an atomic store update. Each change is an account, a delta and the new balance.
     pub fn applies(
         &mut self,
         by: &str,
@@ -168,7 +168,7 @@ impl<I: Invariant> Shown<I> {
         self.noted((by, id, false), changes)
     }
 
-    /// Somebody writes over a balance.
+    /// Overwrites a balance.
     pub fn puts(&mut self, by: &str, id: &str, change: (&str, i64, i64)) -> Result<(), String> {
         self.noted((by, id, true), &[change])
     }

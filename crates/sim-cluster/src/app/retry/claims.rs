@@ -1,4 +1,4 @@
-//! What must stay true of a retry pipeline.
+//! The invariant of a retry pipeline.
 
 use std::collections::BTreeMap;
 
@@ -11,21 +11,21 @@ use seedlog::record::Record;
 use seedlog::time::{Duration, Instant, Timestamp, millis};
 use seedlog_sim_check::{Content, Invariant, Visible, words};
 
-/// The topics of a retry pipeline, and how it delivers.
+/// The topics and the delivery mode of a retry pipeline.
 #[derive(Clone, Debug)]
 pub struct RetryTopics {
     pub input: TopicName,
     pub output: TopicName,
     pub dead_letters: TopicName,
-    /// The topic of each retry, with how long it must wait at least.
+    /// The topic and the minimum backoff of each retry.
     pub retries: Vec<(TopicName, Duration)>,
     pub format: Format<Message>,
     pub delivery: Delivery,
 }
 
-/// Every message ends once: in the output if it was handled, or among the dead letters if all its
-/// attempts fail. Until then it goes through the retry topics in their order, waits long enough in
-/// each, and does not change.
+/// Every message ends up in exactly one place: in the output if it was handled, or in the
+/// dead-letter topic if all attempts fail. Until then, it passes unchanged through the retry topics
+/// in order, and waits for the backoff in each.
 #[derive(Clone)]
 pub struct EachEndsOnce {
     asked: RetryTopics,
@@ -33,29 +33,29 @@ pub struct EachEndsOnce {
     judged: u64,
 }
 
-/// A message on its way.
+/// The observed history of one message.
 #[derive(Clone, Debug)]
 struct MessageState {
     /// The digest of its content.
     digest: u64,
-    /// How many attempts at it fail; none: all, since it is malformed.
+    /// The number of attempts that fail. `None` means all, because the message is malformed.
     fails: Option<usize>,
-    /// How often it came in.
+    /// Its number of copies in the input.
     sent: u64,
-    /// The earliest time at which each attempt may be made.
+    /// The earliest allowed time of each attempt.
     due: Vec<Timestamp>,
-    /// How often it was in each retry topic.
+    /// Its number of copies in each retry topic.
     rounds: Vec<u64>,
-    /// How often it has come to its end.
+    /// Its number of copies in the output or the dead-letter topic.
     ends: u64,
     is_handled: bool,
 }
 
-/// Where a message is seen.
+/// The topic in which a message appears.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MessagePlace {
+enum Stage {
     Input,
-    /// Waits for that retry, from 1.
+    /// The retry topic with this one-based number.
     Retry(usize),
     Output,
     DeadLetters,
@@ -67,20 +67,20 @@ impl EachEndsOnce {
         EachEndsOnce { asked, messages: BTreeMap::new(), judged: 0 }
     }
 
-    fn place(&self, topic: &TopicName) -> Option<MessagePlace> {
+    fn place(&self, topic: &TopicName) -> Option<Stage> {
         let RetryTopics { input, output, dead_letters, retries, .. } = &self.asked;
         match topic {
-            topic if topic == input => Some(MessagePlace::Input),
-            topic if topic == output => Some(MessagePlace::Output),
-            topic if topic == dead_letters => Some(MessagePlace::DeadLetters),
+            topic if topic == input => Some(Stage::Input),
+            topic if topic == output => Some(Stage::Output),
+            topic if topic == dead_letters => Some(Stage::DeadLetters),
             topic => {
                 let index = retries.iter().position(|(retry, _)| retry == topic)?;
-                Some(MessagePlace::Retry(index + 1))
+                Some(Stage::Retry(index + 1))
             }
         }
     }
 
-    fn came_in(&mut self, id: String, fails: Option<usize>, digest: u64) {
+    fn received(&mut self, id: String, fails: Option<usize>, digest: u64) {
         let new = MessageState {
             digest,
             fails,
@@ -93,109 +93,107 @@ impl EachEndsOnce {
         self.messages.entry(id).or_insert(new).sent += 1;
     }
 
-    /// A message is in another topic than the input.
-    fn seen(
-        &mut self,
-        id: &str,
-        place: MessagePlace,
-        digest: u64,
-        record: &Record,
-    ) -> Result<(), String> {
+    /// Checks a message that appears in a topic other than the input.
+    fn seen(&mut self, id: &str, place: Stage, digest: u64, record: &Record) -> Result<(), String> {
         let RetryTopics { retries, delivery, .. } = &self.asked;
-        let Some(way) = self.messages.get_mut(id) else {
-            return Err("it never came in".into());
+        let Some(state) = self.messages.get_mut(id) else {
+            return Err("it is not in the input".into());
         };
-        if way.digest != digest {
-            return Err("it says something else than what came in".into());
+        if state.digest != digest {
+            return Err("its content differs from the input".into());
         }
-        let attempt = way.leads_to(place, retries.len())?;
-        let Some(due) = way.due.get(attempt) else {
-            return Err(format!("it never waited for attempt {attempt}"));
+        let attempt = state.leads_to(place, retries.len())?;
+        let Some(due) = state.due.get(attempt) else {
+            return Err(format!("it skipped the retry topic for attempt {attempt}"));
         };
-        // A message is passed on once the store has answered, and the clock may have been set back
-        // meanwhile.
-        if place != MessagePlace::Output && record.timestamp < *due {
+        // The output is exempt: it is written after the store responds, and the clock may have been
+        // set back in the meantime.
+        if place != Stage::Output && record.timestamp < *due {
             let early = due.0 - record.timestamp.0;
-            return Err(format!("attempt {attempt} at it came {early} ms too early"));
+            return Err(format!("attempt {attempt} was made {early} ms too early"));
         }
-        let times = if let MessagePlace::Retry(number) = place {
+        let times = if let Stage::Retry(number) = place {
             if header(record) != Some(number) {
-                let says = header(record).map_or("nothing".into(), |says| says.to_string());
-                return Err(format!("it waits for attempt {number}, but its header says {says}"));
+                let found = header(record).map_or("missing".into(), |found| found.to_string());
+                return Err(format!(
+                    "it waits for attempt {number}, but the attempt in its header is {found}"
+                ));
             }
             let pause = millis(retries[number - 1].1);
             let next = Timestamp(record.timestamp.0 + pause);
-            match way.due.get_mut(number) {
+            match state.due.get_mut(number) {
                 Some(due) => *due = next.min(*due),
-                None => way.due.push(next),
+                None => state.due.push(next),
             }
-            way.rounds[number - 1] += 1;
-            way.rounds[number - 1]
+            state.rounds[number - 1] += 1;
+            state.rounds[number - 1]
         } else {
-            way.ends += 1;
-            way.ends
+            state.ends += 1;
+            state.ends
         };
-        if *delivery != Delivery::AtLeastOnce && times > way.sent {
+        if *delivery != Delivery::AtLeastOnce && times > state.sent {
             return Err(format!(
-                "it came in {}, but is here {}",
-                words::times(way.sent),
+                "it appears {} in the input, but {} here",
+                words::times(state.sent),
                 words::times(times)
             ));
         }
         Ok(())
     }
 
-    /// The store has handled a message.
+    /// Checks a store update that handles a message.
     fn handled(&mut self, applied: &AppliedNote) -> Result<(), String> {
         let retries = self.asked.retries.len();
-        let Some(way) = self.messages.get_mut(&*applied.id) else { return Ok(()) };
+        let Some(state) = self.messages.get_mut(&*applied.id) else { return Ok(()) };
         self.judged += 1;
         let wrong = |what: &str| Err(format!("message {}: {what}", applied.id));
-        if std::mem::replace(&mut way.is_handled, true) {
+        if std::mem::replace(&mut state.is_handled, true) {
             return wrong("it was handled twice");
         }
-        match way.fails {
-            Some(fails) if fails <= retries && fails < way.due.len() => Ok(()),
+        match state.fails {
+            Some(fails) if fails <= retries && fails < state.due.len() => Ok(()),
             Some(_) | None => wrong("it was handled, although no attempt has succeeded"),
         }
     }
 }
 
 impl MessageState {
-    /// After which attempt a message comes to that place, the first being 0; an error if it may
-    /// not.
-    fn leads_to(&self, place: MessagePlace, retries: usize) -> Result<usize, String> {
+    /// Returns the zero-based attempt after which the message reaches `place`, or an error if it
+    /// must not reach it.
+    fn leads_to(&self, place: Stage, retries: usize) -> Result<usize, String> {
         let all = self.fails.is_none_or(|fails| fails > retries);
         match (place, self.fails) {
-            (MessagePlace::Input, _) => Ok(0),
-            (MessagePlace::Retry(number), Some(fails)) if number <= fails => Ok(number - 1),
-            (MessagePlace::Retry(number), _) => Err(format!(
-                "it is retried, although attempt {} succeeds or no retry can help",
+            (Stage::Input, _) => Ok(0),
+            (Stage::Retry(number), Some(fails)) if number <= fails => Ok(number - 1),
+            (Stage::Retry(number), _) => Err(format!(
+                "it was retried, although attempt {} succeeds or the message is malformed",
                 number - 1
             )),
-            (MessagePlace::Output, Some(fails)) if !all && self.is_handled => Ok(fails),
-            (MessagePlace::Output, Some(_)) if !all => {
-                Err("it was passed on before it was handled".into())
+            (Stage::Output, Some(fails)) if !all && self.is_handled => Ok(fails),
+            (Stage::Output, Some(_)) if !all => {
+                Err("it was written to the output before it was handled".into())
             }
-            (MessagePlace::Output, _) => Err("it is passed on, although all attempts fail".into()),
-            (MessagePlace::DeadLetters, Some(_)) if all => Ok(retries),
-            (MessagePlace::DeadLetters, None) => Ok(0),
-            (MessagePlace::DeadLetters, Some(fails)) => {
-                Err(format!("it was given up, although attempt {fails} succeeds"))
+            (Stage::Output, _) => {
+                Err("it was written to the output, although all attempts fail".into())
+            }
+            (Stage::DeadLetters, Some(_)) if all => Ok(retries),
+            (Stage::DeadLetters, None) => Ok(0),
+            (Stage::DeadLetters, Some(fails)) => {
+                Err(format!("it was dead-lettered, although attempt {fails} succeeds"))
             }
         }
     }
 }
 
-/// How the id begins that stands in for that of a malformed message; its digest follows.
+/// The prefix of the substitute id of a malformed message. Its digest follows.
 const UNREADABLE: &str = "without a name ";
 
-/// A message in reports, where a digest would tell nothing.
-fn called(id: &str) -> String {
+/// Names a message in a violation, without the digest of a malformed one.
+fn display_name(id: &str) -> String {
     if id.starts_with(UNREADABLE) { "a malformed message".into() } else { format!("message {id}") }
 }
 
-/// The number of the attempt that a record waits for.
+/// Returns the attempt number in the header of a record.
 fn header(record: &Record) -> Option<usize> {
     let (_, value) = record.headers.iter().find(|(key, _)| **key == *ATTEMPT.as_bytes())?;
     std::str::from_utf8(value.as_ref()?).ok()?.parse().ok()
@@ -215,15 +213,15 @@ impl Invariant for EachEndsOnce {
             Ok(message) => (message.id, usize::try_from(message.fails).ok()),
             Err(_) => (format!("{UNREADABLE}{digest:016x}"), None),
         };
-        if place == MessagePlace::Input {
-            self.came_in(id, fails, digest);
+        if place == Stage::Input {
+            self.received(id, fails, digest);
             return Ok(());
         }
         self.judged += 1;
         let result = self.seen(&id, place, digest, record);
         let offset = record.offset;
         result.map_err(|what| {
-            format!("{} at {topic}-{partition} offset {offset}: {what}", called(&id))
+            format!("{} at {topic}-{partition} offset {offset}: {what}", display_name(&id))
         })
     }
 
@@ -239,12 +237,12 @@ impl Invariant for EachEndsOnce {
         }
         self.judged += u64::try_from(self.messages.len()).expect("a length fits u64");
         let RetryTopics { output, dead_letters, .. } = &self.asked;
-        match self.messages.iter().find(|(_, way)| way.ends == 0) {
+        match self.messages.iter().find(|(_, state)| state.ends == 0) {
             Some((id, MessageState { is_handled: true, .. })) => {
-                Err(format!("{} was handled, and is not in {output}", called(id)))
+                Err(format!("{} was handled, and is not in {output}", display_name(id)))
             }
             Some((id, _)) => {
-                Err(format!("{} is neither in {output} nor in {dead_letters}", called(id)))
+                Err(format!("{} is neither in {output} nor in {dead_letters}", display_name(id)))
             }
             None => Ok(()),
         }
@@ -272,7 +270,7 @@ mod tests {
 
     use super::*;
 
-    /// A history: where a message is seen (or `store`), its number of fails, the time.
+    /// One history entry: a topic (or `store`), the message's `fails`, and the time.
     type Seen = (&'static str, u32, i64);
 
     fn asked(delivery: Delivery) -> RetryTopics {
@@ -316,9 +314,13 @@ mod tests {
             let at = Instant::ZERO;
             claim.visible(&Visible { topic: &topic, partition: 0, record: &record, at })?;
         }
-        let came_in = history.iter().filter(|(place, _, _)| *place == "in").count();
-        let all = history.len() - came_in;
-        assert_eq!(claim.judged, u64::try_from(all).unwrap(), "what comes in is no claim");
+        let received = history.iter().filter(|(place, _, _)| *place == "in").count();
+        let all = history.len() - received;
+        assert_eq!(
+            claim.judged,
+            u64::try_from(all).unwrap(),
+            "input records are not counted as checks"
+        );
         claim.ended()
     }
 
@@ -338,7 +340,7 @@ mod tests {
     ];
 
     #[test]
-    fn a_message_that_goes_its_way_is_fine() {
+    fn correct_histories_pass() {
         for delivery in [Delivery::AtMostOnce, Delivery::AtLeastOnce, Delivery::ExactlyOnce] {
             assert_eq!(judge(delivery, HANDLED, "hello"), Ok(()));
             assert_eq!(judge(delivery, DEAD, "hello"), Ok(()));
@@ -348,7 +350,7 @@ mod tests {
         assert_eq!(judge(Delivery::AtMostOnce, &HANDLED[..2], "hello"), Ok(()), "it may be lost");
     }
 
-    /// A history without what stands at that place, or with something else there.
+    /// Returns a history with the entry at `at` removed or replaced.
     fn changed(history: &[Seen], at: usize, by: Option<Seen>) -> Vec<Seen> {
         let mut history = history.to_vec();
         history.splice(at..=at, by);
@@ -356,21 +358,21 @@ mod tests {
     }
 
     #[test]
-    fn every_way_to_break_it_is_told() {
+    fn every_violation_is_reported() {
         let table: &[(Vec<Seen>, &str)] = &[
-            // No pause, or a short one.
-            (changed(HANDLED, 2, Some(("in-retry-2", 2, 1_109))), "came 1 ms too early"),
-            (changed(DEAD, 4, Some(("in-dlt", 4, 1_699))), "came 1 ms too early"),
-            // Given up too soon, too late, or although it was handled.
+            // The backoff is too short.
+            (changed(HANDLED, 2, Some(("in-retry-2", 2, 1_109))), "made 1 ms too early"),
+            (changed(DEAD, 4, Some(("in-dlt", 4, 1_699))), "made 1 ms too early"),
+            // Dead-lettered too soon, or although it was handled.
             ([&HANDLED[..2], &[("in-dlt", 2, 9_000)]].concat(), "although attempt 2 succeeds"),
             ([HANDLED, &[("in-dlt", 2, 9_000)]].concat(), "although attempt 2 succeeds"),
-            ([&DEAD[..1], &DEAD[4..]].concat(), "it never waited for attempt 3"),
+            ([&DEAD[..1], &DEAD[4..]].concat(), "it skipped the retry topic for attempt 3"),
             // Out of order.
-            (changed(HANDLED, 1, None), "it never waited for attempt 1"),
-            (changed(DEAD, 2, None), "it never waited for attempt 2"),
+            (changed(HANDLED, 1, None), "it skipped the retry topic for attempt 1"),
+            (changed(DEAD, 2, None), "it skipped the retry topic for attempt 2"),
             ([&HANDLED[..3], &[("in-retry-3", 2, 9_000)]].concat(), "attempt 2 succeeds"),
-            // Handled by nobody, twice, or although every attempt fails.
-            (changed(HANDLED, 3, None), "passed on before it was handled"),
+            // Not handled, handled twice, or handled although every attempt fails.
+            (changed(HANDLED, 3, None), "to the output before it was handled"),
             ([HANDLED, &[("store", 2, 0)]].concat(), "it was handled twice"),
             ([&DEAD[..4], &[("store", 4, 0)]].concat(), "although no attempt has succeeded"),
             ([&HANDLED[..1], &[("store", 2, 0)]].concat(), "although no attempt has succeeded"),
@@ -379,19 +381,19 @@ mod tests {
             (HANDLED[..4].to_vec(), "message m was handled, and is not in out"),
             (HANDLED[..2].to_vec(), "message m is neither in out nor in in-dlt"),
             (DEAD[..4].to_vec(), "message m is neither in out nor in in-dlt"),
-            (HANDLED[1..].to_vec(), "it never came in"),
+            (HANDLED[1..].to_vec(), "it is not in the input"),
         ];
         for (history, expected) in table {
             let found = judge(Delivery::AtLeastOnce, history, "hello").expect_err(expected);
             assert!(found.contains(expected), "{found}: {expected}");
         }
         let other = judge(Delivery::AtLeastOnce, HANDLED, "good bye").expect_err("another body");
-        assert!(other.contains("it says something else"), "{other}");
+        assert!(other.contains("its content differs"), "{other}");
         for delivery in [Delivery::AtMostOnce, Delivery::ExactlyOnce] {
             for history in [HANDLED, DEAD] {
                 let twice = [history, &history[history.len() - 1..]].concat();
                 let found = judge(delivery, &twice, "hello").expect_err("it ends twice");
-                assert!(found.contains("it came in once, but is here twice"), "{found}");
+                assert!(found.contains("it appears once in the input, but twice here"), "{found}");
             }
         }
     }

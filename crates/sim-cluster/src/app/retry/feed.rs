@@ -14,7 +14,7 @@ impl Described for Message {
         {"name": "fails", "type": "long", "default": 0}]}"#;
 }
 
-/// Messages, some of which fail once, twice or for ever.
+/// Generates messages, some of which fail for a few attempts or for all.
 #[derive(Clone)]
 pub struct MessagesFeed {
     fails: Ratio,
@@ -29,8 +29,8 @@ impl Default for MessagesFeed {
     }
 }
 
-/// The most attempts at a message that fail: one more than a pipeline makes by default.
-const MOST_FAILS: u64 = 5;
+/// The maximum number of failing attempts: one more than a pipeline makes by default.
+const MAX_FAILS: u64 = 5;
 
 impl Feed for MessagesFeed {
     fn keys(&self) -> &'static [&'static str] {
@@ -40,7 +40,7 @@ impl Feed for MessagesFeed {
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
         if key == "keys" {
             self.keys = number(value)?;
-            return if self.keys > 0 { Ok(()) } else { Err("no keys".into()) };
+            return if self.keys > 0 { Ok(()) } else { Err("keys must be at least 1".into()) };
         }
         self.fails = probability(value)?;
         Ok(())
@@ -58,11 +58,11 @@ impl Feed for MessagesFeed {
         self.made += 1;
         let key = dice.under(self.keys);
         let fails = dice.chance(self.fails.numerator.into(), self.fails.denominator.into());
-        let fails = if fails { 1 + dice.under(MOST_FAILS) } else { 0 };
+        let fails = if fails { 1 + dice.under(MAX_FAILS) } else { 0 };
         let message = Message {
             id: format!("m{}", self.made),
             body: "hello".into(),
-            fails: u32::try_from(fails).expect("a few"),
+            fails: u32::try_from(fails).expect("the count fits u32"),
         };
         Some(keyed(format!("key-{key}"), self.format.encode(&message)))
     }

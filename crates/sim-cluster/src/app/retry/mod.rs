@@ -1,4 +1,4 @@
-//! `kind = "retry"`: a pipeline with retry topics, messages for it, and what must stay true.
+//! `kind = "retry"`: a pipeline with retry topics, with its feed and its invariant.
 
 mod claims;
 mod feed;
@@ -10,19 +10,19 @@ use seedlog::time::Duration;
 use seedlog_sim_check::Invariant;
 
 use super::{
-    AppKind, AppTable, Begin, HostSetup, HostedApp, Refusal, ValueFormat, duration, host, number,
+    AppKind, AppTable, Begin, HostSetup, HostedApp, TableError, ValueFormat, duration, host, number,
 };
 use claims::{EachEndsOnce, RetryTopics};
 pub use feed::MessagesFeed;
 
-/// Its first input is NAME, the others NAME-retry-1 and so on; its output takes what was handled.
+/// Reads NAME, NAME-retry-1 and so on, and writes handled messages to its output.
 #[derive(Clone, Default)]
 pub struct RetryKind {
     schedule: Schedule,
 }
 
-/// Retries at most.
-const MOST_RETRIES: u32 = 100;
+/// The upper limit of `retries`.
+const MAX_RETRIES: u32 = 100;
 
 impl RetryKind {
     fn retry(&self, table: &AppTable) -> Retry {
@@ -34,8 +34,8 @@ impl RetryKind {
         }
     }
 
-    /// How long a message waits for each retry: each time twice as long, up to the longest.
-    fn pauses(&self) -> impl Iterator<Item = Duration> {
+    /// Returns the backoff before each retry. It doubles each time, up to the maximum.
+    fn backoffs(&self) -> impl Iterator<Item = Duration> {
         let longest = self.schedule.longest;
         std::iter::successors(Some(self.schedule.first), |pause| Some(pause.saturating_mul(2)))
             .map(move |pause| pause.min(longest))
@@ -57,8 +57,11 @@ impl AppKind for RetryKind {
             "backoff.first" => self.schedule.first = duration(value)?,
             _ => self.schedule.longest = duration(value)?,
         }
-        if self.schedule.retries > MOST_RETRIES {
-            return Err(format!("{value} retries, each with its topic: {MOST_RETRIES} at most"));
+        if self.schedule.retries > MAX_RETRIES {
+            return Err(format!(
+                "{value} retries are too many, because each needs a topic: use at most \
+                 {MAX_RETRIES}"
+            ));
         }
         Ok(())
     }
@@ -78,10 +81,10 @@ impl AppKind for RetryKind {
         topics
     }
 
-    fn refuses(&self, table: &AppTable) -> Option<Refusal> {
+    fn refuses(&self, table: &AppTable) -> Option<TableError> {
         let wanted = self.retry(table).inputs();
-        let what = format!("a retry pipeline consumes {}", wanted.join(", "));
-        (table.input != wanted).then_some(("input", what, "name them in this order"))
+        let what = format!("a retry pipeline must consume {}", wanted.join(", "));
+        (table.input != wanted).then_some(("input", what, "list these topics in this order"))
     }
 
     fn invariants(&self, table: &AppTable) -> Vec<Box<dyn Invariant>> {
@@ -91,7 +94,7 @@ impl AppKind for RetryKind {
             input: retry.name.clone(),
             output: retry.output.clone(),
             dead_letters: retry.dead_letters(),
-            retries: topics.zip(self.pauses()).collect(),
+            retries: topics.zip(self.backoffs()).collect(),
             format: retry.format,
             delivery: table.config.delivery,
         }))]

@@ -1,4 +1,4 @@
-//! What must stay true of tickets.
+//! The invariant of the tickets application.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +7,20 @@ use seedlog::client::app::tickets::Ticket;
 use seedlog::config::Delivery;
 use seedlog_sim_check::{Invariant, Values, Visible, words};
 
-/// Every ticket is handled as it was asked for, and those of one customer in their order. With
-/// at-most-once delivery some may be lost, and the order is not judged: a member may finish what it
-/// has in hand after the next owner of the partition has begun.
+/// Every ticket is handled with its content unchanged, and each customer's tickets are handled in
+/// order.
+///
+/// With at-most-once delivery, tickets can be lost and the order is not checked: a member can
+/// finish its records after the next owner of the partition has started.
 #[derive(Clone)]
 pub struct InOrder {
     input: Values<Ticket>,
     output: Values<Ticket>,
     delivery: Delivery,
-    /// Whether the application promises an order.
+    /// Whether the application guarantees the order.
     is_ordered: bool,
     tickets: BTreeMap<String, TicketSeen>,
-    /// The handled ticket of each customer that came last.
+    /// The most recently handled ticket of each customer.
     newest: BTreeMap<Bytes, (i32, i64, String)>,
     judged: u64,
 }
@@ -30,13 +32,13 @@ struct TicketSeen {
     ticket: Ticket,
     partition: i32,
     offset: i64,
-    /// How often it came in.
+    /// Its number of copies in the input.
     sent: u64,
     /// How often it was handled.
     handled: u64,
 }
 
-/// For reports: all that may differ between tickets of one id.
+/// Formats the fields that can differ between tickets with the same id.
 fn describe(ticket: &Ticket, key: Option<&Bytes>) -> String {
     let Ticket { order_id, data, fails, handled, .. } = ticket;
     let key = words::bytes(key);
@@ -54,14 +56,14 @@ impl InOrder {
         let is_ordered = match delivery {
             Delivery::AtMostOnce => false,
             Delivery::AtLeastOnce => is_ordered,
-            // A transaction takes the records of a partition in their order.
+            // A transaction processes the records of a partition in order.
             Delivery::ExactlyOnce => true,
         };
         let (tickets, newest) = (BTreeMap::new(), BTreeMap::new());
         InOrder { input, output, delivery, is_ordered, tickets, newest, judged: 0 }
     }
 
-    fn came_in(&mut self, ticket: Ticket, visible: &Visible<'_>) {
+    fn received(&mut self, ticket: Ticket, visible: &Visible<'_>) {
         let record = visible.record;
         let new = || TicketSeen {
             key: record.key.clone(),
@@ -78,7 +80,7 @@ impl InOrder {
         self.judged += 1;
         let id = &ticket.id;
         let Some(seen) = self.tickets.get_mut(id) else {
-            return Err(format!("ticket {id} was handled and never came in"));
+            return Err(format!("ticket {id} was handled, but is not in the input"));
         };
         if (&seen.ticket, seen.key.as_ref()) != (ticket, key) {
             let TicketSeen { ticket: asked, key: from, .. } = &*seen;
@@ -91,7 +93,7 @@ impl InOrder {
         seen.handled += 1;
         if self.delivery != Delivery::AtLeastOnce && seen.handled > seen.sent {
             return Err(format!(
-                "ticket {id} came in {}, but was handled {}",
+                "ticket {id} was sent {}, but was handled {}",
                 words::times(seen.sent),
                 words::times(seen.handled)
             ));
@@ -102,7 +104,8 @@ impl InOrder {
         match before {
             Some((partition, offset, id)) if partition == this.0 && offset > this.1 => {
                 Err(format!(
-                    "ticket {} came before {id}, and was handled after it, though both have key {}",
+                    "ticket {} was sent before {id} but handled after it, although both have key \
+                     {}",
                     this.2,
                     words::bytes(Some(key))
                 ))
@@ -118,9 +121,9 @@ impl Invariant for InOrder {
     }
 
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String> {
-        // A malformed ticket breaks the claim, as nobody can handle it.
+        // A malformed ticket is a violation, because it cannot be handled.
         if let Some(ticket) = self.input.expect(visible)? {
-            self.came_in(ticket, visible);
+            self.received(ticket, visible);
             return Ok(());
         }
         match self.output.expect(visible)? {
@@ -165,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    /// Topic, key, id, order, data; what comes in is not handled yet.
+    /// Topic, key, id, order and data.
     type Event = (&'static str, &'static str, &'static str, i64, &'static str);
 
     fn judge(delivery: Delivery, is_ordered: bool, history: &[Event]) -> Result<(), String> {
@@ -185,8 +188,8 @@ mod tests {
             let at = Instant::ZERO;
             claim.visible(&Visible { topic: &topic, partition: 0, record: &record, at })?;
         }
-        let came_in = history.iter().filter(|(topic, ..)| *topic == "in").count();
-        assert_eq!(claim.judged, u64::try_from(history.len() - came_in).unwrap());
+        let received = history.iter().filter(|(topic, ..)| *topic == "in").count();
+        assert_eq!(claim.judged, u64::try_from(history.len() - received).unwrap());
         claim.ended()
     }
 
@@ -200,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mode_promises_what_it_can() {
+    fn each_delivery_mode_is_checked_for_its_guarantees() {
         use Delivery::{AtLeastOnce, AtMostOnce, ExactlyOnce};
         let [third, first, second] = OUT;
         let held: &[(Delivery, bool, &[Event])] = &[
@@ -219,21 +222,21 @@ mod tests {
             );
         }
         let broken: &[(Delivery, bool, &[Event], &str)] = &[
-            (
-                AtLeastOnce,
-                true,
-                &[third, second, first],
-                "t1 came before t2, and was handled after",
-            ),
-            (ExactlyOnce, false, &[third, second, first], "t1 came before t2"),
+            (AtLeastOnce, true, &[third, second, first], "t1 was sent before t2 but handled after"),
+            (ExactlyOnce, false, &[third, second, first], "t1 was sent before t2"),
             (AtLeastOnce, true, &[third, first], "ticket t2 at in-0 offset 1 is lost"),
             (ExactlyOnce, true, &[first, second], "ticket t3 at in-0 offset 2 is lost"),
-            (AtMostOnce, true, &[third, third], "t3 came in once, but was handled twice"),
-            (ExactlyOnce, true, &[first, first], "t1 came in once, but was handled twice"),
+            (AtMostOnce, true, &[third, third], "t3 was sent once, but was handled twice"),
+            (ExactlyOnce, true, &[first, first], "t1 was sent once, but was handled twice"),
             (AtMostOnce, true, &[("out", "a", "t1", -1, "x")], "t1 was handled as"),
             (AtLeastOnce, true, &[("out", "a", "t1", 1, "")], "t1 was handled as"),
             (ExactlyOnce, true, &[("out", "b", "t1", 1, "x")], "t1 was handled as"),
-            (AtLeastOnce, true, &[("out", "a", "t9", 1, "x")], "t9 was handled and never came in"),
+            (
+                AtLeastOnce,
+                true,
+                &[("out", "a", "t9", 1, "x")],
+                "t9 was handled, but is not in the input",
+            ),
         ];
         for (delivery, is_ordered, out, expected) in broken {
             let found = judge(*delivery, *is_ordered, &history(out)).expect_err(expected);

@@ -1,4 +1,4 @@
-//! `kind = "tickets"`: tickets of some customers, each customer's in order.
+//! The feed of tickets. Each customer's tickets are numbered in order.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ impl Described for Ticket {
         {"name": "handled", "type": "boolean", "default": false}]}"#;
 }
 
-/// Tickets of some customers, some of which cannot be handled at first.
+/// Generates tickets for a set of customers. Some fail on the first attempt.
 #[derive(Clone)]
 pub struct TicketsFeed {
     customers: u64,
@@ -48,7 +48,11 @@ impl Feed for TicketsFeed {
     fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
         if key == "customers" {
             self.customers = number(value)?;
-            return if self.customers > 0 { Ok(()) } else { Err("no customers".into()) };
+            return if self.customers > 0 {
+                Ok(())
+            } else {
+                Err("customers must be at least 1".into())
+            };
         }
         self.fails = probability(value)?;
         Ok(())

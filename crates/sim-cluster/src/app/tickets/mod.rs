@@ -1,4 +1,4 @@
-//! `kind = "tickets"`: tickets in order, what comes in, and what must stay true.
+//! `kind = "tickets"`: ordered processing of tickets, with its feed and its invariant.
 
 mod claims;
 mod feed;

@@ -1,4 +1,4 @@
-//! What a step does, one verb a line.
+//! Parses the actions of a step (`do`). Each line has one verb.
 
 use std::sync::Arc;
 
@@ -15,35 +15,35 @@ use super::names::{Names, NodeExpr, Part, ProcessSet, Role, Who, number, part};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Process(ProcessAct, ProcessSet),
-    /// Cuts the power; what happens to writes that were not flushed.
+    /// Cuts the power. The second field sets what happens to unflushed writes.
     Power(ProcessSet, Unflushed),
-    /// All links from each of the first to each of the second; both ways with the flag.
+    /// Acts on all links from the first set to the second, in both directions if the flag is set.
     Link(LinkAct, ProcessSet, ProcessSet, bool),
-    /// All cuts, clogs and lags of everybody end.
+    /// Ends all cuts, clogs and lags.
     HealAll,
-    /// From everybody else, both ways.
+    /// Cuts the processes off from all others, in both directions.
     Isolate(ProcessSet),
     Hold(MessageHold),
-    /// Releases this many held messages, the oldest first (0: all, and the hold ends).
+    /// Releases this many held messages, oldest first. 0 releases all and ends the hold.
     Release(String, u64),
-    /// Throws held messages away and ends the hold.
+    /// Discards the held messages and ends the hold.
     Drop(String),
     /// Sends records from a producer, to a partition or by key.
     Send(NodeExpr, Arc<str>, Option<i32>, u64),
     Flush(NodeExpr),
     /// A feed sends its next record.
     Feed(NodeExpr),
-    /// A producer's next step of a transaction.
+    /// Runs a transaction operation on a producer.
     Transact(TransactAct, NodeExpr),
     /// A producer commits a consumer's positions with its transaction.
     SendOffsets(NodeExpr, NodeExpr),
-    /// A consumer's next step in its group.
+    /// Runs a group operation on a consumer.
     Member(MemberAct, NodeExpr),
-    /// Whether producers send on their own.
+    /// Turns automatic sending on or off.
     Workload(bool),
     Reassign(Part, Vec<NodeExpr>),
     CancelReassignment(Part),
-    /// Preferred, or unclean.
+    /// Runs a preferred election, or an unclean one if the flag is set.
     Elect(Part, bool),
     Create(Arc<str>, u32, Vec<NodeExpr>),
     Delete(Arc<str>),
@@ -51,7 +51,7 @@ pub enum Action {
     SetConfig(Arc<str>, Arc<str>, Option<Arc<str>>),
     /// Deletes the records below an offset.
     Trim(Part, Number),
-    /// One of the requests that operators' tools make, drawn by this number.
+    /// Sends a random admin request, with this number as the seed.
     Tool(u64),
     Clock(NodeExpr, ClockAct),
     Disk(ProcessSet, DiskAct),
@@ -59,20 +59,20 @@ pub enum Action {
     End,
 }
 
-/// What an action is for whoever looks for the cause of something.
+/// The category of an action, used to find the cause of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doing {
-    /// It befalls the cluster, or an operator does it.
+pub enum ActionClass {
+    /// A fault or an administrative change.
     Fault,
-    /// It ends a fault.
+    /// The end of a fault.
     Repair,
-    /// A client does it of its own accord.
+    /// A normal client operation.
     Operation,
 }
 
 impl Action {
     #[must_use]
-    pub const fn doing(&self) -> Doing {
+    pub const fn doing(&self) -> ActionClass {
         match self {
             Action::Process(ProcessAct::Start | ProcessAct::Resume, _)
             | Action::Link(LinkAct::Heal, ..)
@@ -82,7 +82,7 @@ impl Action {
             | Action::Disk(_, DiskAct::Ok)
             | Action::Clock(_, ClockAct::Thaw)
             | Action::Workload(_)
-            | Action::End => Doing::Repair,
+            | Action::End => ActionClass::Repair,
             Action::Process(..)
             | Action::Power(..)
             | Action::Link(..)
@@ -98,13 +98,13 @@ impl Action {
             | Action::Trim(..)
             | Action::Tool(_)
             | Action::Clock(..)
-            | Action::Disk(..) => Doing::Fault,
+            | Action::Disk(..) => ActionClass::Fault,
             Action::Send(..)
             | Action::Flush(_)
             | Action::Feed(_)
             | Action::Transact(..)
             | Action::SendOffsets(..)
-            | Action::Member(..) => Doing::Operation,
+            | Action::Member(..) => ActionClass::Operation,
         }
     }
 }
@@ -118,15 +118,15 @@ pub enum ProcessAct {
     Resume,
     Wipe,
     Shutdown,
-    /// Resets its connections.
+    /// Resets the connections of the process.
     Reset,
-    /// It stays away as it is, down, paused or cut off: nothing heals it.
+    /// Leaves the process down, paused or isolated for the rest of the run.
     Abandon,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactAct {
-    /// Gets its producer id.
+    /// Sends InitProducerId.
     Init,
     Begin,
     Commit,
@@ -139,18 +139,18 @@ pub enum MemberAct {
     Unsubscribe,
     /// Polls once.
     Poll,
-    /// Commits all that is done.
+    /// Commits all processed records.
     Commit,
 }
 
-/// The fate of what a power loss finds unflushed.
+/// What happens to unflushed writes on power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unflushed {
-    /// Drawn by seed: any prefix, the last batch perhaps torn.
+    /// A prefix drawn from the seed survives. Its last batch may be torn.
     Some,
     Lost,
     Kept,
-    /// The last batch is half there, everything before it whole.
+    /// The last batch is partly written, and all earlier batches survive.
     Torn,
 }
 
@@ -162,8 +162,8 @@ pub enum LinkAct {
     Heal,
 }
 
-/// Keeps messages back: those of one api, kind and link, from the `nth` on, `count` of them (0:
-/// all).
+/// Holds back messages that match an API, a kind and a link: `count` of them (0 means all),
+/// starting with the `nth`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageHold {
     pub name: String,
@@ -173,8 +173,8 @@ pub struct MessageHold {
     pub to: ProcessSet,
     pub nth: u64,
     pub count: u64,
-    /// Whether later messages on the connection wait as well, and its end too: then the message can
-    /// arrive after its sender has given the connection up.
+    /// Whether later messages on the connection, and its close, also wait. The message can then
+    /// arrive after its sender has closed the connection.
     pub in_order: bool,
 }
 
@@ -191,11 +191,11 @@ pub enum DiskAct {
     /// The next write fails.
     Error,
     Full,
-    /// Space again, normal speed.
+    /// Restores free space and normal speed.
     Ok,
     Stall(Duration),
     Slow(Span),
-    /// Flips a bit in a partition's stored log (none: in any).
+    /// Flips a bit in the stored log of a partition, or of any partition if `None`.
     Rot(Option<Part>),
 }
 
@@ -244,10 +244,10 @@ const VERBS: [&str; 42] = [
     "poll",
 ];
 
-/// Reads one action.
+/// Parses one action.
 ///
 /// # Errors
-/// What was expected instead.
+/// Returns a message that describes what was expected.
 pub fn action(names: &Names, line: &str) -> Result<Action, String> {
     let mut cursor = Cursor::new(line)?;
     let verb = cursor.expect_word("a verb")?;
@@ -278,7 +278,7 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
         "heal" => link(names, cursor, LinkAct::Heal)?,
         "lag" => {
             let Action::Link(_, from, to, both) = link(names, cursor, LinkAct::Cut)? else {
-                unreachable!("link() makes links")
+                unreachable!("link() returns Action::Link")
             };
             cursor.keyword("by");
             Action::Link(LinkAct::Lag(span(cursor)?), from, to, both)
@@ -317,7 +317,7 @@ fn parse(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, Strin
     })
 }
 
-/// A producer's transaction, or a consumer's positions.
+/// Commits the offsets of a consumer, or the transaction of any other process.
 fn commit(node: NodeExpr) -> Action {
     if matches!(node, NodeExpr::Who(Who { role: Role::Consumer, .. })) {
         Action::Member(MemberAct::Commit, node)
@@ -339,7 +339,7 @@ fn topic_verb(names: &Names, cursor: &mut Cursor, verb: &str) -> Result<Action, 
             let topic = topic(cursor)?;
             let name = cursor.expect_word("a setting such as min.insync.replicas")?;
             let mut value = cursor.word().filter(|value| value != "default");
-            // A list, as that of cleanup.policy.
+            // The value can be a list, as for cleanup.policy.
             while let Some(list) = value.as_mut().filter(|_| cursor.sign(",")) {
                 list.push(',');
                 list.push_str(&cursor.expect_word("one more value")?);
@@ -443,7 +443,7 @@ fn hold(names: &Names, cursor: &mut Cursor) -> Result<MessageHold, String> {
     Ok(hold)
 }
 
-/// The api of that name.
+/// Returns the API with this name.
 pub(in crate::scenario) fn api(word: &str) -> Result<Api, String> {
     let known: Vec<&str> = Api::ALL.iter().map(|api| api.name()).collect();
     let found = Api::ALL.iter().copied().find(|api| api.name() == word);
@@ -509,6 +509,10 @@ fn disk(cursor: &mut Cursor) -> Result<DiskAct, String> {
     })
 }
 
+/// Former name of [`ActionClass`].
+#[doc(hidden)]
+pub use ActionClass as Doing;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -518,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn actions_read_as_they_are_written() {
+    fn actions_parse() {
         let table: [(&str, Action); 6] = [
             ("crash b1", Action::Process(ProcessAct::Crash, b(1))),
             ("power b2 torn", Action::Power(b(2), Unflushed::Torn)),
@@ -545,12 +549,12 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_action_says_what_was_expected() {
+    fn an_invalid_action_reports_what_was_expected() {
         let table = [
             ("crush b1", "unknown verb \"crush\"; did you mean \"crash\"?"),
             ("cut b1 b2", "expected -> or <->, found \"b2\""),
             ("hold h Fitch request b1 -> b2", "unknown api \"Fitch\"; did you mean \"Fetch\"?"),
-            ("crash b1 b2", "expected nothing more, found \"b2\""),
+            ("crash b1 b2", "expected the end of the line, found \"b2\""),
         ];
         for (text, expected) in table {
             assert_eq!(action(&Names::FEW, text), Err(expected.to_string()), "{text}");

@@ -1,4 +1,4 @@
-//! What a step waits for, expects or asserts: facts and comparisons over the state of the cluster.
+//! Parses the conditions of a step (`when`, `expect` and `assert`).
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::super::read::suggestion;
 use super::lex::Cursor;
 use super::names::{Names, NodeExpr, Part, ProcessSet, part};
 
-/// The states that a coordinator's log may hold, by the names that scenarios use.
+/// The transaction states in a coordinator's log, with their names in scenarios.
 pub const STATES: [(&str, TransactionState); 6] = [
     ("Empty", TransactionState::Empty),
     ("Ongoing", TransactionState::Ongoing),
@@ -21,23 +21,24 @@ pub const STATES: [(&str, TransactionState); 6] = [
     ("CompleteAbort", TransactionState::CompleteAbort),
 ];
 
-/// The state of that name.
+/// Returns the transaction state with this name.
 #[must_use]
 pub fn state_of(name: &str) -> Option<TransactionState> {
     STATES.iter().find(|(known, _)| *known == name).map(|(_, state)| *state)
 }
 
-/// Something that is true or not at a moment. What is not known at all is false.
+/// A predicate on the current state. It is false if a value that it needs is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
     Not(Box<Condition>),
     Any(Vec<Condition>),
     Compare(Number, Comparison, Number),
-    /// A node is (or is not) the other, or none.
+    /// Compares a node with another node or with `none`. The flag selects `==` or `!=`.
     Node(NodeExpr, bool, Option<NodeExpr>),
     Set(SetOf, SetTest, Vec<NodeExpr>),
     Fact(Fact),
-    /// A transactional id (or that of a producer) is in a state, or is not.
+    /// Compares the state of a transactional id (or of a producer's). The flag selects `==` or
+    /// `!=`.
     Transaction(Arc<str>, bool, TransactionState),
 }
 
@@ -73,12 +74,12 @@ pub enum Number {
     Bound(String),
     /// Simulated milliseconds since the run began.
     Time,
-    /// Since the step began to wait.
+    /// Milliseconds since the step began to wait.
     Waited,
     LogEnd(Part, NodeExpr),
     LogStart(Part, NodeExpr),
     HighWatermark(Part, NodeExpr),
-    /// By the most advanced controller, or by a node's own view.
+    /// As seen by the most up-to-date controller, or by the given node.
     LeaderEpoch(Part, Option<NodeExpr>),
     PartitionEpoch(Part, Option<NodeExpr>),
     ClientCount(ClientCount, Option<NodeExpr>),
@@ -86,26 +87,26 @@ pub enum Number {
     QuorumEpoch(NodeExpr),
     QuorumLogEnd(NodeExpr),
     QuorumHighWatermark(NodeExpr),
-    /// The epoch of a registered broker, by the most advanced controller.
+    /// The epoch of a registered broker, as seen by the most up-to-date controller.
     BrokerEpoch(NodeExpr),
-    /// How often a process was started.
+    /// The number of times that a process was started.
     Starts(NodeExpr),
     Partitions(Arc<str>),
     LastStable(Part, NodeExpr),
-    /// What a group has committed.
+    /// The committed offset of a group.
     Committed(Arc<str>, Part),
-    /// Of a group, by its coordinator's log.
+    /// The generation or epoch of a group, from its coordinator's log.
     Generation(Arc<str>),
     Members(Arc<str>),
-    /// Partitions that a member believes to hold.
+    /// The number of partitions that a member considers assigned to it.
     Owned(NodeExpr),
-    /// Of a transactional id, or that of a producer.
+    /// The producer epoch of a transactional id, or of a producer's.
     ProducerEpoch(Arc<str>),
-    /// By all groups.
+    /// The number of rebalances of all groups.
     Rebalances,
 }
 
-/// What clients have done so far.
+/// A counter of client operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientCount {
     Sent,
@@ -114,11 +115,11 @@ pub enum ClientCount {
     Unknown,
     Pending,
     Consumed,
-    /// Transactions, by how they ended for their application.
+    /// This and the next two count transactions, as their application sees them.
     Begun,
     Committed,
     Aborted,
-    /// Producers that were fenced, and members that were refused something as they had lost their
+    /// Fenced producers, and requests of members that failed because they had lost their
     /// membership.
     Fenced,
 }
@@ -147,16 +148,16 @@ pub enum Fact {
     /// Registered, not fenced and not shutting down.
     Serving(ProcessSet),
     Registered(ProcessSet),
-    /// By its own state.
+    /// The replica considers itself the leader.
     Leads(NodeExpr, Part),
     Follows(NodeExpr, Part),
     Exists(Arc<str>),
     Reassigning(Part),
     /// Producers that can begin a transaction.
     Idle(ProcessSet),
-    /// Producers that have begun one and not ended it.
+    /// Producers with an open transaction.
     Open(ProcessSet),
-    /// Producers that cannot go on without a new client.
+    /// Producers with a fatal error, which need a new client.
     Over(ProcessSet),
 }
 
@@ -210,10 +211,10 @@ const FUNCTIONS: [&str; 47] = [
     "over",
 ];
 
-/// Reads a condition: `A or B or not C`.
+/// Parses a condition such as `A or B or not C`.
 ///
 /// # Errors
-/// What was expected instead.
+/// Returns a message that describes what was expected.
 pub fn condition(names: &Names, line: &str) -> Result<Condition, String> {
     let mut cursor = Cursor::new(line)?;
     let mut any = vec![single(names, &mut cursor)?];
@@ -225,7 +226,7 @@ pub fn condition(names: &Names, line: &str) -> Result<Condition, String> {
 }
 
 fn single(names: &Names, cursor: &mut Cursor) -> Result<Condition, String> {
-    // Each undoes the one before, however many there are.
+    // Repeated `not`s cancel out, which avoids unbounded nesting.
     let mut is_not = false;
     while cursor.keyword("not") {
         is_not = !is_not;
@@ -278,7 +279,7 @@ fn plain(names: &Names, cursor: &mut Cursor) -> Result<Condition, String> {
     Ok(Condition::Compare(left, comparison, number(names, cursor)?))
 }
 
-/// `(p1) == PrepareCommit`
+/// Parses `(p1) == PrepareCommit`.
 fn transaction(cursor: &mut Cursor) -> Result<Condition, String> {
     cursor.expect_sign("(")?;
     let id = closed(cursor.expect_word("a producer or a transactional id")?, cursor)?;
@@ -289,16 +290,16 @@ fn transaction(cursor: &mut Cursor) -> Result<Condition, String> {
     };
     let word = cursor.expect_word("a state such as PrepareCommit")?;
     let Some(state) = state_of(&word) else {
-        let cure = suggestion(&word, &STATES.map(|(name, _)| name));
-        return Err(format!("unknown state {word:?}; {cure}"));
+        let fix = suggestion(&word, &STATES.map(|(name, _)| name));
+        return Err(format!("unknown state {word:?}; {fix}"));
     };
     Ok(Condition::Transaction(id.into(), equal, state))
 }
 
-/// Reads a number: a literal, a duration (milliseconds), a quantity, `$name`, each `+ N`.
+/// Parses a literal, a duration (as milliseconds), a quantity or `$name`, with an optional `+ N`.
 ///
 /// # Errors
-/// What was expected instead.
+/// Returns a message that describes what was expected.
 pub fn number(names: &Names, cursor: &mut Cursor) -> Result<Number, String> {
     let word = cursor.expect_word("a number")?;
     let mut value = quantity(names, cursor, &word)?;
@@ -329,8 +330,8 @@ fn quantity(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Number, St
         return Ok(Number::ClientCount(tally, who));
     }
     if !FUNCTIONS.contains(&word) {
-        let cure = suggestion(word, &FUNCTIONS);
-        return Err(format!("unknown quantity {word:?}; {cure}"));
+        let fix = suggestion(word, &FUNCTIONS);
+        return Err(format!("unknown quantity {word:?}; {fix}"));
     }
     cursor.expect_sign("(")?;
     let value = match word {
@@ -356,7 +357,7 @@ fn quantity(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Number, St
         "broker_epoch" => Number::BrokerEpoch(names.node(cursor)?),
         "starts" => Number::Starts(names.node(cursor)?),
         "partitions" => Number::Partitions(cursor.expect_word("a topic")?.into()),
-        _ => return Err(format!("{word} is no number")),
+        _ => return Err(format!("{word} is not a number")),
     };
     closed(value, cursor)
 }
@@ -453,7 +454,7 @@ fn fact(names: &Names, cursor: &mut Cursor, word: &str) -> Result<Option<Fact>, 
     closed(Some(fact), cursor)
 }
 
-/// A condition with the words it was written in.
+/// A parsed condition or action, with its source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Written<T> {
     pub text: String,
@@ -476,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_read_as_they_are_written() {
+    fn conditions_parse() {
         let part = Part { topic: "orders".into(), partition: 0 };
         let table: [(&str, Condition); 8] = [
             (
@@ -535,7 +536,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_condition_says_what_was_expected() {
+    fn an_invalid_condition_reports_what_was_expected() {
         let table = [
             ("leader(orders-0) b1", "expected == or !=, found \"b1\""),
             ("up(b7)", "there is no b7: the scenario has 3 brokers"),

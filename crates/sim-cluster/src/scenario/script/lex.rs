@@ -1,9 +1,9 @@
-//! Words and signs of a script line, and a cursor over them.
+//! Tokenizes a script line.
 
-/// A word or a sign.
+/// A word or an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Token {
-    /// Letters, digits and `_ . $ / - :` inside; names, numbers, durations.
+    /// A name, number or duration: letters, digits and `_ . $ / - :`.
     Word(String),
     /// One of `-> <-> == != >= <= > < ( ) [ ] , + =`.
     Sign(&'static str),
@@ -12,10 +12,10 @@ pub enum Token {
 const SIGNS: [&str; 15] =
     ["<->", "->", "==", "!=", ">=", "<=", ">", "<", "(", ")", "[", "]", ",", "+", "="];
 
-/// Splits a line.
+/// Splits a line into tokens.
 ///
 /// # Errors
-/// The character that belongs nowhere.
+/// If the line has a character that is not part of any token.
 pub fn tokens(line: &str) -> Result<Vec<Token>, String> {
     let mut tokens = Vec::new();
     let mut rest = line.trim_start();
@@ -28,7 +28,7 @@ pub fn tokens(line: &str) -> Result<Vec<Token>, String> {
             tokens.push(Token::Word(rest[..end].to_string()));
             rest = &rest[end..];
         } else {
-            return Err(format!("{first:?} belongs nowhere"));
+            return Err(format!("unexpected character {first:?}"));
         }
         rest = rest.trim_start();
     }
@@ -39,7 +39,7 @@ fn is_word(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '$' | '/' | ':')
 }
 
-/// A dash belongs to a word unless it begins an arrow.
+/// Returns the length of the leading word. A dash is part of a word unless it begins an arrow.
 fn word_end(text: &str) -> usize {
     let mut end = 0;
     for (index, c) in text.char_indices() {
@@ -59,8 +59,10 @@ pub struct Cursor {
 }
 
 impl Cursor {
+    /// Tokenizes `line`.
+    ///
     /// # Errors
-    /// As [`tokens`].
+    /// See [`tokens`].
     pub fn new(line: &str) -> Result<Self, String> {
         Ok(Cursor { tokens: tokens(line)?, at: 0 })
     }
@@ -75,7 +77,7 @@ impl Cursor {
         self.at >= self.tokens.len()
     }
 
-    /// The next word, if a word is next.
+    /// Consumes the next token if it is a word.
     pub fn word(&mut self) -> Option<String> {
         let Some(Token::Word(word)) = self.peek() else { return None };
         let word = word.clone();
@@ -83,28 +85,30 @@ impl Cursor {
         Some(word)
     }
 
-    /// The next word.
+    /// Consumes a word.
     ///
     /// # Errors
-    /// `expected`, if something else is next.
+    /// If the next token is not a word. The message includes `expected`.
     pub fn expect_word(&mut self, expected: &str) -> Result<String, String> {
         self.word().ok_or_else(|| self.expected(expected))
     }
 
-    /// Whether this sign is next; takes it.
+    /// Consumes the next token if it is `sign`, and returns whether it was.
     pub fn sign(&mut self, sign: &str) -> bool {
         let found = matches!(self.peek(), Some(Token::Sign(next)) if *next == sign);
         self.at += usize::from(found);
         found
     }
 
+    /// Consumes `sign`.
+    ///
     /// # Errors
-    /// If another sign or a word is next.
+    /// If the next token is not `sign`.
     pub fn expect_sign(&mut self, sign: &str) -> Result<(), String> {
         if self.sign(sign) { Ok(()) } else { Err(self.expected(&format!("{sign:?}"))) }
     }
 
-    /// Whether this very word is next; takes it.
+    /// Consumes the next token if it is `word`, and returns whether it was.
     pub fn keyword(&mut self, word: &str) -> bool {
         let found = matches!(self.peek(), Some(Token::Word(next)) if next == word);
         self.at += usize::from(found);
@@ -116,13 +120,15 @@ impl Cursor {
         self.at = self.at.saturating_sub(1);
     }
 
+    /// Checks that the line has ended.
+    ///
     /// # Errors
-    /// If something is left.
+    /// If tokens remain.
     pub fn end(&self) -> Result<(), String> {
-        if self.at_end() { Ok(()) } else { Err(self.expected("nothing more")) }
+        if self.at_end() { Ok(()) } else { Err(self.expected("the end of the line")) }
     }
 
-    /// "expected X, found Y".
+    /// Formats "expected X, found Y" for the next token.
     #[must_use]
     pub fn expected(&self, what: &str) -> String {
         match self.peek() {
@@ -138,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dashes_join_words_and_arrows_part_them() {
+    fn dashes_join_words_and_arrows_separate_them() {
         let word = |text: &str| Token::Word(text.into());
         assert_eq!(
             tokens("cut b1->b2 my-topic-0 >= -1").unwrap(),
@@ -152,6 +158,6 @@ mod tests {
                 word("-1"),
             ]
         );
-        assert_eq!(tokens("a ; b"), Err("';' belongs nowhere".into()));
+        assert_eq!(tokens("a ; b"), Err("unexpected character ';'".into()));
     }
 }

@@ -1,4 +1,4 @@
-//! Scripts: what a directed scenario does, step by step. The language is told in [`super`].
+//! Scripts: the `[[step]]` tables of a scenario. [`super`] documents the language.
 
 pub mod action;
 pub mod condition;
@@ -11,62 +11,62 @@ use std::collections::BTreeSet;
 use seedlog::time::Duration;
 
 use super::read::{Table, suggestion};
-use super::text::{Error, Place};
+use super::text::{Error, Location};
 pub use action::{
-    Action, ClockAct, DiskAct, Doing, LinkAct, MemberAct, MessageHold, ProcessAct, TransactAct,
-    Unflushed,
+    Action, ActionClass, ClockAct, DiskAct, LinkAct, MemberAct, MessageHold, ProcessAct,
+    TransactAct, Unflushed,
 };
 pub use condition::{ClientCount, Comparison, Condition, Fact, Number, SetOf, SetTest, Written};
 pub use names::{Names, NodeExpr, Part, ProcessSet, Role, Who};
 
-/// Waits, then looks, then acts.
+/// One step of a script: it waits, checks conditions, and then runs actions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The line of the file where it begins (0: from the command line).
+    /// The line where the step begins, or 0 if it comes from `--set`.
     pub line: u32,
     pub name: String,
-    /// Waits this long after the step before.
+    /// The delay after the previous step.
     pub after: Duration,
-    /// Then waits until all of these hold at once.
+    /// After the delay, the step waits until all of these hold at the same time.
     pub when: Vec<Written<Condition>>,
-    /// How long it waits for them at most.
+    /// The timeout for `when`.
     pub within: Duration,
     pub otherwise: Otherwise,
-    /// Names for nodes and numbers, fixed at this moment.
+    /// Variables for nodes and numbers, evaluated when the wait ends.
     pub bind: Vec<(String, Binding)>,
-    /// Not true: the schedule did not come about, and the run is undecided.
+    /// If one is false, the intended schedule did not occur and the run is undecided.
     pub expect: Vec<Written<Condition>>,
-    /// Not true: a violation.
+    /// If one is false, the run is violated.
     pub assert: Vec<Written<Condition>>,
     pub act: Vec<Written<Action>>,
 }
 
-/// What a `bind` fixes.
+/// The expression of a `bind`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Binding {
     Node(NodeExpr),
     Number(Number),
 }
 
-/// What happens when a step waits in vain.
+/// What happens when the wait of a step times out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Otherwise {
     /// The run is undecided.
     Undecided,
-    /// The script goes on behind this step.
+    /// The script continues with the next step.
     Skip,
-    /// The script goes on with this step's actions.
+    /// The step runs anyway.
     GoOn,
     /// The script ends here.
     End,
 }
 
-/// Reads `[[step]]`.
+/// Reads all `[[step]]` tables.
 ///
 /// # Errors
-/// The first thing that is wrong, with its place and its cure.
+/// Returns the first error, with its location and a suggested fix.
 pub fn steps(root: &mut Table<'_>, names: &Names) -> Result<Vec<Step>, Error> {
-    let mut known = NamesSoFar::default();
+    let mut known = Definitions::default();
     let mut steps = Vec::new();
     for table in root.tables("step")? {
         steps.push(step(table, names, &mut known)?);
@@ -74,15 +74,15 @@ pub fn steps(root: &mut Table<'_>, names: &Names) -> Result<Vec<Step>, Error> {
     Ok(steps)
 }
 
-/// The names that a script has given so far.
+/// The variables and holds that a script has defined so far.
 #[derive(Default)]
-struct NamesSoFar {
+struct Definitions {
     bound: BTreeSet<String>,
     holds: BTreeSet<String>,
 }
 
-impl NamesSoFar {
-    /// Takes in what a line names, and refuses what no line before it has named.
+impl Definitions {
+    /// Records the names that a line defines, and rejects names that no earlier line defined.
     fn line(&mut self, text: &str) -> Result<(), String> {
         let tokens = lex::tokens(text)?;
         let word = |at: usize| match tokens.get(at) {
@@ -97,15 +97,15 @@ impl NamesSoFar {
         for name in held.filter_map(|at| word(at + 2)).chain(let_go) {
             if !self.holds.contains(name) {
                 let known: Vec<&str> = self.holds.iter().map(String::as_str).collect();
-                let cure = suggestion(name, &known);
-                return Err(format!("no step before holds {name:?}; {cure}"));
+                let fix = suggestion(name, &known);
+                return Err(format!("no earlier step holds {name:?}; {fix}"));
             }
         }
         for name in (0..tokens.len()).filter_map(|at| word(at)?.strip_prefix('$')) {
             if !self.bound.contains(name) {
                 let known: Vec<&str> = self.bound.iter().map(String::as_str).collect();
-                let cure = suggestion(name, &known);
-                return Err(format!("no step before binds {name:?}; {cure}"));
+                let fix = suggestion(name, &known);
+                return Err(format!("no earlier step binds {name:?}; {fix}"));
             }
         }
         if word(0).is_some() && tokens.get(1) == Some(&lex::Token::Sign("=")) {
@@ -115,10 +115,10 @@ impl NamesSoFar {
     }
 }
 
-fn step(mut table: Table<'_>, names: &Names, known: &mut NamesSoFar) -> Result<Step, Error> {
+fn step(mut table: Table<'_>, names: &Names, known: &mut Definitions) -> Result<Step, Error> {
     let line = match table.place() {
-        Place::Line(line) => line,
-        Place::Set(_) => 0,
+        Location::Line(line) => line,
+        Location::Set(_) => 0,
     };
     let at = table.place_of("or");
     let otherwise = match table.string("or")?.as_deref() {
@@ -127,7 +127,7 @@ fn step(mut table: Table<'_>, names: &Names, known: &mut NamesSoFar) -> Result<S
         Some("go on") => Otherwise::GoOn,
         Some("end") => Otherwise::End,
         Some(other) => {
-            let what = format!("unknown way out {other:?}");
+            let what = format!("unknown timeout action {other:?}");
             return Err(table.error("or", at, what, "one of: undecided, skip, go on, end"));
         }
     };
@@ -151,16 +151,16 @@ fn conditions(
     table: &mut Table<'_>,
     key: &'static str,
     names: &Names,
-    known: &mut NamesSoFar,
+    known: &mut Definitions,
 ) -> Result<Vec<Written<Condition>>, Error> {
     lines(table, key, known, |text| condition::condition(names, text))
 }
 
-/// Strings of the script's language under one key.
+/// Parses the script lines under `key`.
 fn lines<T>(
     table: &mut Table<'_>,
     key: &'static str,
-    known: &mut NamesSoFar,
+    known: &mut Definitions,
     read: impl Fn(&str) -> Result<T, String>,
 ) -> Result<Vec<Written<T>>, Error> {
     let mut list = Vec::new();
@@ -179,13 +179,13 @@ fn lines<T>(
 fn bindings(
     table: &mut Table<'_>,
     names: &Names,
-    known: &mut NamesSoFar,
+    known: &mut Definitions,
 ) -> Result<Vec<(String, Binding)>, Error> {
     let bound = lines(table, "bind", known, |text| binding(text, names))?;
     Ok(bound.into_iter().map(|written| written.what).collect())
 }
 
-/// `old = leader(orders-0)`, `before = leo(orders-0, b1)`.
+/// Parses a binding such as `old = leader(orders-0)` or `before = leo(orders-0, b1)`.
 fn binding(text: &str, names: &Names) -> Result<(String, Binding), String> {
     let mut cursor = lex::Cursor::new(text)?;
     let name = cursor.expect_word("a name")?;
@@ -202,3 +202,7 @@ fn binding(text: &str, names: &Names) -> Result<(String, Binding), String> {
     cursor.end()?;
     Ok((name, bound))
 }
+
+/// Former name of [`ActionClass`].
+#[doc(hidden)]
+pub use ActionClass as Doing;

@@ -1,4 +1,4 @@
-//! Whom a script speaks of: processes by name or by role, partitions, groups of processes.
+//! Parses references to processes, sets of processes and partitions.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub struct Names {
 
 #[cfg(test)]
 impl Names {
-    /// A small cluster with one of everything, for tests of the language.
+    /// A small cluster with every role, for parser tests.
     pub const FEW: Names = Names {
         brokers: 3,
         controllers: 3,
@@ -33,7 +33,7 @@ impl Names {
     };
 }
 
-/// What a process is.
+/// The role of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     Broker,
@@ -41,18 +41,18 @@ pub enum Role {
     Producer,
     Consumer,
     Admin,
-    /// What applications keep their state in, beside the brokers.
+    /// An external key-value store for application state.
     Store,
-    /// Sends an application its input.
+    /// A producer of application input.
     Feed,
     App,
 }
 
-/// One process: b1, c2, p1, k1, a1, s1, f1, x1.
+/// The name of a process, such as b1, c2, p1, k1, a1, s1, f1 or x1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Who {
     pub role: Role,
-    /// From 1.
+    /// One-based.
     pub number: u32,
 }
 
@@ -91,27 +91,27 @@ impl fmt::Display for Part {
     }
 }
 
-/// One process, by name or by what it is at that moment.
+/// One process, selected by name or by its current role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeExpr {
     Who(Who),
-    /// As the most advanced controller sees it, or as the given node does.
+    /// The leader as seen by the most up-to-date controller, or by the given node.
     Leader(Part, Option<Box<NodeExpr>>),
     /// The first replica.
     Preferred(Part),
-    /// The replica of that number, from 1, among those that do not lead.
+    /// The nth replica (one-based) that is not the leader.
     Follower(Part, u32),
     /// The active controller.
     Controller,
-    /// The controller of that number, from 1, among those that are not active.
+    /// The nth controller (one-based) that is not active.
     Standby(u32),
-    /// The broker that coordinates a group, or the transactions of a producer (or an id).
+    /// The coordinator of a group, a transactional id, or a producer's transactional id.
     Coordinator(CoordinatorKind, Arc<str>),
-    /// What a `bind` gave this name.
+    /// A variable defined by `bind`.
     Bound(String),
 }
 
-/// Several processes.
+/// A set of processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProcessSet {
     Nodes(Vec<NodeExpr>),
@@ -120,15 +120,15 @@ pub enum ProcessSet {
     Servers,
     Clients,
     Everybody,
-    /// All members of the first but those of the second.
+    /// The set without the listed nodes.
     Except(Box<ProcessSet>, Vec<NodeExpr>),
 }
 
 impl Names {
-    /// Reads `b1` and the like.
+    /// Parses a process name such as `b1`. Returns `None` if `word` does not have that form.
     ///
     /// # Errors
-    /// If there is no such process.
+    /// If the scenario has no such process.
     pub fn who(&self, word: &str) -> Option<Result<Who, String>> {
         let mut chars = word.chars();
         let (role, count, kind) = match chars.next()? {
@@ -149,7 +149,7 @@ impl Names {
         Some(Err(format!("there is no {word}: the scenario has {count} {kind}")))
     }
 
-    /// Whether a process begins with that word.
+    /// Returns whether `word` starts a process expression.
     #[must_use]
     pub fn is_node(&self, word: &str) -> bool {
         let roles = [
@@ -164,10 +164,10 @@ impl Names {
         roles.contains(&word) || self.who(word).is_some()
     }
 
-    /// Reads one process.
+    /// Parses one process.
     ///
     /// # Errors
-    /// If none is next.
+    /// If the next tokens are not a process.
     pub fn node(&self, cursor: &mut Cursor) -> Result<NodeExpr, String> {
         let what = "a process (b1, c1, p1, k1, leader(topic-0), controller, $name)";
         let word = cursor.expect_word(what)?;
@@ -179,7 +179,7 @@ impl Names {
             "standby" => {
                 cursor.expect_sign("(")?;
                 let number = u32::try_from(number(cursor)?).ok().filter(|number| *number > 0);
-                let number = number.ok_or("standbys are counted from 1")?;
+                let number = number.ok_or("standby numbers start at 1")?;
                 cursor.expect_sign(")")?;
                 return Ok(NodeExpr::Standby(number));
             }
@@ -213,10 +213,10 @@ impl Names {
         }
     }
 
-    /// Reads `[b1, b2]`.
+    /// Parses a list such as `[b1, b2]`.
     ///
     /// # Errors
-    /// If no list is next.
+    /// If the next tokens are not a list.
     pub fn list(&self, cursor: &mut Cursor) -> Result<Vec<NodeExpr>, String> {
         cursor.expect_sign("[")?;
         let mut nodes = Vec::new();
@@ -229,10 +229,10 @@ impl Names {
         Ok(nodes)
     }
 
-    /// Reads one process, a list, or a group's name, with `except` behind it.
+    /// Parses a process, a list or a named set, optionally followed by `except`.
     ///
     /// # Errors
-    /// If none is next.
+    /// If the next tokens are none of these.
     pub fn group(&self, cursor: &mut Cursor) -> Result<ProcessSet, String> {
         let named = [
             ("brokers", ProcessSet::Brokers),
@@ -253,10 +253,10 @@ impl Names {
         Ok(group)
     }
 
-    /// Reads one process or a list.
+    /// Parses one process or a list.
     ///
     /// # Errors
-    /// If neither is next.
+    /// If the next tokens are neither.
     pub fn nodes(&self, cursor: &mut Cursor) -> Result<Vec<NodeExpr>, String> {
         if cursor.sign("[") {
             cursor.back();
@@ -266,7 +266,7 @@ impl Names {
     }
 }
 
-/// Reads `(p1)`.
+/// Parses the argument of a coordinator expression, such as `(p1)`.
 fn coordinator(kind: CoordinatorKind, cursor: &mut Cursor) -> Result<NodeExpr, String> {
     cursor.expect_sign("(")?;
     let key = cursor.expect_word("a group, a producer or a transactional id")?;
@@ -274,10 +274,10 @@ fn coordinator(kind: CoordinatorKind, cursor: &mut Cursor) -> Result<NodeExpr, S
     Ok(NodeExpr::Coordinator(kind, key.into()))
 }
 
-/// Reads `orders-0`.
+/// Parses a partition such as `orders-0`.
 ///
 /// # Errors
-/// If no partition is next.
+/// If the next token is not a partition.
 pub fn part(cursor: &mut Cursor) -> Result<Part, String> {
     let what = "a partition such as orders-0";
     let word = cursor.expect_word(what)?;
@@ -288,10 +288,10 @@ pub fn part(cursor: &mut Cursor) -> Result<Part, String> {
     parsed.ok_or_else(|| format!("expected {what}, found {word:?}"))
 }
 
-/// Reads a whole number.
+/// Parses a whole number.
 ///
 /// # Errors
-/// If none is next.
+/// If the next token is not one.
 pub fn number(cursor: &mut Cursor) -> Result<i64, String> {
     let word = cursor.expect_word("a whole number")?;
     word.parse().map_err(|_| format!("expected a whole number, found {word:?}"))

@@ -1,4 +1,5 @@
-//! Actions as the lines that read back as themselves: what a recorded run is made of.
+//! Formats actions as script lines that parse back to the same action. Recordings store these
+//! lines.
 
 use std::fmt;
 
@@ -188,7 +189,7 @@ fn admin(f: &mut fmt::Formatter<'_>, action: &Action) -> fmt::Result {
         | Action::Workload(_)
         | Action::Clock(..)
         | Action::Disk(..)
-        | Action::End => unreachable!("told by its own line"),
+        | Action::End => unreachable!("not an admin action"),
     }
 }
 
@@ -250,7 +251,7 @@ mod tests {
     use crate::scenario::script::{Names, action::action};
 
     #[test]
-    fn what_is_printed_reads_back() {
+    fn printed_actions_parse_back() {
         let names = Names::FEW;
         let lines = [
             "crash b1",

@@ -1,4 +1,4 @@
-//! `sim script` names every key that a scenario may have.
+//! Checks that the reference (`sim script`) documents every scenario key.
 
 use seedlog::config::AppConfig;
 
@@ -7,12 +7,11 @@ use crate::app::Registry;
 
 const MANUAL: &str = include_str!("../language.md");
 
-/// Sections of Kafka's settings, which are not listed.
+/// Sections of Kafka settings, whose keys the reference does not list.
 const SETTINGS: [&str; 7] =
     ["topic", "broker", "controller", "quorum", "producer", "consumer", "admin"];
 
-/// All other tables: their headers, what they cannot do without, and where the manual begins to
-/// tell of them.
+/// All other tables: the header, the required keys, and where the reference starts describing it.
 const TABLES: [(&str, &str, &str); 15] = [
     ("", "", "```toml"),
     ("[transaction]", "", "```toml"),
@@ -26,27 +25,27 @@ const TABLES: [(&str, &str, &str); 15] = [
     ("[network]", "", "\n[network]"),
     ("[disk]", "", "\n[disk]"),
     ("[clock]", "", "\n[clock]"),
-    ("[atlas]", "", "\n[atlas]"),
+    ("[fault_budget]", "", "\n[fault_budget]"),
     ("[[fault]]", "kind = \"crash\"", "\n[[fault]]"),
     ("[[step]]", "", "\n# Scripts"),
 ];
 
-/// The keys of a table, as it lists them to whoever writes one that is like none of them.
+/// Returns the keys of a table, from the error message for an unknown key.
 fn keys(header: &str, needs: &str) -> Vec<String> {
     let text = format!("{header}\n{needs}\n{} = 1\n", "q".repeat(60));
-    let told = parse(&text).expect_err("there is no such key");
-    let (_, keys) = told.split_once("unknown key; one of: ").unwrap_or_else(|| panic!("{told}"));
+    let error = parse(&text).expect_err("the key is unknown");
+    let (_, keys) = error.split_once("unknown key; one of: ").unwrap_or_else(|| panic!("{error}"));
     keys.split(", ").map(str::to_owned).collect()
 }
 
-/// What the manual says from there to the next table, or to the end of the part.
+/// Returns the reference from `from` to the next table or heading.
 fn section(from: &str) -> &'static str {
     let (_, rest) = MANUAL.split_once(from).unwrap_or_else(|| panic!("{from:?} is not there"));
     let end = if from.contains('#') { "\n# " } else { "\n[" };
     rest.split(end).next().unwrap_or(rest)
 }
 
-/// Whether a text has a key as a word of its own.
+/// Returns whether `text` contains `key` as a whole word.
 fn names(text: &str, key: &str) -> bool {
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '-';
     text.match_indices(key).any(|(at, _)| {
@@ -55,12 +54,13 @@ fn names(text: &str, key: &str) -> bool {
 }
 
 #[test]
-fn the_manual_names_every_key_where_it_tells_of_its_table() {
+fn the_manual_names_every_key_in_the_section_of_its_table() {
     for (header, needs, from) in TABLES {
         for key in keys(header, needs) {
             let is_table = |name: &&str| MANUAL.contains(&format!("[{name}]"));
-            let is_told = names(section(from), &key) || (header.is_empty() && is_table(&&*key));
-            assert!(is_told, "{header} {key} is not in `sim script`");
+            let is_documented =
+                names(section(from), &key) || (header.is_empty() && is_table(&&*key));
+            assert!(is_documented, "{header} {key} is not in `sim script`");
         }
     }
 }
@@ -79,10 +79,10 @@ fn the_manual_names_every_key_of_applications_and_feeds() {
     }
 }
 
-/// A table that is new is looked at, too.
+/// Ensures that a new table is added to `TABLES`.
 #[test]
-fn every_key_of_a_scenario_is_a_table_that_is_known_here_or_a_plain_value() {
-    let plain = ["seed", "defects", "violates", "swarm", "conduct", "require", "client"];
+fn every_top_level_key_is_covered_by_these_tests() {
+    let plain = ["seed", "defects", "violates", "swarm", "conformance", "require", "client"];
     for key in keys("", "") {
         let is_here = TABLES.iter().any(|(header, ..)| header.trim_matches(['[', ']']) == key);
         let is_other = ["app", "feed", "claims"].contains(&&*key) || SETTINGS.contains(&&*key);

@@ -1,4 +1,4 @@
-//! L1: money is neither made nor lost.
+//! L1: money is neither created nor lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use seedlog_sim_check::{Check, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, identity};
 
-/// Changes that a report names.
-const TOLD: usize = 8;
+/// The maximum number of changes in a violation message.
+const MAX_REPORTED: usize = 8;
 
-/// At every consistent cut all accounts add up to what came in from outside less what went out.
+/// At every consistent cut, the balances add up to the deposits minus the spends.
 ///
-/// If the ledger writes postings, a cut is a moment in which no transaction is visible in part. If
-/// it has a store, a cut follows each unit that the store applies. If balances are written over,
-/// there are no units, and a cut lies between two transfers.
+/// With postings, a cut is a point at which no transaction is partly visible. With a store, a cut
+/// follows each atomic update. If balances are overwritten, updates are not atomic, and a cut is a
+/// point at which no transfer is half done.
 #[derive(Clone)]
 pub struct Conservation {
     reader: LedgerReader,
-    /// The sum of all accounts, with that of the world outside.
+    /// The sum of all accounts, including the external account.
     sum: i64,
-    /// Transfers of which only one account is written so far, and which one that is.
+    /// Transfers that have updated only one account so far, with that account.
     halves: BTreeMap<Arc<str>, Arc<str>>,
-    /// What was done since the last cut.
+    /// The changes since the last cut.
     since: Vec<Posted>,
     judged: u64,
 }
@@ -37,15 +37,15 @@ impl Conservation {
     }
 
     fn moved(&mut self, posted: &Posted) {
-        if self.since.len() < TOLD {
+        if self.since.len() < MAX_REPORTED {
             self.since.push(posted.clone());
         }
         if !posted.overwrites {
             self.sum += posted.changed;
             return;
         }
-        // Money that comes in or goes out is counted with its account: writing over the balance of
-        // the world outside moves none.
+        // Deposits and spends are counted on the customer's account, so overwriting the external
+        // balance moves no money.
         if &*posted.account == EXTERNAL {
             return;
         }
@@ -72,13 +72,13 @@ impl Conservation {
         if self.sum == 0 {
             return Ok(());
         }
-        let what = if self.sum > 0 { "made of nothing" } else { "lost" };
+        let what = if self.sum > 0 { "created" } else { "lost" };
         let since: Vec<String> = since
             .iter()
             .map(|posted| format!("{posted} changed {} by {:+}", posted.account, posted.changed))
             .collect();
         Err(format!(
-            "{} of money {what}: the books add up to {:+}, not 0, after {}",
+            "an amount of {} was {what}: the balances add up to {:+}, not 0, after {}",
             self.sum.abs(),
             self.sum,
             if since.is_empty() { "no posting".to_owned() } else { since.join("; ") }
@@ -121,53 +121,54 @@ impl Invariant for Conservation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::ledger::testing::{Shown, fund, reader, spend, transfer};
+    use crate::app::ledger::testing::{Harness, fund, reader, spend, transfer};
 
-    fn shown() -> Shown<Conservation> {
-        let mut shown = Shown::new(Conservation::new(reader()));
-        shown.asks("f", fund("a", 100));
-        shown.asks("s", spend("a", 60, None));
-        shown.asks("t", transfer("a", "b", 10));
-        shown
+    fn harness() -> Harness<Conservation> {
+        let mut harness = Harness::new(Conservation::new(reader()));
+        harness.asks("f", fund("a", 100));
+        harness.asks("s", spend("a", 60, None));
+        harness.asks("t", transfer("a", "b", 10));
+        harness
     }
 
     #[test]
-    fn l1_money_that_is_missing_in_the_middle_and_there_at_the_end() {
-        let mut shown = shown();
+    fn l1_money_that_is_missing_only_temporarily() {
+        let mut harness = harness();
         for (account, delta) in [(EXTERNAL, -100), ("a", 100)] {
-            assert_eq!(shown.posts("f", account, delta), Ok(()));
+            assert_eq!(harness.posts("f", account, delta), Ok(()));
         }
-        assert_eq!(shown.invariant.cut(), Ok(()));
-        assert_eq!(shown.posts("s", "a", -60), Ok(()));
-        let mut repaired = shown.invariant.clone();
-        let told = "60 of money lost: the books add up to -60, not 0, after request s (spends 60 \
-                    of a; at postings-0 offset 5, visible since 6.000s) changed a by -60";
-        assert_eq!(shown.invariant.cut(), Err(told.into()));
-        assert_eq!(shown.posts("s", EXTERNAL, 60), Ok(()));
-        assert_eq!(shown.invariant.cut(), Ok(()));
-        assert_eq!(shown.invariant.ended(), Ok(()), "nobody would know who looks at the end only");
-        // Without a cut in between, nobody can see it.
+        assert_eq!(harness.invariant.cut(), Ok(()));
+        assert_eq!(harness.posts("s", "a", -60), Ok(()));
+        let mut repaired = harness.invariant.clone();
+        let expected = "an amount of 60 was lost: the balances add up to -60, not 0, after \
+                        request s (spends 60 from a; at postings-0 offset 5, visible since \
+                        6.000s) changed a by -60";
+        assert_eq!(harness.invariant.cut(), Err(expected.into()));
+        assert_eq!(harness.posts("s", EXTERNAL, 60), Ok(()));
+        assert_eq!(harness.invariant.cut(), Ok(()));
+        assert_eq!(harness.invariant.ended(), Ok(()), "a check only at the end would miss it");
+        // Without a cut in between, the difference is not observable.
         repaired.sum += 60;
         assert_eq!(repaired.cut(), Ok(()));
     }
 
     #[test]
-    fn l1_a_unit_of_the_store_that_does_not_add_up() {
-        let mut shown = shown();
-        assert_eq!(shown.applies("x1", "f", &[(EXTERNAL, -100, -100), ("a", 100, 100)]), Ok(()));
-        assert!(shown.applies("x1", "t", &[("a", -10, 90)]).is_err());
-        assert_eq!(shown.applies("x1", "t", &[("b", 10, 10)]), Ok(()));
-        assert_eq!(shown.invariant.judged(), Some(3));
+    fn l1_an_unbalanced_store_update() {
+        let mut harness = harness();
+        assert_eq!(harness.applies("x1", "f", &[(EXTERNAL, -100, -100), ("a", 100, 100)]), Ok(()));
+        assert!(harness.applies("x1", "t", &[("a", -10, 90)]).is_err());
+        assert_eq!(harness.applies("x1", "t", &[("b", 10, 10)]), Ok(()));
+        assert_eq!(harness.invariant.judged(), Some(3));
     }
 
     #[test]
-    fn l1_a_balance_that_is_written_over() {
-        let mut shown = shown();
-        assert_eq!(shown.puts("x1", "f", ("a", 100, 100)), Ok(()));
-        assert_eq!(shown.puts("x1", "f", (EXTERNAL, -100, -100)), Ok(()));
-        assert_eq!(shown.puts("x1", "t", ("a", -10, 90)), Ok(()));
-        assert_eq!(shown.puts("x1", "t", ("b", 10, 10)), Ok(()));
-        // It has read 100, before the transfer.
-        assert!(shown.puts("x2", "s", ("a", -50, 40)).is_err());
+    fn l1_an_overwritten_balance() {
+        let mut harness = harness();
+        assert_eq!(harness.puts("x1", "f", ("a", 100, 100)), Ok(()));
+        assert_eq!(harness.puts("x1", "f", (EXTERNAL, -100, -100)), Ok(()));
+        assert_eq!(harness.puts("x1", "t", ("a", -10, 90)), Ok(()));
+        assert_eq!(harness.puts("x1", "t", ("b", 10, 10)), Ok(()));
+        // The request read 100, the balance before the transfer.
+        assert!(harness.puts("x2", "s", ("a", -50, 40)).is_err());
     }
 }

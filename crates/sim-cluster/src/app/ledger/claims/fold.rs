@@ -1,4 +1,4 @@
-//! The state of a ledger's account is what its postings add up to: L4.
+//! L4: the balance of an account equals the sum of its postings.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,19 +12,19 @@ use seedlog_sim_check::{Check, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted};
 
-/// How many past states of a partition are kept, to compare with restored ones: more than changes
-/// that come during a restore.
+/// How many past states of a partition are kept for comparison with restored state. It exceeds the
+/// number of changes during one restore.
 const REMEMBERED: usize = 1 << 14;
 
-/// What a partition of a changelog adds up to.
+/// The state that results from one changelog partition.
 #[derive(Clone, Debug, Default)]
 struct Folded {
     state: State,
     /// The digest of that state.
     digest: u64,
-    /// The offset after each change, and the digest from there on.
+    /// For each change, the next offset and the resulting digest.
     digests: VecDeque<(Offset, u64)>,
-    /// Whether older digests are forgotten.
+    /// Whether older digests were discarded.
     is_cut: bool,
 }
 
@@ -47,7 +47,7 @@ impl Folded {
         }
     }
 
-    /// The digest of all changes below an offset; none if it is forgotten.
+    /// Returns the digest of all changes below `upto`, or `None` if it was discarded.
     fn below(&self, upto: Offset) -> Option<u64> {
         let after = self.digests.partition_point(|(offset, _)| *offset <= upto);
         match after.checked_sub(1) {
@@ -57,9 +57,9 @@ impl Folded {
     }
 }
 
-/// L4: every posting has the balance that the committed postings of its account add up to, whoever
-/// wrote it and after whatever restart. A process that takes over a partition has the state that
-/// the committed changelog adds up to.
+/// L4: the balance in every posting equals the sum of the account's committed postings, across
+/// writers and restarts. A process that takes over a partition restores exactly the state in the
+/// committed changelog.
 #[derive(Clone, Debug)]
 pub struct DeterministicFold {
     reader: LedgerReader,
@@ -92,8 +92,8 @@ impl DeterministicFold {
             return Ok(());
         }
         Err(format!(
-            "{posted} leaves {left} on {}, but the postings before it add up to {before}, and it \
-             adds {:+}: its writer had another state",
+            "{posted} sets the balance of {} to {left}, but the earlier postings add up to \
+             {before} and it adds {:+}: its writer had the wrong state",
             posted.account, posted.delta
         ))
     }
@@ -112,8 +112,8 @@ impl DeterministicFold {
             return Ok(());
         }
         Err(format!(
-            "{by} restored a state that differs from what the committed records below \
-             {changelog}-{partition} offset {upto} add up to"
+            "{by} restored a state that does not match the committed records below \
+             {changelog}-{partition} offset {upto}"
         ))
     }
 }
@@ -159,7 +159,7 @@ impl Invariant for DeterministicFold {
 
 #[cfg(test)]
 mod tests {
-    use crate::app::ledger::testing::{Shown, posting, reader};
+    use crate::app::ledger::testing::{Harness, posting, reader};
     use seedlog::client::app::processor::digest;
 
     use super::*;
@@ -173,35 +173,40 @@ mod tests {
         assert_eq!(post(5, Some(5)), Ok(()));
         assert_eq!(post(-3, Some(2)), Ok(()));
         assert_eq!(post(100, None), Ok(()), "an account without a balance");
-        let told = "request x (changes a by +1; by x1 at 0.000s) leaves 6 on a, but the postings \
-                    before it add up to 2, and it adds +1: its writer had another state";
-        assert_eq!(post(1, Some(6)), Err(told.into()));
+        let expected = "request x (changes a by +1; by x1 at 0.000s) sets the balance of a to 6, \
+                        but the earlier postings add up to 2 and it adds +1: its writer had the \
+                        wrong state";
+        assert_eq!(post(1, Some(6)), Err(expected.into()));
         assert_eq!(fold.judged(), Some(3));
     }
 
     #[test]
     fn l4_a_restored_state_that_the_committed_changelog_does_not_add_up_to() {
-        let mut shown = Shown::new(DeterministicFold::new(reader(), Some("balances".into())));
+        let mut harness = Harness::new(DeterministicFold::new(reader(), Some("balances".into())));
         let changes = [("a", Some("1")), ("b", Some("2")), ("a", None), ("b", Some("3"))];
         for (key, value) in changes {
-            shown.keeps(key, value);
+            harness.keeps(key, value);
         }
         let state = |entries: &[(&'static str, &'static str)]| -> u64 {
             let entries = entries.iter().map(|(key, value)| ((*key).into(), (*value).into()));
             digest(&entries.collect())
         };
-        assert_eq!(shown.restores(4, state(&[("b", "3")])), Ok(()));
-        assert_eq!(shown.restores(2, state(&[("a", "1"), ("b", "2")])), Ok(()), "as it was there");
-        assert_eq!(shown.invariant.judged(), Some(2));
-        assert_eq!(shown.restores(0, state(&[])), Ok(()), "before all");
+        assert_eq!(harness.restores(4, state(&[("b", "3")])), Ok(()));
+        assert_eq!(
+            harness.restores(2, state(&[("a", "1"), ("b", "2")])),
+            Ok(()),
+            "the state at offset 2"
+        );
+        assert_eq!(harness.invariant.judged(), Some(2));
+        assert_eq!(harness.restores(0, state(&[])), Ok(()), "the initial state");
         let wrong = state(&[("b", "2")]);
-        let told = "x1 restored a state that differs from what the committed records below \
-                    balances-0 offset 4 add up to";
-        assert_eq!(shown.restores(4, wrong), Err(told.into()));
+        let expected = "x1 restored a state that does not match the committed records below \
+                        balances-0 offset 4";
+        assert_eq!(harness.restores(4, wrong), Err(expected.into()));
     }
 
     #[test]
-    fn what_is_long_past_is_forgotten_and_not_judged() {
+    fn old_states_are_discarded_and_not_checked() {
         let mut folded = Folded::default();
         let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
         for offset in 0..=i64::try_from(REMEMBERED).unwrap() {

@@ -10,10 +10,10 @@ use seedlog_sim_check::{Check, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, claim};
 
-/// Changes of an account that a report may name.
+/// The minimum number of recent changes per account that are kept for violation messages.
 const REMEMBERED: usize = 64;
 
-/// Adds up what was taken from and given to each account, whatever balance the store has.
+/// Sums the changes of each account, independently of the balance in the store.
 #[derive(Clone)]
 pub struct NoOverdraft {
     reader: LedgerReader,
@@ -30,7 +30,7 @@ struct LedgerAccount {
 }
 
 impl LedgerAccount {
-    /// Which balance the request that overdraws had read, and which changes it had not seen.
+    /// Describes the balance that the overdrawing request read, and the changes that it missed.
     fn explain(&self, last: &Posted) -> String {
         let read = last.read().filter(|_| last.overwrites);
         let seen = self.posted.iter().rposition(|posted| posted.left == read);
@@ -40,12 +40,12 @@ impl LedgerAccount {
             (None, _) => (self.posted.last(), &[][..]),
         };
         let had = read.unwrap_or(self.balance - last.delta);
-        let left = seen.map_or_else(String::new, |seen| format!(", as {seen} left"));
+        let left = seen.map_or_else(String::new, |seen| format!(", written by {seen}"));
         let not: Vec<String> = unseen.iter().map(ToString::to_string).collect();
         let not = if not.is_empty() {
             String::new()
         } else {
-            format!(", and had not seen {}", not.join(" nor "))
+            format!(", and missed {}", not.join(" and "))
         };
         format!("it acted on a balance of {had}{left}{not}")
     }
@@ -65,7 +65,7 @@ impl NoOverdraft {
         account.balance += posted.delta;
         let (balance, lowest) = (account.balance, -self.limit);
         let holds = balance >= lowest || posted.delta > 0;
-        let told = if holds { String::new() } else { account.explain(posted) };
+        let explanation = if holds { String::new() } else { account.explain(posted) };
         if account.posted.len() >= 2 * REMEMBERED {
             account.posted.drain(..REMEMBERED);
         }
@@ -74,7 +74,7 @@ impl NoOverdraft {
             return Ok(());
         }
         Err(format!(
-            "{} is overdrawn: {posted} brings it to {balance} (limit {lowest}); {told}",
+            "{} is overdrawn: {posted} brings it to {balance} (limit {lowest}); {explanation}",
             posted.account
         ))
     }
@@ -87,48 +87,50 @@ impl Invariant for NoOverdraft {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::ledger::testing::{Shown, fund, reader, spend};
+    use crate::app::ledger::testing::{Harness, fund, reader, spend};
 
-    fn shown() -> Shown<NoOverdraft> {
+    fn harness() -> Harness<NoOverdraft> {
         let claim = NoOverdraft::new(reader(), 0);
-        let mut shown = Shown::new(claim);
-        shown.asks("f", fund("a", 100));
-        shown.asks("s", spend("a", 80, None));
-        shown.asks("t", spend("a", 80, None));
-        shown
+        let mut harness = Harness::new(claim);
+        harness.asks("f", fund("a", 100));
+        harness.asks("s", spend("a", 80, None));
+        harness.asks("t", spend("a", 80, None));
+        harness
     }
 
     #[test]
     fn l2_two_spends_that_have_read_the_same_balance() {
-        let mut shown = shown();
-        assert_eq!(shown.puts("x1", "f", ("a", 100, 100)), Ok(()));
-        assert_eq!(shown.puts("x1", "s", ("a", -80, 20)), Ok(()));
-        let told = "a is overdrawn: request t (spends 80 of a; by x2 at 6.000s) brings it to -60 \
-                    (limit 0); it acted on a balance of 100, as request f (brings 100 to a; by x1 \
-                    at 4.000s) left, and had not seen request s (spends 80 of a; by x1 at 5.000s)";
-        assert_eq!(shown.puts("x2", "t", ("a", 0, 20)), Err(told.into()));
-        assert_eq!(shown.invariant.judged(), Some(3));
+        let mut harness = harness();
+        assert_eq!(harness.puts("x1", "f", ("a", 100, 100)), Ok(()));
+        assert_eq!(harness.puts("x1", "s", ("a", -80, 20)), Ok(()));
+        let explanation = "a is overdrawn: request t (spends 80 from a; by x2 at 6.000s) brings \
+                           it to -60 (limit 0); it acted on a balance of 100, written by request \
+                           f (deposits 100 into a; by x1 at 4.000s), and missed request s \
+                           (spends 80 from a; by x1 at 5.000s)";
+        assert_eq!(harness.puts("x2", "t", ("a", 0, 20)), Err(explanation.into()));
+        assert_eq!(harness.invariant.judged(), Some(3));
     }
 
     #[test]
     fn l2_a_posting_that_takes_more_than_there_is() {
-        let mut shown = shown();
-        assert_eq!(shown.posts("f", "a", 100), Ok(()));
-        assert_eq!(shown.posts("f", EXTERNAL, -100), Ok(()));
-        assert_eq!(shown.posts("s", "a", -80), Ok(()));
-        let told = "a is overdrawn: request t (spends 80 of a; at postings-0 offset 6, visible \
-                    since 7.000s) brings it to -60 (limit 0); it acted on a balance of 20, as \
-                    request s (spends 80 of a; at postings-0 offset 5, visible since 6.000s) left";
-        assert_eq!(shown.posts("t", "a", -80), Err(told.into()));
+        let mut harness = harness();
+        assert_eq!(harness.posts("f", "a", 100), Ok(()));
+        assert_eq!(harness.posts("f", EXTERNAL, -100), Ok(()));
+        assert_eq!(harness.posts("s", "a", -80), Ok(()));
+        let explanation = "a is overdrawn: request t (spends 80 from a; at postings-0 offset 6, \
+                           visible since 7.000s) brings it to -60 (limit 0); it acted on a \
+                           balance of 20, written by request s (spends 80 from a; at postings-0 \
+                           offset 5, visible since 6.000s)";
+        assert_eq!(harness.posts("t", "a", -80), Err(explanation.into()));
     }
 
     #[test]
-    fn a_number_that_is_written_again_is_no_second_spend() {
-        let mut shown = shown();
-        assert_eq!(shown.puts("x1", "f", ("a", 100, 100)), Ok(()));
+    fn rewriting_the_same_balance_is_not_a_second_spend() {
+        let mut harness = harness();
+        assert_eq!(harness.puts("x1", "f", ("a", 100, 100)), Ok(()));
         for delta in [-80, 0] {
-            assert_eq!(shown.puts("x1", "s", ("a", delta, 20)), Ok(()));
+            assert_eq!(harness.puts("x1", "s", ("a", delta, 20)), Ok(()));
         }
-        assert_eq!(shown.invariant.judged(), Some(2));
+        assert_eq!(harness.invariant.judged(), Some(2));
     }
 }

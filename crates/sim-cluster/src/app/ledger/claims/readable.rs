@@ -1,9 +1,9 @@
-//! Whatever is in a ledger's topics can be read.
+//! Every record in a ledger's topics can be decoded.
 
 use seedlog::client::app::ledger::format::{LedgerRequest, Posting};
 use seedlog_sim_check::{Invariant, Values, Visible};
 
-/// No request and no posting is malformed: nobody can act on what cannot be read.
+/// Checks that no request or posting is malformed.
 #[derive(Clone)]
 pub struct Readable {
     requests: Values<LedgerRequest>,

@@ -1,4 +1,4 @@
-//! A2 of a ledger: each request is answered, and its receipts say what was done for it.
+//! A2 for a ledger: every request gets a receipt that matches what was done.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,44 +12,44 @@ use seedlog_sim_check::{Check, Invariant, Values, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, identity};
 
-/// What a ledger promises of its receipts.
+/// The guarantees of a ledger's receipts.
 #[derive(Clone)]
-pub struct Promised {
-    /// Its group, whose offsets say which requests it has read.
+pub struct ReceiptGuarantees {
+    /// The consumer group, whose offsets show which requests it has processed.
     pub group: Arc<str>,
     /// How far an account may be overdrawn.
     pub limit: i64,
-    /// No request is accepted by two receipts.
+    /// Whether a request can have at most one accepting receipt.
     pub once: bool,
 }
 
-/// Every request gets a receipt: as accepted if it was done, and only then. It may be refused only
-/// if its account or funding could not pay it at some time since it was sent.
+/// Every request gets a receipt, which accepts it if and only if it was applied. A valid request
+/// can be rejected only if its account or funding could not pay it at some time after it was sent.
 #[derive(Clone)]
 pub struct Receipts {
     reader: LedgerReader,
     requests: Values<LedgerRequest>,
     receipts: Values<Receipt>,
-    promised: Promised,
+    guarantees: ReceiptGuarantees,
     asked: BTreeMap<Arc<str>, RequestSeen>,
     balances: BTreeMap<Arc<str>, i64>,
-    /// What is left of each funding, by account and request.
+    /// The remaining amount of each funding, by account and request id.
     left: BTreeMap<(Arc<str>, Arc<str>), i64>,
-    /// Open requests of each account that it could have paid at any time since they were sent.
+    /// The open requests of each account that were payable the whole time since they were sent.
     payable: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
-    /// Requests with new receipts, to be judged at the next cut: what was done may not be visible
-    /// yet.
+    /// Requests with new receipts. They are checked at the next cut, when their postings are
+    /// visible.
     fresh: BTreeSet<Arc<str>>,
-    /// Up to where the group has read its requests.
+    /// The committed offset of each request partition.
     committed: BTreeMap<i32, Offset>,
     judged: u64,
 }
 
-/// A request, and what is seen of it.
+/// A request and its observed outcome.
 #[derive(Clone)]
 struct RequestSeen {
     action: Action,
-    /// Where it was sent last.
+    /// The partition and offset of its latest copy.
     at: (i32, Offset),
     is_payable: bool,
     is_done: bool,
@@ -57,7 +57,7 @@ struct RequestSeen {
     refused: u64,
 }
 
-/// What a request takes: from which account, out of which funding, how much.
+/// Returns the account, funding and amount that a request withdraws.
 fn taken(action: &Action) -> Option<(&str, Option<&str>, i64)> {
     match action {
         Action::Spend { account, amount, funding } => Some((account, funding.as_deref(), *amount)),
@@ -66,8 +66,8 @@ fn taken(action: &Action) -> Option<(&str, Option<&str>, i64)> {
     }
 }
 
-/// Whether a request makes sense: others are refused.
-fn is_sound(action: &Action) -> bool {
+/// Returns whether a request is valid. The ledger rejects invalid ones.
+fn is_valid(action: &Action) -> bool {
     match action {
         Action::Fund { amount, .. }
         | Action::Spend { amount, .. }
@@ -81,13 +81,13 @@ impl Receipts {
         reader: LedgerReader,
         requests: Values<LedgerRequest>,
         receipts: Values<Receipt>,
-        promised: Promised,
+        guarantees: ReceiptGuarantees,
     ) -> Self {
         Receipts {
             reader,
             requests,
             receipts,
-            promised,
+            guarantees,
             asked: BTreeMap::new(),
             balances: BTreeMap::new(),
             left: BTreeMap::new(),
@@ -98,20 +98,20 @@ impl Receipts {
         }
     }
 
-    /// Whether what a request takes is there now.
+    /// Returns whether the request can be paid now.
     fn can_pay(&self, action: &Action) -> bool {
-        let Some((account, funding, amount)) = taken(action) else { return is_sound(action) };
+        let Some((account, funding, amount)) = taken(action) else { return is_valid(action) };
         let balance = self.balances.get(account).copied().unwrap_or(0);
         let left = funding.map(|id| {
             let key = (Arc::from(account), Arc::from(id));
             self.left.get(&key).copied().unwrap_or(0)
         });
-        let is_covered = balance - amount >= -self.promised.limit;
-        is_sound(action) && is_covered && left.is_none_or(|left| left >= amount)
+        let is_covered = balance - amount >= -self.guarantees.limit;
+        is_valid(action) && is_covered && left.is_none_or(|left| left >= amount)
     }
 
     fn requested(&mut self, request: LedgerRequest, at: (i32, Offset)) {
-        // The ledger itself asks for the second half of a transfer, which gets no receipt.
+        // The second half of a transfer is an internal request, and gets no receipt.
         if matches!(request.action, Action::Credit { .. }) {
             return;
         }
@@ -165,24 +165,24 @@ impl Receipts {
             return Ok(());
         }
         asked.accepted += 1;
-        if !self.promised.once || asked.accepted == 1 {
+        if !self.guarantees.once || asked.accepted == 1 {
             return Ok(());
         }
         let Visible { topic, partition, record, .. } = visible;
         let offset = record.offset;
         Err(format!(
-            "request {id} has a second receipt as accepted, at {topic}-{partition} offset {offset}"
+            "request {id} has a second accepting receipt, at {topic}-{partition} offset {offset}"
         ))
     }
 
     fn judge(&mut self, id: &str) -> Result<(), String> {
         self.judged += 1;
         let Some(asked) = self.asked.get(id) else {
-            return Err(format!("there is a receipt for request {id}, which nobody has sent"));
+            return Err(format!("there is a receipt for request {id}, which was never sent"));
         };
         let RequestSeen { ref action, is_payable, is_done, accepted, refused, .. } = *asked;
         if accepted > 0 && !is_done {
-            return Err(format!("request {id} has a receipt as accepted, and nothing was done"));
+            return Err(format!("request {id} has an accepting receipt, but was not applied"));
         }
         if refused == 0 || !is_payable {
             return Ok(());
@@ -195,19 +195,19 @@ impl Receipts {
         let has = self.balances.get(account).copied().unwrap_or(0);
         let of = funding.map_or_else(String::new, |id| format!(", out of funding {id}"));
         Err(format!(
-            "request {id} has a receipt as refused, but nothing stood against it since it was \
-             asked for: it takes {amount} of {account}{of}, which has {has} now"
+            "request {id} was rejected, but was payable the whole time since it was sent: it \
+             withdraws {amount} from {account}{of}, and the balance is now {has}"
         ))
     }
 
-    /// Judges the requests that have got receipts since the last cut.
+    /// Checks the requests that received a receipt since the last cut.
     fn judge_fresh(&mut self) -> Result<(), String> {
         let fresh = std::mem::take(&mut self.fresh);
         fresh.iter().try_for_each(|id| self.judge(id))
     }
 
     fn read_up_to(&mut self, note: &OffsetNote, topic: &TopicName) {
-        if note.group == self.promised.group && note.topic == *topic {
+        if note.group == self.guarantees.group && note.topic == *topic {
             let committed = self.committed.entry(note.partition).or_insert(Offset::ZERO);
             *committed = (*committed).max(note.offset);
         }
@@ -253,13 +253,13 @@ impl Invariant for Receipts {
             self.judged += 1;
             let RequestSeen { is_done, accepted, refused, .. } = *asked;
             if is_done && accepted == 0 {
-                return Err(format!("request {id} was done, and has no receipt as accepted"));
+                return Err(format!("request {id} was applied, but has no accepting receipt"));
             }
             if accepted + refused == 0 {
                 return Err(format!(
-                    "request {id} has no receipt, although it lies at {}-{partition} offset \
-                     {offset}, which group {:?} has committed past",
-                    self.requests.topic, self.promised.group
+                    "request {id} at {}-{partition} offset {offset} has no receipt, although \
+                     group {:?} has committed past it",
+                    self.requests.topic, self.guarantees.group
                 ));
             }
         }
@@ -272,76 +272,80 @@ mod tests {
     use seedlog::client::app::format::Format;
 
     use super::*;
-    use crate::app::ledger::testing::{Shown, fund, reader, requests, spend};
+    use crate::app::ledger::testing::{Harness, fund, reader, requests, spend};
 
-    fn shown() -> Shown<Receipts> {
+    fn harness() -> Harness<Receipts> {
         let receipts = Values::new("receipts", Format::json());
-        let promised = Promised { group: "ledger".into(), limit: 0, once: true };
-        let mut shown = Shown::new(Receipts::new(reader(), requests(), receipts, promised));
-        shown.asks("f", fund("a", 100));
-        shown.asks("s", spend("a", 60, None));
-        shown
+        let guarantees = ReceiptGuarantees { group: "ledger".into(), limit: 0, once: true };
+        let mut harness = Harness::new(Receipts::new(reader(), requests(), receipts, guarantees));
+        harness.asks("f", fund("a", 100));
+        harness.asks("s", spend("a", 60, None));
+        harness
     }
 
-    fn receipt(shown: &mut Shown<Receipts>, id: &str, accepted: bool) -> Result<(), String> {
+    fn receipt(harness: &mut Harness<Receipts>, id: &str, accepted: bool) -> Result<(), String> {
         let receipt = Receipt { request: id.into(), accepted };
-        shown.visible("receipts", Format::json().encode(&receipt))?;
-        shown.invariant.cut()
+        harness.visible("receipts", Format::json().encode(&receipt))?;
+        harness.invariant.cut()
     }
 
     #[test]
-    fn what_is_accepted_and_done_and_what_is_refused_and_could_not_be_paid_is_right() {
-        let mut shown = shown();
-        assert_eq!(receipt(&mut shown, "s", false), Ok(()), "before the funding");
-        assert_eq!(shown.posts("f", "a", 100), Ok(()));
-        assert_eq!(receipt(&mut shown, "f", true), Ok(()));
-        shown.commits("ledger", 2);
-        assert_eq!(shown.invariant.ended(), Ok(()));
-        assert_eq!(shown.invariant.judged(), Some(4));
+    fn correct_receipts_pass() {
+        let mut harness = harness();
+        assert_eq!(receipt(&mut harness, "s", false), Ok(()), "before the funding");
+        assert_eq!(harness.posts("f", "a", 100), Ok(()));
+        assert_eq!(receipt(&mut harness, "f", true), Ok(()));
+        harness.commits("ledger", 2);
+        assert_eq!(harness.invariant.ended(), Ok(()));
+        assert_eq!(harness.invariant.judged(), Some(4));
     }
 
     #[test]
-    fn a2_a_receipt_that_says_the_contrary() {
-        let mut shown = shown();
-        let told = "request f has a receipt as accepted, and nothing was done";
-        assert_eq!(receipt(&mut shown.clone(), "f", true), Err(told.into()));
-        assert_eq!(shown.posts("f", "a", 100), Ok(()));
-        let told = "request f has a receipt as refused, but nothing stood against it since it was \
-                    asked for: it takes -100 of a, which has 100 now";
-        assert_eq!(receipt(&mut shown, "f", false), Err(told.into()));
+    fn a2_a_receipt_that_contradicts_the_postings() {
+        let mut harness = harness();
+        let expected = "request f has an accepting receipt, but was not applied";
+        assert_eq!(receipt(&mut harness.clone(), "f", true), Err(expected.into()));
+        assert_eq!(harness.posts("f", "a", 100), Ok(()));
+        let expected = "request f was rejected, but was payable the whole time since it was \
+                        sent: it withdraws -100 from a, and the balance is now 100";
+        assert_eq!(receipt(&mut harness, "f", false), Err(expected.into()));
     }
 
     #[test]
-    fn a2_a_receipt_for_nothing() {
-        let told = "there is a receipt for request x, which nobody has sent";
-        assert_eq!(receipt(&mut shown(), "x", true), Err(told.into()));
+    fn a2_a_receipt_without_a_request() {
+        let expected = "there is a receipt for request x, which was never sent";
+        assert_eq!(receipt(&mut harness(), "x", true), Err(expected.into()));
     }
 
     #[test]
-    fn a2_a_refusal_of_what_could_be_paid_all_the_time() {
-        let mut shown = shown();
-        assert_eq!(shown.posts("f", "a", 100), Ok(()));
-        shown.asks("t", spend("a", 60, None));
-        let told = "request t has a receipt as refused, but nothing stood against it since it was \
-                    asked for: it takes 60 of a, which has 100 now";
-        assert_eq!(receipt(&mut shown.clone(), "t", false), Err(told.into()));
-        // Another one took the money before it was decided.
-        assert_eq!(shown.posts("s", "a", -60), Ok(()));
-        assert_eq!(receipt(&mut shown, "t", false), Ok(()));
+    fn a2_a_rejection_of_a_payable_request() {
+        let mut harness = harness();
+        assert_eq!(harness.posts("f", "a", 100), Ok(()));
+        harness.asks("t", spend("a", 60, None));
+        let expected = "request t was rejected, but was payable the whole time since it was \
+                        sent: it withdraws 60 from a, and the balance is now 100";
+        assert_eq!(receipt(&mut harness.clone(), "t", false), Err(expected.into()));
+        // Another request took the money before this one was decided.
+        assert_eq!(harness.posts("s", "a", -60), Ok(()));
+        assert_eq!(receipt(&mut harness, "t", false), Ok(()));
     }
 
     #[test]
     fn a2_a_request_without_a_receipt_and_one_with_two() {
-        let mut shown = shown();
-        assert_eq!(shown.posts("f", "a", 100), Ok(()));
-        assert_eq!(receipt(&mut shown, "f", true), Ok(()));
-        let told = "request f has a second receipt as accepted, at receipts-0 offset 4";
-        assert_eq!(receipt(&mut shown.clone(), "f", true), Err(told.into()));
-        shown.commits("ledger", 1);
-        assert_eq!(shown.invariant.clone().ended(), Ok(()), "nobody has come to the other one");
-        shown.commits("ledger", 2);
-        let told = "request s has no receipt, although it lies at requests-0 offset 1, which group \
-                    \"ledger\" has committed past";
-        assert_eq!(shown.invariant.ended(), Err(told.into()));
+        let mut harness = harness();
+        assert_eq!(harness.posts("f", "a", 100), Ok(()));
+        assert_eq!(receipt(&mut harness, "f", true), Ok(()));
+        let expected = "request f has a second accepting receipt, at receipts-0 offset 4";
+        assert_eq!(receipt(&mut harness.clone(), "f", true), Err(expected.into()));
+        harness.commits("ledger", 1);
+        assert_eq!(
+            harness.invariant.clone().ended(),
+            Ok(()),
+            "the group has not reached the other request"
+        );
+        harness.commits("ledger", 2);
+        let expected = "request s at requests-0 offset 1 has no receipt, although group \
+                        \"ledger\" has committed past it";
+        assert_eq!(harness.invariant.ended(), Err(expected.into()));
     }
 }

@@ -12,11 +12,11 @@ use seedlog_sim_check::{Check, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, claim};
 
-/// Each request has one accepted set of postings at most, however often it is sent.
+/// Each request is applied at most once, no matter how often it is sent.
 #[derive(Clone)]
 pub struct NoDoubleSpend {
     reader: LedgerReader,
-    /// The first change of each account by each request, for taking and for giving.
+    /// The first change of each account by each request, separately for debits and credits.
     done: BTreeMap<(Arc<str>, Arc<str>, bool), Posted>,
     judged: u64,
 }
@@ -27,7 +27,7 @@ impl NoDoubleSpend {
     }
 
     fn moved(&mut self, posted: &Posted) -> Result<(), String> {
-        // The account of the world outside may be changed by anybody.
+        // The external account is exempt.
         if &*posted.account == EXTERNAL {
             return Ok(());
         }
@@ -43,8 +43,8 @@ impl NoDoubleSpend {
                  by {delta:+} {}",
                 posted.asked(),
                 first.get().delta,
-                first.get().trail,
-                posted.trail
+                first.get().origin,
+                posted.origin
             )),
         }
     }
@@ -54,18 +54,18 @@ impl Invariant for NoDoubleSpend {
     claim!(NoDoubleSpend, NoDoubleSpend);
 }
 
-/// What is spent of one funding is no more than it brought.
+/// The spends that draw on a funding do not exceed its amount.
 #[derive(Clone)]
 pub struct FundingLimit {
     reader: LedgerReader,
-    /// By account and the funding's request.
+    /// Keyed by account and by the request id of the funding.
     fundings: BTreeMap<(Arc<str>, Arc<str>), Funding>,
     judged: u64,
 }
 
 #[derive(Clone, Default)]
 struct Funding {
-    /// What it brought; none if it was not accepted so far.
+    /// The deposit, or `None` if it has not been applied yet.
     brought: Option<Posted>,
     spent: i64,
     draws: Vec<Posted>,
@@ -95,10 +95,9 @@ impl FundingLimit {
         }
         let draws: Vec<String> = funding.draws.iter().map(ToString::to_string).collect();
         Err(format!(
-            "funding {id} is spent twice: it brought {} to {account} ({}), and {} have spent {} \
-             of it",
+            "funding {id} is overspent: it deposited {} into {account} ({}), but {} spent {} of it",
             brought.delta,
-            brought.trail,
+            brought.origin,
             draws.join(" and "),
             funding.spent
         ))
@@ -112,70 +111,71 @@ impl Invariant for FundingLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::ledger::testing::{Shown, fund, reader, spend, transfer};
+    use crate::app::ledger::testing::{Harness, fund, reader, spend, transfer};
 
     #[test]
-    fn l3_a_request_that_is_done_by_two() {
+    fn l3_a_request_applied_by_two_processes() {
         let claim = NoDoubleSpend::new(reader());
-        let mut shown = Shown::new(claim);
-        shown.asks("s", spend("a", 40, None));
-        assert_eq!(shown.puts("x1", "s", ("a", -40, 60)), Ok(()));
-        assert_eq!(shown.puts("x1", "s", (EXTERNAL, 40, 40)), Ok(()));
-        let told = "request s (spends 40 of a) was accepted twice: a was changed by -40 by x1 at \
-                    2.000s, and by -40 by x2 at 4.000s";
-        assert_eq!(shown.puts("x2", "s", ("a", -40, 20)), Err(told.into()));
+        let mut harness = Harness::new(claim);
+        harness.asks("s", spend("a", 40, None));
+        assert_eq!(harness.puts("x1", "s", ("a", -40, 60)), Ok(()));
+        assert_eq!(harness.puts("x1", "s", (EXTERNAL, 40, 40)), Ok(()));
+        let expected = "request s (spends 40 from a) was accepted twice: a was changed by -40 by \
+                        x1 at 2.000s, and by -40 by x2 at 4.000s";
+        assert_eq!(harness.puts("x2", "s", ("a", -40, 20)), Err(expected.into()));
     }
 
     #[test]
-    fn the_halves_of_a_transfer_are_no_second_one() {
+    fn the_halves_of_a_transfer_are_not_duplicates() {
         let claim = NoDoubleSpend::new(reader());
-        let mut shown = Shown::new(claim);
-        shown.asks("t", transfer("a", "b", 40));
+        let mut harness = Harness::new(claim);
+        harness.asks("t", transfer("a", "b", 40));
         for (account, delta) in [("a", -40), ("transit", 40), ("transit", -40), ("b", 40)] {
-            assert_eq!(shown.posts("t", account, delta), Ok(()));
+            assert_eq!(harness.posts("t", account, delta), Ok(()));
         }
-        assert_eq!(shown.invariant.judged(), Some(4));
-        assert!(shown.posts("t", "b", 40).is_err());
+        assert_eq!(harness.invariant.judged(), Some(4));
+        assert!(harness.posts("t", "b", 40).is_err());
     }
 
-    fn funded() -> Shown<FundingLimit> {
+    fn funded() -> Harness<FundingLimit> {
         let claim = FundingLimit::new(reader());
-        let mut shown = Shown::new(claim);
-        shown.asks("f", fund("a", 100));
-        shown.asks("g", fund("a", 100));
-        shown.asks("s", spend("a", 60, Some("f")));
-        shown.asks("t", spend("a", 60, Some("f")));
-        shown.asks("u", spend("a", 60, Some("g")));
-        shown.asks("v", spend("b", 60, Some("f")));
+        let mut harness = Harness::new(claim);
+        harness.asks("f", fund("a", 100));
+        harness.asks("g", fund("a", 100));
+        harness.asks("s", spend("a", 60, Some("f")));
+        harness.asks("t", spend("a", 60, Some("f")));
+        harness.asks("u", spend("a", 60, Some("g")));
+        harness.asks("v", spend("b", 60, Some("f")));
         for (id, balance) in [("f", 100), ("g", 200)] {
             let changes = [(EXTERNAL, -100, -balance), ("a", 100, balance)];
-            assert_eq!(shown.applies("x1", id, &changes), Ok(()));
+            assert_eq!(harness.applies("x1", id, &changes), Ok(()));
         }
-        shown
+        harness
     }
 
     #[test]
     fn spends_of_different_fundings_do_not_add_up() {
-        let mut shown = funded();
-        assert_eq!(shown.applies("x1", "s", &[("a", -60, 140)]), Ok(()));
-        assert_eq!(shown.applies("x1", "u", &[("a", -60, 80)]), Ok(()));
-        assert_eq!(shown.invariant.judged(), Some(2));
+        let mut harness = funded();
+        assert_eq!(harness.applies("x1", "s", &[("a", -60, 140)]), Ok(()));
+        assert_eq!(harness.applies("x1", "u", &[("a", -60, 80)]), Ok(()));
+        assert_eq!(harness.invariant.judged(), Some(2));
     }
 
     #[test]
-    fn l3_a_funding_pays_for_more_than_it_brought() {
-        let mut shown = funded();
-        assert_eq!(shown.applies("x1", "s", &[("a", -60, 140)]), Ok(()));
-        let told = "funding f is spent twice: it brought 100 to a (by x1 at 7.000s), and request s \
-                    (spends 60 of a, out of funding f; by x1 at 9.000s) and request t (spends 60 \
-                    of a, out of funding f; by x2 at 10.000s) have spent 120 of it";
-        assert_eq!(shown.applies("x2", "t", &[("a", -60, 80)]), Err(told.into()));
+    fn l3_an_overspent_funding() {
+        let mut harness = funded();
+        assert_eq!(harness.applies("x1", "s", &[("a", -60, 140)]), Ok(()));
+        let expected = "funding f is overspent: it deposited 100 into a (by x1 at 7.000s), but \
+                        request s (spends 60 from a, out of funding f; by x1 at 9.000s) and \
+                        request t (spends 60 from a, out of funding f; by x2 at 10.000s) spent \
+                        120 of it";
+        assert_eq!(harness.applies("x2", "t", &[("a", -60, 80)]), Err(expected.into()));
     }
 
     #[test]
-    fn l3_a_funding_of_somebody_else() {
-        let told = "request v (spends 60 of b, out of funding f; by x1 at 9.000s) draws on funding \
-                    f, which b never had";
-        assert_eq!(funded().applies("x1", "v", &[("b", -60, 0)]), Err(told.into()));
+    fn l3_a_funding_of_another_account() {
+        let expected = "request v (spends 60 from b, out of funding f; by x1 at 9.000s) draws on \
+                        funding f, which b never had";
+        assert_eq!(funded().applies("x1", "v", &[("b", -60, 0)]), Err(expected.into()));
     }
 }

@@ -1,14 +1,14 @@
-//! Requests to a ledger that no order explains: stale balances, which Adya calls G2 (a circle with
-//! an anti-dependency), and lost updates.
+//! Detects ledger histories that are not serializable: stale reads (Adya's G2, a cycle with an
+//! anti-dependency) and lost updates.
 //!
-//! A request reads each balance before it changes it, so the balance that it leaves, less its own
-//! change, is what it has read. If that was not the latest one, another request had replaced it,
-//! and each of the two would have to come before the other.
+//! A request reads each balance before it changes it, so the value that it read is the resulting
+//! balance minus its own change. If that value was not the latest, another request had replaced it,
+//! and each of the two would have to precede the other.
 //!
-//! A stale balance leads to plainer errors: money that is made or lost, or an account that is
-//! overdrawn (L1, L2). Those claims report at once, and this one only at the end.
+//! A stale read usually causes a simpler violation: created or lost money (L1), or an overdraft
+//! (L2). Those are reported immediately, and this one only at the end of the run.
 //!
-//! The account of the world outside does not count: no request depends on its balance.
+//! The external account is exempt, because no request depends on its balance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use seedlog_sim_check::{Check, Cycle, Dependency, Graph, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted};
 
-/// How many balances of an account are kept, to find the one that a request has read.
+/// How many past balances per account are kept, to find the one that a request read.
 const REMEMBERED: usize = 64;
-/// Operations looked at together.
+/// The number of operations after which the dependency graph is reset.
 const WINDOW: usize = 1 << 12;
 const KINDS: [Dependency; 3] =
     [Dependency::WriteWrite, Dependency::WriteRead, Dependency::ReadWrite];
 
-/// J12, of what a store has applied, and of postings.
+/// J12: checks store updates and postings for dependency cycles.
 #[derive(Clone, Debug)]
 pub struct LedgerCycles {
     reader: LedgerReader,
@@ -39,7 +39,7 @@ pub struct LedgerCycles {
     judged: u64,
 }
 
-/// A balance, and the operation that left it; none for the first balance.
+/// A balance and the operation that wrote it. The initial balance has no writer.
 #[derive(Clone, Debug)]
 struct Version {
     value: i64,
@@ -81,7 +81,7 @@ impl LedgerCycles {
         number
     }
 
-    /// An operation left a balance.
+    /// Adds a balance change to the dependency graph.
     fn moved(&mut self, posted: &Posted) {
         let (Some(left), Some(read)) = (posted.left, posted.read()) else { return };
         let account = &posted.account;
@@ -99,16 +99,19 @@ impl LedgerCycles {
         };
         let graph = &mut self.graph;
         if let Some(writer) = at.and_then(|at| other(&versions[at])) {
-            let why = format!("it left {read} on {account}, which that one read");
+            let why = format!("the former wrote {read} to {account}, which the latter read");
             graph.edge(writer, operation, Dependency::WriteRead, why);
         }
         let replaced = at.and_then(|at| versions.get(at + 1)).cloned();
         if let Some(writer) = replaced.as_ref().and_then(other) {
-            let why = format!("it read {read} on {account}, before that one changed it");
+            let why = format!("the former read {read} from {account} before the latter changed it");
             graph.edge(operation, writer, Dependency::ReadWrite, why);
         }
         if let Some((last, writer)) = versions.last().and_then(|last| Some((last, other(last)?))) {
-            let why = format!("it left {} on {account}, and that one {left}", last.value);
+            let why = format!(
+                "the former wrote {} to {account}, and the latter wrote {left}",
+                last.value
+            );
             graph.edge(writer, operation, Dependency::WriteWrite, why);
         }
         let seen = at.and_then(|at| versions[at].writer.clone());
@@ -128,7 +131,7 @@ impl LedgerCycles {
     }
 }
 
-/// A lost update, in the words of the ledger.
+/// Formats the violation message for a lost update.
 fn describe(
     posted: &Posted,
     seen: Option<&Posted>,
@@ -137,10 +140,11 @@ fn describe(
 ) -> String {
     let Posted { account, .. } = posted;
     let (read, left) = (posted.read().unwrap_or_default(), posted.left.unwrap_or_default());
-    let of = seen.map_or_else(|| "as it was at first".to_owned(), |seen| format!("as {seen} left"));
+    let of =
+        seen.map_or_else(|| "the initial balance".to_owned(), |seen| format!("written by {seen}"));
     format!(
-        "{posted} has written over {account} what it had not seen: it read {read}, {of}, and wrote \
-         {left}; {unseen} had made it {value} in between, and that is lost; {cycle}"
+        "{posted} overwrote an update of {account}: it read {read}, {of}, and wrote {left}; \
+         {unseen} had set it to {value} in between, and that update is lost; {cycle}"
     )
 }
 
@@ -185,46 +189,50 @@ impl Invariant for LedgerCycles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::ledger::testing::{Shown, reader, transfer};
+    use crate::app::ledger::testing::{Harness, reader, transfer};
 
-    fn shown() -> Shown<LedgerCycles> {
-        let mut shown = Shown::new(LedgerCycles::new(reader()));
-        shown.asks("x", transfer("a", "b", 5));
-        shown.asks("y", transfer("a", "c", 3));
-        shown.asks("z", transfer("b", "a", 3));
-        shown
+    fn harness() -> Harness<LedgerCycles> {
+        let mut harness = Harness::new(LedgerCycles::new(reader()));
+        harness.asks("x", transfer("a", "b", 5));
+        harness.asks("y", transfer("a", "c", 3));
+        harness.asks("z", transfer("b", "a", 3));
+        harness
     }
 
     #[test]
-    fn requests_one_after_the_other_have_an_order() {
-        let mut shown = shown();
+    fn sequential_requests_are_serializable() {
+        let mut harness = harness();
         for (id, change) in [("x", ("a", -5, -5)), ("x", ("b", 5, 5)), ("z", ("b", -3, 2))] {
-            assert_eq!(shown.puts("x1", id, change), Ok(()));
+            assert_eq!(harness.puts("x1", id, change), Ok(()));
         }
-        assert_eq!(shown.puts("x2", "z", ("a", 3, -2)), Ok(()));
-        assert_eq!(shown.invariant.judged(), Some(4));
+        assert_eq!(harness.puts("x2", "z", ("a", 3, -2)), Ok(()));
+        assert_eq!(harness.invariant.judged(), Some(4));
     }
 
     #[test]
-    fn nobody_acts_on_the_account_of_the_world_outside() {
-        let mut shown = shown();
+    fn the_external_account_is_exempt() {
+        let mut harness = harness();
         for (id, change) in [("x", (EXTERNAL, -5, -5)), ("y", (EXTERNAL, 2, -3))] {
-            assert_eq!(shown.puts("x1", id, change), Ok(()));
+            assert_eq!(harness.puts("x1", id, change), Ok(()));
         }
-        assert_eq!(shown.invariant.judged(), Some(0));
+        assert_eq!(harness.invariant.judged(), Some(0));
     }
 
     #[test]
-    fn j12_a_request_undoes_another_that_it_has_not_seen() {
-        let mut shown = shown();
-        assert_eq!(shown.puts("x1", "x", ("a", -5, -5)), Ok(()));
-        let told = "request y (moves 3 from a to c; by x2 at 5.000s) has written over a what it \
-                    had not seen: it read 0, as it was at first, and wrote -3; request x (moves 5 \
-                    from a to b; by x1 at 4.000s) had made it -5 in between, and that is lost; \
-                    request x comes before request y (it left -5 on a, and that one -3); request y \
-                    comes before request x (it read 0 on a, before that one changed it): no order \
-                    of them explains that";
-        assert_eq!(shown.puts("x2", "y", ("a", 2, -3)), Ok(()), "what comes of it is told first");
-        assert_eq!(shown.invariant.ended(), Err(told.into()));
+    fn j12_a_lost_update() {
+        let mut harness = harness();
+        assert_eq!(harness.puts("x1", "x", ("a", -5, -5)), Ok(()));
+        let expected = "request y (moves 3 from a to c; by x2 at 5.000s) overwrote an update of \
+                        a: it read 0, the initial balance, and wrote -3; request x (moves 5 from \
+                        a to b; by x1 at 4.000s) had set it to -5 in between, and that update is \
+                        lost; request x comes before request y (the former wrote -5 to a, and \
+                        the latter wrote -3); request y comes before request x (the former read \
+                        0 from a before the latter changed it): no order of them explains that";
+        assert_eq!(
+            harness.puts("x2", "y", ("a", 2, -3)),
+            Ok(()),
+            "the cycle is reported only at the end"
+        );
+        assert_eq!(harness.invariant.ended(), Err(expected.into()));
     }
 }

@@ -1,4 +1,4 @@
-//! L1: what is posted for a request is what it asks for, and nothing stays in transit.
+//! L1: the postings of a request match the request, and no money stays in transit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,24 +9,25 @@ use seedlog_sim_check::{Check, Invariant, Visible};
 
 use crate::app::ledger::posted::{LedgerReader, Posted, identity};
 
-/// An account, and how it is changed.
+/// An account and its change.
 type Leg = (Arc<str>, i64);
 
-/// A request is posted in one unit, and a transfer in two: the first takes the money from one
-/// account, and the second gives it to the other. Between transactions each unit is there as a
-/// whole, and the second never without the first. At the end all are there. Until then, the money
-/// of open transfers is in transit.
+/// A funding or a spend is posted in one atomic unit. A transfer has two: a debit to the transit
+/// account, and then a credit from it.
+///
+/// Between transactions, each unit is complete or absent, and the second never appears without the
+/// first. At the end of the run, all units are present.
 #[derive(Clone)]
 pub struct WholeUnits {
     reader: LedgerReader,
-    /// Requests of which only a part is posted, with these postings.
+    /// The postings of requests that are only partly posted.
     open: BTreeMap<Arc<str>, Vec<Posted>>,
     /// Requests with postings since the last cut.
     fresh: BTreeSet<Arc<str>>,
     judged: u64,
 }
 
-/// What a request asks for, unit by unit.
+/// Returns the expected postings of a request, grouped into units.
 fn units(action: &Action) -> Vec<[Leg; 2]> {
     let leg = |account: &str, delta: i64| (Arc::from(account), delta);
     match action {
@@ -42,7 +43,7 @@ fn units(action: &Action) -> Vec<[Leg; 2]> {
     }
 }
 
-/// How many units these postings are; none if they are not exactly the first units.
+/// Returns how many leading units the postings make up, or `None` if they match no such prefix.
 fn count(units: &[[Leg; 2]], done: &[Posted]) -> Option<usize> {
     let mut done: Vec<Leg> =
         done.iter().map(|posted| (Arc::clone(&posted.account), posted.delta)).collect();
@@ -54,11 +55,11 @@ fn count(units: &[[Leg; 2]], done: &[Posted]) -> Option<usize> {
     })
 }
 
-/// What was posted, in words.
+/// Formats postings for a violation message.
 fn describe(done: &[Posted]) -> String {
     let each = done
         .iter()
-        .map(|posted| format!("{:+} on {} {}", posted.delta, posted.account, posted.trail));
+        .map(|posted| format!("{:+} on {} {}", posted.delta, posted.account, posted.origin));
     each.collect::<Vec<String>>().join(", ")
 }
 
@@ -72,7 +73,7 @@ impl WholeUnits {
         self.judged += 1;
         let Some(action) = done.iter().find_map(|posted| posted.action.as_ref()) else {
             return Err(format!(
-                "nobody has sent request {id}, and posted for it is {}",
+                "request {id} was never sent, but has the postings {}",
                 describe(done)
             ));
         };
@@ -84,7 +85,7 @@ impl WholeUnits {
             }
             Some(_) => Ok(()),
             None => Err(format!(
-                "request {id} {}, and posted for it is {}",
+                "request {id} {}, but its postings are {}",
                 done[0].asked(),
                 describe(done)
             )),
@@ -112,7 +113,8 @@ impl Invariant for WholeUnits {
         self.cut()?;
         match self.open.iter().next() {
             Some((id, done)) => Err(format!(
-                "request {id} {}, and at the end half of it is missing: posted for it is {}",
+                "request {id} {}, but its second half is still missing at the end: its postings \
+                 are {}",
                 done[0].asked(),
                 describe(done)
             )),
@@ -124,15 +126,15 @@ impl Invariant for WholeUnits {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::ledger::testing::{Shown, fund, reader, spend, transfer};
+    use crate::app::ledger::testing::{Harness, fund, reader, spend, transfer};
 
-    fn shown(legs: &[(&str, i64)]) -> Shown<WholeUnits> {
-        let mut shown = Shown::new(WholeUnits::new(reader()));
-        shown.asks("t", transfer("a", "b", 10));
+    fn harness(legs: &[(&str, i64)]) -> Harness<WholeUnits> {
+        let mut harness = Harness::new(WholeUnits::new(reader()));
+        harness.asks("t", transfer("a", "b", 10));
         for (account, delta) in legs {
-            assert_eq!(shown.posts("t", account, *delta), Ok(()));
+            assert_eq!(harness.posts("t", account, *delta), Ok(()));
         }
-        shown
+        harness
     }
 
     const TAKEN: [(&str, i64); 2] = [("a", -10), (TRANSIT, 10)];
@@ -140,40 +142,40 @@ mod tests {
 
     #[test]
     fn a_transfer_in_two_transactions_is_whole() {
-        let mut shown = shown(&TAKEN);
-        assert_eq!(shown.invariant.cut(), Ok(()));
+        let mut harness = harness(&TAKEN);
+        assert_eq!(harness.invariant.cut(), Ok(()));
         for (account, delta) in GIVEN {
-            assert_eq!(shown.posts("t", account, delta), Ok(()));
+            assert_eq!(harness.posts("t", account, delta), Ok(()));
         }
-        assert_eq!(shown.invariant.ended(), Ok(()));
-        assert_eq!((shown.invariant.judged(), shown.invariant.open.len()), (Some(2), 0));
+        assert_eq!(harness.invariant.ended(), Ok(()));
+        assert_eq!((harness.invariant.judged(), harness.invariant.open.len()), (Some(2), 0));
     }
 
     #[test]
     fn fundings_and_spends_are_one_unit() {
-        let mut shown = Shown::new(WholeUnits::new(reader()));
-        shown.asks("f", fund("a", 10));
-        shown.asks("s", spend("a", 10, None));
+        let mut harness = Harness::new(WholeUnits::new(reader()));
+        harness.asks("f", fund("a", 10));
+        harness.asks("s", spend("a", 10, None));
         for (id, account, delta) in
             [("f", EXTERNAL, -10), ("f", "a", 10), ("s", "a", -10), ("s", EXTERNAL, 10)]
         {
-            assert_eq!(shown.posts(id, account, delta), Ok(()));
+            assert_eq!(harness.posts(id, account, delta), Ok(()));
         }
-        assert_eq!(shown.invariant.ended(), Ok(()));
+        assert_eq!(harness.invariant.ended(), Ok(()));
     }
 
     #[test]
     fn l1_a_transfer_that_never_arrives() {
-        let told = "request t moves 10 from a to b, and at the end half of it is missing: posted \
-                    for it is -10 on a at postings-0 offset 1, visible since 2.000s, +10 on \
-                    transit at postings-0 offset 2, visible since 3.000s";
-        assert_eq!(shown(&TAKEN).invariant.ended(), Err(told.into()));
+        let expected = "request t moves 10 from a to b, but its second half is still missing at \
+                        the end: its postings are -10 on a at postings-0 offset 1, visible since \
+                        2.000s, +10 on transit at postings-0 offset 2, visible since 3.000s";
+        assert_eq!(harness(&TAKEN).invariant.ended(), Err(expected.into()));
     }
 
     #[test]
-    fn l1_every_other_way_to_give_than_what_was_taken() {
+    fn l1_a_credit_that_does_not_match_the_debit() {
         let wrong: &[&[(&str, i64)]] = &[
-            // Too much, too little, to somebody else, to nobody, twice; before it was taken.
+            // Too much, too little, the wrong account, no account, and twice.
             &[(TRANSIT, -11), ("b", 11)],
             &[(TRANSIT, -9), ("b", 9)],
             &[(TRANSIT, -10), ("c", 10)],
@@ -181,20 +183,23 @@ mod tests {
             &[(TRANSIT, -10), ("b", 10), (TRANSIT, -10), ("b", 10)],
         ];
         for given in wrong.iter().copied() {
-            let mut shown = shown(&[&TAKEN[..], given].concat());
-            let found = shown.invariant.cut().expect_err("that is wrong");
-            assert!(found.starts_with("request t moves 10 from a to b, and posted"), "{found}");
+            let mut harness = harness(&[&TAKEN[..], given].concat());
+            let found = harness.invariant.cut().expect_err("the credit is wrong");
+            assert!(
+                found.starts_with("request t moves 10 from a to b, but its postings"),
+                "{found}"
+            );
         }
-        assert!(shown(&GIVEN).invariant.cut().is_err());
-        assert!(shown(&TAKEN[..1]).invariant.cut().is_err());
+        assert!(harness(&GIVEN).invariant.cut().is_err());
+        assert!(harness(&TAKEN[..1]).invariant.cut().is_err());
     }
 
     #[test]
-    fn l1_postings_for_nothing() {
-        let mut shown = Shown::new(WholeUnits::new(reader()));
-        assert_eq!(shown.posts("x", "a", 5), Ok(()));
-        let told = "nobody has sent request x, and posted for it is +5 on a at postings-0 offset \
-                    0, visible since 1.000s";
-        assert_eq!(shown.invariant.cut(), Err(told.into()));
+    fn l1_postings_without_a_request() {
+        let mut harness = Harness::new(WholeUnits::new(reader()));
+        assert_eq!(harness.posts("x", "a", 5), Ok(()));
+        let expected = "request x was never sent, but has the postings +5 on a at postings-0 \
+                        offset 0, visible since 1.000s";
+        assert_eq!(harness.invariant.cut(), Err(expected.into()));
     }
 }

@@ -1,4 +1,4 @@
-//! Strays commit, read and delete offsets, and ask about their groups.
+//! Fuzzed requests that commit, fetch and delete offsets, and that describe and list groups.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use seedlog::message::commit::{
 use seedlog::message::consumer_group::ConsumerGroupDescribeRequest;
 use seedlog::message::group::{DeleteGroupsRequest, DescribeGroupsRequest, ListGroupsRequest};
 
-use super::{GROUPS, Stray};
+use super::{Fuzzer, GROUPS};
 
-impl Stray<'_> {
+impl Fuzzer<'_> {
     pub(super) fn offsets(&mut self, group: Arc<str>) -> Request {
         match self.rng.below(12) {
             0 => Request::DeleteGroups(DeleteGroupsRequest { groups: self.with_others(group) }),
@@ -46,14 +46,14 @@ impl Stray<'_> {
         OffsetFetchGroup { group, member, partitions: self.rng.pick(&[None, Some(partitions)]) }
     }
 
-    /// By its topic's name or id.
+    /// Picks a partition, identified by topic name or topic id.
     fn named_partition(&mut self) -> (TopicRef, i32) {
         let (name, index) = self.partition();
         let id = self.view.image.names.get(&name).copied().unwrap_or_default();
         (self.rng.pick(&[TopicRef::Name(name), TopicRef::Id(id)]), index)
     }
 
-    /// A member, or somebody who names none or only a part of one.
+    /// Picks the identity for an offset commit: a member, a partial one, or none.
     pub(super) fn committer(&mut self, group: Arc<str>) -> Committer {
         let members = self.members(&group);
         let mut member = self.member(&members);

@@ -1,4 +1,4 @@
-//! Reads what surrounds processes: networks, disks, clocks.
+//! Reads `[network]`, `[disk]` and `[clock]`.
 
 use seedlog::time::Duration;
 use seedlog_sim_world::value::{Range, Ratio, Span};
@@ -6,7 +6,7 @@ use seedlog_sim_world::value::{Range, Ratio, Span};
 use super::read::{Table, ms};
 use super::text::Error;
 
-/// What the network does on every link, besides the faults of sources.
+/// The baseline behavior of every link, in addition to `[[fault]]` sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     pub delay: Span,
@@ -15,15 +15,15 @@ pub struct Network {
     pub reorder: RatioRange,
     pub corrupt: RatioRange,
     pub reset: RatioRange,
-    /// A message that is lost once and sent again, as TCP does: it is late, and so is what follows.
+    /// A message is lost once and retransmitted, as in TCP. It and all later messages are delayed.
     pub resend: RatioRange,
-    /// A message that is lost with all that follow on its connection, until that is given up.
+    /// A message is lost, and so are all later messages until the connection is closed.
     pub breaks: RatioRange,
-    /// A message that arrives once more from an old connection.
+    /// Messages in flight when their sender closes the connection arrive late.
     pub ghost: RatioRange,
 }
 
-/// A probability between two bounds: a seed draws which, so that runs differ in kind.
+/// A range of probabilities. Each run draws one value from it, so that runs differ more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RatioRange {
     pub low: Ratio,
@@ -34,7 +34,7 @@ impl RatioRange {
     pub const NEVER: RatioRange = RatioRange { low: Ratio::NEVER, high: Ratio::NEVER };
 }
 
-/// How long disks take.
+/// Disk latencies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskTimes {
     pub append: Span,
@@ -43,16 +43,16 @@ pub struct DiskTimes {
     pub load: Span,
 }
 
-/// How wrong clocks are, drawn per server.
+/// Clock errors, drawn per server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClockErrors {
-    /// Ahead or behind by up to so much.
+    /// How far a clock is ahead or behind.
     pub skew: Span,
-    /// Faster or slower by up to so many parts per million.
+    /// How much faster or slower a clock runs, in parts per million.
     pub drift_ppm: Range,
 }
 
-/// A probability, or two that a seed draws between: `"0/1000..5/1000"`.
+/// Reads a probability, or a range such as `"0/1000..5/1000"`.
 fn ratio_range(table: &mut Table<'_>, key: &'static str) -> Result<RatioRange, Error> {
     let place = table.place_of(key);
     let Some(text) = table.string(key)? else { return Ok(RatioRange::NEVER) };
@@ -68,7 +68,12 @@ fn ratio_range(table: &mut Table<'_>, key: &'static str) -> Result<RatioRange, E
         Some((low, high)) if rises(low, high) => Ok(RatioRange { low, high }),
         Some(_) | None => {
             let what = format!("expected a probability such as \"2/1000\", found {text:?}");
-            Err(table.error(key, place, what, "or a range of two: \"0/1000..5/1000\""))
+            Err(table.error(
+                key,
+                place,
+                what,
+                "a range must be ascending, as in \"0/1000..5/1000\"",
+            ))
         }
     }
 }
@@ -129,7 +134,12 @@ pub(super) fn clock(root: &mut Table<'_>) -> Result<ClockErrors, Error> {
     clock.skew = table.span("skew")?.unwrap_or(clock.skew);
     clock.drift_ppm = table.range("drift-ppm")?.unwrap_or(clock.drift_ppm);
     if clock.drift_ppm.high > 500_000 {
-        return Err(table.error("drift-ppm", drifts, "more than half", "at most 500000"));
+        return Err(table.error(
+            "drift-ppm",
+            drifts,
+            "the drift exceeds 50%",
+            "use at most 500000",
+        ));
     }
     table.end()?;
     Ok(clock)

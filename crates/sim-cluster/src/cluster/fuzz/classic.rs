@@ -1,4 +1,4 @@
-//! Stray members of the classic protocol, of any version.
+//! Fuzzed requests of the classic group protocol, in all versions.
 
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ use seedlog::message::group::{
 use seedlog::record::schema::Writer;
 use seedlog::time::Duration;
 
-use super::{Member, Stray};
+use super::{Fuzzer, Member};
 
-/// The protocol types that the first member of a group names.
+/// The protocol types that the first member of a group picks from.
 const FIRST_TYPES: [&str; 6] =
     ["consumer", "consumer", "consumer", "consumer", "consumer", "connect"];
 
@@ -30,7 +30,7 @@ fn write_partitions(out: &mut Writer, partitions: &[(TopicName, i32)]) {
     }
 }
 
-impl<'a> Stray<'a> {
+impl<'a> Fuzzer<'a> {
     pub(super) fn classic(&mut self, group: Arc<str>) -> Request {
         let mut members = self.members(&group);
         let is_crowded = members.len() > 3;
@@ -62,7 +62,7 @@ impl<'a> Stray<'a> {
         if let Kind::Classic(group) = &self.group(name)?.kind { Some(group) } else { None }
     }
 
-    /// Whether a request of that member would bring its group on.
+    /// Returns whether a request from this member would advance the state of its group.
     fn is_awaited(&self, name: &str, id: &str) -> bool {
         match self.group(name).map(|group| &group.kind) {
             Some(Kind::Classic(group)) => {
@@ -77,7 +77,7 @@ impl<'a> Stray<'a> {
 
     fn newcomer(&mut self, group: Arc<str>) -> Request {
         let instance = self.instance();
-        // A group of KIP-848 does not remember the ids that it gives out.
+        // A KIP-848 group does not remember the member ids that it has issued.
         let id = self.mostly("", &["late"]).into();
         self.join(group, Member { id, instance, generation: -1 })
     }
@@ -95,7 +95,7 @@ impl<'a> Stray<'a> {
         let moment = Duration::from_millis(1);
         let usual =
             known.filter(|it| !it.members.is_empty()).and_then(|it| it.protocol_type.clone());
-        // The first member decides for the whole life of the group.
+        // The first member sets the protocol type for the lifetime of the group.
         let usual = usual.unwrap_or_else(|| self.rng.pick(&FIRST_TYPES).into());
         Request::JoinGroup(JoinGroupRequest {
             group,
@@ -119,7 +119,7 @@ impl<'a> Stray<'a> {
         names.iter().map(|name| (Arc::from(*name), subscription.clone())).collect()
     }
 
-    /// A ConsumerProtocolSubscription, or bytes that are none.
+    /// Returns a ConsumerProtocolSubscription, or occasionally invalid bytes.
     fn embedded_subscription(&mut self, generation: i32) -> Bytes {
         if self.rng.chance(1, 40) {
             return Bytes::from_static(b"?");
@@ -161,7 +161,7 @@ impl<'a> Stray<'a> {
         let protocol = known.and_then(|it| it.protocol.clone());
         let kind = known.map_or_else(|| Some("consumer".into()), |it| it.protocol_type.clone());
         let mut names = [kind, protocol];
-        // A group has members of both protocols only for a short time.
+        // A group has members of both protocols only briefly, so send more invalid values then.
         if self.rng.chance(if known.is_some() { 2 } else { 6 }, 12) {
             names[self.rng.index(2)] = self.rng.pick(&[None, Some("other".into())]);
         }
@@ -177,7 +177,7 @@ impl<'a> Stray<'a> {
         })
     }
 
-    /// An operator may name static members by their instance ids alone (KIP-345).
+    /// Returns a LeaveGroup request. It may name a static member only by its instance id (KIP-345).
     fn leave(&mut self, group: Arc<str>, member: Member) -> Request {
         let other = self.member(&self.members(&group));
         let mut members = vec![LeavingMember { member: member.id, instance: member.instance }];

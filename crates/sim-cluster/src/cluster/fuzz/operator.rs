@@ -1,6 +1,7 @@
-//! The operator's process: an admin client, and beside it the connections of stray clients. Each of
-//! their requests has a connection to itself, as a JoinGroup may wait for the next one, and is sent
-//! once.
+//! The operator process: an admin client, and the connections of the fuzzing clients.
+//!
+//! Fuzzed requests are never retried. A connection carries one at a time, because a JoinGroup can
+//! block until another request arrives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,11 +18,11 @@ use seedlog_sim_check::is_stray;
 
 use super::{errors, subject};
 
-/// The connection space of stray clients.
+/// The connection id space of fuzzing clients.
 pub const SPACE: u8 = 9;
-/// For one more, the connection that has waited longest is closed.
-const LINES: usize = 12;
-/// Between two searches for a coordinator, and after a connection has failed.
+/// The maximum number of connections. To open another, the longest-waiting one is closed.
+const MAX_CONNECTIONS: usize = 12;
+/// The wait between FindCoordinator requests, and after a connection failure.
 const BACKOFF: Duration = Duration::from_millis(25);
 
 type Key = (CoordinatorKind, Arc<str>);
@@ -31,20 +32,20 @@ pub struct Operator {
     admin: Admin,
     setup: Arc<AdminSetup>,
     coordinators: BTreeMap<Key, Endpoint>,
-    lines: BTreeMap<ConnId, Line>,
-    /// How many requests of strays were sent.
+    connections: BTreeMap<ConnId, Connection>,
+    /// The number of requests that fuzzing clients have sent.
     sent: u32,
     next_search: Instant,
 }
 
 #[derive(Clone)]
-struct Line {
+struct Connection {
     to: Endpoint,
-    asked: Option<Asked>,
+    in_flight: Option<InFlight>,
 }
 
 #[derive(Clone)]
-struct Asked {
+struct InFlight {
     call: CallId,
     key: Key,
     correlation: CorrelationId,
@@ -52,7 +53,7 @@ struct Asked {
     until: Instant,
 }
 
-impl Asked {
+impl InFlight {
     fn send(&self, conn: ConnId, out: &mut Effects) {
         let (correlation, request) = (self.correlation, Arc::clone(&self.request));
         out.push(Effect::Send { conn, correlation, request });
@@ -65,7 +66,7 @@ fn key_of(request: &Request) -> Option<Key> {
 }
 
 impl Operator {
-    /// Whether a call is a stray client's, and not the admin client's.
+    /// Returns whether a call belongs to a fuzzing client instead of the admin client.
     #[must_use]
     pub fn is_of_stray(op: &Op) -> bool {
         matches!(op, Op::Admin(request) if key_of(request).is_some())
@@ -77,7 +78,7 @@ impl Operator {
             admin: Admin::start(setup, seed, now, out),
             setup: Arc::clone(setup),
             coordinators: BTreeMap::new(),
-            lines: BTreeMap::new(),
+            connections: BTreeMap::new(),
             sent: 0,
             next_search: Instant::ZERO,
         }
@@ -87,8 +88,15 @@ impl Operator {
         self.admin.check();
     }
 
-    /// While the coordinator is not known, the search for it takes the place of the request.
-    fn ask(&mut self, now: Instant, call: CallId, key: Key, request: &Request, out: &mut Effects) {
+    /// Sends a fuzzed request. If the coordinator is unknown, sends FindCoordinator instead.
+    fn send_fuzzed(
+        &mut self,
+        now: Instant,
+        call: CallId,
+        key: Key,
+        request: &Request,
+        out: &mut Effects,
+    ) {
         let (to, request) = match self.coordinators.get(&key) {
             Some(to) => (to.clone(), request.clone()),
             None if now < self.next_search => {
@@ -106,14 +114,16 @@ impl Operator {
         self.sent += 1;
         let (correlation, request) = (CorrelationId(self.sent), Arc::new(request));
         let until = now + self.setup.config.request_timeout;
-        let asked = Asked { call, key, correlation, request, until };
-        let mut lines = self.lines.iter_mut();
-        if let Some((conn, line)) = lines.find(|(_, line)| line.to == to && line.asked.is_none()) {
-            asked.send(*conn, out);
-            line.asked = Some(asked);
+        let in_flight = InFlight { call, key, correlation, request, until };
+        let mut connections = self.connections.iter_mut();
+        if let Some((conn, connection)) = connections
+            .find(|(_, connection)| connection.to == to && connection.in_flight.is_none())
+        {
+            in_flight.send(*conn, out);
+            connection.in_flight = Some(in_flight);
             return;
         }
-        if self.lines.len() >= LINES
+        if self.connections.len() >= MAX_CONNECTIONS
             && let Some((conn, _)) = self.deadlines().min_by_key(|(_, until)| *until)
         {
             out.push(Effect::Close { conn });
@@ -121,54 +131,62 @@ impl Operator {
         }
         let conn = ConnId::outbound(SPACE, self.sent.into());
         out.push(Effect::Connect { conn, to: to.clone() });
-        self.lines.insert(conn, Line { to, asked: Some(asked) });
+        self.connections.insert(conn, Connection { to, in_flight: Some(in_flight) });
     }
 
     fn deadlines(&self) -> impl Iterator<Item = (ConnId, Instant)> {
-        self.lines.iter().filter_map(|(conn, line)| Some((*conn, line.asked.as_ref()?.until)))
+        self.connections
+            .iter()
+            .filter_map(|(conn, connection)| Some((*conn, connection.in_flight.as_ref()?.until)))
     }
 
-    fn answered(&mut self, asked: Asked, response: Arc<Response>, out: &mut Effects) {
+    fn on_response(&mut self, in_flight: InFlight, response: Arc<Response>, out: &mut Effects) {
         if let Response::FindCoordinator(found) = &*response {
             let endpoint = found.coordinators.first().and_then(|it| it.endpoint.clone());
-            self.coordinators.extend(endpoint.map(|endpoint| (asked.key, endpoint)));
+            self.coordinators.extend(endpoint.map(|endpoint| (in_flight.key, endpoint)));
         } else if errors(&response).first() == Some(&ErrorCode::NotCoordinator) {
-            self.coordinators.remove(&asked.key);
+            self.coordinators.remove(&in_flight.key);
         }
-        out.push(Effect::Return { call: asked.call, outcome: Outcome::Answered(response) });
+        out.push(Effect::Return { call: in_flight.call, outcome: Outcome::Answered(response) });
     }
 
     fn closed(&mut self, now: Instant, conn: ConnId, out: &mut Effects) {
-        let Some(asked) = self.lines.remove(&conn).and_then(|line| line.asked) else { return };
-        self.coordinators.remove(&asked.key);
+        let Some(in_flight) =
+            self.connections.remove(&conn).and_then(|connection| connection.in_flight)
+        else {
+            return;
+        };
+        self.coordinators.remove(&in_flight.key);
         self.next_search = now + BACKOFF;
         let outcome = Outcome::Unknown(ErrorCode::NetworkException);
-        out.push(Effect::Return { call: asked.call, outcome });
+        out.push(Effect::Return { call: in_flight.call, outcome });
     }
 }
 
 impl Machine for Operator {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are the admin client's")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the admin client handles all other inputs")]
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         if let Input::Call { call, op } = &input
             && let Op::Admin(request) = &**op
             && let Some(key) = key_of(request)
         {
-            return self.ask(now.mono, *call, key, request, out);
+            return self.send_fuzzed(now.mono, *call, key, request, out);
         }
         match input {
             Input::Opened { conn } if conn.space() == SPACE => {
-                if let Some(asked) = self.lines.get(&conn).and_then(|line| line.asked.as_ref()) {
-                    asked.send(conn, out);
+                if let Some(in_flight) =
+                    self.connections.get(&conn).and_then(|connection| connection.in_flight.as_ref())
+                {
+                    in_flight.send(conn, out);
                 }
             }
             Input::Closed { conn } if conn.space() == SPACE => self.closed(now.mono, conn, out),
             Input::Response { conn, correlation, response } if conn.space() == SPACE => {
-                let line = self.lines.get_mut(&conn);
-                let asked =
-                    line.and_then(|it| it.asked.take_if(|it| it.correlation == correlation));
-                if let Some(asked) = asked {
-                    self.answered(asked, response, out);
+                let connection = self.connections.get_mut(&conn);
+                let in_flight = connection
+                    .and_then(|it| it.in_flight.take_if(|it| it.correlation == correlation));
+                if let Some(in_flight) = in_flight {
+                    self.on_response(in_flight, response, out);
                 }
             }
             other => self.admin.step(now, other, out),

@@ -1,4 +1,4 @@
-//! Reads how many servers faults may take away at a time, so that the others can go on.
+//! Reads `[fault_budget]`.
 
 use super::read::{Table, u32_of};
 use super::require::{Requirement, requirements};
@@ -7,59 +7,62 @@ use super::text::Error;
 use super::topics::Topic;
 use super::workload::WorkloadSettings;
 
-/// How many servers faults may take away at a time.
+/// How many servers faults may make unavailable at the same time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Atlas {
-    /// Off: there is no limit, and only safety is checked. None: on, or what a swarm draws.
+pub struct FaultBudget {
+    /// Whether the budget applies. If not, faults are unlimited and only safety is checked. `None`
+    /// means on, or drawn from the seed in a swarm.
     pub on: Option<bool>,
-    /// Brokers that may be away (down, paused, cut off) at the same time.
+    /// Brokers that may be unavailable (down, paused or isolated) at the same time.
     pub brokers: u32,
-    /// Controllers that may be away at the same time.
+    /// Controllers that may be unavailable at the same time.
     pub controllers: u32,
-    /// What a run has to have done, besides, if its faults keep to the limit.
+    /// Additional requirements for runs in which the budget applies.
     pub require: Vec<Requirement>,
 }
 
-/// Reads `[atlas]`.
-pub(super) fn atlas(
+/// Reads `[fault_budget]`.
+pub(super) fn fault_budget(
     root: &mut Table<'_>,
     cluster: &Servers,
     topics: &[Topic],
     workload: &WorkloadSettings,
-) -> Result<Atlas, Error> {
-    // By default, so many brokers may be away that each topic still takes writes, but at least one.
+) -> Result<FaultBudget, Error> {
+    // The default is the most brokers that every topic can lose and still accept writes, but at
+    // least one.
     let spare = |topic: &Topic| {
         let name = "min.insync.replicas";
         let given = topic.config.iter().find(|(known, _)| **known == *name);
         let min: u32 = given.and_then(|(_, value)| value.parse().ok()).unwrap_or(1);
         topic.replication_factor - min.clamp(1, topic.replication_factor)
     };
-    let mut atlas = Atlas {
+    let mut budget = FaultBudget {
         on: None,
         brokers: topics.iter().map(spare).min().unwrap_or(0).max(1),
         controllers: (cluster.controllers - 1) / 2,
         require: Vec::new(),
     };
-    let Some(mut table) = root.table("atlas")? else { return Ok(atlas) };
-    atlas.on = table.boolean("on")?;
+    let Some(mut table) = root.table("fault_budget")? else { return Ok(budget) };
+    budget.on = table.boolean("on")?;
     let place = table.place_of("require");
     let (require, limits) = requirements(&mut table, workload)?;
     if let Some(limit) = limits.first() {
-        let what = format!("{} <= {} here", limit.name, limit.at_most);
+        let what =
+            format!("the upper bound {} <= {} is not allowed here", limit.name, limit.at_most);
         return Err(table.error(
             "require",
             place,
             what,
-            "what may not happen holds for every run: move it to the first `require`",
+            "upper bounds apply to every run: move it to the top-level `require`",
         ));
     }
-    atlas.require = require;
+    budget.require = require;
     if let Some(brokers) = table.number("brokers", 0, 99)? {
-        atlas.brokers = u32_of(brokers);
+        budget.brokers = u32_of(brokers);
     }
     if let Some(controllers) = table.number("controllers", 0, 9)? {
-        atlas.controllers = u32_of(controllers);
+        budget.controllers = u32_of(controllers);
     }
     table.end()?;
-    Ok(atlas)
+    Ok(budget)
 }

@@ -1,16 +1,17 @@
-//! The faults that a scenario asks for. A run in which one never happens says nothing about it.
+//! The faults that a scenario requests. A run that misses one of them is undecided.
 
 use seedlog::time::Duration;
 use seedlog_sim_world::Fault;
 use seedlog_sim_world::value::Ratio;
 
+use super::environment::RatioRange;
 use super::model::Scenario;
-use super::surroundings::RatioRange;
 
 impl Scenario {
-    /// The faults that each run has to meet, each named once. A swarm asks for none, as it draws
-    /// its faults. `ghost` does not count either: it needs another fault to close a connection, and
-    /// says what becomes of messages that are under way on it.
+    /// Returns the faults that must occur in every run, without duplicates.
+    ///
+    /// A swarm requests none, because it draws its faults. `ghost` is not included: it only affects
+    /// messages in flight on a connection that another fault has closed.
     #[must_use]
     pub fn asks_for(&self) -> Vec<Fault> {
         if self.swarm {

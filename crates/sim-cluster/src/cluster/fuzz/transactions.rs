@@ -1,5 +1,5 @@
-//! Stray producers of both versions. Their transactions have partitions and offsets, but no
-//! records.
+//! Fuzzed requests of both transaction protocol versions. The transactions have partitions and
+//! offsets, but no records.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use seedlog::message::transaction::{
 };
 use seedlog::time::Duration;
 
-use super::{GROUPS, Stray};
+use super::{Fuzzer, GROUPS};
 
-/// The first is from before KIP-890, and the last is seldom used.
+/// Transactional ids. The first uses the protocol before KIP-890, and the last is rarely used.
 const IDS: [&str; 3] = ["stray.old\u{fdd0}", "stray.new\u{fdd0}", "stray.seldom\u{fdd0}"];
 
-impl<'a> Stray<'a> {
+impl<'a> Fuzzer<'a> {
     pub(super) fn producer(&mut self) -> Request {
         let usual = self.rng.pick(&IDS[..2]);
         let id = self.mostly(usual, &[IDS[2], IDS[2], ""]);
@@ -71,7 +71,7 @@ impl<'a> Stray<'a> {
         broker.transaction_coordinator(shard)?.entry(id).map(|entry| &**entry)
     }
 
-    /// The present session, or one like those before or after it.
+    /// Returns the current producer id and epoch, or a stale, future or unknown one.
     fn session(&mut self, id: &str) -> (ProducerId, ProducerEpoch) {
         let unknown = ProducerId(i64::MAX);
         let Some(entry) = self.entry(id) else { return (unknown, ProducerEpoch(0)) };
@@ -93,7 +93,7 @@ impl<'a> Stray<'a> {
         let session = self.session(id);
         let (producer_id, producer_epoch) =
             self.rng.pick(&[session, session, (ProducerId::NONE, ProducerEpoch::NONE)]);
-        // No transaction of a scenario may be open for longer than those of its producers.
+        // No transaction may stay open longer than those of the scenario's producers.
         let longest = self.view.scenario.producer.transaction_timeout;
         let usual = self.millis(&[50, 300, 60_000]).min(longest);
         let beyond = self.view.scenario.broker.transaction_max_timeout + Duration::from_millis(1);

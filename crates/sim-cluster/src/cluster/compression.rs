@@ -9,16 +9,17 @@ use seedlog_sim_check::codecs::CODECS;
 
 use crate::app::HostedApp;
 
-/// An input of a client, with its batches decompressed.
-pub fn opened(mut input: Input) -> Input {
+/// Decompresses the fetched batches in a client's input.
+pub fn decompress(mut input: Input) -> Input {
     if let Input::Response { response, .. } = &mut input {
-        // A batch that cannot be decompressed stays as it is: the consumer reports it.
+        // A batch that cannot be decompressed is left unchanged, and the consumer reports the
+        // error.
         let _ = open_fetched(response, CODECS);
     }
     input
 }
 
-/// Compresses the batches in what a client sends.
+/// Compresses the batches in a client's Produce requests.
 pub fn compress(compression: Compression, out: &mut Effects) {
     if compression == Compression::None {
         return;
@@ -34,7 +35,7 @@ pub fn compress(compression: Compression, out: &mut Effects) {
     }
 }
 
-/// An application whose producer compresses.
+/// Wraps an application to compress the batches that it produces.
 #[derive(Clone)]
 pub struct Compressing {
     pub app: Box<dyn HostedApp>,

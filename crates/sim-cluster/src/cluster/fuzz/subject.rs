@@ -1,4 +1,4 @@
-//! What requests to coordinators are about, and the errors in their answers.
+//! Extracts the keys from coordinator requests, and the errors from their responses.
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use seedlog::error::ErrorCode;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 
-/// The groups or transactional ids that a request names; none if it is for no coordinator.
+/// Returns the groups or transactional ids in a request, or `None` if it is not for a coordinator.
 #[must_use]
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are for no coordinator")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other requests are not for a coordinator")]
 pub fn subject(request: &Request) -> Option<(CoordinatorKind, Vec<&Arc<str>>)> {
     use CoordinatorKind::{Group, Transaction};
     Some(match request {
@@ -37,9 +37,9 @@ pub fn subject(request: &Request) -> Option<(CoordinatorKind, Vec<&Arc<str>>)> {
     })
 }
 
-/// The errors of a coordinator's answer, part by part.
+/// Returns the error code of each part of a coordinator's response.
 #[must_use]
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others come from no coordinator")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other responses are not from a coordinator")]
 pub fn errors(response: &Response) -> Vec<ErrorCode> {
     match response {
         Response::JoinGroup(it) => vec![it.error],

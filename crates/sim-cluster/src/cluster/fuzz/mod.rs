@@ -1,14 +1,15 @@
-//! Stray clients: members and producers that send what no well-behaved client does, between what
-//! is right. They have groups, transactional ids and a topic of their own, and are promised nothing
-//! but the protocol's answers (D11).
+//! Fuzzing clients: group members and transactional producers that mix valid and invalid requests.
 //!
-//! A request is drawn by its number and by what the coordinator has now, so that most are right and
-//! lead on to the next state.
+//! They use their own groups, transactional ids and topic. Only their responses are checked, for
+//! conformance to the protocol (D11).
+//!
+//! A request is generated from its number and from the current state of the coordinator, so most
+//! requests are valid and advance that state.
 
 mod classic;
 mod consumer;
-mod lines;
 mod offsets;
+mod operator;
 mod subject;
 mod transactions;
 
@@ -23,51 +24,52 @@ use seedlog::message::{Request, admin};
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-pub use self::lines::{Operator, SPACE};
+pub use self::operator::{Operator, SPACE};
 pub use self::subject::{errors, subject};
 use seedlog_sim_world::Seed;
 
 use super::View;
 
-/// `tool N` has so many requests of operators, then so many of stray members, and then those of
-/// stray producers.
+/// The size of each range of N in `tool N`. The ranges are admin requests, fuzzed group requests,
+/// and fuzzed transaction requests.
 pub const NUMBERS: u64 = 100_000;
 
-/// Their topic, which comes and goes. The names of their groups and ids begin with it.
-const STRAY: &str = "stray";
-/// Mostly with classic members, mostly with those of KIP-848, and mostly without any. Checkers
-/// know them by their last character: [`seedlog_sim_check::is_stray`].
+/// The topic of the fuzzing clients, which they create and delete. It is also the name of their
+/// random stream, and the prefix of their group and transactional ids.
+const NAME: &str = "stray";
+/// Groups with mostly classic members, mostly KIP-848 members, and mostly no members. Checkers
+/// recognize them by their last character: see [`seedlog_sim_check::is_stray`].
 const GROUPS: [&str; 3] = ["stray.classic\u{fdd0}", "stray.consumer\u{fdd0}", "stray.idle\u{fdd0}"];
 
-struct Stray<'a> {
+struct Fuzzer<'a> {
     view: View<'a>,
     rng: Rng,
 }
 
 #[must_use]
 pub fn request(number: u64, view: View<'_>) -> Request {
-    let mut stray = Stray { view, rng: Seed(number).stream(STRAY, 0, 0) };
+    let mut fuzzer = Fuzzer { view, rng: Seed(number).stream(NAME, 0, 0) };
     if number >= 2 * NUMBERS {
-        return stray.producer();
+        return fuzzer.producer();
     }
-    let (name, new_of_32) = match stray.rng.below(32) {
+    let (name, new_of_32) = match fuzzer.rng.below(32) {
         0 => ("", 16),
         1..=3 => (GROUPS[2], 16),
         4..=17 => (GROUPS[1], 26),
         _ => (GROUPS[0], 0),
     };
     let (name, is_idle) = (Arc::from(name), name == GROUPS[2]);
-    match stray.rng.below(32) {
-        0 => stray.topic(),
-        1..=3 => stray.describe(name),
-        4..=8 => stray.offsets(name),
-        9..=26 if is_idle => stray.offsets(name),
-        _ if stray.rng.chance(new_of_32, 32) || stray.rng.chance(1, 100) => stray.consumer(name),
-        _ => stray.classic(name),
+    match fuzzer.rng.below(32) {
+        0 => fuzzer.topic(),
+        1..=3 => fuzzer.describe(name),
+        4..=8 => fuzzer.offsets(name),
+        9..=26 if is_idle => fuzzer.offsets(name),
+        _ if fuzzer.rng.chance(new_of_32, 32) || fuzzer.rng.chance(1, 100) => fuzzer.consumer(name),
+        _ => fuzzer.classic(name),
     }
 }
 
-/// A member, as its requests name it.
+/// The fields that identify a member in a request.
 #[derive(Clone, Default)]
 struct Member {
     id: Arc<str>,
@@ -75,7 +77,7 @@ struct Member {
     generation: i32,
 }
 
-impl<'a> Stray<'a> {
+impl<'a> Fuzzer<'a> {
     fn mostly<T: Clone>(&mut self, right: T, wrong: &[T]) -> T {
         if self.rng.chance(1, 12) { self.rng.pick(wrong) } else { right }
     }
@@ -94,7 +96,7 @@ impl<'a> Stray<'a> {
         broker.group_coordinator(shard)?.inside().groups.get(name).map(|group| &**group)
     }
 
-    /// The members of a group, and the ids that it has given out.
+    /// Returns the members of a group, including pending member ids.
     fn members(&self, name: &str) -> Vec<Member> {
         let member = |id: &Arc<str>, instance: &Option<Arc<str>>, generation| Member {
             id: id.clone(),
@@ -115,7 +117,7 @@ impl<'a> Stray<'a> {
         }
     }
 
-    /// One of these, now and then with another id, instance id or generation.
+    /// Picks a member, and sometimes changes its id, instance id or generation.
     fn member(&mut self, of: &[Member]) -> Member {
         let mut member = if of.is_empty() { Member::default() } else { self.rng.pick(of) };
         match self.rng.below(32) {
@@ -133,10 +135,10 @@ impl<'a> Stray<'a> {
         self.rng.pick(&[None, None, Some("one"), Some("two")]).map(Arc::from)
     }
 
-    /// The scenario's first topic, and their own.
+    /// Returns the scenario's first topic and the fuzzing topic.
     fn topics(&self) -> [TopicName; 2] {
         let first = self.view.scenario.topics.first();
-        [first.map_or_else(|| STRAY.into(), |topic| topic.name.clone()), STRAY.into()]
+        [first.map_or_else(|| NAME.into(), |topic| topic.name.clone()), NAME.into()]
     }
 
     fn subscription(&mut self) -> Vec<TopicName> {
@@ -145,7 +147,7 @@ impl<'a> Stray<'a> {
         self.rng.pick(&[both.clone(), both, vec![first], vec![own], Vec::new()])
     }
 
-    /// A partition that may not exist.
+    /// Picks a partition, which may not exist.
     fn partition(&mut self) -> (TopicName, i32) {
         let topic = self.rng.pick(&self.topics());
         let count = i32::try_from(self.view.partitions_of(&topic).len()).unwrap_or(0);
@@ -153,9 +155,9 @@ impl<'a> Stray<'a> {
         (topic, self.mostly(index, &[-1, count]))
     }
 
-    /// Creates their topic, lets it grow, or deletes it.
+    /// Creates, grows or deletes the fuzzing topic, or lists groups.
     fn topic(&mut self) -> Request {
-        let (name, timeout) = (TopicName::from(STRAY), Duration::from_secs(1));
+        let (name, timeout) = (TopicName::from(NAME), Duration::from_secs(1));
         let count = i32::try_from(self.view.partitions_of(&name).len()).unwrap_or(0);
         if count == 0 {
             let topics = vec![admin::CreatableTopic {

@@ -1,5 +1,4 @@
-//! Stray members of KIP-848: they change their subscriptions, use patterns, and are slow to give
-//! partitions up.
+//! Fuzzed KIP-848 heartbeats. Members change subscriptions, use patterns, and delay revocations.
 
 use std::sync::Arc;
 
@@ -7,12 +6,12 @@ use seedlog::coordinator::group::inside::{CurrentValue, Kind};
 use seedlog::message::Request;
 use seedlog::message::consumer_group::{ConsumerGroupHeartbeatRequest, TopicPartitions};
 
-use super::{Member, Stray};
+use super::{Fuzzer, Member};
 
-/// The last is none, and the one before it is not valid.
+/// Subscription patterns. The last is empty, and the one before it is invalid.
 const PATTERNS: [&str; 5] = ["str.*", r"\Qstr\E.*", "orders", "(", ""];
 
-impl Stray<'_> {
+impl Fuzzer<'_> {
     pub(super) fn consumer(&mut self, group: Arc<str>) -> Request {
         let members = self.members(&group);
         let mut member = self.member(&members);
@@ -32,8 +31,8 @@ impl Stray<'_> {
         }
         let joins = member.generation == 0;
         let is_full = joins || self.rng.chance(1, 8);
-        let mut says = |of_8| is_full || self.rng.chance(of_8, 8);
-        let (says_timeout, says_topics, says_owned) = (says(1), says(1), says(5));
+        let mut includes = |of_8| is_full || self.rng.chance(of_8, 8);
+        let (has_timeout, has_topics, has_owned) = (includes(1), includes(1), includes(5));
         let mut beat = ConsumerGroupHeartbeatRequest {
             group,
             member: member.id,
@@ -42,14 +41,14 @@ impl Stray<'_> {
             rack: self.mostly(None, &[Some("east".into())]),
             client_id: self.mostly("s1", &["s2"]).into(),
             client_host: "here".into(),
-            rebalance_timeout: says_timeout.then(|| self.millis(&[100, 250, 600])),
-            subscribed_topics: says_topics.then(|| self.subscription()),
+            rebalance_timeout: has_timeout.then(|| self.millis(&[100, 250, 600])),
+            subscribed_topics: has_topics.then(|| self.subscription()),
             subscribed_regex: self.rng.chance(1, 10).then(|| self.rng.pick(&PATTERNS).into()),
             assignor: self.rng.chance(1, 8).then(|| self.rng.pick(&["uniform", "range"]).into()),
-            owned: says_owned.then(|| if joins { Vec::new() } else { self.owned(&current) }),
+            owned: has_owned.then(|| if joins { Vec::new() } else { self.owned(&current) }),
         };
         if self.rng.chance(1, if is_full { 4 } else { 16 }) {
-            self.spoil(&mut beat);
+            self.invalidate(&mut beat);
         }
         Request::ConsumerGroupHeartbeat(beat)
     }
@@ -61,15 +60,16 @@ impl Stray<'_> {
         group.members.get(id).map(|member| member.current.clone()).unwrap_or_default()
     }
 
-    /// What it was given, with or without what it has to give up; or nothing.
+    /// Returns the owned partitions: the assignment and some of the revoked ones, or occasionally
+    /// none.
     fn owned(&mut self, current: &CurrentValue) -> TopicPartitions {
         let kept = current.revoking.keys().take(self.rng.pick(&[0, 1, usize::MAX]));
         let all = current.assigned.keys().chain(kept).take(self.mostly(usize::MAX, &[0]));
         all.map(|(topic, index)| (*topic, vec![*index])).collect()
     }
 
-    /// Leaves one field out, or gives it a value that it may not have.
-    fn spoil(&mut self, beat: &mut ConsumerGroupHeartbeatRequest) {
+    /// Omits one field, or sets it to an invalid value.
+    fn invalidate(&mut self, beat: &mut ConsumerGroupHeartbeatRequest) {
         match self.rng.below(10) {
             0 => beat.member = "".into(),
             1 => beat.member_epoch = -3,
