@@ -151,7 +151,7 @@ fn named(all: &[Mutant], names: &[String]) -> Result<Vec<Mutant>, String> {
 /// Picks `each` mutants per module. The choice depends only on the seed and the mutants' names, so
 /// most of a sample stays the same when the core changes.
 fn sample(all: &[Mutant], each: usize, seed: u64) -> Vec<Mutant> {
-    let of_room = |module: &&str| {
+    let of_module = |module: &&str| {
         let mut some: Vec<Mutant> =
             all.iter().filter(|it| it.module() == *module).cloned().collect();
         some.sort_by_cached_key(|mutant| hash(&format!("{seed} {}", mutant.name)));
@@ -159,7 +159,7 @@ fn sample(all: &[Mutant], each: usize, seed: u64) -> Vec<Mutant> {
         some.sort_by_cached_key(|mutant| (mutant.file.clone(), mutant.line));
         some
     };
-    MODULES.iter().flat_map(of_room).collect()
+    MODULES.iter().flat_map(of_module).collect()
 }
 
 fn sweep(all: &[Mutant], args: &Sweep) -> Result<(), String> {
@@ -220,7 +220,7 @@ fn check(all: &[Mutant], each: usize, seed: u64) -> Result<u8, String> {
         let broken = search::failed_check(&case, mutant.number, &result);
         match broken.filter(|_| !baseline.report.is_red()) {
             Some(rule) => {
-                print_out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)))
+                print_out(&format!("{}\n    killed again by {rule}\n", row::describe(&mutant)));
             }
             None => moved.push(mutant),
         }
