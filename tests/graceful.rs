@@ -11,7 +11,7 @@ use seedlog_sim::scenario::Scenario;
 /// for the other two instances to take over.
 fn run(app: &str, kind: &str, seed: u64) -> Report {
     let text = format!(
-        "# What is done once, as long as nobody crashes.\n\
+        "# Without crashes, no record is reprocessed.\n\
          [[topics]]\nname = \"in\"\npartitions = 4\n\
          [[topics]]\nname = \"out\"\npartitions = 4\n\
          [broker]\ngroup.initial.rebalance.delay.ms = 500\ngroup.min.session.timeout.ms = 1000\n\
@@ -63,7 +63,7 @@ fn retry(seed: u64) -> Report {
     let topics = ["mail", "mail-retry-1", "mail-retry-2", "mail-retry-3", "mail-dlt", "handled"];
     let topics = topics.map(|name| format!("[[topics]]\nname = {name:?}\npartitions = 2\n"));
     let text = format!(
-        "# What is counted agrees with what is sent, as long as nothing is lost.\n{}\
+        "# Without faults, the counters match the records sent.\n{}\
          [broker]\ngroup.initial.rebalance.delay.ms = 500\ngroup.min.session.timeout.ms = 1000\n\
          [consumer]\nsession.timeout.ms = 3000\nheartbeat.interval.ms = 500\n\
          [workload]\nproducers = 0\nconsumers = 0\n\
