@@ -1,7 +1,8 @@
-//! Seats are sold to whoever asks first. The first clerk sells some of them twice, and the
-//! simulator finds out; the second one does not.
+//! Sells each seat to the first buyer who requests it. The first processor has a bug that sells
+//! some seats twice, which the simulator finds. The second one is correct.
 //!
-//! `cargo run --release --example seats` shows both; `cargo test --example seats` holds them to it.
+//! `cargo run --release --example seats` runs both, and `cargo test --example seats` asserts the
+//! results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use seedlog_sim::{Simulation, run::Report};
 
 const SCENARIO: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/seats.toml");
 
-/// Keeps in mind what it has sold.
+/// Tracks the sold seats in memory only.
 #[derive(Clone)]
 struct Forgetful {
     sales: TopicName,
@@ -26,15 +27,15 @@ struct Forgetful {
 impl Processor for Forgetful {
     fn process(&mut self, request: &ConsumedRecord, context: &mut Context<'_>) {
         let (Some(seat), Some(buyer)) = (&request.key, &request.value) else { return };
-        // The bug: whatever a process has in its mind is gone when it crashes, and unknown to the
-        // one that takes its partitions over.
+        // The bug: in-memory state is lost in a crash, and is not available to the instance that
+        // takes over the partitions.
         if self.sold.insert(seat.clone()) {
             context.emit(sale(&self.sales, seat, buyer));
         }
     }
 }
 
-/// Writes down what it has sold, in the transaction that sells it.
+/// Stores each sold seat in the state store, in the same transaction as the sale.
 #[derive(Clone)]
 struct Careful {
     sales: TopicName,
@@ -54,16 +55,16 @@ fn sale(topic: &TopicName, seat: &Bytes, buyer: &Bytes) -> SendRecord {
     SendRecord { topic: topic.clone(), ..keyed(seat.clone(), buyer.clone()) }
 }
 
-/// Buyers that ask for any of a hundred seats.
+/// Generates requests for random seats out of 100.
 #[derive(Clone, Default)]
 struct Requests {
     buyers: u64,
 }
 
 impl Feed for Requests {
-    fn next(&mut self, dice: &mut dyn Draw) -> Option<SendRecord> {
+    fn next(&mut self, rng: &mut dyn Draw) -> Option<SendRecord> {
         self.buyers += 1;
-        let seat = dice.under(100);
+        let seat = rng.under(100);
         Some(keyed(format!("seat {seat}"), format!("buyer {}", self.buyers)))
     }
 }
@@ -116,7 +117,7 @@ fn careful() -> Simulation {
     simulation(|setup| Careful { sales: setup.output() })
 }
 
-fn told(report: Option<Report>) -> String {
+fn describe(report: Option<Report>) -> String {
     match report {
         None => "no seat was sold twice".into(),
         Some(report) => match report.findings.first() {
@@ -127,8 +128,8 @@ fn told(report: Option<Report>) -> String {
 }
 
 fn main() {
-    println!("the forgetful clerk: {}", told(forgetful().first_failure(0..20)));
-    println!("the careful clerk:   {}", told(careful().first_failure(0..20)));
+    println!("the forgetful clerk: {}", describe(forgetful().first_failure(0..20)));
+    println!("the careful clerk:   {}", describe(careful().first_failure(0..20)));
 }
 
 #[cfg(test)]

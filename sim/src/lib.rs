@@ -39,12 +39,13 @@ pub use seedlog_sim_run::{delivery, execute, fault, run, workload};
 pub use seedlog_sim_world::{self as world, value};
 pub use simulation::Simulation;
 
-/// Runs a scenario file over a range of seeds, for use in a `#[test]`; or a [`Simulation`], with
-/// processors, feeds and invariants of one's own. `SEED=42 cargo test` runs that seed alone.
+/// Runs a scenario over a range of seeds, for use in a `#[test]`. Accepts a scenario file, or a
+/// [`Simulation`] with your own processors, feeds and invariants. `SEED=42 cargo test` runs only
+/// that seed.
 ///
 /// # Panics
-/// If the scenario cannot be read, or a run is not held: with its report, and the command that
-/// makes that run again.
+/// Panics if the scenario cannot be read or a run does not hold. The message contains the report
+/// and the command that reproduces the run.
 pub fn check(simulation: impl Into<Simulation>, seeds: Range<u64>) {
     simulation.into().check(seeds);
 }

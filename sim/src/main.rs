@@ -1,8 +1,8 @@
-//! The command `sim`.
+//! The `sim` command.
 
 use std::process::ExitCode;
 
-/// Most events make and drop a few small values.
+/// Most events allocate and free a few small values, so a fast allocator pays off.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

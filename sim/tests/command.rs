@@ -1,33 +1,35 @@
-//! The command `sim` as its users start it.
+//! End-to-end tests of the `sim` executable.
 
 use std::process::Command;
 
-/// The exit code, and what it has printed: first to the standard output.
+/// Runs `sim`, and returns its exit code and its stdout followed by its stderr.
 fn sim(line: &str, more: &[&str], environment: &[(&str, &str)]) -> (i32, String) {
     let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
     sim.args(line.split(' ')).args(more).env_clear().envs(environment.iter().copied());
     let output =
-        sim.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().expect("it starts");
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("it is text");
-    (output.status.code().expect("it ends by itself"), text)
+        sim.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).output().expect("sim starts");
+    let text =
+        String::from_utf8([output.stdout, output.stderr].concat()).expect("the output is UTF-8");
+    (output.status.code().expect("sim exits normally"), text)
 }
 
 fn file(name: &str, text: &str) -> String {
     let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    std::fs::create_dir_all(path.parent().expect("it is in a folder")).expect("it can be made");
-    std::fs::write(&path, text).expect("it can be written");
+    std::fs::create_dir_all(path.parent().expect("the path has a directory"))
+        .expect("the directory can be created");
+    std::fs::write(&path, text).expect("the file can be written");
     path.display().to_string()
 }
 
 #[test]
-fn a_run_ends_the_command_with_its_verdict() {
+fn the_exit_code_is_the_verdict() {
     for (defects, code) in [("defects=truncate-to-hw", 1), ("defects=none", 0)] {
         assert_eq!(sim("run scenarios/zoo/truncate-to-hw.toml --set", &[defects], &[]).0, code);
     }
 }
 
 #[test]
-fn the_parts_of_a_sweep_merge_into_the_whole_and_nothing_less_holds() {
+fn merged_shards_equal_the_sweep_and_missing_runs_fail() {
     let sweep = "sweep tests/released/few/few.toml --seeds 0..5 --json --fresh";
     let part = |commit: &str, index: &str| {
         sim(sweep, &[commit, "--shard", "auto/2"], &[("JOB_COMPLETION_INDEX", index)]).1
@@ -35,7 +37,7 @@ fn the_parts_of_a_sweep_merge_into_the_whole_and_nothing_less_holds() {
     let (first, second) = (part("c0ffee", "0"), part("c0ffee", "1"));
     let (one, other) = (file("one", &first), file("other", &second.replace('\n', "\r\n")));
     assert_eq!(sim("merge --json", &[&other, &one, &other], &[]), sim(sweep, &["c0ffee"], &[]));
-    for (text, code, said) in [
+    for (text, code, expected) in [
         (String::new(), 3, "2 of 5 runs are missing"),
         (second[..second.len() - 9].into(), 3, "1 of 5 runs are missing"),
         (
@@ -43,42 +45,47 @@ fn the_parts_of_a_sweep_merge_into_the_whole_and_nothing_less_holds() {
             1,
             "4 held, 1 violated",
         ),
-        (part("decade", "1"), 2, ":1: is of another sweep"),
-        (first.replace("\"digest\":\"", "\"digest\":\"0"), 2, "went otherwise in another part"),
+        (part("decade", "1"), 2, ":1: belongs to a different sweep"),
+        (
+            first.replace("\"digest\":\"", "\"digest\":\"0"),
+            2,
+            "has a different result in another shard",
+        ),
     ] {
-        let (ended, told) = sim("merge", &[&one, &file("third", &text)], &[]);
-        assert!(ended == code && told.contains(said), "{said}: {ended} {told}");
+        let (ended, output) = sim("merge", &[&one, &file("third", &text)], &[]);
+        assert!(ended == code && output.contains(expected), "{expected}: {ended} {output}");
     }
 }
 
 #[test]
-fn a_part_without_runs_says_so() {
-    let (code, told) = sim("sweep tests/released/few/few.toml --seeds 0..4 --shard 8/8", &[], &[]);
-    assert!(code == 0 && told.contains("nothing to run in this part"), "{code} {told}");
+fn an_empty_shard_prints_a_warning() {
+    let (code, output) =
+        sim("sweep tests/released/few/few.toml --seeds 0..4 --shard 8/8", &[], &[]);
+    assert!(code == 0 && output.contains("nothing to run in this shard"), "{code} {output}");
 }
 
 #[test]
-fn parts_of_scenarios_that_differ_are_not_merged_and_a_gap_is_in_the_report() {
+fn merge_rejects_changed_scenarios_and_reports_missing_runs() {
     let part = |folder: &str, text: &str, shard: &str| {
         let scenario = file(&format!("{folder}/same.toml"), text);
-        let told = sim("sweep --seeds 0..2 --json --shard", &[shard, &scenario], &[]).1;
-        file(&format!("{folder}/part"), &told)
+        let output = sim("sweep --seeds 0..2 --json --shard", &[shard, &scenario], &[]).1;
+        file(&format!("{folder}/part"), &output)
     };
     let text = "# A claim.\nphases.safety = \"1s\"\n";
     let first = part("first", text, "1/2");
     let windows = part("windows", &text.replace('\n', "\r\n"), "2/2");
     let mut noisy = std::fs::read(&windows).expect("just written");
     noisy.extend(b"caf\xe9 says the scheduler\n");
-    std::fs::write(&windows, noisy).expect("it is ours");
+    std::fs::write(&windows, noisy).expect("the file can be written");
     assert_eq!(sim("merge", &[&first, &windows], &[]).0, 0);
-    // As Windows PowerShell redirects it.
+    // Windows PowerShell redirects output as UTF-16.
     let wide = format!("\u{feff}{}", std::fs::read_to_string(&first).expect("just written"));
     let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    std::fs::write(&first, wide).expect("it is ours");
+    std::fs::write(&first, wide).expect("the file can be written");
     assert_eq!(sim("merge", &[&first, &windows], &[]).0, 0);
     let stale = part("stale", &text.replace("1s", "2s"), "2/2");
-    let (code, told) = sim("merge", &[&first, &stale], &[]);
-    assert!(code == 2 && told.contains("is of another sweep"), "{told}");
+    let (code, output) = sim("merge", &[&first, &stale], &[]);
+    assert!(code == 2 && output.contains("belongs to a different sweep"), "{output}");
     let report = file("gap.xml", "");
     assert_eq!(sim("merge --junit", &[&report, &first], &[]).0, 3);
     let report = std::fs::read_to_string(report).expect("just written");
@@ -87,10 +94,10 @@ fn parts_of_scenarios_that_differ_are_not_merged_and_a_gap_is_in_the_report() {
 }
 
 #[test]
-fn a_share_of_undecided_runs_may_be_let_pass() {
-    let told = sim("sweep tests/released/few/few.toml --seeds 0..5 --json", &[], &[]).1;
+fn a_share_of_undecided_runs_can_be_tolerated() {
+    let output = sim("sweep tests/released/few/few.toml --seeds 0..5 --json", &[], &[]).1;
     let with = |name, verdict| {
-        file(name, &told.replacen("\"verdict\":\"held\"", &format!("\"verdict\":{verdict:?}"), 1))
+        file(name, &output.replacen("\"verdict\":\"held\"", &format!("\"verdict\":{verdict:?}"), 1))
     };
     let (undecided, violated) = (with("undecided", "undecided"), with("violated", "violated"));
     for (percent, part, code) in
@@ -109,39 +116,109 @@ fn a_share_of_undecided_runs_may_be_let_pass() {
 fn a_cluster_that_does_not_boot_has_not_recovered() {
     let text = "# A claim.\nphases.safety = \"1s\"\ncluster.controllers = 1";
     let crashes = |boot| sim("crashes --images 1 --set", &[boot, &file("boot.toml", text)], &[]);
-    let (code, told) = crashes("phases.boot=100ms");
-    assert!(code == 2 && told.contains("even without a crash the cluster did not boot"), "{told}");
-    let (code, told) = crashes("phases.boot=3s");
-    assert!(code == 3 && told.contains("seen:  the cluster did not boot"), "{told}");
+    let (code, output) = crashes("phases.boot=100ms");
+    assert!(
+        code == 2 && output.contains("even without a crash the cluster did not boot"),
+        "{output}"
+    );
+    let (code, output) = crashes("phases.boot=3s");
+    assert!(code == 3 && output.contains("observed: the cluster did not boot"), "{output}");
 }
 
 #[test]
-fn of_the_zoo_only_a_violation_fails_a_sweep() {
-    for (require, code, said) in
+fn a_zoo_run_fails_a_sweep_only_if_violated() {
+    for (require, code, expected) in
         [("acked >= 9999", 0, "1 undecided"), ("acked <= 0", 1, "1 violated")]
     {
         let text = format!(
             "# A claim.\ndefects = [\"kraft-no-flush\"]\nrequire = [{require:?}]\nphases.safety = \"1s\""
         );
         let zoo = file("zoo/one.toml", &text).replace("one.toml", "");
-        let (ended, told) =
+        let (ended, output) =
             sim("sweep tests/released/few/few.toml --seeds 0..1 --zoo", &[&zoo], &[]);
-        assert!(ended == code && told.contains(said), "{told}");
+        assert!(ended == code && output.contains(expected), "{output}");
     }
 }
 
 #[test]
-fn crashes_find_a_bug_of_recovery_in_a_run_without_faults() {
+fn crashes_finds_a_recovery_bug_in_a_run_without_faults() {
     let quiet = file(
         "quiet.toml",
         "# A claim.\nphases.safety = \"1s\"\nworkload.every = \"200ms\"\ncluster.controllers = 1\ntopic.min.insync.replicas = 2",
     );
     let crashes = |defects| sim("crashes --images 4 --set", &[defects, &quiet], &[]);
-    let (code, told) = crashes("defects=none");
-    assert!(code == 0 && told.contains(" recovered"), "{told}");
-    let (code, told) = crashes("defects=torn-tail-no-crc");
-    assert!(code == 1 && told.contains("loses power before it"), "{told}");
-    let (_, again) = told.lines().find_map(|line| line.split_once(" --seed ")).expect("a command");
-    let (code, told) = sim(&format!("crashes --seed {again}"), &[&quiet], &[]);
-    assert!(code == 1 && told.contains(" 1 violated") && told.contains("starts again"), "{told}");
+    let (code, output) = crashes("defects=none");
+    assert!(code == 0 && output.contains(" recovered"), "{output}");
+    let (code, output) = crashes("defects=torn-tail-no-crc");
+    assert!(code == 1 && output.contains("loses power before it"), "{output}");
+    let (_, again) =
+        output.lines().find_map(|line| line.split_once(" --seed ")).expect("a command");
+    let (code, output) = sim(&format!("crashes --seed {again}"), &[&quiet], &[]);
+    assert!(
+        code == 1 && output.contains(" 1 violated") && output.contains("starts again"),
+        "{output}"
+    );
+}
+
+/// Returns whether a text contains the code of any check as a word.
+fn has_check_code(text: &str) -> bool {
+    let mut words = text.split(|c: char| !c.is_alphanumeric());
+    words.any(|word| seedlog_sim::check::Check::ALL.iter().any(|check| check.code() == word))
+}
+
+fn has_row(text: &str, label: &str) -> bool {
+    text.lines().any(|line| line.starts_with(&format!("{label} ")))
+}
+
+#[test]
+fn run_and_replay_print_codes_and_counters_only_with_verbose() {
+    let recording = file("verbose.toml", "");
+    for line in ["run tests/released/few/few.toml --record", "replay"] {
+        let (code, text) = sim(line, &[&recording], &[]);
+        assert!(code == 0 && !has_check_code(&text), "{text}");
+        assert!(["records", "faults", "checked"].iter().all(|it| has_row(&text, it)), "{text}");
+        assert!(text.contains("ordering per partition: ") && text.contains(" 0 lost"), "{text}");
+        let verbose = sim(line, &[&recording, "-v"], &[]).1;
+        assert!(has_check_code(&verbose) && has_row(&verbose, "checked"), "{verbose}");
+        for label in ["digest", "operations", "checks"] {
+            assert!(has_row(&verbose, label) && !has_row(&text, label), "{label}");
+        }
+    }
+}
+
+#[test]
+fn a_violation_is_described_in_words_and_ends_with_the_command_that_reproduces_it() {
+    let run = "run scenarios/zoo/truncate-to-hw.toml --seed 1";
+    for flags in [&[][..], &["--verbose"], &["--trace"]] {
+        let (code, text) = sim(run, flags, &[]);
+        let property = text.lines().nth(2).and_then(|line| line.strip_prefix("violated "));
+        let first_word = property.and_then(|it| it.split_whitespace().next());
+        assert!(code == 1 && first_word.is_some_and(|word| !has_check_code(word)), "{text}");
+        assert!(text.contains("(R4") && text.ends_with(&format!("\nsim {run}\n")), "{text}");
+    }
+}
+
+#[test]
+fn sweep_and_merge_print_the_same_totals_and_coverage_only_with_verbose() {
+    let sweep = "sweep tests/released/few/few.toml --seeds 0..2";
+    let shard = file("totals", &sim(sweep, &["--json"], &[]).1);
+    let totals = |text: &str| text.split_once("\nfaults ").expect("a faults row").1.to_owned();
+    for (flags, is_verbose) in [(&[][..], false), (&["--verbose"], true)] {
+        let swept = sim(sweep, flags, &[]).1;
+        assert!(swept.contains("ordering per partition: "), "{swept}");
+        assert_eq!(swept.contains("coverage points"), is_verbose, "{swept}");
+        assert_eq!(has_check_code(&swept), is_verbose, "{swept}");
+        // A shard that is given twice counts once.
+        let merged = sim("merge", &[flags, &[&shard, &shard]].concat(), &[]).1;
+        assert_eq!(totals(&merged), totals(&swept));
+    }
+}
+
+#[test]
+fn completions_list_commands_and_flags() {
+    for shell in ["bash", "zsh", "fish"] {
+        let (code, script) = sim("completions", &[shell], &[]);
+        assert!(code == 0 && script.contains("sweep") && script.contains("branches"), "{script}");
+    }
+    assert_eq!(sim("completions cmd", &[], &[]).0, 2);
 }

@@ -11,14 +11,14 @@ use seedlog_sim_cluster::scenario::Scenario;
 use crate::run::{Finding, Format, Line, Recording, Report, Run, Trace, Verdict};
 
 thread_local! {
-    /// Where and why this thread panicked last.
+    /// The message and location of this thread's last panic.
     static PANIC: Cell<Option<String>> = const { Cell::new(None) };
-    /// Whether this thread runs something whose panic is a finding.
+    /// Whether this thread is inside [`caught`].
     static CATCHES: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` and catches a panic, which is a finding and must not end the process. Its message is
-/// kept for the report and not printed. Panics outside of `work` are printed as usual.
+/// Runs `work` and catches a panic, so that it can be reported as a finding. The panic message is
+/// saved for the report and not printed. Panics outside `work` are printed as usual.
 pub fn caught<R>(work: impl FnOnce() -> R) -> std::thread::Result<R> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -27,7 +27,7 @@ pub fn caught<R>(work: impl FnOnce() -> R) -> std::thread::Result<R> {
             if !CATCHES.get() {
                 return others(info);
             }
-            let text = words(info.payload());
+            let text = panic_message(info.payload());
             let place = info.location().map(|l| format!(" at {}:{}", l.file(), l.line()));
             PANIC.set(Some(format!("{text}{}", place.unwrap_or_default())));
         }));
@@ -38,41 +38,41 @@ pub fn caught<R>(work: impl FnOnce() -> R) -> std::thread::Result<R> {
     result
 }
 
-/// Runs to the end, or to a panic.
+/// Runs a scenario with one seed until it ends or panics.
 #[must_use]
 pub fn execute(scenario: &Arc<Scenario>, seed: u64) -> Report {
     finish(Run::new(scenario, seed, true))
 }
 
-/// Runs on to the end, or to a panic.
+/// Continues a run until it ends or panics.
 #[must_use]
 pub fn finish(run: Run) -> Report {
-    finish_while(run, |_| true).expect("nobody ends it before")
+    finish_while(run, |_| true).expect("the run is never canceled")
 }
 
-/// Runs on to the end, or to a panic. `agrees` is asked before every event; if it ends the run,
-/// there is no report.
+/// Continues a run until it ends or panics. Calls `proceed` before every event, and returns `None`
+/// if that cancels the run.
 #[must_use]
-pub fn finish_while(mut run: Run, agrees: impl Fn(&Run) -> bool) -> Option<Report> {
-    match caught(|| while agrees(&run) && run.step() {}) {
+pub fn finish_while(mut run: Run, proceed: impl Fn(&Run) -> bool) -> Option<Report> {
+    match caught(|| while proceed(&run) && run.step() {}) {
         Ok(()) => run.is_over().then(|| run.report()),
         Err(payload) => Some(panicked(&run, &*payload)),
     }
 }
 
-/// Where and why it panicked that was [`caught`].
+/// Returns the message and location of a panic that [`caught`] caught.
 pub fn why_panicked(payload: &(dyn Any + Send)) -> String {
-    PANIC.take().unwrap_or_else(|| words(payload))
+    PANIC.take().unwrap_or_else(|| panic_message(payload))
 }
 
-/// The message of a panic.
-fn words(payload: &(dyn Any + Send)) -> String {
+/// Returns the message of a panic.
+fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<&str>().map(ToString::to_string);
     let text = text.or_else(|| payload.downcast_ref::<String>().cloned());
-    text.unwrap_or_else(|| "a panic without words".into())
+    text.unwrap_or_else(|| "a panic without a message".into())
 }
 
-/// The report of a run that panicked.
+/// Builds the report of a run that panicked.
 #[must_use]
 pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
     let mut report = run.report();
@@ -92,13 +92,14 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
         claim: claim.into(),
         at_ms: report.simulated_ms,
         event: report.events,
+        subject: seedlog_sim_check::Subject::from_text(&detail),
         detail,
     };
     report.findings.insert(0, finding);
     report
 }
 
-/// How many events lie between two checkpoints of a recording.
+/// The number of events between two checkpoints of a recording.
 pub const CHECKPOINT: u64 = 1_000;
 
 /// Runs to the end and records all decisions.
@@ -126,10 +127,10 @@ pub fn record(scenario: &Arc<Scenario>, text: String, seed: u64) -> (Report, Rec
     (report, recording)
 }
 
-/// Carries out a recording that was changed, and writes down what comes of it now.
+/// Replays a modified recording, and updates its checkpoints, verdict and digest.
 ///
 /// # Errors
-/// Its scenario can no longer be read.
+/// Fails if the recorded scenario cannot be parsed.
 pub fn observe_again(recording: Recording) -> Result<(Report, Recording), String> {
     let run = Run::replaying(recording.clone(), None);
     let (report, checkpoints) = observe(&mut run.map_err(|error| error.to_string())?);
@@ -144,7 +145,7 @@ pub fn observe_again(recording: Recording) -> Result<(Report, Recording), String
     Ok((report, recording))
 }
 
-/// Runs to the end, and keeps the digests on the way.
+/// Runs to the end, and collects a digest at every checkpoint.
 fn observe(run: &mut Run) -> (Report, Vec<(u64, String)>) {
     let mut checkpoints = Vec::new();
     let result = caught(|| {
@@ -163,14 +164,15 @@ fn observe(run: &mut Run) -> (Report, Vec<(u64, String)>) {
     (report, checkpoints)
 }
 
-/// What led to the first finding, from a repetition of the run, as lines of text.
+/// Returns the failure timeline of the first finding. `run` must be a fresh copy of the reported
+/// run.
 #[must_use]
 pub fn around(run: Run, report: &Report) -> Vec<String> {
     let Some(finding) = report.findings.first() else { return Vec::new() };
     narrated(run).story(Some(finding), &[], STORY).iter().map(Line::print).collect()
 }
 
-/// A run at its end, which can tell its story.
+/// Runs to the end while collecting the data for a failure timeline.
 #[must_use]
 pub fn narrated(mut run: Run) -> Run {
     run.narrate();
@@ -178,20 +180,21 @@ pub fn narrated(mut run: Run) -> Run {
     run
 }
 
-/// Runs on while `goes_on` says so, to the end or to a panic at most, and tells how things are
-/// then.
+/// Continues a run while `proceed` returns true, until it ends or panics. Returns the report at
+/// that point.
 #[must_use]
-pub fn advance(run: &mut Run, mut goes_on: impl FnMut(&mut Run) -> bool) -> Report {
-    match caught(|| while goes_on(run) && run.step() {}) {
+pub fn advance(run: &mut Run, mut proceed: impl FnMut(&mut Run) -> bool) -> Report {
+    match caught(|| while proceed(run) && run.step() {}) {
         Ok(()) => run.report(),
         Err(payload) => panicked(run, &*payload),
     }
 }
 
-/// How many lines a story has at most.
+/// The maximum number of lines in a failure timeline.
 pub const STORY: usize = 20;
 
-/// The events before the first finding, one by one, from a repetition of the run.
+/// Returns the trace of the last events before the first finding. `run` must be a fresh copy of the
+/// reported run.
 #[must_use]
 pub fn events_before(mut run: Run, report: &Report) -> Vec<String> {
     const BEFORE: u64 = 12;
@@ -204,7 +207,7 @@ pub fn events_before(mut run: Run, report: &Report) -> Vec<String> {
     lines.into_iter().map(|line| run.view().name_topics(line)).collect()
 }
 
-/// Runs on to event `to`, or to the end. Writes the trace as it goes, then the findings.
+/// Continues a run until event `to` or the end. Writes the trace as it goes, then the findings.
 pub fn trace(mut run: Run, to: u64, mut write: impl FnMut(&str)) -> Report {
     let result = caught(|| {
         while run.world.events() <= to && run.step() {
@@ -233,7 +236,8 @@ fn drain(run: &mut Run, write: &mut impl FnMut(&str)) {
     }
 }
 
-/// The number of events after which the digests of two runs differ; none if they never do.
+/// Returns the number of events after which the digests of two runs differ, or `None` if they never
+/// do.
 #[must_use]
 pub fn first_difference(mut one: Run, mut other: Run) -> Option<u64> {
     loop {

@@ -1,116 +1,129 @@
-//! Prints reports as text. The same report always gives the same bytes.
+//! Formats reports as text. The same report always gives the same bytes.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
 
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_check::Check;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
+use seedlog_sim_world::Fault;
 
-use crate::delivery::{self, Percentiles, Statement};
-use crate::run::{Report, Verdict, holes};
+use crate::delivery::{self, Percentiles, Statement, counted, thousands};
+use crate::run::{Finding, Report, Verdict, known_issues};
 
-/// Exit code of a wrong command line or a bad scenario.
+/// Exit code for an invalid command line or scenario.
 pub const USAGE: u8 = 2;
 
-/// Writes to stdout. A closed pipe only ends the output. After any other error (a full disk) the
-/// process exits with an error, as the result is lost.
+/// Width of the label column.
+const LABEL: usize = 12;
+/// Column at which text wraps.
+const WIDTH: usize = 100;
+/// How many events before a violation the suggested `sim trace` command starts.
+const TRACED: u64 = 100;
+/// Maximum number of violations in a verbose report.
+const VIOLATIONS: usize = 5;
+
+/// Writes to stdout. A closed pipe is ignored. Any other error, such as a full disk, exits the
+/// process with [`USAGE`], because the result would be lost.
 pub fn out(text: &str) {
     let mut stdout = std::io::stdout().lock();
     let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
     if let Err(error) = written
         && error.kind() != std::io::ErrorKind::BrokenPipe
     {
-        eprintln!("sim: the result cannot be written: {error}; free the disk or name another file");
+        eprintln!("sim: cannot write the output: {error}; free disk space or choose another file");
         std::process::exit(i32::from(USAGE));
     }
 }
 
-/// A report. Of a run that breaks a promise it has only that, and the lines that led to it.
+/// Formats the default report: the verdict, the delivery report, the faults and the checked
+/// properties. For a violated run it shows the first violation and `timeline`, the events that led
+/// to it.
 #[must_use]
-pub fn report(report: &Report, around: &[String]) -> String {
-    let Some(finding) = report.findings.first() else { return in_full(report, around) };
+pub fn report(report: &Report, timeline: &[String]) -> String {
+    let finding = report.findings.first();
     let mut text = heading(report);
-    if finding.is_of_claims() {
-        text.push_str(&happened(report));
-    } else {
-        let _ = writeln!(text, "seen       {}", finding.detail);
+    match finding {
+        Some(finding) if !finding.is_of_claims() => {
+            text += &unwrapped_row("observed", &finding.detail);
+        }
+        Some(_) => text += &records(report),
+        None => text += &(records(report) + &latencies(report)),
     }
-    text + &holes::of_run(report) + &before(around) + &commands(report)
+    text += &faults(&report.faults);
+    text += &fault_budget(report);
+    text += &known_issues::of_run(report);
+    if finding.is_none() {
+        text += &checked(&check_counts(report));
+    }
+    text + &failure_timeline(timeline) + &commands(report)
+}
+
+/// Formats the verbose report, which adds the digest, counters, drawn values, coverage points, the
+/// count of each check by its code, and further violations.
+#[must_use]
+pub fn in_full(report: &Report, timeline: &[String]) -> String {
+    let Report { ok, fail, info, leaders, controllers, .. } = report;
+    let checks = check_counts(report);
+    let mut text = heading(report) + &records(report) + &latencies(report);
+    text += &faults(&report.faults);
+    text += &fault_budget(report);
+    text += &known_issues::of_run(report);
+    text += &checked(&checks);
+    text += &row("digest", &report.digest);
+    text += &row("operations", &format!("{ok} ok, {fail} failed, {info} unknown"));
+    text +=
+        &row("elections", &format!("{leaders} partition leaders, {controllers} quorum leaders"));
+    text += &list_row("drawn", report.drawn.iter().map(|(key, value)| format!("{key}={value}")));
+    // These are the names that `require` accepts.
+    let faults = report.faults.iter().map(|(name, count)| format!("fault.{name} {count}"));
+    text += &list_row("counters", pairs(&report.counters).chain(faults));
+    text += &list_row("coverage", pairs(&report.sometimes));
+    text += &checks_by_code(&checks);
+    for finding in report.findings.iter().take(VIOLATIONS) {
+        let event = match finding.is_of_claims() {
+            // Claims are evaluated at the end of the run, not at an event.
+            true => String::new(),
+            false => format!("event {} ", finding.event),
+        };
+        let (property, at) = (property(finding), seconds(finding.at_ms));
+        let _ = writeln!(text, "\n{property}\n  {event}at {at}: {}", finding.detail);
+    }
+    if report.findings.len() > VIOLATIONS {
+        let _ = writeln!(text, "\n... and {} more", report.findings.len() - VIOLATIONS);
+    }
+    text + &failure_timeline(timeline) + &commands(report)
 }
 
 fn heading(report: &Report) -> String {
-    let mut text = String::new();
-    let name = report.verdict.name();
-    let _ = writeln!(text, "{}: {}", report.scenario, report.claim);
-    let _ = writeln!(
-        text,
-        "seed {}: {name}{} after {} events, {} simulated",
+    let mut text = format!(
+        "{}: {}\nseed {}: {}{} after {}, {} simulated\n",
+        report.scenario,
+        report.claim,
         report.seed,
+        report.verdict.name(),
         if report.verdict == Verdict::Panicked { " (panic)" } else { "" },
-        report.events,
+        counted(report.events, "event"),
         seconds(report.simulated_ms)
     );
-    if let Some(finding) = report.findings.first() {
-        let broken = format!("{} {}: {}", finding.code, finding.name, finding.claim);
-        let _ = writeln!(text, "broken     {}", wrapped(&broken));
+    text.extend(report.findings.first().map(|finding| row("violated", &property(finding))));
+    if !report.why.is_empty() {
+        text += &unwrapped_row("reason", &report.why);
     }
     text
 }
 
-/// A report with all its figures and findings.
+/// Describes the violated property in words, followed by its code and name for look-up.
 #[must_use]
-pub fn in_full(report: &Report, around: &[String]) -> String {
-    let mut text = heading(report) + &happened(report) + &latencies(report);
-    let _ = writeln!(text, "digest     {}", report.digest);
-    let _ = writeln!(
-        text,
-        "operations {} ok, {} failed, {} unknown; {} acknowledged, {} consumed",
-        report.ok, report.fail, report.info, report.acked, report.consumed
-    );
-    let _ = writeln!(
-        text,
-        "elections  {} partition leaders, {} quorum leaders",
-        report.leaders, report.controllers
-    );
-    if !report.drawn.is_empty() {
-        let drawn = report.drawn.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let _ = writeln!(text, "drawn      {}", listed(drawn));
-    }
-    if !report.counters.is_empty() {
-        let _ = writeln!(text, "counted    {}", pairs(&report.counters));
-    }
-    let _ = writeln!(text, "faults     {}", pairs(&report.faults));
-    text.push_str(&atlas(report));
-    if !report.sometimes.is_empty() {
-        let _ = writeln!(text, "reached    {}", pairs(&report.sometimes));
-    }
-    text.push_str(&holes::of_run(report));
-    text.push_str(&checks(report));
-    if !report.why.is_empty() {
-        let _ = writeln!(text, "why        {}", report.why);
-    }
-    for finding in report.findings.iter().take(5) {
-        let _ = writeln!(text);
-        let _ = writeln!(text, "{} {}: {}", finding.code, finding.name, finding.claim);
-        let at = seconds(finding.at_ms);
-        let event = match finding.is_of_claims() {
-            // Claims are judged at the end of the run, not at an event.
-            true => String::new(),
-            false => format!("event {} ", finding.event),
-        };
-        let _ = writeln!(text, "  {event}at {at}: {}", finding.detail);
-    }
-    if report.findings.len() > 5 {
-        let _ = writeln!(text, "\n.. and {} more", report.findings.len() - 5);
-    }
-    text + &before(around) + &commands(report)
+pub fn property(finding: &Finding) -> String {
+    format!("{} ({} {})", finding.claim, finding.code, finding.name)
 }
 
-/// The commands that go on from a run that is not held. The last makes it again.
+/// Suggests commands for a run that did not hold. The last one reproduces the run.
 fn commands(report: &Report) -> String {
     if report.verdict == Verdict::Held {
         return String::new();
     }
-    // A test of somebody's own is repeated by another command: `sim` does not know its code.
+    // A user's own test has a different command, because `sim` does not contain its code.
     let next = report.repro.strip_prefix("sim run ").zip(report.findings.first());
     let next = next.map(|(run, finding)| {
         let from = match finding.is_of_claims() {
@@ -118,178 +131,288 @@ fn commands(report: &Report) -> String {
             false => format!(" --from {}", finding.event.saturating_sub(TRACED)),
         };
         format!(
-            "sim explain {run} --html why.html\nsim shrink {run} --script repro.toml\n\
-             sim trace {run}{from}\n"
+            "To investigate:\nsim explain {run} --html why.html\n\
+             sim shrink {run} --script repro.toml\nsim trace {run}{from}\n\n"
         )
     });
-    format!("\n{}{}\n", next.unwrap_or_default(), report.repro)
+    format!("\n{}To reproduce:\n{}\n", next.unwrap_or_default(), report.repro)
 }
 
-/// So many events before a finding are worth a first look.
-const TRACED: u64 = 100;
-
-/// Which faults the atlas kept away.
-fn atlas(report: &Report) -> String {
+/// Reports whether the fault budget was disabled or blocked any faults.
+fn fault_budget(report: &Report) -> String {
     let mut text = String::new();
     if report.held_back > 0 {
-        let _ = writeln!(
-            text,
-            "held back  {} times somebody was to go for good whom the others need\n           \
-             ([atlas] on = false lets that happen)",
-            report.held_back
-        );
+        let blocked = counted(report.held_back, "permanent fault");
+        let hint = "set fault_budget.on = false to allow such faults";
+        text += &row("budget", &format!("the fault budget blocked {blocked}; {hint}"));
     }
     if !report.atlas_on {
-        let _ = writeln!(text, "atlas      off: any fault goes, only safety is checked");
+        text += &row("budget", "off: faults are not limited, and only safety is checked");
     }
     text
 }
 
-/// Which promises were checked, and for which nothing happened that could be checked.
-fn checks(report: &Report) -> String {
+/// Describes the injected faults, given their names and counts.
+#[must_use]
+pub fn faults(counts: &[(String, u64)]) -> String {
+    if counts.is_empty() {
+        return row("faults", "none");
+    }
+    let described = counts.iter().map(|(name, count)| {
+        let fault = Fault::ALL.iter().find(|fault| fault.name() == name);
+        counted(*count, fault.map_or(name.as_str(), |fault| fault_noun(*fault)))
+    });
+    list_row("faults", described)
+}
+
+/// Returns the singular noun for one occurrence of a fault.
+const fn fault_noun(fault: Fault) -> &'static str {
+    match fault {
+        Fault::Loss => "lost message",
+        Fault::Break => "broken connection",
+        Fault::Duplicate => "duplicated message",
+        Fault::Reorder => "reordered message",
+        Fault::Delay => "delayed message",
+        Fault::Lag => "slow-link delay",
+        Fault::Corrupt => "corrupted message",
+        Fault::Clog => "stalled message",
+        Fault::Block => "blocked message",
+        Fault::Reset => "connection reset",
+        Fault::OldConnection => "closed-connection message",
+        Fault::Hold => "held message",
+        Fault::Crash => "crash",
+        Fault::PowerLoss => "power loss",
+        Fault::Halt => "disk-failure shutdown",
+        Fault::Pause => "process pause",
+        Fault::Wipe => "wiped disk",
+        Fault::Reconfigure => "reconfigured restart",
+        Fault::LostWrites => "unflushed-data loss",
+        Fault::UnackedWrite => "surviving unflushed write",
+        Fault::TornWrite => "torn write",
+        Fault::TornFile => "torn file",
+        Fault::DiskError => "disk I/O error",
+        Fault::DiskFull => "disk-full error",
+        Fault::DiskStall => "stalled disk operation",
+        Fault::DiskSlow => "slow disk operation",
+        Fault::BitRot => "on-disk bit flip",
+        Fault::ClockSkew => "skewed clock",
+        Fault::ClockDrift => "drifting clock",
+        Fault::ClockJump => "clock jump",
+        Fault::ClockFreeze => "frozen clock",
+        Fault::Shutdown => "controlled shutdown",
+        Fault::Reassign => "partition reassignment",
+        Fault::Elect => "requested leader election",
+        Fault::Churn => "recreated topic",
+        Fault::Grow => "partition count increase",
+        Fault::Configure => "topic config change",
+        Fault::Trim => "DeleteRecords request",
+        Fault::Tool => "admin tool request",
+    }
+}
+
+/// Returns how often each check ran, by code. The list is empty if the checkers were disabled.
+#[must_use]
+pub fn check_counts(report: &Report) -> Vec<(String, u64)> {
+    report.checks.iter().map(|(code, _, checked, _)| (code.clone(), *checked)).collect()
+}
+
+/// Lists the checked properties by group, given how often each check ran, by code. Groups that had
+/// nothing to check are named in one last row.
+#[must_use]
+pub fn checked(counts: &[(String, u64)]) -> String {
+    if counts.is_empty() {
+        return row("checked", "nothing");
+    }
+    let mut groups: Vec<(&str, u64)> = Vec::new();
+    for check in Check::ALL {
+        let count = counts.iter().find(|(code, _)| code == check.code());
+        let count = count.map_or(0, |(_, count)| *count);
+        match groups.iter_mut().find(|(group, _)| *group == check.group()) {
+            Some((_, total)) => *total += count,
+            None => groups.push((check.group(), count)),
+        }
+    }
+    let (used, unused): (Vec<_>, Vec<_>) = groups.into_iter().partition(|(_, count)| *count > 0);
     let mut text = String::new();
-    let checks = report.checks.iter().map(|(code, _, checked, _)| (code.clone(), *checked));
-    let (spoke, idle): (Vec<_>, Vec<_>) = checks.partition(|(_, checked)| *checked > 0);
-    if !report.checks.is_empty() {
-        let _ = writeln!(text, "checks     {}", pairs(&spoke));
+    for (group, count) in used {
+        let label = if text.is_empty() { "checked" } else { "" };
+        text += &row(label, &format!("{group}: {}", counted(count, "check")));
     }
-    if !idle.is_empty() {
-        let codes = idle.into_iter().map(|(code, _)| code).collect();
-        let _ = writeln!(text, "idle       {}", listed(codes));
-    }
-    text
+    text + &list_row("not tested", unused.into_iter().map(|(group, _)| group.to_owned()))
 }
 
-/// What became of the records.
-pub fn happened(report: &Report) -> String {
+/// Lists how often each check ran, and the checks that never ran, by code.
+#[must_use]
+pub fn checks_by_code(counts: &[(String, u64)]) -> String {
+    let (used, unused): (Vec<_>, Vec<_>) =
+        counts.iter().cloned().partition(|(_, count)| *count > 0);
+    list_row("checks", pairs(&used)) + &list_row("not run", unused.into_iter().map(|it| it.0))
+}
+
+/// Formats the record totals, followed by the delivery report.
+fn records(report: &Report) -> String {
+    const TOTALS: [ClaimKind; 5] = [
+        ClaimKind::Lost,
+        ClaimKind::Doubled,
+        ClaimKind::Reordered,
+        ClaimKind::Skipped,
+        ClaimKind::Repeated,
+    ];
+    let mut totals = Vec::new();
+    // These two count the workload's producers and consumers, not applications or feeds.
+    if report.acked > 0 || report.consumed > 0 {
+        totals.push(format!("{} acknowledged", thousands(report.acked)));
+        totals.push(format!("{} consumed", thousands(report.consumed)));
+    }
+    // There is no delivery report without checkers, or if a violation stopped the run.
+    if !report.checks.is_empty() && report.findings.iter().all(Finding::is_of_claims) {
+        totals.extend(TOTALS.map(|harm| {
+            let statements = report.account.iter().filter(|statement| statement.harm == harm);
+            let total = harm.total(statements.map(|statement| statement.count));
+            format!("{} {}", thousands(total), harm.key())
+        }));
+    }
+    list_row("records", totals) + &delivery_report(report)
+}
+
+/// Formats the delivery report: the records that were lost, duplicated or delayed, with the cause
+/// and the mitigation.
+#[must_use]
+pub fn delivery_report(report: &Report) -> String {
     let (waits, mut shown): (Vec<&Statement>, Vec<&Statement>) =
-        report.account.iter().partition(|statement| statement.harm == Harm::Blocked);
-    // Often many clients wait at the same time. Only the longest wait of a producer and that of a
-    // group are printed.
+        report.account.iter().partition(|statement| statement.harm == ClaimKind::Blocked);
+    // Many clients often wait at the same time. Only the longest wait of a producer and the longest
+    // wait of a group are printed.
     let (readers, writers): (Vec<&Statement>, Vec<&Statement>) =
         waits.iter().partition(|statement| statement.group.is_some());
     let longest = [writers, readers].map(|it| it.into_iter().max_by_key(|wait| wait.count));
     let longest: Vec<&Statement> = longest.into_iter().flatten().collect();
     let others = waits.len() - longest.len();
     shown.extend(longest);
-    // What breaks a claim comes first.
-    let claimed = |statement: &Statement| {
-        let harm = format!("{} = ", statement.harm.name());
-        report
-            .findings
-            .iter()
-            .any(|finding| finding.is_of_claims() && finding.claim.contains(&harm))
+    // Statements that violate a claim come first.
+    let is_claimed = |statement: &Statement| {
+        let key = format!("{} = ", statement.harm.key());
+        let mut violated = report.findings.iter().filter(|finding| finding.is_of_claims());
+        violated.any(|finding| finding.claim.contains(&key))
     };
-    shown.sort_by_key(|statement| !claimed(statement));
+    shown.sort_by_key(|statement| !is_claimed(statement));
     let mut text = String::new();
-    for (index, Statement { what, why, cure, .. }) in shown.iter().enumerate() {
-        let heading = if index == 0 { "happened" } else { "" };
-        let _ = writeln!(text, "{heading:HEADING$}{}", wrapped(&format!("{what}: {why}")));
-        // If several statements in a row have the same cure, it is printed once, after the last.
-        let is_said_next = shown.get(index + 1).is_some_and(|next| next.cure == *cure);
-        if !cure.is_empty() && !is_said_next {
-            let cure = format!("to prevent it: {cure}");
-            let _ = writeln!(text, "{:HEADING$}{}", "", wrapped(&cure));
+    for (index, Statement { harm, what, why, cure, .. }) in shown.iter().enumerate() {
+        text += &row(harm.key(), &format!("{what}: {why}"));
+        // A mitigation that consecutive statements share is printed once, after the last of them.
+        let is_repeated = shown.get(index + 1).is_some_and(|next| next.cure == *cure);
+        if !cure.is_empty() && !is_repeated {
+            text += &row("mitigation", cure);
         }
     }
     if others > 0 {
-        let _ = writeln!(text, "{:HEADING$}{others} more had to wait: --json names them", "");
+        let others = counted(u64::try_from(others).unwrap_or(u64::MAX), "shorter wait");
+        text += &row("blocked", &format!("{others} not shown; --json lists all waits"));
     }
     text
 }
 
 fn latencies(report: &Report) -> String {
     let mut text = String::new();
-    let took = report.latencies.iter().map(|(name, took)| {
-        let Percentiles { p50, p99, worst } = took;
-        let [p50, p99, worst] = [p50, p99, worst].map(|ms| delivery::seconds(*ms));
-        format!("{name} p50 {p50}, p99 {p99}, worst {worst}")
-    });
-    let took: Vec<String> = took.collect();
-    if !took.is_empty() {
-        let _ = writeln!(text, "latency    {}", wrapped(&took.join("; ")));
+    for (name, Percentiles { p50, p99, worst }) in &report.latencies {
+        let [p50, p99, max] = [p50, p99, worst].map(|ms| delivery::seconds(*ms));
+        let label = if text.is_empty() { "latency" } else { "" };
+        text += &row(label, &format!("{name}: p50 {p50}, p99 {p99}, max {max}"));
     }
     text
 }
 
-/// Words under a heading: broken where the line would pass `WIDTH` columns.
-fn wrapped(words: &str) -> String {
-    let (mut text, mut column) = (String::new(), HEADING);
-    for word in words.split(' ') {
-        let width = word.chars().count() + 1;
-        if column + width > WIDTH && !text.is_empty() {
-            let _ = write!(text, "\n{:HEADING$}", "");
-            column = HEADING;
-        } else if !text.is_empty() {
-            text.push(' ');
-        }
-        column += width;
-        text.push_str(word);
-    }
-    text
-}
-
-/// What led to the first finding.
-fn before(around: &[String]) -> String {
-    if around.is_empty() {
+/// Formats the last lines of the timeline that led to the first violation.
+fn failure_timeline(timeline: &[String]) -> String {
+    if timeline.is_empty() {
         return String::new();
     }
-    let lines = around.iter().rev().take(60).rev();
+    let lines = timeline.iter().rev().take(60).rev();
     let lines: String = lines.map(|line| format!("  {line}\n")).collect();
-    format!("\nwhat led to it:\n{lines}")
+    format!("\nFailure timeline:\n{lines}")
 }
 
-/// `12.345s`
+/// Formats milliseconds as `12.345s`.
 #[must_use]
 pub fn seconds(ms: i64) -> String {
     format!("{}.{:03}s", ms / 1_000, ms % 1_000)
 }
 
-fn pairs(list: &[(String, u64)]) -> String {
-    if list.is_empty() {
-        return "none".into();
-    }
-    listed(list.iter().map(|(name, count)| format!("{name} {count}")).collect())
+fn pairs(list: &[(String, u64)]) -> impl Iterator<Item = String> {
+    list.iter().map(|(name, count)| format!("{name} {count}"))
 }
 
-/// A list under a heading: broken between its members where the line would pass `WIDTH` columns.
-fn listed(members: Vec<String>) -> String {
-    let (mut text, mut column) = (String::new(), HEADING);
-    for (index, member) in members.into_iter().enumerate() {
-        if index > 0 {
-            text.push(',');
-            if column + 2 + member.len() >= WIDTH {
-                let _ = write!(text, "\n{:HEADING$}", "");
-                column = HEADING;
-            } else {
-                text.push(' ');
-                column += 2;
-            }
+/// Formats a labeled row as one line, so that its text can be searched for or copied.
+#[must_use]
+pub fn unwrapped_row(label: &str, text: &str) -> String {
+    format!("{label:LABEL$}{text}\n")
+}
+
+/// Formats a labeled row, and wraps it between words.
+#[must_use]
+pub fn row(label: &str, text: &str) -> String {
+    wrap(label, text.split(' '))
+}
+
+/// Formats a comma-separated list as a labeled row, and wraps it between items. Returns an empty
+/// string for an empty list.
+#[must_use]
+pub fn list_row(label: &str, items: impl IntoIterator<Item = String>) -> String {
+    let mut items: Vec<String> = items.into_iter().collect();
+    let Some((_, others)) = items.split_last_mut() else { return String::new() };
+    others.iter_mut().for_each(|item| item.push(','));
+    wrap(label, items.iter().map(String::as_str))
+}
+
+fn wrap<'a>(label: &str, pieces: impl Iterator<Item = &'a str>) -> String {
+    let (mut text, mut column) = (format!("{label:LABEL$}"), LABEL);
+    for piece in pieces {
+        let width = piece.chars().count();
+        if column > LABEL && column + 1 + width > WIDTH {
+            let _ = write!(text, "\n{:LABEL$}", "");
+            column = LABEL;
+        } else if column > LABEL {
+            text.push(' ');
+            column += 1;
         }
-        column += member.len();
-        text.push_str(&member);
+        column += width;
+        text.push_str(piece);
     }
-    text
+    text + "\n"
 }
-
-const HEADING: usize = 11;
-const WIDTH: usize = 100;
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_long_list_goes_on_under_its_beginning() {
-        let members: Vec<String> = (10..50).map(|number| format!("R{number} 1")).collect();
-        let text = format!("checks     {}", listed(members.clone()));
-        assert!(
-            text.lines().count() > 1 && text.lines().all(|line| line.len() <= WIDTH + 1),
-            "{text}"
-        );
-        assert!(text.lines().skip(1).all(|line| line.starts_with("           R")), "{text}");
+    fn a_long_list_wraps_between_items() {
+        let items: Vec<String> = (10..50).map(|number| format!("R{number} 1")).collect();
+        let text = list_row("checks", items.clone());
+        assert!(text.lines().count() > 1 && text.lines().all(|line| line.len() <= WIDTH), "{text}");
+        assert!(text.lines().skip(1).all(|line| line.starts_with("            R")), "{text}");
         let words: Vec<&str> = text["checks".len()..].split(',').map(str::trim).collect();
-        assert_eq!(words, members);
-        assert_eq!(listed(vec!["one".into()]), "one");
+        assert_eq!(words, items);
+        assert_eq!(list_row("checks", ["one".to_owned()]), "checks      one\n");
+        assert_eq!(list_row("checks", []), "");
+    }
+
+    #[test]
+    fn checks_are_summed_by_group() {
+        let counts = [("P3", 3_000), ("J7", 562), ("R1", 1), ("G1", 0)];
+        let text = checked(&counts.map(|(code, count)| (code.to_owned(), count)));
+        let (used, unused) = text.split_once("not tested").expect("some groups were not checked");
+        let expected = "checked     replica consistency: 1 check\n            \
+                        ordering per partition: 3,562 checks\n";
+        assert_eq!(used, expected);
+        assert!(unused.contains("consumer group ownership"), "{unused}");
+    }
+
+    #[test]
+    fn faults_are_described_in_words() {
+        let counts = [(Fault::Crash, 2), (Fault::PowerLoss, 1), (Fault::Loss, 1_234_567)];
+        let text = faults(&counts.map(|(fault, count)| (fault.name().to_owned(), count)));
+        assert_eq!(text, "faults      2 crashes, 1 power loss, 1,234,567 lost messages\n");
+        assert_eq!(faults(&[]), "faults      none\n");
     }
 }

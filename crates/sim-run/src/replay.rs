@@ -3,18 +3,18 @@
 use crate::execute;
 use crate::run::{Recording, Report, Run, Verdict};
 
-/// What came of a replay.
+/// The result of a replay.
 pub struct Replayed {
     pub report: Report,
-    /// If it differs from the recording: the events between which it began to.
+    /// If the replay diverged from the recording: the two events between which it did.
     pub parted: Option<(u64, u64)>,
-    /// How many of the recorded decisions it carried out.
+    /// The number of recorded decisions that were applied.
     pub carried_out: u64,
 }
 
 impl Replayed {
-    /// The exit code of the verdict. A run that holds but differs from the recording proves
-    /// nothing, and counts as undecided.
+    /// Returns the exit code of the verdict. A run that holds but diverges from the recording
+    /// proves nothing, and counts as undecided.
     #[must_use]
     pub fn exit_code(&self) -> u8 {
         match (self.report.verdict, self.parted) {
@@ -24,7 +24,7 @@ impl Replayed {
     }
 }
 
-/// Runs to the end, and compares with what was recorded on the way.
+/// Runs to the end, and compares the digest with the recording at every checkpoint.
 #[must_use]
 pub fn replay(mut run: Run, recording: &Recording) -> Replayed {
     let mut parted = None;

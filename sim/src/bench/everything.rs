@@ -8,16 +8,16 @@ use super::measure::Measure;
 use crate::run::Run;
 use crate::scenario::Scenario;
 
-/// The scenario as it was when this program was built.
+/// The benchmark scenario, embedded at build time.
 const SCENARIO: &str = include_str!("everything.toml");
 const SEED: u64 = 1;
 
 pub(super) const NAME: &str = "everything/all-checkers";
 
-/// A run from its beginning to its end.
+/// Measures one complete run.
 pub(super) fn run() -> Measure {
     let scenario = Scenario::parse("scenarios/everything.toml", SCENARIO, &[])
-        .expect("the scenario was tested when it was built in");
+        .expect("the embedded scenario is valid");
     let mut run = Run::new(&Arc::new(scenario), SEED, true);
     let measure = Measure::of(NAME, || {
         run.finish_all();

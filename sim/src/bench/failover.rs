@@ -1,4 +1,4 @@
-//! The real thing: `broker_failover` at its default load, and forks of it.
+//! Benchmarks of a full cluster: `broker_failover` at its default load, and forks of it.
 
 use std::sync::Arc;
 
@@ -9,11 +9,11 @@ use super::measure::{self, Measure};
 use crate::run::Run;
 use crate::scenario::Scenario;
 
-/// The scenario as it was when this program was built.
+/// The benchmark scenario, embedded at build time.
 const SCENARIO: &str = include_str!("broker_failover.toml");
 const SEED: u64 = 42;
 
-/// Where the world is forked: in the middle of its safety phase.
+/// When the world is forked: in the middle of the safety phase.
 const MIDDLE: Duration = Duration::from_secs(30);
 const FORKS: u32 = 1_000;
 
@@ -21,18 +21,18 @@ pub(super) const WITH_CHECKERS: &str = "broker_failover/all-checkers";
 pub(super) const WITHOUT: &str = "broker_failover/no-checkers";
 pub(super) const FORK: &str = "broker_failover/1000-forks";
 
-/// Runs of growing length, all with all checkers, whose topics keep less than half a minute: what
-/// they remember and what an event costs must not depend on the length.
+/// Runs of increasing length with all checkers, whose topics retain less than 30 seconds of
+/// records. Memory use and the cost per event must not depend on the length.
 pub(super) const LONG: [&str; 3] =
     ["broker_failover/for-60s", "broker_failover/for-600s", "broker_failover/for-2400s"];
 
 fn begin(with_checkers: bool, overrides: &[String]) -> Run {
     let scenario = Scenario::parse("scenarios/broker_failover.toml", SCENARIO, overrides)
-        .expect("the scenario was tested when it was built in");
+        .expect("the embedded scenario is valid");
     Run::new(&Arc::new(scenario), SEED, with_checkers)
 }
 
-/// A run from its beginning to its end.
+/// Measures one complete run.
 pub(super) fn run(with_checkers: bool) -> Measure {
     let mut run = begin(with_checkers, &[]);
     let name = if with_checkers { WITH_CHECKERS } else { WITHOUT };
@@ -45,9 +45,9 @@ pub(super) fn run(with_checkers: bool) -> Measure {
     measure.with_simulated(simulated).with("verdict", verdict)
 }
 
-/// One of the long runs.
+/// Measures one of the long runs.
 pub(super) fn long(name: &str) -> Measure {
-    let (_, length) = name.split_once("/for-").expect("its name tells its length");
+    let (_, length) = name.split_once("/for-").expect("the name contains the duration");
     let overrides = [
         format!("phases.safety={length}"),
         "topic.retention.bytes=8192".into(),
@@ -68,7 +68,7 @@ pub(super) fn long(name: &str) -> Measure {
     counts.into_iter().fold(measure, |measure, (name, count)| measure.with(name, count))
 }
 
-/// Forks of a world in its middle: the time of each, and the memory of all.
+/// Measures the time per fork and the total memory of many forks of a running world.
 pub(super) fn fork() -> Measure {
     let mut run = begin(false, &[]);
     while run.world.now() < Instant::ZERO + MIDDLE && run.step() {}

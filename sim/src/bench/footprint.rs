@@ -1,22 +1,22 @@
-//! How much a run remembers, in things that can be counted: the same on every machine.
+//! Measures the memory use of a run in object counts, which are the same on every machine.
 
 use seedlog::ids::Offset;
 
 use crate::run::Run;
 
-/// What a run holds at one moment, or the most that it held of each.
+/// The object counts of a run at one moment, or their peaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Footprint {
     /// Batches of the metadata log in the memory of controllers and brokers.
     pub metadata_batches: usize,
-    /// Batches on the disks, in page caches too.
+    /// Batches on disks, including page caches.
     pub stored_batches: usize,
     /// Batches that checkers keep.
     pub ghost_batches: usize,
     /// Records that checkers can look up.
     pub known_records: usize,
     pub connections: usize,
-    /// Things that wait to happen.
+    /// Events in the queue.
     pub pending: usize,
 }
 
@@ -46,7 +46,7 @@ impl Footprint {
         }
     }
 
-    /// The larger of the two, count by count.
+    /// Returns the maximum of each count.
     #[must_use]
     pub fn max(self, other: Footprint) -> Self {
         Footprint {
@@ -59,7 +59,7 @@ impl Footprint {
         }
     }
 
-    /// By name.
+    /// Returns the counts with their names.
     #[must_use]
     pub fn counts(&self) -> [(&'static str, usize); 6] {
         [

@@ -1,39 +1,39 @@
-//! Time and memory of one workload.
+//! Measures the time and memory of one workload.
 
 use std::fmt;
 
 use serde::Serialize;
 
-/// How often a short workload runs: what else a machine does shows in single runs.
+/// How often a short workload is repeated, to filter out noise from other processes.
 const RUNS: usize = 5;
 
-/// What a workload cost.
+/// The measured cost of a workload.
 #[derive(Clone, Debug, Serialize)]
 pub struct Measure {
     pub workload: String,
     /// Inputs delivered.
     pub events: u64,
     pub wall_s: f64,
-    /// Processor time of this process, in user and kernel mode.
+    /// CPU time of this process, in user and kernel mode.
     pub cpu_s: f64,
-    /// Per second of processor time.
+    /// Events per second of CPU time.
     pub events_per_s: f64,
     pub ns_per_event: f64,
-    /// The most memory the process held during the workload; 0 where the system does not tell.
+    /// Peak resident memory during the workload, or 0 if the platform does not report it.
     pub peak_rss_mib: f64,
-    /// Figures of this workload alone.
+    /// Additional metrics specific to this workload.
     #[serde(flatten)]
     pub more: serde_json::Map<String, serde_json::Value>,
 }
 
 impl Measure {
-    /// Runs a workload that answers how many events it delivered.
+    /// Measures a workload. `run` returns the number of events that it delivered.
     #[expect(
         clippy::disallowed_types,
         clippy::disallowed_methods,
         reason = "it measures real time"
     )]
-    #[expect(clippy::float_arithmetic, reason = "rates are for people")]
+    #[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
     pub(super) fn of(workload: &str, run: impl FnOnce() -> u64) -> Self {
         forget_peak();
         let (cpu, wall) = (cpu_seconds(), std::time::Instant::now());
@@ -53,33 +53,33 @@ impl Measure {
         }
     }
 
-    /// The run of a short workload that took the middle of the times.
+    /// Repeats a short workload, and returns the run with the median CPU time.
     pub(super) fn median(run: impl Fn() -> Measure) -> Self {
         let mut runs: Vec<Measure> = (0..RUNS).map(|_| run()).collect();
         runs.sort_by(|a, b| a.cpu_s.total_cmp(&b.cpu_s));
         runs.swap_remove(RUNS / 2)
     }
 
-    /// Adds a figure of this workload alone.
+    /// Adds a metric specific to this workload.
     #[must_use]
     pub(super) fn with(mut self, name: &str, value: impl Into<serde_json::Value>) -> Self {
         self.more.insert(name.to_owned(), value.into());
         self
     }
 
-    /// Adds how much time was simulated, and how much faster than real time that was.
+    /// Adds the simulated time and its ratio to wall-clock time.
     #[must_use]
-    #[expect(clippy::float_arithmetic, reason = "rates are for people")]
+    #[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
     pub(super) fn with_simulated(self, simulated: std::time::Duration) -> Self {
         let simulated = simulated.as_secs_f64();
         let speed = (simulated / self.wall_s).round();
         self.with("simulated_s", rounded(simulated)).with("simulated_over_wall", speed)
     }
 
-    /// One line of JSON.
+    /// Formats the measurement as one line of JSON.
     #[must_use]
     pub fn json(&self) -> String {
-        serde_json::to_string(self).expect("plain fields always serialise")
+        serde_json::to_string(self).expect("the fields are serializable")
     }
 }
 
@@ -96,24 +96,24 @@ impl fmt::Display for Measure {
     }
 }
 
-/// Processor time of an event in microseconds.
-#[expect(clippy::float_arithmetic, reason = "rates are for people")]
+/// Returns the CPU time per event in microseconds.
+#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 pub(super) fn per_event_us(measure: &Measure) -> f64 {
     rounded(measure.ns_per_event / 1e3)
 }
 
-#[expect(clippy::float_arithmetic, reason = "rates are for people")]
+#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 pub(super) fn difference(after: f64, before: f64) -> f64 {
     rounded(after - before)
 }
 
-/// To three places.
-#[expect(clippy::float_arithmetic, reason = "rates are for people")]
+/// Rounds to three decimal places.
+#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-/// A count as a float; exact below 2^53.
+/// Converts a count to a float. The result is exact below 2^53.
 fn float(count: u64) -> f64 {
     let (high, low) = (count >> 32, count & u64::from(u32::MAX));
     let part = |part: u64| f64::from(u32::try_from(part).expect("32 bits"));
@@ -122,12 +122,12 @@ fn float(count: u64) -> f64 {
     float
 }
 
-/// Processor time of all threads so far; 0 where the system does not tell.
-#[expect(clippy::float_arithmetic, reason = "rates are for people")]
+/// Returns the CPU time of all threads so far, or 0 if the platform does not report it.
+#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 #[expect(clippy::disallowed_methods, reason = "it measures real time")]
 fn cpu_seconds() -> f64 {
-    // Linux books the time of a running thread only at a tick, or when it schedules. A tick may be
-    // a tenth of a short workload.
+    // Linux updates the CPU time of a running thread only at a tick or a context switch. A tick can
+    // be a tenth of a short workload.
     std::thread::yield_now();
     let nanos = || {
         let tasks = std::fs::read_dir("/proc/self/task").ok()?;
@@ -140,8 +140,8 @@ fn cpu_seconds() -> f64 {
     float(nanos().unwrap_or(0)) / 1e9
 }
 
-/// Starts the peak anew (Linux: see `proc(5)`, `clear_refs`). Where that fails, the peak is that of
-/// the process so far.
+/// Resets the peak memory counter (see `clear_refs` in Linux `proc(5)`). If that fails, the peak
+/// covers the whole process so far.
 fn forget_peak() {
     drop(std::fs::write("/proc/self/clear_refs", "5"));
 }
@@ -150,12 +150,12 @@ fn peak_rss_mib() -> f64 {
     status_mib("VmHWM:")
 }
 
-/// Memory that the process holds now, in MiB.
+/// Returns the current resident memory in MiB.
 pub(super) fn rss_mib() -> f64 {
     status_mib("VmRSS:")
 }
 
-#[expect(clippy::float_arithmetic, reason = "rates are for people")]
+#[expect(clippy::float_arithmetic, reason = "the value is only displayed")]
 fn status_mib(field: &str) -> f64 {
     let kib = || {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;

@@ -1,4 +1,4 @@
-//! `sim bench`: what the simulator itself costs, one line a workload.
+//! `sim bench`: measures the simulator's own speed and memory use, one line per workload.
 
 mod everything;
 mod failover;
@@ -12,9 +12,9 @@ pub use self::footprint::Footprint;
 pub use self::measure::Measure;
 use crate::world::World;
 
-/// Inputs that a toy workload delivers before it is over.
+/// The number of inputs that a toy workload delivers.
 const EVENTS: u64 = 4_000_000;
-/// Inputs that warm it up first: connections, the queue, the allocator.
+/// The number of inputs that first warm up the connections, the queue and the allocator.
 const WARM_UP: u64 = 200_000;
 
 /// A toy workload: its name, its nodes, and how many requests each client keeps in flight.
@@ -36,17 +36,17 @@ const TOYS: [Toy; 8] = [
     Toy { name: "fan-in/500-nodes/256-in-flight", brokers: 167, clients: 333, in_flight: 256 },
 ];
 
-/// The names of all workloads, in the order in which they run.
+/// Returns the names of all workloads, in the order in which they run.
 pub fn workloads() -> impl Iterator<Item = &'static str> {
     let real = [failover::WITH_CHECKERS, failover::WITHOUT, failover::FORK];
     TOYS.iter().map(|toy| toy.name).chain(real).chain(failover::LONG).chain([everything::NAME])
 }
 
-/// Runs the workloads whose names contain one of `filters` (all of them if there is none), and
-/// prints each as it ends: a line of JSON, or one for people.
+/// Runs the workloads whose names contain one of `filters`, or all if it is empty. Prints one line
+/// of text or JSON as each finishes.
 ///
 /// # Errors
-/// If `out` cannot be written to.
+/// Fails if writing to `out` fails.
 pub fn run(filters: &[String], json: bool, out: &mut impl Write) -> std::io::Result<()> {
     let wanted =
         |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(&**filter));
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_json_has_the_promised_fields() {
+    fn a_json_line_has_the_documented_fields() {
         let line = run_toy(&TOYS[0], 1_000).json();
         let value: serde_json::Value = serde_json::from_str(&line).expect("valid");
         let fields: Vec<&str> =

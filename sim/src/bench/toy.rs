@@ -1,4 +1,4 @@
-//! Toy nodes: all they do is to send, so that what is measured is the world.
+//! Toy nodes that only send messages, to measure the event loop by itself.
 
 use std::sync::Arc;
 
@@ -11,9 +11,9 @@ use seedlog::time::{Instant, Now};
 
 use crate::world::{self, Seed, World, WorldConfig};
 
-/// Brokers that a request is copied to before it is answered.
+/// The number of brokers that a request is copied to before the response.
 const COPIES: usize = 2;
-/// Brokers that a client talks to.
+/// The number of brokers that a client connects to.
 const FAN: u32 = 5;
 
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub(super) enum Node {
     Broker(Broker),
 }
 
-/// Keeps requests in flight, and sends the next one when one is answered.
+/// Keeps requests in flight, and sends a new one for each response.
 #[derive(Clone)]
 pub(super) struct Client {
     servers: Arc<[Endpoint]>,
@@ -37,7 +37,7 @@ pub(super) struct Client {
     request: Arc<Request>,
 }
 
-/// Copies each request to its followers, and answers it when they have.
+/// Copies each request to its followers, and responds once they have all responded.
 #[derive(Clone)]
 pub(super) struct Broker {
     followers: Arc<[Endpoint]>,
@@ -54,7 +54,7 @@ struct Pending {
     missing: usize,
 }
 
-/// A request of a client, or with `is_copy` one of a broker.
+/// Returns a client request, or a broker's copy of one if `is_copy` is set.
 fn request(is_copy: bool) -> Arc<Request> {
     Arc::new(Request::BrokerHeartbeat(BrokerHeartbeatRequest {
         node: NodeId(1),
@@ -86,7 +86,7 @@ fn connect(peers: &[Endpoint], out: &mut Effects) {
 }
 
 impl Client {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "a toy")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a toy node ignores other inputs")]
     fn step(&mut self, input: Input, out: &mut Effects) {
         match input {
             Input::Response { conn, .. } => self.send(conn, out),
@@ -107,7 +107,7 @@ impl Client {
 }
 
 impl Broker {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "a toy")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a toy node ignores other inputs")]
     fn step(&mut self, input: Input, out: &mut Effects) {
         match input {
             Input::Request { from, correlation, request } => {
@@ -192,7 +192,7 @@ impl world::Node for Node {
     }
 }
 
-/// Brokers, each with up to two of the others as followers, and clients, each of up to five
+/// Builds a world in which each broker has up to two followers, and each client uses up to five
 /// brokers.
 pub(super) fn world(brokers: u32, clients: u32, in_flight: u32) -> World<Node> {
     let mut world = World::new(Seed(1), WorldConfig::default());

@@ -1,14 +1,14 @@
-//! `sim bench`: how fast the simulator is here.
+//! `sim bench`: measures the speed of the simulator on this machine.
 
 use std::io::stdout;
 
 use super::cli::BenchArgs;
 use crate::bench;
 
-/// `sim bench`.
+/// Runs `sim bench`.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &BenchArgs) -> Result<u8, String> {
     if let Some(unknown) = args
         .workloads
@@ -16,7 +16,7 @@ pub fn command(args: &BenchArgs) -> Result<u8, String> {
         .find(|filter| !bench::workloads().any(|workload| workload.contains(filter.as_str())))
     {
         let known: Vec<&str> = bench::workloads().collect();
-        return Err(format!("no workload {unknown:?}; there are: {}", known.join(", ")));
+        return Err(format!("unknown workload {unknown:?}; one of: {}", known.join(", ")));
     }
     bench::run(&args.workloads, args.json, &mut stdout()).map_err(|error| error.to_string())?;
     Ok(0)

@@ -1,5 +1,9 @@
-//! Real time that work may take. No run sees it.
-#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "no run sees it")]
+//! A wall-clock time limit for a search. Simulated runs never read it.
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "simulated runs never read this clock"
+)]
 
 use seedlog::time::Duration;
 
@@ -7,7 +11,7 @@ use seedlog::time::Duration;
 pub struct Budget(std::time::Instant);
 
 impl Budget {
-    /// Begins now.
+    /// Starts a budget now.
     #[must_use]
     pub fn of(time: Duration) -> Self {
         Budget(std::time::Instant::now() + time)

@@ -8,100 +8,143 @@ use seedlog::time::Duration;
 
 use crate::value::parse_duration;
 
-/// A deterministic simulator for seedlog: runs scenarios under seeded faults and checks promises.
+/// Run a simulated Kafka-compatible cluster under faults, and check what happens to your records.
 ///
-/// Exit codes: 0 held; 1 violated; 2 usage or bad scenario; 3 undecided; 101 a panic, which is a
-/// finding with its seed; 130 ended by Ctrl-C.
+/// The simulation is deterministic: the same scenario and seed always give the same run.
+///
+/// Exit codes: 0 all properties held; 1 a property was violated; 2 invalid usage or scenario; 3
+/// undecided (the run did not exercise what its scenario requires); 101 panic, reported with its
+/// seed; 130 interrupted by Ctrl-C.
 #[derive(Parser, Debug)]
-#[command(name = "sim", version, propagate_version = true, after_help = BEGIN)]
+#[command(name = "sim", version, propagate_version = true, after_help = GETTING_STARTED)]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
 }
 
-const BEGIN: &str =
-    "Begin with `sim run consumer-crash`. `sim new` lists what else can be run by name.";
+const GETTING_STARTED: &str =
+    "Start with `sim run consumer-crash`. `sim new` lists the other built-in scenarios.";
 
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Runs a scenario once.
-    #[command(
-        after_help = "What the first lines say of your records, and how to forbid it (`[claims]`): `sim script`."
-    )]
+    /// Run a scenario with one seed.
+    ///
+    /// Prints the verdict, what happened to the records, the injected faults and the checked
+    /// properties. A failed run ends with the command that reproduces it.
+    ///
+    /// Record loss or duplication that your settings allow is reported, but does not fail the run.
+    /// To make it fail, add `[claims]` to the scenario (see `sim script`).
+    #[command(after_help = "Examples:\n  sim run consumer-crash\n  \
+        sim run my-scenario.toml --seed 42 --set producer.acks=1")]
     Run(RunArgs),
-    /// Runs scenarios over many seeds.
+    /// Run scenarios with many seeds in parallel.
+    ///
+    /// Prints each failed run with the command that reproduces it, then a summary. The exit code is
+    /// that of the worst verdict.
+    #[command(after_help = "Examples:\n  sim sweep consumer-crash slow-network --seeds 0..100\n  \
+        sim sweep my-scenario.toml --seeds 0..10000 --shard 2/8 --json > shard-2.jsonl")]
     Sweep(SweepArgs),
-    /// Joins what the parts of a sweep have printed with `--shard` and `--json`.
+    /// Combine the results of a sweep that was split with `--shard`.
     ///
-    /// Exit codes: as `sweep`. If runs are missing, it is undecided at best.
+    /// Reads the output of `sim sweep --json`. Exit codes are those of `sim sweep`. If any runs are
+    /// missing, the result is undecided at best.
+    #[command(after_help = "Example:\n  sim merge shard-*.jsonl --junit results.xml")]
     Merge(MergeArgs),
-    /// Lists the scenarios that can be run by name, or writes one to a file of yours.
+    /// List the built-in scenarios, or copy one to a file to edit.
+    #[command(after_help = "Examples:\n  sim new\n  \
+        sim new consumer-crash my-scenario.toml")]
     New(NewArgs),
-    /// Prints what happens in a run, event by event.
+    /// Print every event of a run.
+    #[command(
+        after_help = "Examples:\n  sim trace consumer-crash --from 100 --to 200 --only b1\n  \
+        sim trace consumer-crash --to 5000 --format perfetto > trace.json"
+    )]
     Trace(TraceArgs),
-    /// Finds the first event at which two runs part.
+    /// Find the first event at which two runs diverge.
+    ///
+    /// Exits with 0 if the runs are identical, and with 1 if they differ.
+    #[command(
+        after_help = "Example:\n  sim diff my.toml my.toml --seed 42 --other-set producer.acks=1"
+    )]
     Diff(DiffArgs),
-    /// Carries out a recorded run again, or gives a node what a real one was given.
+    /// Replay a recorded simulation or the recorded inputs of a real node.
     ///
-    /// The recording of a run holds every fault and every send with its time, what the network did
-    /// to which message (by link, API and occurrence), what failing disks kept, how wrong clocks
-    /// were, and who healed. The usual delays of links and disks, and what processes draw
-    /// themselves (back-off, election time-outs, ids), come from the seed that stands in it.
+    /// A simulation recording (`sim run --record`) contains every fault and send with its time, the
+    /// faults of individual messages (by link, API and occurrence), the data that failing disks
+    /// kept, clock errors, and which processes were healed. Normal network and disk delays and the
+    /// random choices of processes (backoff, election timeouts, IDs) come from the recorded seed.
     ///
-    /// The recording of a real node (`seedlog broker --record`) holds all that the node was given.
-    /// The same machine takes it here, and checks itself after every step.
+    /// A node recording (`seedlog broker --record`) contains every input of the node. The replay
+    /// feeds them to the same state machine, and checks its internal invariants after every step.
     ///
-    /// Exit codes: as `run` if the run goes as recorded. If it does not, one line says between
-    /// which events it left the recorded way, and the code is 1 if it is violated, 101 if it
-    /// panics, and otherwise 3: it proves nothing. So it is with a node, at its first step that has
-    /// other effects than recorded.
+    /// Exit codes are those of `sim run` if the replay matches the recording. Otherwise the output
+    /// shows where it diverged, and the code is 1 for a violation, 101 for a panic, and 3
+    /// (undecided) in any other case. A node diverges at the first step whose effects differ from
+    /// the recorded ones.
+    #[command(after_help = "Examples:\n  sim run consumer-crash --record run.toml\n  \
+        sim replay run.toml")]
     Replay(ReplayArgs),
-    /// Finds the smallest part of a failing run that still breaks the same promise.
+    /// Reduce a failing run to a minimal one that violates the same property.
     ///
-    /// Leaves out faults, what happened to single messages, and what clients did, as long as the
-    /// promise is still broken. What is left is written as a directed scenario: each fault comes
-    /// after the state that it needs, and not at a certain time, so that other seeds break the
-    /// promise as well. Of a directed scenario, lines are left out.
+    /// Removes faults, message faults and client operations for as long as the violation remains.
+    /// The rest becomes a scripted scenario, in which faults are triggered by cluster state instead
+    /// of time, so that it also fails with other seeds. If the scenario already has a script, lines
+    /// are removed from it.
     ///
-    /// The result is the same however many threads look for it, unless the budget ends the search;
-    /// the smallest run until then is kept.
+    /// The result does not depend on the number of threads, unless `--budget` runs out. In that
+    /// case you get the smallest run found so far.
+    #[command(after_help = "Example:\n  sim shrink my-scenario.toml --seed 42 --script repro.toml")]
     Shrink(ShrinkArgs),
-    /// Tells why a run breaks a promise, in words that users of Kafka know.
+    /// Explain why a run fails, as text or as an HTML page.
     ///
-    /// Shrinks the run first (`sim shrink`). Then it tells what happened, how it ends without each
-    /// fault, from when on it could no longer go well, the rule that was broken and the setting
-    /// that prevents it, where there is one. With `--html` the same and every event are on a page
-    /// that opens in any browser; so they are of a run that holds.
+    /// Shrinks the run first, like `sim shrink`. Then prints the failure timeline, the result
+    /// without each fault, and the point at which the failure became inevitable. If known, it also
+    /// prints the protocol rule that was broken and a setting that prevents the failure.
+    ///
+    /// `--html` writes the same information and every event to a page. It also works for a run that
+    /// holds.
+    #[command(after_help = "Example:\n  sim explain my-scenario.toml --seed 42 --html why.html")]
     Explain(ExplainArgs),
-    /// Goes on from one moment of a run in many ways, and counts how they end.
+    /// Fork a run at an event, continue each branch with different timing, and count the results.
     ///
-    /// All futures have the same faults, and each has its own delays of messages and disks. Exit
-    /// codes: as `sweep`.
+    /// All branches get the same faults, but different network and disk delays. Exit codes are
+    /// those of `sim sweep`.
+    #[command(
+        after_help = "Example:\n  sim fork my-scenario.toml --seed 42 --at 5000 --branches 50"
+    )]
     Fork(ForkArgs),
-    /// Crashes a server before each write of a run, and sees that the cluster recovers.
+    /// Crash a server before each disk write of a run, and check that the cluster recovers.
     ///
-    /// Before each effect on a disk the run is forked, once for each of up to `--images` images
-    /// that a crash or a power loss may leave of that disk: which saves have happened, how much of
-    /// each log that was not flushed is kept, and whether the next batch is torn. The server starts
-    /// again, the cluster heals, and is judged as at the end of any run. Exit codes: as `run`.
+    /// Forks the run before each write, once for each disk image that a crash or power loss could
+    /// leave (up to `--images`). Images differ in which file saves completed, how much unflushed
+    /// log data survives, and whether the next batch is torn. The server then restarts, the cluster
+    /// heals, and the usual end-of-run checks apply. Exit codes are those of `sim run`.
+    #[command(after_help = "Example:\n  sim crashes my-scenario.toml --writes 100")]
     Crashes(CrashesArgs),
-    /// Measures events per second of the bare loop and of whole clusters, and the cost of forks.
+    /// Measure the simulator's speed in events per second, and the cost of a fork.
     Bench(BenchArgs),
-    /// Writes the pages under `reports/`, or with --check compares them with what is checked in.
+    /// Regenerate the Markdown reports in `reports/` (for contributors).
     Report(ReportArgs),
-    /// Explains the language of scenarios and their scripts.
+    /// Print the reference for scenario files, scripts and invariants.
     Script,
+    /// Print a shell completion script.
+    #[command(after_help = "Examples:\n  source <(sim completions bash)\n  \
+        sim completions fish > ~/.config/fish/completions/sim.fish")]
+    Completions {
+        /// The shell to generate the script for.
+        shell: clap_complete::Shell,
+    },
 }
 
-/// Which run.
+/// The arguments that select one run.
 #[derive(Args, Debug, Clone)]
 pub struct Which {
-    /// A scenario file, or a name that `sim new` lists; `-` reads the standard input.
+    /// A scenario file, the name of a built-in scenario (see `sim new`), or `-` for stdin.
     pub scenario: PathBuf,
-    /// The seed; otherwise the one that the scenario names.
+    /// The seed [default: the scenario's `seed`].
     #[arg(long, value_parser = number, allow_hyphen_values = true)]
     pub seed: Option<u64>,
-    /// Overrides a key of the scenario: `--set workload.keys=3`.
+    /// Override a scenario key, for example `--set workload.keys=3`. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub set: Vec<String>,
 }
@@ -110,73 +153,86 @@ pub struct Which {
 pub struct RunArgs {
     #[command(flatten)]
     pub which: Which,
-    /// Prints one JSON object.
+    /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
-    /// Writes the run's decisions to a file for `sim replay`.
+    /// Also print the digest, counters, drawn values, coverage points and checks by code.
+    #[arg(short, long)]
+    pub verbose: bool,
+    /// Record the run to a file for `sim replay`.
     #[arg(long, value_name = "FILE", conflicts_with = "no_checks")]
     pub record: Option<PathBuf>,
-    /// Of a run that breaks a promise, prints all figures and the last events one by one, instead
-    /// of its story.
+    /// Like `--verbose`, but show the last events before a violation instead of the failure
+    /// timeline.
     #[arg(long)]
     pub trace: bool,
-    /// Runs without checkers, for measurements.
+    /// Disable all checks, to measure speed.
     #[arg(long)]
     pub no_checks: bool,
 }
 
 #[derive(Args, Debug)]
 pub struct NewArgs {
-    /// Which one; left out, all are listed with their claims.
+    /// The built-in scenario to copy. Omit it to list all of them.
     pub name: Option<String>,
-    /// A file that is not there yet, otherwise NAME.toml in this folder; `-` prints it.
+    /// The file to create, or `-` for stdout. It must not exist yet [default: NAME.toml].
     pub file: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
 pub struct SweepArgs {
-    /// Scenario files, or names that `sim new` lists.
+    /// Scenario files, or names of built-in scenarios (see `sim new`).
     #[arg(required = true)]
     pub scenarios: Vec<PathBuf>,
-    /// First seed and the one after the last: `0..200`.
+    /// The range of seeds, such as `0..200`. The end is excluded.
     #[arg(long, default_value = "0..10", value_parser = seeds, allow_hyphen_values = true)]
     pub seeds: Seeds,
-    /// Overrides a key of every scenario.
+    /// Override a key in every scenario. Can be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub set: Vec<String>,
-    /// Threads; otherwise one per core.
+    /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Runs only the I-th of N parts, from 1: `2/8`. With `auto`, a Slurm array, GitLab, CircleCI
-    /// or Buildkite says which; with `auto/8`, an indexed job of Kubernetes or an array of AWS
-    /// Batch.
+    /// Run only shard I of N, counted from 1, such as `2/8`.
+    ///
+    /// `auto` reads I and N from the environment of a Slurm array, GitLab, CircleCI or Buildkite.
+    /// `auto/8` reads I from a Kubernetes indexed job or an AWS Batch array.
     #[arg(long, value_name = "I/N", value_parser = shard)]
     pub shard: Option<ShardChoice>,
-    /// Counts the seeds from a hash of this text, and not from 0: `--fresh $(git rev-parse HEAD)`
-    /// tries new ones with each commit, and the same on every machine.
+    /// Offset the seeds by a hash of this text.
+    ///
+    /// `--fresh $(git rev-parse HEAD)` tests new seeds for each commit, and the same seeds on every
+    /// machine.
     #[arg(long, value_name = "COMMIT", value_parser = NonEmptyStringValueParser::new())]
     pub fresh: Option<String>,
-    /// Also runs the scenarios in this folder, with `defects = "none"`; of `--set` they take only
-    /// `conduct`. One of them that is undecided does not fail the sweep.
+    /// Also run the scenarios in this directory with their injected bugs disabled (`defects =
+    /// "none"`).
+    ///
+    /// Only the `conformance` key of `--set` applies to them. Their undecided runs do not fail the
+    /// sweep.
     #[arg(long, value_name = "DIR")]
     pub zoo: Option<PathBuf>,
-    /// Prints one JSON object per run.
+    /// Print one JSON object per run.
     #[arg(long)]
     pub json: bool,
-    /// Writes a JUnit report.
+    /// Also print the coverage points and the checks by code.
+    #[arg(short, long)]
+    pub verbose: bool,
+    /// Write a JUnit XML report.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
-    /// Ends with the first run that is not held.
+    /// Stop at the first run that does not hold.
     #[arg(long, conflicts_with = "undecided")]
     pub fail_fast: bool,
     #[command(flatten)]
-    pub leeway: Leeway,
+    pub tolerance: Tolerance,
 }
 
 #[derive(Args, Clone, Copy, Debug)]
-pub struct Leeway {
-    /// So many percent of a scenario's runs may be undecided without failing the sweep: among a
-    /// thousand seeds, a few do not bring about what their scenario requires.
+pub struct Tolerance {
+    /// The percentage of each scenario's runs that may be undecided without failing the sweep.
+    ///
+    /// In a large sweep, a few seeds usually miss what their scenario requires.
     #[arg(long, value_name = "PERCENT", default_value_t = 0)]
     #[arg(value_parser = clap::value_parser!(u8).range(0..=100))]
     pub undecided: u8,
@@ -184,36 +240,39 @@ pub struct Leeway {
 
 #[derive(Args, Debug)]
 pub struct MergeArgs {
-    /// One file for each part, in any order.
+    /// The JSON output of each shard, in any order.
     #[arg(required = true)]
     pub files: Vec<PathBuf>,
-    /// Prints one JSON object per run, as one sweep would.
+    /// Print one JSON object per run, as an unsharded sweep does.
     #[arg(long)]
     pub json: bool,
-    /// Writes a JUnit report.
+    /// Also print the coverage points and the checks by code.
+    #[arg(short, long)]
+    pub verbose: bool,
+    /// Write a JUnit XML report.
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
     #[command(flatten)]
-    pub leeway: Leeway,
+    pub tolerance: Tolerance,
 }
 
 #[derive(Args, Debug)]
 pub struct CrashesArgs {
     #[command(flatten)]
     pub which: Which,
-    /// Only before the first so many writes, or before these: `100`, `700..800`.
+    /// Test only the first N writes, or a range of writes: `100`, `700..800`.
     #[arg(long, value_parser = count_or_range)]
     pub writes: Option<Seeds>,
-    /// How many images to try of each write at most. Where there are more, they are drawn.
+    /// The maximum number of disk images per write. If there are more, a sample is tested.
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub images: u32,
-    /// Only the image of that number. Of a single crash that fails the story is told.
+    /// Test only this disk image. If a single crash is selected and fails, its timeline is printed.
     #[arg(long, requires = "writes", conflicts_with = "images", value_parser = number)]
     pub image: Option<u64>,
-    /// How long clients go on after the crash, before the cluster heals.
+    /// How long clients keep running after the crash before the cluster heals, in simulated time.
     #[arg(long = "for", value_name = "TIME", default_value = "1s", value_parser = duration)]
     pub lasts: Duration,
-    /// Threads; otherwise one per core.
+    /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
 }
@@ -222,37 +281,39 @@ pub struct CrashesArgs {
 pub struct TraceArgs {
     #[command(flatten)]
     pub which: Which,
+    /// The output format.
     #[arg(long, default_value = "text")]
     pub format: TraceFormat,
-    /// The first event.
+    /// The first event to print.
     #[arg(long, default_value_t = 0, value_parser = number, allow_hyphen_values = true)]
     pub from: u64,
-    /// The last event. The run ends there, and is judged by what has happened until then.
+    /// The last event to print. The run stops there, and the verdict covers only the events so far.
     #[arg(long, default_value_t = u64::MAX, value_parser = number, allow_hyphen_values = true)]
+    #[arg(hide_default_value = true)]
     pub to: u64,
-    /// Only what happens to these processes: `--only b1,c2`.
+    /// Print only the events of these processes, such as `b1,c2`.
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<String>,
 }
 
 #[derive(Args, Debug)]
 pub struct BenchArgs {
-    /// Only workloads whose name contains one of these.
+    /// Run only the workloads whose names contain one of these strings.
     pub workloads: Vec<String>,
-    /// Prints one JSON object per workload.
+    /// Print one JSON object per workload.
     #[arg(long)]
     pub json: bool,
 }
 
 #[derive(Args, Debug)]
 pub struct ReportArgs {
-    /// Writes nothing; exit code 1 if a page differs.
+    /// Compare instead of writing, and exit with 1 if a report is out of date.
     #[arg(long)]
     pub check: bool,
-    /// The folder of the scenarios; the zoo's are in `zoo` below it.
+    /// The directory of the scenarios, including the subdirectories `zoo` and `repros`.
     #[arg(long, value_name = "DIR", default_value = "scenarios")]
     pub scenarios: PathBuf,
-    /// The folder of the pages.
+    /// The directory of the reports.
     #[arg(long, value_name = "DIR", default_value = "reports")]
     pub reports: PathBuf,
 }
@@ -260,91 +321,97 @@ pub struct ReportArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum TraceFormat {
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Jsonl,
-    /// A file that ui.perfetto.dev opens: a track for each process, and arrows for messages.
+    /// A trace for ui.perfetto.dev, with a track per process and arrows for messages.
     Perfetto,
 }
 
 #[derive(Args, Debug)]
 pub struct DiffArgs {
-    /// One scenario.
+    /// The scenario of the first run.
     pub one: PathBuf,
-    /// The other; may be the same file.
+    /// The scenario of the second run. It may be the same one.
     pub other: PathBuf,
-    /// The seed of the first run; otherwise the scenario's own.
+    /// The seed of the first run [default: the scenario's `seed`].
     #[arg(long, value_parser = number, allow_hyphen_values = true)]
     pub seed: Option<u64>,
-    /// The seed of the second run; otherwise that of the first.
+    /// The seed of the second run [default: the seed of the first run].
     #[arg(long, value_parser = number, allow_hyphen_values = true)]
     pub other_seed: Option<u64>,
-    /// Overrides a key of both scenarios.
+    /// Override a key in both scenarios.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub set: Vec<String>,
-    /// Overrides a key of the second scenario only.
+    /// Override a key in the second scenario only.
     #[arg(long = "other-set", value_name = "KEY=VALUE")]
     pub other_set: Vec<String>,
 }
 
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// A file that `sim run --record` or `seedlog broker --record` wrote.
+    /// A file written by `sim run --record` or `seedlog broker --record`.
     pub recording: PathBuf,
-    /// Draws the usual delays from another seed: the same faults with another timing.
+    /// Draw network and disk delays from this seed, to replay the same faults with different
+    /// timing.
     #[arg(long, value_name = "SEED", value_parser = number, allow_hyphen_values = true)]
     pub delays: Option<u64>,
-    /// Of a real node: prints every step, with what the node was given, did and noted.
+    /// For a node recording: print the input and the effects of every step.
     #[arg(long, conflicts_with = "json")]
     pub trace: bool,
-    /// Of a real node: prints what it noted of leaders, ISRs, groups and transactions.
-    #[arg(long, conflicts_with_all = ["json", "trace"])]
-    pub notes: bool,
-    /// The first step to print.
+    /// For a node recording: print state changes of leaders, ISRs, groups and transactions.
+    #[arg(long, alias = "notes", conflicts_with_all = ["json", "trace"])]
+    pub state_changes: bool,
+    /// For a node recording: the first step to print.
     #[arg(long, default_value_t = 0, value_parser = number, allow_hyphen_values = true)]
     pub from: u64,
-    /// The last step to print.
+    /// For a node recording: the last step to print.
     #[arg(long, default_value_t = u64::MAX, value_parser = number, allow_hyphen_values = true)]
+    #[arg(hide_default_value = true)]
     pub to: u64,
-    /// Prints one JSON object.
+    /// Print the result as one JSON object.
     #[arg(long)]
     pub json: bool,
+    /// Also print the digest, counters, drawn values, coverage points and checks by code.
+    #[arg(short, long)]
+    pub verbose: bool,
 }
 
 #[derive(Args, Debug)]
 pub struct ShrinkArgs {
-    /// Which run. The scenario may also be what `sim run --record` wrote.
+    /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
     pub which: Which,
-    /// How long to look at most: `60s`, `5m`.
+    /// The time limit for the search, such as `60s` or `5m`.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
-    /// Threads; otherwise one per core.
+    /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
-    /// Writes the smallest run as a directed scenario, which can be kept as a test. If there is
-    /// none that 15 of 20 other seeds break too, it writes the recording.
+    /// Write the minimal run as a scripted scenario, which you can keep as a regression test.
+    ///
+    /// If no script fails with at least 15 of 20 other seeds, the recording is written instead.
     #[arg(long, value_name = "FILE")]
     pub script: Option<PathBuf>,
-    /// Writes the smallest run to a file for `sim replay`.
+    /// Write the minimal run as a recording for `sim replay`.
     #[arg(long, value_name = "FILE")]
     pub record: Option<PathBuf>,
 }
 
 #[derive(Args, Debug)]
 pub struct ExplainArgs {
-    /// Which run. The scenario may also be what `sim run --record` wrote.
+    /// The run. The scenario may also be a file written by `sim run --record`.
     #[command(flatten)]
     pub which: Which,
-    /// Writes a page that opens in a browser, without a network.
+    /// Write a self-contained HTML page, which works offline.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Tells of the run itself, and does not shrink it first.
-    #[arg(long, conflicts_with = "budget")]
-    pub as_it_is: bool,
-    /// How long to look for the smallest run at most: `60s`, `5m`.
+    /// Explain the original run without shrinking it first.
+    #[arg(long, alias = "as-it-is", conflicts_with = "budget")]
+    pub no_shrink: bool,
+    /// The time limit for shrinking, such as `60s` or `5m`.
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = duration)]
     pub budget: Duration,
-    /// Threads; otherwise one per core.
+    /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
 }
@@ -353,41 +420,43 @@ pub struct ExplainArgs {
 pub struct ForkArgs {
     #[command(flatten)]
     pub which: Which,
-    /// Forks before this event.
+    /// Fork before this event.
     #[arg(long, value_name = "EVENT", value_parser = number, required_unless_present = "when")]
     #[arg(default_value_t = 0, conflicts_with = "when")]
     pub at: u64,
-    /// Forks as soon as this is true: `--when 'leader(orders-0) != b1'`. `sim script` tells what
-    /// can be asked.
+    /// Fork as soon as this condition is true, such as `'leader(orders-0) != b1'`. See `sim script`
+    /// for the syntax.
     #[arg(long, value_name = "CONDITION")]
     pub when: Option<String>,
-    /// How many futures, or which: `100`, `7..8`. Of a single one that fails the story is told.
-    #[arg(long, default_value = "100", value_parser = count_or_range)]
-    pub futures: Seeds,
-    /// Leaves out the faults that are still to come: is the harm done already?
+    /// The number of branches, or a range of them: `100`, `7..8`. If a single branch is selected
+    /// and fails, its timeline is printed.
+    #[arg(long, alias = "futures", default_value = "100", value_parser = count_or_range)]
+    pub branches: Seeds,
+    /// Inject no faults after the fork, to see whether the failure is already inevitable.
     #[arg(long)]
     pub no_more_faults: bool,
-    /// Ends random faults and sends after that simulated time: `5s`. The cluster then heals and is
-    /// judged.
+    /// Stop random faults and sends after this much simulated time, such as `5s`. The cluster then
+    /// heals and is checked.
     #[arg(long = "for", value_name = "TIME", value_parser = duration)]
     pub lasts: Option<Duration>,
-    /// Threads; otherwise one per core.
+    /// The number of threads [default: one per core].
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| format!("{text:?} is no time: write 60s"))
+    parse_duration(text).ok_or_else(|| format!("{text:?} is not a duration; write it like 60s"))
 }
 
 fn count_or_range(text: &str) -> Result<Seeds, String> {
     match text.parse::<u64>() {
         Ok(end @ 1..) => Ok(Seeds { first: 0, end }),
-        Ok(0) | Err(_) => seeds(text).map_err(|_| format!("{text:?}: write 100, or 7..8")),
+        Ok(0) | Err(_) => seeds(text)
+            .map_err(|_| format!("{text:?} is not a count or a range; write it like 100 or 7..8")),
     }
 }
 
-/// Seeds from `first` up to `end`, excluded.
+/// The seeds from `first` up to, but not including, `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seeds {
     pub first: u64,
@@ -395,34 +464,34 @@ pub struct Seeds {
 }
 
 fn number(text: &str) -> Result<u64, String> {
-    text.parse().map_err(|_| format!("write a whole number from 0 to {}", u64::MAX))
+    text.parse().map_err(|_| format!("expected a whole number from 0 to {}", u64::MAX))
 }
 
 fn seeds(text: &str) -> Result<Seeds, String> {
-    let wrong = || format!("{text:?} is no range of seeds: write 0..200");
+    let wrong = || format!("{text:?} is not a range of seeds; write it like 0..200");
     let (first, end) = text.split_once("..").ok_or_else(wrong)?;
     let number = |text: &str| text.trim().parse::<u64>().map_err(|_| wrong());
     let seeds = Seeds { first: number(first)?, end: number(end)? };
     if seeds.first < seeds.end { Ok(seeds) } else { Err(wrong()) }
 }
 
-/// The `index`-th of `count` parts, from 0.
+/// Shard `index` of `count`, counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shard {
     pub index: u64,
     pub count: u64,
 }
 
-/// What `--shard` says.
+/// The value of `--shard`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ShardChoice {
     Given(Shard),
-    /// The environment says which part; of so many, if that is given.
+    /// Read the shard index from the environment. Holds the number of shards, if given.
     Auto(Option<u64>),
 }
 
 fn shard(text: &str) -> Result<ShardChoice, String> {
-    let wrong = || format!("{text:?} names no part: write 1/8, auto or auto/8");
+    let wrong = || format!("{text:?} is not a shard; write it like 1/8, auto or auto/8");
     let number = |text: &str| text.trim().parse().ok().filter(|it| *it > 0_u64).ok_or_else(wrong);
     match text.split_once('/') {
         None if text == "auto" => Ok(ShardChoice::Auto(None)),
@@ -439,7 +508,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_and_shards_read_or_say_how_to_write_them() {
+    fn ranges_and_shards_are_parsed_or_rejected() {
         assert_eq!(seeds("0..200"), Ok(Seeds { first: 0, end: 200 }));
         assert!(seeds("5..5").is_err());
         assert!(seeds("x").unwrap_err().contains("0..200"));
@@ -451,7 +520,22 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_sound() {
+    fn former_flag_names_are_aliases() {
+        for (old, new) in [
+            ("fork s --at 1 --futures 3", "fork s --at 1 --branches 3"),
+            ("explain s --as-it-is", "explain s --no-shrink"),
+            ("replay r --notes", "replay r --state-changes"),
+        ] {
+            let parse = |line: &str| {
+                let cli = Cli::try_parse_from(std::iter::once("sim").chain(line.split(' ')));
+                format!("{:?}", cli.expect(line))
+            };
+            assert_eq!(parse(old), parse(new));
+        }
+    }
+
+    #[test]
+    fn the_command_line_definition_is_valid() {
         use clap::CommandFactory as _;
         Cli::command().debug_assert();
     }

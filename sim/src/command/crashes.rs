@@ -1,4 +1,4 @@
-//! `sim crashes`: a crash before every write of a run, with all that it may leave of the disk.
+//! `sim crashes`: crashes a server before every write of a run, with each possible disk image.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -13,17 +13,17 @@ use crate::run::{Line, Report, Run, Verdict};
 use crate::value::print_duration;
 use crate::world::{CrashPoint, Crashed, Seed};
 
-/// What has come of all crashes.
+/// The results of all crashes.
 #[derive(Default)]
 struct Tally {
     writes: u64,
-    /// Writes of which all images were tried.
+    /// The number of writes for which every image was tested.
     whole: u64,
     recovered: u64,
-    /// Those that took more than the cluster is meant to survive, and broke no promise of safety.
+    /// The number of crashes that exceeded the fault budget and violated no safety property.
     safe: u64,
-    /// By the verdict in words: how often, and the first one.
-    red: BTreeMap<(Verdict, String), (u64, String)>,
+    /// The failures by verdict and description: their count, and the details of the first.
+    failures: BTreeMap<(Verdict, String), (u64, String)>,
 }
 
 /// One crash, and the run after it.
@@ -32,15 +32,16 @@ struct Recovery {
     images: u64,
     what: String,
     report: Report,
-    /// Why the run could not go on. What its scenario requires does not count: it ends early.
+    /// Why the run could not continue. The scenario's `require` is ignored, because the run ends
+    /// early.
     given_up: Option<String>,
     story: Vec<Line>,
 }
 
-/// The worst verdict is the exit code.
+/// Runs `sim crashes`, and returns the exit code of the worst verdict.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &CrashesArgs) -> Result<u8, String> {
     let (scenario, seed) = execute::load(&args.which)?;
     let mut run = Run::new(&scenario, seed, true);
@@ -48,7 +49,7 @@ pub fn command(args: &CrashesArgs) -> Result<u8, String> {
     let all = steps.last().copied().unwrap_or(0);
     let (first, end) = args.writes.map_or((0, all), |writes| (writes.first, writes.end.min(all)));
     if first >= end {
-        return Err(format!("--writes: the run has 0..{all}"));
+        return Err(format!("--writes: out of range; the run has writes 0..{all}"));
     }
     if args.image.is_some() && end - first == 1 {
         run.narrate();
@@ -69,12 +70,12 @@ pub fn command(args: &CrashesArgs) -> Result<u8, String> {
         run.step();
     }
     bar.finish_and_clear();
-    print::out(&format!("{} seed {seed}: {}", scenario.name, tally.told(all)));
-    let worst = tally.red.keys().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Held);
+    print::out(&format!("{} seed {seed}: {}", scenario.name, tally.describe(all)));
+    let worst = tally.failures.keys().map(|(verdict, _)| *verdict).max().unwrap_or(Verdict::Held);
     Ok(if is_interrupted() { INTERRUPTED } else { worst.exit_code() })
 }
 
-/// How many writes the run has made after each of its steps.
+/// Returns the total number of writes after each step of the run.
 fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
     let mut writes = Vec::new();
     let report = execute::advance(&mut run, |run| {
@@ -82,7 +83,7 @@ fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
         true
     });
     if report.is_red() {
-        return Err(format!("the run breaks a promise as it is; see `{}`", report.repro));
+        return Err(format!("the run fails even without a crash; see `{}`", report.repro));
     }
     if !run.has_booted() {
         return Err(format!("even without a crash {}; see `{}`", report.why, report.repro));
@@ -90,20 +91,23 @@ fn writes_by_step(mut run: Run) -> Result<Vec<u64>, String> {
     Ok(writes.split_off(1))
 }
 
-/// Crashes before a write of the run's next step.
+/// Tests crashes before one write of the run's next step.
 fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>, String> {
     let first = recover(run.clone(), CrashPoint { write, image: args.image.unwrap_or(0) }, args);
     let others = match args.image {
         Some(image) if image >= first.images => {
-            return Err(format!("--image {image}: write {write} has 0..{}", first.images));
+            return Err(format!(
+                "--image {image}: out of range; write {write} has images 0..{}",
+                first.images
+            ));
         }
         Some(_) => Vec::new(),
         None => other_images(write, first.images, args.images),
     };
-    // A run may go to another thread, but not be shared.
+    // `Run` is `Send` but not `Sync`.
     let run = Mutex::new(run.clone());
     let attempt = |at: usize| {
-        let fork = run.lock().expect("no thread panics while held").clone();
+        let fork = run.lock().expect("the lock is not poisoned").clone();
         recover(fork, CrashPoint { write, image: others[at] }, args)
     };
     let threads = args.jobs.map_or_else(sweep::cores, usize::from);
@@ -111,7 +115,7 @@ fn recoveries(run: &Run, write: u64, args: &CrashesArgs) -> Result<Vec<Recovery>
     Ok(std::iter::once(first).chain(others).collect())
 }
 
-/// Which of `count` images to try besides 0: all, or the first two and the last, and drawn ones.
+/// Selects up to `most - 1` of `count` images besides image 0: image 1, the last, then random ones.
 fn other_images(write: u64, count: u64, most: u32) -> Vec<u64> {
     let mut rng = Seed(write).stream("images", 0, 0);
     let drawn = std::iter::repeat_with(|| rng.below(count));
@@ -126,21 +130,21 @@ fn recover(mut run: Run, point: CrashPoint, args: &CrashesArgs) -> Recovery {
     let report = execute::advance(&mut run, |run| {
         if let (None, Some(crashed)) = (&what, run.world.crashed()) {
             let crashed = crashed.clone();
-            what = Some(told(run, &crashed));
+            what = Some(describe(run, &crashed));
             run.recover(&crashed, args.lasts);
         }
         true
     });
-    let crashed = run.world.crashed().expect("the next step had that write");
+    let crashed = run.world.crashed().expect("the next step contains that write");
     let finding = report.findings.first().filter(|_| run.watch.chronicle.is_some());
     let story = finding.map(|it| run.story(Some(it), &[], execute::STORY)).unwrap_or_default();
-    let what = what.unwrap_or_else(|| told(&run, crashed));
+    let what = what.unwrap_or_else(|| describe(&run, crashed));
     let given_up = run.given_up().map(String::from);
     Recovery { point, images: crashed.images, what, report, given_up, story }
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others are no writes")]
-fn told(run: &Run, crashed: &Crashed) -> String {
+#[expect(clippy::wildcard_enum_match_arm, reason = "other effects are not writes")]
+fn describe(run: &Run, crashed: &Crashed) -> String {
     let name = |log| match run.world.disk(crashed.process).logs().find(|(id, _)| *id == log) {
         Some((_, name)) if let LogName::Partition { topic, id } = &**name => {
             format!("{topic}-{}", id.partition)
@@ -164,17 +168,15 @@ fn told(run: &Run, crashed: &Crashed) -> String {
 }
 
 impl Tally {
-    /// Those of one write.
+    /// Adds the results of the crashes before one write.
     fn add(&mut self, recoveries: &[Recovery], args: &CrashesArgs) {
         self.writes += 1;
         self.whole += u64::from(u64::try_from(recoveries.len()) == Ok(recoveries[0].images));
         for Recovery { point, what, report, given_up, story, .. } in recoveries {
             let (verdict, seen) = match (report.findings.first(), given_up) {
-                (Some(it), _) => {
-                    (format!("violated  {} {}: {}", it.code, it.name, it.claim), &it.detail)
-                }
+                (Some(it), _) => (format!("violated: {}", print::property(it)), &it.detail),
                 (None, Some(why)) if report.atlas_on => {
-                    ("undecided: the run could not go on".to_owned(), why)
+                    ("undecided: the run could not continue".to_owned(), why)
                 }
                 (None, _) => {
                     *(if report.atlas_on { &mut self.recovered } else { &mut self.safe }) += 1;
@@ -186,26 +188,26 @@ impl Tally {
             let (end, lasts) = (write + 1, print_duration(args.lasts));
             let story: String = story.iter().map(|line| format!("  {}\n", line.print())).collect();
             let first = format!(
-                "  first: {what}\n  seen:  {seen}\n  \
-                 {again} --for {lasts} --writes {write}..{end} --image {image}\n{story}"
+                "  first:    {what}\n  observed: {seen}\n  {again} --for {lasts} --writes \
+                 {write}..{end} --image {image}\n{story}"
             );
-            self.red.entry((report.verdict, verdict)).or_insert((0, first)).0 += 1;
+            self.failures.entry((report.verdict, verdict)).or_insert((0, first)).0 += 1;
         }
     }
 
-    fn told(&self, all: u64) -> String {
+    fn describe(&self, all: u64) -> String {
         let Tally { writes, whole, recovered, safe, .. } = self;
         let mut text = format!(
-            "crashes before {writes} of {all} writes, {whole} of them with every image of the \
-             disk\n{recovered:>7} recovered\n"
+            "crashed before {writes} of {all} writes ({whole} with every possible disk image)\n\
+             {recovered:>7} recovered\n"
         );
         if *safe > 0 {
             let _ = writeln!(
                 text,
-                "{safe:>7} safe: more than the cluster has to survive, so progress was not asked for"
+                "{safe:>7} safe: the crash exceeded the fault budget, so recovery was not required"
             );
         }
-        for ((_, verdict), (count, first)) in &self.red {
+        for ((_, verdict), (count, first)) in &self.failures {
             let _ = write!(text, "{count:>7} {verdict}\n{first}");
         }
         text

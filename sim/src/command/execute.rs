@@ -17,45 +17,45 @@ use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 use crate::scenario::text::read_file;
 
-/// Reads a scenario.
+/// Loads the scenario of a run, and returns it with the seed.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn load(which: &Which) -> Result<(Arc<Scenario>, u64), String> {
     load_file(&which.scenario, &which.set, which.seed)
 }
 
-/// Reads a scenario, with overrides.
+/// Loads a scenario with overrides, and returns it with the seed.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn load_file(
     path: &Path,
     set: &[String],
     seed: Option<u64>,
 ) -> Result<(Arc<Scenario>, u64), String> {
     let mut scenarios = load_all(std::slice::from_ref(&path), set)?;
-    let scenario = scenarios.pop().expect("one for each path");
+    let scenario = scenarios.pop().expect("there is one scenario per path");
     let seed = seed.unwrap_or(scenario.seed);
     Ok((scenario, seed))
 }
 
-/// Reads scenarios, with overrides. Prints the settings that have no effect, each once.
+/// Loads scenarios with overrides. Warns once about each setting that has no effect.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn load_all(paths: &[impl AsRef<Path>], set: &[String]) -> Result<Vec<Arc<Scenario>>, String> {
     let load = |path: &dyn AsRef<Path>| Scenario::load(path.as_ref(), set).map(Arc::new);
     let scenarios = paths.iter().map(|path| load(path)).collect::<Result<Vec<_>, _>>();
     let scenarios = scenarios.map_err(|error| error.to_string())?;
     let names: BTreeSet<&str> = scenarios.iter().flat_map(|it| without_effect(it)).collect();
     for name in names {
-        eprintln!("sim: {name} is taken, and has no effect here");
+        eprintln!("sim: {name} is accepted but has no effect in seedlog");
     }
     Ok(scenarios)
 }
 
-/// Kafka's settings that the scenario gives and that have no effect here.
+/// Returns the Kafka settings of the scenario that seedlog accepts but ignores.
 fn without_effect(scenario: &Scenario) -> BTreeSet<&str> {
     let servers = [&scenario.broker.others, &scenario.controller.others];
     let servers = servers.into_iter().flat_map(|others| others.keys().copied());
@@ -67,23 +67,23 @@ fn without_effect(scenario: &Scenario) -> BTreeSet<&str> {
 /// Reads a text file.
 ///
 /// # Errors
-/// The line to show to the user.
-pub fn read(path: &Path, cure: &str) -> Result<String, String> {
-    read_file(path, cure).map_err(|error| error.to_string())
+/// Returns a one-line message for the user.
+pub fn read(path: &Path, hint: &str) -> Result<String, String> {
+    read_file(path, hint).map_err(|error| error.to_string())
 }
 
-/// Creates the file for a result. Called before the run, so that a wrong path fails at once.
+/// Creates an output file. Call it before the run, so that an invalid path fails early.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn create(path: &Path) -> Result<File, String> {
     File::create(path).map_err(|error| unwritable(path, &error))
 }
 
-/// Fails at once if a result could not be written there later. What is there stays until then.
+/// Checks that an output file can be written later, without changing an existing file.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn may_write(path: &Path) -> Result<(), String> {
     let tried = match path.symlink_metadata() {
         Ok(_) => File::options().append(true).open(path).map(drop),
@@ -93,19 +93,19 @@ pub fn may_write(path: &Path) -> Result<(), String> {
 }
 
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn write(path: &Path, text: &str) -> Result<(), String> {
     std::fs::write(path, text).map_err(|error| unwritable(path, &error))
 }
 
 fn unwritable(path: &Path, error: &std::io::Error) -> String {
-    format!("{}: cannot be written: {error}; name a file in a folder of yours", path.display())
+    format!("{}: cannot be written: {error}; choose a file in a writable directory", path.display())
 }
 
-/// `sim run`.
+/// Runs `sim run`.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &RunArgs) -> Result<u8, String> {
     let (scenario, seed) = load(&args.which)?;
     let report = match &args.record {
@@ -125,16 +125,17 @@ pub fn command(args: &RunArgs) -> Result<u8, String> {
                 true
             });
             progress.end();
-            report.expect("nobody ends it before")
+            report.expect("the run is never canceled")
         }
     };
     if args.json {
         print::out(&format!("{}\n", report.json()));
     } else {
         let again = Run::new(&scenario, seed, true);
-        print::out(&match args.trace {
-            true => print::in_full(&report, &events_before(again, &report)),
-            false => print::report(&report, &around(again, &report)),
+        print::out(&match (args.trace, args.verbose) {
+            (true, _) => print::in_full(&report, &events_before(again, &report)),
+            (false, true) => print::in_full(&report, &around(again, &report)),
+            (false, false) => print::report(&report, &around(again, &report)),
         });
     }
     Ok(report.verdict.exit_code())

@@ -1,4 +1,4 @@
-//! `sim fork`: goes on from one moment of a run in many ways.
+//! `sim fork`: continues a run from one event in many branches with different timing.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,18 +13,21 @@ use crate::run::{Phase, Recording, Report, Run, Spare, Verdict, shell_word};
 use crate::scenario::script::condition::condition;
 use crate::world::Seed;
 
-/// Runs all futures; the worst verdict is the exit code.
+/// Runs all branches, and returns the exit code of the worst verdict.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &ForkArgs) -> Result<u8, String> {
     let path = &args.which.scenario;
     if path.is_file() && execute::read(path, "").is_ok_and(|text| Recording::is_one(&text)) {
-        return Err(format!("{}: is a recorded run; name its scenario and --seed", path.display()));
+        return Err(format!(
+            "{}: is a recording; pass its scenario and --seed instead",
+            path.display()
+        ));
     }
     let (scenario, seed) = execute::load(&args.which)?;
     let mut run = Run::new(&scenario, seed, true);
-    if args.futures.end - args.futures.first == 1 {
+    if args.branches.end - args.branches.first == 1 {
         run.narrate();
     }
     advance(&mut run, args)?;
@@ -37,20 +40,20 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
     let at = (run.world.events(), print::seconds(run.simulated_ms()));
     catch_ctrl_c();
     let threads = args.jobs.map_or_else(sweep::cores, usize::from);
-    let bar = bar(args.futures.end - args.futures.first, "{bar:40} {pos}/{len} {eta}");
-    let reports = futures(&run, args.futures, threads, &bar);
+    let bar = bar(args.branches.end - args.branches.first, "{bar:40} {pos}/{len} {eta}");
+    let reports = run_branches(&run, args.branches, threads, &bar);
     bar.finish_and_clear();
     let mut kinds: BTreeMap<(Verdict, String), (u64, u64)> = BTreeMap::new();
-    for (future, report) in &reports {
+    for (branch, report) in &reports {
         let what = match report.findings.first() {
-            Some(finding) => format!("{} {}: {}", finding.code, finding.name, finding.claim),
+            Some(finding) => print::property(finding),
             None => report.why.clone(),
         };
-        let kind = kinds.entry((report.verdict, what)).or_insert((0, *future));
+        let kind = kinds.entry((report.verdict, what)).or_insert((0, *branch));
         kind.0 += 1;
     }
     let mut text = format!(
-        "{} seed {seed}: {} futures of event {}, at {}\n",
+        "{} seed {seed}: {} branches from event {}, at {}\n",
         scenario.name,
         reports.len(),
         at.0,
@@ -60,26 +63,31 @@ pub fn command(args: &ForkArgs) -> Result<u8, String> {
         let name = verdict.name();
         let _ = writeln!(
             text,
-            "{count:>6} {name:<9} {what}\n{:17}first: --futures {first}..{}",
+            "{count:>6} {name:<9} {what}\n{:17}first: --branches {first}..{}",
             "",
             first + 1
         );
     }
-    if let [(future, report)] = &reports[..] {
-        run.world.part_ways(Seed(*future));
-        text.extend(report.findings.first().map(|it| format!("\nseen       {}\n", it.detail)));
+    if let [(branch, report)] = &reports[..] {
+        run.world.part_ways(Seed(*branch));
+        text.extend(
+            report
+                .findings
+                .first()
+                .map(|it| format!("\n{}", print::unwrapped_row("observed", &it.detail))),
+        );
         text.extend(execute::around(run, report).iter().map(|line| format!("  {line}\n")));
     }
     print::out(&text);
     if is_interrupted() {
-        eprintln!("sim: ended by Ctrl-C after {} futures", reports.len());
+        eprintln!("sim: interrupted after {} branches", reports.len());
         return Ok(INTERRUPTED);
     }
     let worst = reports.iter().map(|(_, report)| report.verdict).max();
     Ok(worst.unwrap_or(Verdict::Held).exit_code())
 }
 
-/// Goes on to where the futures part.
+/// Advances the run to the fork point.
 fn advance(run: &mut Run, args: &ForkArgs) -> Result<(), String> {
     let when = args.when.as_deref().map(|text| condition(&run.cluster.names(), text));
     let when = when.transpose().map_err(|why| format!("--when: {why}; see `sim script`"))?;
@@ -90,28 +98,33 @@ fn advance(run: &mut Run, args: &ForkArgs) -> Result<(), String> {
     if arrived.is_err() || run.is_over() {
         let when = args.when.as_deref().map(|when| format!("--when {}", shell_word(when)));
         let (place, events) = (when.unwrap_or(format!("--at {}", args.at)), run.world.events());
-        return Err(format!("{place}: the run ends before that, with event {events}"));
+        return Err(format!("{place}: the run ends before that point, at event {events}"));
     }
     let is_random = matches!(run.phase(), Phase::Safety { .. }) && run.scenario.steps.is_empty();
     if args.lasts.is_some() && !is_random {
-        return Err("--for: no random faults go on at that moment; leave it out, or fork a \
-                    scenario without a script once its cluster serves"
+        return Err("--for: no random faults are active at the fork point; omit --for, or fork a \
+             scenario without a script after its cluster has started"
             .into());
     }
     Ok(())
 }
 
-/// Goes on with other delays of messages and disks.
-pub fn futures(run: &Run, which: Seeds, threads: usize, bar: &ProgressBar) -> Vec<(u64, Report)> {
-    // A run may go to another thread, but not be shared.
+/// Runs the selected branches to the end, each with different network and disk delays.
+pub fn run_branches(
+    run: &Run,
+    which: Seeds,
+    threads: usize,
+    bar: &ProgressBar,
+) -> Vec<(u64, Report)> {
+    // `Run` is `Send` but not `Sync`.
     let run = Mutex::new(run.clone());
     let attempt = |at: usize| {
-        let future = which.first + u64::try_from(at).expect("a count fits");
-        let mut fork = run.lock().expect("no thread panics while held").clone();
-        fork.world.part_ways(Seed(future));
+        let branch = which.first + u64::try_from(at).expect("a count fits");
+        let mut fork = run.lock().expect("the lock is not poisoned").clone();
+        fork.world.part_ways(Seed(branch));
         let report = execute::finish_while(fork, |_| !is_interrupted())?;
         bar.inc(1);
-        Some((future, report))
+        Some((branch, report))
     };
     let count = usize::try_from(which.end - which.first).unwrap_or(usize::MAX);
     parallel::until(threads, count, attempt, Option::is_none).into_iter().flatten().collect()

@@ -1,4 +1,4 @@
-//! The command `sim`.
+//! The `sim` command.
 
 mod bench;
 mod budget;
@@ -21,8 +21,8 @@ mod trace;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::Parser as _;
 use clap::error::ErrorKind;
+use clap::{CommandFactory as _, Parser as _};
 use seedlog_sim_run::print;
 
 pub use execute::{
@@ -36,9 +36,9 @@ use cli::{Cli, Command};
 
 use crate::check::Check;
 
-/// Runs the command line; gives the process's exit code.
+/// Runs the command line of this process and returns its exit code.
 #[must_use]
-#[expect(clippy::disallowed_methods, reason = "this is where the command line comes in")]
+#[expect(clippy::disallowed_methods, reason = "the command line is read here")]
 pub fn main() -> ExitCode {
     match run(std::env::args_os()) {
         Ok(code) => ExitCode::from(code),
@@ -49,10 +49,10 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Runs a command line, whose first word is the program's own name.
+/// Runs a command line and returns its exit code. The first word is the program name.
 ///
 /// # Errors
-/// One line for the user: what is wrong with the command line, or with what it names.
+/// Returns a one-line message if the command line, or a file that it names, is invalid.
 pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
     let cli = match Cli::try_parse_from(words) {
         Ok(cli) => cli,
@@ -79,55 +79,63 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> Result<u8, String> {
         Command::Fork(args) => fork::command(&args),
         Command::Bench(args) => bench::command(&args),
         Command::Report(args) => report::command(&args),
+        Command::Completions { shell } => {
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "sim", &mut script);
+            print::out(&String::from_utf8_lossy(&script));
+            Ok(0)
+        }
         Command::Script => {
             print::out(crate::scenario::REFERENCE);
-            print::out(&promises());
+            print::out(&invariants());
             Ok(0)
         }
     }
 }
 
-/// What the codes of a report mean.
-fn promises() -> String {
-    let claims =
-        Check::ALL.iter().map(|it| format!("| {} | {} | {} |\n", it.code(), it.name(), it.claim()));
-    let claims: String = claims.collect();
+/// Formats the table of all checks and their codes.
+fn invariants() -> String {
+    let row = |it: &Check| {
+        format!("| {} | {} | {} | {} |\n", it.code(), it.name(), it.group(), it.claim())
+    };
+    let rows: String = Check::ALL.iter().map(row).collect();
     format!(
-        "\n# Promises\n\nWhat checkers watch, by the codes of a report:\n\n| | | |\n|---|---|---|\n{claims}"
+        "\n# Invariants\n\nThe checks, by the codes that reports and scenarios use:\n\n\
+         | Code | Name | Group | Invariant |\n|---|---|---|---|\n{rows}"
     )
 }
 
-/// A mistake on the command line, in one line: what clap says before its usage.
+/// Reduces a clap error to one line, without the usage text.
 fn one_line(text: &str) -> String {
     let text = text.strip_prefix("error: ").unwrap_or(text);
-    let said = text.split("\n\nUsage:").next().unwrap_or(text);
-    let said = said.split("\n\nFor more information").next().unwrap_or(said);
-    said.split_whitespace().collect::<Vec<_>>().join(" ")
+    let sim = text.split("\n\nUsage:").next().unwrap_or(text);
+    let sim = sim.split("\n\nFor more information").next().unwrap_or(sim);
+    sim.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A file of its own for a test.
-    #[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
+    /// Writes a temporary file and returns its path.
+    #[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
     fn file(name: &str, content: &[u8]) -> String {
         let path = std::env::temp_dir().join(format!("sim-{}-{name}", std::process::id()));
-        std::fs::write(&path, content).expect("there is a place for temporary files");
+        std::fs::write(&path, content).expect("the temporary directory is writable");
         path.display().to_string()
     }
 
-    fn said(line: &str) -> Result<u8, String> {
+    fn sim(line: &str) -> Result<u8, String> {
         run(line.split_whitespace().map(OsString::from))
     }
 
     #[test]
-    fn what_is_wrong_is_told_in_one_line() {
+    fn errors_are_reported_in_one_line() {
         let good = file("good.toml", b"# A claim.\n");
         let bytes = file("bytes.toml", b"# A claim.\nseed = 1\n# \xff\n");
         let empty = file("empty.toml", b" \n");
-        let (folder, _) = good.rsplit_once('/').expect("a file lies in a folder");
-        let seed = "write a whole number from 0 to 18446744073709551615";
+        let (folder, _) = good.rsplit_once('/').expect("the path has a directory");
+        let seed = "expected a whole number from 0 to 18446744073709551615";
         let table = [
             (
                 format!("run {good} --seed -1"),
@@ -163,12 +171,12 @@ mod tests {
                 format!("run {good} --record {folder}/none/such.toml"),
                 format!(
                     "{folder}/none/such.toml: cannot be written: No such file or directory (os \
-                     error 2); name a file in a folder of yours"
+                     error 2); choose a file in a writable directory"
                 ),
             ),
             (
                 format!("trace {good} --only b1,b9"),
-                "--only: there is no \"b9\"; one of: b1, b2, b3, c1, c2, c3, p1, k1, a1".into(),
+                "--only: unknown process \"b9\"; one of: b1, b2, b3, c1, c2, c3, p1, k1, a1".into(),
             ),
             (
                 format!("trace {good} --from 9 --to 3"),
@@ -177,18 +185,18 @@ mod tests {
             (format!("replay {good}"), format!("{good}:1: file: is missing; record the run again")),
             (
                 format!("sweep {good} --seeds 5..5"),
-                "invalid value '5..5' for '--seeds <SEEDS>': \"5..5\" is no range of seeds: write \
-                 0..200"
+                "invalid value '5..5' for '--seeds <SEEDS>': \"5..5\" is not a range of seeds; \
+                 write it like 0..200"
                     .into(),
             ),
         ];
         for (line, expected) in table {
-            assert_eq!(said(&format!("sim {line}")), Err(expected), "{line}");
+            assert_eq!(sim(&format!("sim {line}")), Err(expected), "{line}");
         }
     }
 
     #[test]
-    fn who_names_no_scenario_is_told_of_those_there_are() {
+    fn an_unknown_scenario_gets_a_suggestion() {
         let there = file("there.toml", b"# A claim.\n");
         let unknown = "neither a file nor a scenario of `sim` has that name";
         let missing = "cannot be read: No such file or directory (os error 2)";
@@ -210,26 +218,27 @@ mod tests {
             ),
             (
                 format!("new consumer-crash {there}"),
-                format!("{there}: is there already; name another file behind it"),
+                format!("{there}: already exists; pass a different file name"),
             ),
         ];
         for (line, expected) in table {
-            assert_eq!(said(&format!("sim {line}")), Err(expected), "{line}");
+            assert_eq!(sim(&format!("sim {line}")), Err(expected), "{line}");
         }
     }
 
     #[test]
-    fn an_application_that_is_wrong_is_told_in_one_line() {
+    fn an_invalid_application_is_reported_in_one_line() {
         let app = file("app.toml", b"# A claim.\n[[app]]\nkind = \"copi\"\n");
         let what = "app[0].kind: unknown kind of application \"copi\"; did you mean \"copy\"?";
-        assert_eq!(said(&format!("sim run {app}")), Err(format!("{app}:3: {what}")));
+        assert_eq!(sim(&format!("sim run {app}")), Err(format!("{app}:3: {what}")));
     }
 
     #[test]
-    fn an_unknown_key_or_defect_is_answered_with_those_there_are() {
+    fn an_unknown_key_or_defect_lists_the_valid_ones() {
         let good = file("known.toml", b"# A claim.\n");
         for (set, known) in [("nokey=1", "workload"), ("defects=foo", "truncate-to-hw")] {
-            let message = said(&format!("sim run {good} --set {set}")).expect_err("it is unknown");
+            let message =
+                sim(&format!("sim run {good} --set {set}")).expect_err("the name is unknown");
             assert!(message.contains("one of: "), "{message}");
             assert!(message.contains(known), "{message}");
         }

@@ -1,4 +1,4 @@
-//! `sim new`: the scenarios that come with the command, and one of them as a file of the user's.
+//! `sim new`: lists the built-in scenarios, or copies one to a file.
 
 use std::fmt::Write as _;
 use std::fs::File;
@@ -10,10 +10,10 @@ use super::print;
 use crate::run::shell_word;
 use crate::scenario::starter::Starter;
 
-/// Lists all, or writes one.
+/// Runs `sim new`.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &NewArgs) -> Result<u8, String> {
     let Some(name) = &args.name else {
         print::out(&listed());
@@ -27,11 +27,11 @@ pub fn command(args: &NewArgs) -> Result<u8, String> {
     }
     write(&file, starter)?;
     let file = shell_word(&file.display().to_string());
-    print::out(&format!("{file} is written; read it, change it, and run it:\n  sim run {file}\n"));
+    print::out(&format!("Created {file}. Edit it, then run it:\n  sim run {file}\n"));
     Ok(0)
 }
 
-/// Names and claims, and what to do with them.
+/// Formats the name and claim of each built-in scenario, followed by usage hints.
 fn listed() -> String {
     let mut text = String::new();
     for starter in Starter::ALL {
@@ -40,24 +40,24 @@ fn listed() -> String {
     let first = Starter::ALL[0].name;
     let _ = write!(
         text,
-        "\nsim run {first:<14} runs one, and so does every command that takes a scenario\n\
-         sim new {first:<14} writes it to {first}.toml, with comments, to change it\n"
+        "\nsim run {first:<14} runs a scenario; every command accepts these names\nsim new \
+         {first:<14} copies it to {first}.toml, with comments, for you to edit\n"
     );
     text
 }
 
 /// Writes a new file. An existing one is not overwritten.
 fn write(path: &Path, starter: &Starter) -> Result<(), String> {
-    let told = |error: std::io::Error| {
-        let (what, cure) = if error.kind() == ErrorKind::AlreadyExists {
-            ("is there already".into(), "name another file behind it")
+    let message = |error: std::io::Error| {
+        let (what, hint) = if error.kind() == ErrorKind::AlreadyExists {
+            ("already exists".into(), "pass a different file name")
         } else {
-            (format!("cannot be written: {error}"), "name a file in a folder of yours")
+            (format!("cannot be written: {error}"), "choose a file in a writable directory")
         };
-        format!("{}: {what}; {cure}", path.display())
+        format!("{}: {what}; {hint}", path.display())
     };
-    let mut file = File::create_new(path).map_err(told)?;
-    file.write_all(starter.text.as_bytes()).map_err(told)
+    let mut file = File::create_new(path).map_err(message)?;
+    file.write_all(starter.text.as_bytes()).map_err(message)
 }
 
 #[cfg(test)]
@@ -65,16 +65,16 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
-    fn a_starter_is_written_whole_and_over_nothing() {
+    #[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
+    fn a_starter_is_copied_and_never_overwrites_a_file() {
         let name = format!("sim-{}-starter.toml", std::process::id());
         let path = std::env::temp_dir().join(name);
         for starter in Starter::ALL {
             assert_eq!(write(&path, starter), Ok(()));
-            let told = write(&path, starter).expect_err("it is there");
-            assert!(told.ends_with("is there already; name another file behind it"), "{told}");
-            assert_eq!(std::fs::read_to_string(&path).expect("it reads"), starter.text);
-            std::fs::remove_file(&path).expect("it is there");
+            let message = write(&path, starter).expect_err("the file exists");
+            assert!(message.ends_with("already exists; pass a different file name"), "{message}");
+            assert_eq!(std::fs::read_to_string(&path).expect("the file is readable"), starter.text);
+            std::fs::remove_file(&path).expect("the file exists");
         }
     }
 

@@ -1,4 +1,4 @@
-//! `sim replay` of what a real node was given (`seedlog broker --record`).
+//! `sim replay` for the recorded inputs of a real node (`seedlog broker --record`).
 
 use std::io::Read;
 use std::time::UNIX_EPOCH;
@@ -13,40 +13,42 @@ use super::execute::{caught, why_panicked};
 use super::print;
 use crate::run::{Verdict, shorten};
 
-/// One start of the node, and how far it did as recorded.
-struct Life {
+/// One start of the node, and how far its replay matched the recording.
+struct Incarnation {
     node: String,
     release: String,
-    /// By the node's clock; none if it has not come to its first step.
+    /// The time of the first step, by the node's clock. `None` if there was no step.
     started: Option<String>,
     steps: u64,
     as_recorded: u64,
     verdict: Verdict,
-    /// The step in which it did something else or panicked.
+    /// A description of the step that diverged or panicked.
     parted: String,
 }
 
-/// Gives the node's machine its inputs again, start by start, and says where it does anything else
-/// than recorded.
+/// Feeds the recorded inputs to the node's state machine, one incarnation at a time, and reports
+/// where the effects differ from the recording.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &ReplayArgs) -> Result<u8, String> {
     let file = args.recording.display();
     if args.delays.is_some() {
-        return Err(format!("--delays: {file} is of a real node, whose time is recorded"));
+        return Err(format!(
+            "--delays: {file} is a recording of a real node, whose timing cannot be changed"
+        ));
     }
     let unreadable = |error: Unreadable| format!("{file}: {error}");
     let mut replay = Replay::open(&args.recording).map_err(unreadable)?;
     let (mut verdict, mut starts) = (Verdict::Held, Vec::new());
-    while let Some(life) = live(&mut replay, args).map_err(unreadable)? {
+    while let Some(incarnation) = replay_incarnation(&mut replay, args).map_err(unreadable)? {
         if args.json {
-            starts.push(life.json());
+            starts.push(incarnation.json());
         } else {
-            print::out(&life.text());
+            print::out(&incarnation.text());
         }
-        if verdict != Verdict::Panicked && life.verdict != Verdict::Held {
-            verdict = life.verdict;
+        if verdict != Verdict::Panicked && incarnation.verdict != Verdict::Held {
+            verdict = incarnation.verdict;
         }
     }
     let is_torn = replay.is_torn();
@@ -54,17 +56,23 @@ pub fn command(args: &ReplayArgs) -> Result<u8, String> {
         let all = json!({ "verdict": verdict.name(), "starts": starts, "cut_off": is_torn });
         print::out(&format!("{all}\n"));
     } else if is_torn {
-        print::out("the rest is cut off or damaged, as when a node is killed while it writes\n");
+        print::out(
+            "the rest of the recording is truncated or corrupt; the node may have been killed \
+             while writing it\n",
+        );
     }
     Ok(verdict.exit_code())
 }
 
-/// One start of the node, from its first step to its last; none at the end of the recording.
-fn live<R: Read>(replay: &mut Replay<R>, args: &ReplayArgs) -> Result<Option<Life>, Unreadable> {
+/// Replays the next incarnation of the node. Returns `None` at the end of the recording.
+fn replay_incarnation<R: Read>(
+    replay: &mut Replay<R>,
+    args: &ReplayArgs,
+) -> Result<Option<Incarnation>, Unreadable> {
     let Some(start) = replay.start()? else { return Ok(None) };
     let kind = if matches!(start.setup, Setup::Broker(_)) { 'b' } else { 'c' };
     let short = format!("{kind}{}", start.setup.server().node);
-    let mut life = Life {
+    let mut incarnation = Incarnation {
         node: start.setup.name(),
         release: start.release.clone(),
         started: None,
@@ -74,39 +82,40 @@ fn live<R: Read>(replay: &mut Replay<R>, args: &ReplayArgs) -> Result<Option<Lif
         parted: String::new(),
     };
     while let Some(step) = replay.read()? {
-        life.steps += 1;
-        life.started.get_or_insert_with(|| time(step.now));
-        if life.verdict != Verdict::Held {
+        incarnation.steps += 1;
+        incarnation.started.get_or_insert_with(|| time(step.now));
+        if incarnation.verdict != Verdict::Held {
             continue;
         }
-        let place = Place { step: life.steps, node: &short, now: step.now };
+        let place = StepPosition { step: incarnation.steps, node: &short, now: step.now };
         let other = match caught(|| replay.take(&step)) {
             Ok(other) => other,
             Err(payload) => {
-                life.verdict = Verdict::Panicked;
-                life.parted = format!("{}panic: {}\n", place.given(&step), why_panicked(&*payload));
+                incarnation.verdict = Verdict::Panicked;
+                incarnation.parted =
+                    format!("{}panic: {}\n", place.given(&step), why_panicked(&*payload));
                 continue;
             }
         };
-        if (args.from..=args.to).contains(&life.steps) {
+        if (args.from..=args.to).contains(&incarnation.steps) {
             print::out(&place.shown(args, &step, replay.effects()));
         }
         match other {
-            None => life.as_recorded += 1,
+            None => incarnation.as_recorded += 1,
             Some(at) => {
-                life.verdict = Verdict::Undecided;
-                life.parted = place.given(&step) + &place.did(replay.effects());
-                life.parted += &recorded(&step, at);
+                incarnation.verdict = Verdict::Undecided;
+                incarnation.parted = place.given(&step) + &place.did(replay.effects());
+                incarnation.parted += &recorded(&step, at);
             }
         }
     }
-    Ok(Some(life))
+    Ok(Some(incarnation))
 }
 
-impl Life {
+impl Incarnation {
     fn text(&self) -> String {
-        let Life { node, release, started, steps, as_recorded, parted, .. } = self;
-        let started = started.as_deref().unwrap_or("and ended at once");
+        let Incarnation { node, release, started, steps, as_recorded, parted, .. } = self;
+        let started = started.as_deref().unwrap_or("and stopped immediately");
         let went = match self.verdict {
             Verdict::Held => format!("{steps} steps, all as recorded"),
             Verdict::Undecided | Verdict::Violated | Verdict::Panicked => {
@@ -125,20 +134,20 @@ impl Life {
     }
 }
 
-/// Which step of which node a line is about.
-struct Place<'a> {
+/// The step and node that an output line refers to.
+struct StepPosition<'a> {
     step: u64,
     node: &'a str,
     now: Now,
 }
 
-impl Place<'_> {
-    /// What the user wants to see of a step.
+impl StepPosition<'_> {
+    /// Formats the parts of a step that the flags select.
     fn shown(&self, args: &ReplayArgs, step: &Step, effects: &[Effect]) -> String {
         if args.trace {
             return self.given(step) + &self.did(effects);
         }
-        let noted = |effect: &&Effect| args.notes && matches!(effect, Effect::Note(_));
+        let noted = |effect: &&Effect| args.state_changes && matches!(effect, Effect::Note(_));
         self.did(effects.iter().filter(noted))
     }
 
@@ -153,25 +162,25 @@ impl Place<'_> {
         effects.into_iter().map(|effect| self.line("    <", format!("{effect:?}"))).collect()
     }
 
-    /// As `sim trace` has it, but with the node's own time.
+    /// Formats a line like `sim trace`, but with the node's wall-clock time.
     fn line(&self, mark: &str, what: String) -> String {
-        let Place { step, node, now } = self;
+        let StepPosition { step, node, now } = self;
         format!("{step:>8} {} {node:<4} {mark} {}\n", time(*now), shorten(what))
     }
 }
 
-/// What the node's clock showed.
+/// Formats the node's wall-clock time.
 fn time(now: Now) -> String {
     let since = Duration::from_millis(u64::try_from(now.wall.0).unwrap_or(0));
     humantime::format_rfc3339_millis(UNIX_EPOCH + since).to_string()
 }
 
-/// What was recorded where the node now does something else.
+/// Describes the recorded effects of a step that diverged.
 fn recorded(step: &Step, at: usize) -> String {
     let Some(did) = &step.did else { return "recorded: a panic\n".to_owned() };
     let names: Vec<&str> = did.iter().copied().map(Did::name).collect();
     let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-    format!("recorded: {names}; effect {} is another one now\n", at + 1)
+    format!("recorded: {names}; effect {} differs\n", at + 1)
 }
 
 #[cfg(test)]
@@ -185,12 +194,16 @@ mod tests {
 
     use super::*;
 
-    /// How a broker starts again that has found this, and then was recorded to halt.
-    fn started(survived: Survived) -> Life {
+    /// Replays a broker that starts with the given disk contents and was recorded as halting.
+    fn started(survived: Survived) -> Incarnation {
         let released = Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("../crates/recording/tests/released/broker-1.rec");
-        let mut replay = Replay::open(&released).expect("it is one");
-        let mut start = replay.start().expect("it reads").expect("it has a start").clone();
+        let mut replay = Replay::open(&released).expect("the recording is valid");
+        let mut start = replay
+            .start()
+            .expect("the recording is readable")
+            .expect("the recording has a start")
+            .clone();
         start.survived = survived;
         let (mut file, mut writer) = (HEAD.to_vec(), Writer::default());
         writer.start(&start);
@@ -199,30 +212,33 @@ mod tests {
             file.extend_from_slice(block);
             Ok(())
         });
-        written.expect("a vector takes all");
+        written.expect("writing to a vector cannot fail");
         let args = ReplayArgs {
             recording: PathBuf::new(),
             delays: None,
             trace: false,
-            notes: false,
+            state_changes: false,
             from: 0,
             to: u64::MAX,
             json: false,
+            verbose: false,
         };
-        let mut replay = Replay::new(&file[..]).expect("it is one");
-        live(&mut replay, &args).expect("it reads").expect("it has a start")
+        let mut replay = Replay::new(&file[..]).expect("the recording is valid");
+        replay_incarnation(&mut replay, &args)
+            .expect("the recording is readable")
+            .expect("the recording has a start")
     }
 
     #[test]
-    fn a_step_that_does_something_else_is_shown_with_what_was_recorded() {
-        let life = started(Survived::default());
-        assert_eq!(life.verdict, Verdict::Undecided);
-        let text = life.text();
+    fn a_diverging_step_is_shown_with_its_recorded_effects() {
+        let incarnation = started(Survived::default());
+        assert_eq!(incarnation.verdict, Verdict::Undecided);
+        let text = incarnation.text();
         let begin = "broker 1, started 1970-01-01T00:00:00.000Z by seedlog 0.1.0: 0 of 1 steps as \
                      recorded, and then\n       1 1970-01-01T00:00:00.000Z b1   ! Started\n";
         assert!(text.starts_with(begin), "{text}");
         assert!(text.contains("b1       < Save { file: MetaProperties"), "{text}");
-        assert!(text.ends_with("\nrecorded: Halt; effect 1 is another one now\n"), "{text}");
+        assert!(text.ends_with("\nrecorded: Halt; effect 1 differs\n"), "{text}");
     }
 
     #[test]
@@ -234,8 +250,12 @@ mod tests {
             chunks: Vec::new(),
         };
         let clean = (FileKey::CleanShutdown, Bytes::from_static(b"1"));
-        let life = started(Survived { files: vec![clean], logs: vec![garbage] });
-        assert_eq!(life.verdict, Verdict::Panicked);
-        assert!(life.parted.contains("b1   ! Started\npanic: a driver"), "{}", life.parted);
+        let incarnation = started(Survived { files: vec![clean], logs: vec![garbage] });
+        assert_eq!(incarnation.verdict, Verdict::Panicked);
+        assert!(
+            incarnation.parted.contains("b1   ! Started\npanic: a driver"),
+            "{}",
+            incarnation.parted
+        );
     }
 }

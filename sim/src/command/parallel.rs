@@ -1,11 +1,11 @@
-//! Tries many things at a time, with the result of trying one after the other.
+//! Runs attempts in parallel, with the same result as running them in order.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What `attempt` makes of 0, 1, .. below `count`, up to and with the first result that `ends` the
-/// search. That does not depend on the number of threads: they only look ahead.
+/// Returns the results of `attempt` for `0..count`, up to and including the first one for which
+/// `ends` is true. The result does not depend on the number of threads, which only work ahead.
 pub fn until<T: Send>(
     threads: usize,
     count: usize,
@@ -24,7 +24,7 @@ pub fn until<T: Send>(
             if ends(&result) {
                 end.fetch_min(index + 1, Ordering::Relaxed);
             }
-            results.lock().expect("no thread panics while held").insert(index, result);
+            results.lock().expect("the lock is not poisoned").insert(index, result);
         }
     };
     std::thread::scope(|scope| {
@@ -33,7 +33,7 @@ pub fn until<T: Send>(
         }
         work();
     });
-    let results = results.into_inner().expect("no thread panics while held");
+    let results = results.into_inner().expect("the lock is not poisoned");
     results.into_values().take(end.into_inner()).collect()
 }
 
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_threads_find_beyond_the_end_is_dropped() {
+    fn results_after_the_end_are_dropped() {
         assert_eq!(until(4, 100, |index| index, |index| index % 4 == 3), [0, 1, 2, 3]);
     }
 }

@@ -1,4 +1,4 @@
-//! Progress bars for long work, and its end by Ctrl-C.
+//! Progress bars and Ctrl-C handling for long-running commands.
 
 use std::io::IsTerminal as _;
 use std::sync::Once;
@@ -9,17 +9,17 @@ use seedlog::time::{Duration, Instant};
 
 use crate::run::Run;
 
-/// Exit code of work that Ctrl-C ended.
+/// Exit code after Ctrl-C.
 pub const INTERRUPTED: u8 = 130;
 
 static STOP: AtomicBool = AtomicBool::new(false);
 
-/// From now on Ctrl-C ends the work, and what is finished is still reported. A second Ctrl-C ends
-/// the process at once.
+/// Installs a Ctrl-C handler. The first Ctrl-C stops the work, and finished results are still
+/// reported. The second exits immediately.
 pub fn catch_ctrl_c() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // Where there are no signals, there is nothing to catch.
+        // Ignore the error on platforms without signals.
         let _ = ctrlc::set_handler(|| {
             if STOP.swap(true, Ordering::Relaxed) {
                 std::process::exit(INTERRUPTED.into());
@@ -33,7 +33,7 @@ pub fn is_interrupted() -> bool {
     STOP.load(Ordering::Relaxed)
 }
 
-/// A bar on a terminal; on anything else nothing.
+/// Creates a progress bar, which is hidden unless stderr is a terminal.
 #[must_use]
 pub fn bar(length: u64, template: &str) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
@@ -56,7 +56,7 @@ impl Simulated {
 
     #[must_use]
     pub fn of(run: &Run) -> Self {
-        // Most runs recover long before they have to.
+        // Most runs recover long before their deadline.
         let until = Instant::ZERO + run.scenario.phases.safety + Duration::from_secs(10);
         let template = "{bar:40} {pos} of about {len} s simulated {eta} {msg}";
         Simulated { bar: bar(until.since(Instant::ZERO).as_secs(), template), until }

@@ -1,4 +1,4 @@
-//! `sim replay`: carries out a recorded run.
+//! `sim replay`: replays a recorded run.
 
 use seedlog_recording::is_recording;
 pub use seedlog_sim_run::replay::{Replayed, replay};
@@ -7,19 +7,22 @@ use super::cli::ReplayArgs;
 use super::{execute, node, print};
 use crate::run::{Recording, Run};
 
-/// Replays a run, and says from where on it differs from the recording.
+/// Replays a run, and reports where it diverges from the recording.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &ReplayArgs) -> Result<u8, String> {
     if is_recording(&args.recording) {
         return node::command(args);
     }
     let file = args.recording.display().to_string();
-    if args.trace || args.notes {
-        return Err(format!("{file} is of no real node: `sim trace` shows the simulator's runs"));
+    if args.trace || args.state_changes {
+        return Err(format!(
+            "{file} is not a recording of a real node; use `sim trace` to see the events of a \
+             simulation"
+        ));
     }
-    let text = execute::read(&args.recording, "name a recorded run")?;
+    let text = execute::read(&args.recording, "pass a file written by `sim run --record`")?;
     let recording = Recording::parse(&file, &text).map_err(|error| error.to_string())?;
     let make = || Run::replaying(recording.clone(), args.delays).map_err(|error| error.to_string());
     let mut replayed = replay(make()?, &recording);
@@ -39,13 +42,14 @@ pub fn command(args: &ReplayArgs) -> Result<u8, String> {
         }
         print::out(&format!("{json}\n"));
     } else {
-        let text = print::report(report, &execute::around(make()?, report));
+        let format = if args.verbose { print::in_full } else { print::report };
+        let text = format(report, &execute::around(make()?, report));
         print::out(&format!("{text}{note}\n"));
     }
     Ok(replayed.exit_code())
 }
 
-/// The last line: whether it went as recorded.
+/// Returns the last line of the output, which states whether the replay matched the recording.
 fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> String {
     let outcome = |verdict: &str, broken: &[String]| match broken {
         [] => verdict.to_string(),
@@ -58,13 +62,13 @@ fn note(replayed: &Replayed, recording: &Recording, other_delays: bool) -> Strin
     let report = &replayed.report;
     let now = outcome(report.verdict.name(), &report.broken());
     let why = if other_delays {
-        "it had other delays"
+        "the delays are different"
     } else {
-        "the code, or what a seed means, has changed since"
+        "the code or the meaning of the seed has changed since it was recorded"
     };
     format!(
-        "the run left the recorded way between events {before} and {after}: {why}; {} of {} \
-         decisions were carried out; then {then}, now {now}",
+        "the replay diverged from the recording between events {before} and {after}: {why}; {} \
+         of {} decisions were applied; recorded: {then}, now: {now}",
         replayed.carried_out,
         recording.len(),
     )

@@ -1,8 +1,8 @@
 const data = JSON.parse(document.getElementById("data").textContent);
 
 /**
- * What the reader looks at: a run (by the fault that is off), an event, which others are unfolded,
- * and of which partitions the whole log is.
+ * The view state: the run (identified by the fault that is off), the selected event, the expanded
+ * events, and the partitions whose full log is shown.
  */
 const view = { off: null, cursor: 0, all: false, opened: new Set(), whole: new Set() };
 
@@ -17,7 +17,7 @@ function fill(made, attributes, children) {
   return made;
 }
 
-/** An element. Strings among its children stay text, whatever they contain. */
+/** Creates an element. String children are inserted as text, never as HTML. */
 function element(name, attributes = {}, ...children) {
   return fill(document.createElement(name), attributes, children);
 }
@@ -31,7 +31,7 @@ const classNames = (...names) => names.filter(Boolean).join(" ");
 const seconds = ms => (Math.floor(ms) / 1000).toFixed(3);
 const count = (number, noun) => `${number.toLocaleString("en")} ${noun}${number === 1 ? "" : "s"}`;
 
-/** The first event whose `key` is not below `value`, or the last event. */
+/** Returns the first event whose `key` is at least `value`, or the last event. */
 function firstFrom(events, key, value) {
   let [low, high] = [0, events.length - 1];
   while (low < high) {
@@ -49,12 +49,12 @@ function addressOf(event, off = view.off) {
   return `#e=${n}${off === null ? "" : `&off=${off}`}`;
 }
 
-/** Where the address leads; without a known event to the end of the run. */
+/** Reads the run and event from the URL. An unknown event selects the end of the run. */
 function readAddress() {
   const parts = new URLSearchParams(location.hash.slice(1));
   const off = data.faults.find(({ run }) => String(run) === parts.get("off"));
   const run = data.runs[off?.run ?? 0];
-  // Another run may lack that very event: the next one will do.
+  // Another run may not have this exact event, so accept the next one.
   const name = parts.get("e");
   const isThere = ({ n }) => n === name || Number.parseInt(n, 10) > Number.parseInt(name, 10);
   const cursor = run.events.findIndex(isThere);

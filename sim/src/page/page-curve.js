@@ -1,14 +1,14 @@
 function curveText({ of, points, turn }) {
-  const how = `From each point the run was continued ${of} times, with other delays of messages ` +
-    "and disks, and no more faults. The curve says in how many of them the promise held.";
+  const how = `At each point, the run was forked into ${of} branches with different network and ` +
+    "disk delays and no further faults. The curve shows how many of them avoided the violation.";
   if (turn === null) return how;
   const { ms, held } = points[turn];
-  const before = turn > 0 ? `, and ${points[turn - 1].held} of those from the point before` : "";
-  return `${how} The point of no return is at ${seconds(ms)} s: ${held} of ${of} futures from ` +
-    `there held${before}.`;
+  const before = turn > 0 ? `, compared with ${points[turn - 1].held} at the previous point` : "";
+  return `${how} The failure became inevitable at ${seconds(ms)} s: ${held} of ${of} branches ` +
+    `from there held${before}.`;
 }
 
-/** Where a moment and a number of futures lie in the plot, in percent from the lower left. */
+/** Maps a time and a branch count to plot coordinates, in percent from the lower left. */
 function curveScale({ of, points }) {
   const [start, end] = [points[0].ms, points.at(-1).ms];
   return {
@@ -28,17 +28,17 @@ function curvePoint({ event, ms, held }, { x, y }, { of, isTurn }) {
 function turnLine(x) {
   const side = x > 50 ? "left" : "right";
   return element("div", { class: "turn-line", style: `left: ${x}%` },
-    element("span", { class: side }, "point of no return"));
+    element("span", { class: side }, "failure inevitable"));
 }
 
 function renderCurve() {
-  const { futures } = data;
-  if (futures === null || futures.points.length === 0) return;
-  const { of, points, turn } = futures;
-  const scale = curveScale(futures);
+  const { branches } = data;
+  if (branches === null || branches.points.length === 0) return;
+  const { of, points, turn } = branches;
+  const scale = curveScale(branches);
   const line = points.map(({ ms, held }) => `${scale.x(ms)},${100 - scale.y(held)}`).join(" ");
   const noReturn = turn === null ? [] : [turnLine(scale.x(points[turn].ms))];
-  byId("curve").querySelector("p").textContent = curveText(futures);
+  byId("curve").querySelector("p").textContent = curveText(branches);
   byId("curve").querySelector(".plot").replaceChildren(
     element("span", { class: "most" }, `${of} of ${of}`),
     element("span", { class: "none" }, "0"),
@@ -52,12 +52,12 @@ function renderCurve() {
   );
 }
 
-/** The futures belong to the run with all of its faults. */
+/** Updates the curve's cursor. The curve is shown only for the run with all faults on. */
 function markCurve() {
-  const { futures } = data;
-  const isKnown = futures !== null && futures.points.length > 0 && view.off === null;
+  const { branches } = data;
+  const isKnown = branches !== null && branches.points.length > 0 && view.off === null;
   byId("curve").hidden = !isKnown;
   if (!isKnown) return;
   const { ms } = currentRun().events[view.cursor];
-  byId("curve").querySelector(".cursor-line").style.left = `${curveScale(futures).x(ms)}%`;
+  byId("curve").querySelector(".cursor-line").style.left = `${curveScale(branches).x(ms)}%`;
 }

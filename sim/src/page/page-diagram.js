@@ -1,5 +1,5 @@
 const ROW = 22;
-/** Rows that are drawn above and below those in sight, so that not every scroll draws. */
+/** Extra rows drawn above and below the viewport, so that not every scroll redraws. */
 const SPARE = 15;
 
 const diagram = byId("diagram");
@@ -7,12 +7,12 @@ const sheet = diagram.querySelector(".sheet");
 const drawn = { from: 0, to: 0, lane: 0 };
 let rows = { first: [], of: [] };
 
-/** Narrower the more there are, so that the words beside them keep their place. */
+/** Lanes get narrower as their number grows, to leave space for the text. */
 const laneWidth = lanes => Math.min(50, Math.max(26, (diagram.clientWidth * 0.42) / lanes));
 const laneAt = process => (process + 0.5) * drawn.lane;
 const rowAt = row => (row - drawn.from + 0.5) * ROW;
 
-/** Neighbours of the same role, as `[role, first column, number of columns]`. */
+/** Groups adjacent processes with the same role, as `[role, first column, number of columns]`. */
 function roleGroups(processes) {
   const groups = [];
   for (const [column, { role }] of processes.entries()) {
@@ -56,7 +56,7 @@ function eventRow(event, attributes) {
   },
   element("time", {}, seconds(ms)),
   element("span", { class: "what" },
-    isBroken ? element("em", {}, `${run.broken.code} broken`) : null,
+    isBroken ? element("em", {}, `${run.broken.code} violated`) : null,
     element("b", {}, actorOf(run, run.events[event])), " ", element("bdi", {}, first),
     " ", element("span", { class: "notes" }, rest.map(text => `· ${text}`).join(" "))));
 }
@@ -76,7 +76,7 @@ function drawRows() {
   return list;
 }
 
-/** A line with a head, which ends shortly before its target. */
+/** Returns the path of an arrow that ends just before its target. */
 function arrow(x1, y1, x2, y2) {
   const angle = Math.atan2(y2 - y1, x2 - x1);
   const [x, y] = [x2 - 5 * Math.cos(angle), y2 - 5 * Math.sin(angle)];
@@ -84,7 +84,7 @@ function arrow(x1, y1, x2, y2) {
   return `M${x1},${y1}L${x},${y}M${wing(0.45)}L${x},${y}L${wing(-0.45)}`;
 }
 
-/** Nobody knows where a lost message would have arrived. */
+/** A lost message has no arrival event, so its arrow is a short stub with a cross. */
 const lostArrow = (x, y) => `M${x},${y}l11,8m-4,-4l8,8m0,-8l-8,8`;
 
 function messagePath([from, to]) {
@@ -93,7 +93,7 @@ function messagePath([from, to]) {
   return to === null ? lostArrow(x, y) : arrow(x, y, laneAt(events[to].p), rowAt(rows.of[to]));
 }
 
-/** In sight, between processes, and with no end among the folded events. */
+/** Whether a message is in view, connects two processes, and has no end in a collapsed row. */
 function isDrawn([from, to]) {
   const { events } = currentRun();
   const ends = to === null ? [from] : [from, to];
@@ -129,7 +129,7 @@ function drawLanes() {
   ]);
 }
 
-/** The columns that a fault concerns: its own, those that it names, the operator's, or all. */
+/** Returns a fault's columns: its process, the processes it names, the admin client, or all. */
 function columnsOf({ p, what }) {
   if (p !== null) return [p];
   const words = new Set(what.split(/[\s,:[\]]+/));
@@ -206,7 +206,7 @@ function onResize() {
   draw();
 }
 
-/** Unfolds the event at the cursor, brings it into sight and draws. */
+/** Expands the selected event, scrolls it into view, and redraws. */
 function showCursor() {
   const row = rows.of[view.cursor];
   if (isFold(rows, row)) unfold(row);
@@ -233,6 +233,6 @@ function layRows() {
     ? `${(events.length - folded).toLocaleString("en")} of ${count(events.length, "event")}`
     : count(events.length, "event");
   if (total > events.length) {
-    byId("count").append(` (the page has no room for ${count(total - events.length, "other")})`);
+    byId("count").append(` (${count(total - events.length, "event")} omitted to limit size)`);
   }
 }

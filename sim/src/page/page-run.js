@@ -1,9 +1,10 @@
 const indexes = new WeakMap();
 
-/** What is looked up in a run again and again. */
+/** Returns the cached lookup tables of a run. */
 function indexOf(run) {
   if (!indexes.has(run)) {
-    indexes.set(run, { ...messagesByEvent(run), matters: whatMatters(run), down: downtimes(run) });
+    const [matters, down] = [relevantEvents(run), downtimes(run)];
+    indexes.set(run, { ...messagesByEvent(run), matters, down });
   }
   return indexes.get(run);
 }
@@ -20,16 +21,17 @@ function messagesByEvent(run) {
   return { sent, received };
 }
 
-/** A run that held has no past of a broken promise: there, who came and went and the story do. */
-function whatMatters(run) {
+/** Marks the causes of the violation. For a run that held, marks lifecycle and timeline events. */
+function relevantEvents(run) {
   const hasPast = run.events.some(event => event.past);
-  const told = new Set(run.story.map(line => line.event));
-  const isTold = (event, at) => event.kind === "process" || told.has(at);
+  const inTimeline = new Set(run.story.map(line => line.event));
+  const isNotable = (event, at) => event.kind === "process" || inTimeline.has(at);
   return run.events.map((event, at) =>
-    event.past || event.kind === "fault" || at === endOf(run) || (!hasPast && isTold(event, at)));
+    event.past || event.kind === "fault" || at === endOf(run) ||
+    (!hasPast && isNotable(event, at)));
 }
 
-/** When each process was down, as pairs of events. Its replicas say so. */
+/** Returns each process's downtimes as pairs of events, derived from the roles of its replicas. */
 function downtimes(run) {
   const down = run.processes.map(() => []);
   for (const { p, steps } of run.replicas) {
@@ -44,7 +46,7 @@ function downtimes(run) {
   return down;
 }
 
-/** The rows of the diagram: `first` has the first event of each, `of` the row of each event. */
+/** Lays out the diagram: `first` is the first event of each row, `of` the row of each event. */
 function layOut(run) {
   const { matters } = indexOf(run);
   const isShown = event => view.all || matters[event] || view.opened.has(event);
@@ -57,14 +59,14 @@ function layOut(run) {
   return { first, of };
 }
 
-/** The process of an event. The words of a fault name it themselves. */
+/** Returns the process name of an event. Empty for a fault, whose text already names it. */
 const actorOf = (run, { p, kind }) =>
   p === null || kind === "fault" ? "" : run.processes[p].name;
 
 const lastIn = (rows, row) => (rows.first[row + 1] ?? rows.of.length) - 1;
 const isFold = (rows, row) => lastIn(rows, row) > rows.first[row];
 
-/** A replica after the event `cursor`; `changed` and `gone` are that event's doing. */
+/** Returns a replica after event `cursor`. `changed` and `gone` are that event's effects. */
 function replay({ p, steps }, cursor) {
   const replica = { p, hw: 0, end: 0, log: [], gone: [], changed: new Set() };
   for (const step of steps) {
@@ -84,7 +86,7 @@ function replay({ p, steps }, cursor) {
   return replica;
 }
 
-/** The state after `cursor` and whether that event changed it; none before the first step. */
+/** Returns a fact's value after event `cursor`, if any, and whether that event changed it. */
 function factAt({ steps }, cursor) {
   const step = steps.findLast(({ at }) => at <= cursor);
   return step && { is: step.is, isNew: step.at === cursor };

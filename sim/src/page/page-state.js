@@ -12,7 +12,7 @@ function eventLink(event, text) {
   return element("a", { href: addressOf(event) }, text);
 }
 
-/** Where the event's messages come from and go to. */
+/** Lists the sender and the receivers of an event's messages. */
 function messageLines(run, event) {
   const { sent, received } = indexOf(run);
   const nameOf = other => run.processes[run.events[other].p]?.name ?? "";
@@ -20,7 +20,7 @@ function messageLines(run, event) {
   const lines = from === undefined ? [] : [["sent by ", eventLink(from, nameOf(from)),
     ` at ${seconds(run.events[from].ms)} s`]];
   for (const [, to, what] of sent.get(event) ?? []) {
-    const arrival = to !== null && `, there at ${seconds(run.events[to].ms)} s`;
+    const arrival = to !== null && `, arrives at ${seconds(run.events[to].ms)} s`;
     lines.push(to === null
       ? [`sends ${what}, which does not arrive in this run`]
       : [`sends ${what} to `, eventLink(to, nameOf(to)), arrival]);
@@ -42,7 +42,7 @@ function renderEvent() {
   );
 }
 
-/** Offsets at which a row begins: where any batch, high watermark or log does or ends. */
+/** Returns the offsets at which a row starts: batch boundaries, high watermarks and log ends. */
 function borders(replicas) {
   const offsets = new Set();
   for (const { log, gone, hw, end } of replicas) {
@@ -55,7 +55,7 @@ function borders(replicas) {
 const entryAt = (entries, offset) =>
   entries.findLast(({ from, to }) => from <= offset && offset <= to);
 
-/** What a replica has at an offset: an entry, or one that this event has cut off. */
+/** Returns a replica's entry at an offset, including one that this event truncated. */
 function cellAt(replica, offset) {
   const kept = entryAt(replica.log, offset);
   const entry = kept ?? entryAt(replica.gone, offset);
@@ -64,7 +64,7 @@ function cellAt(replica, offset) {
   return { entry, fate, isHw, isEnd: replica.end === offset };
 }
 
-/** What makes a row worth seeing, beside a change of epochs. */
+/** Whether a cell keeps its row visible even without an epoch change. */
 const isMark = ({ fate, isHw, isEnd }) => fate || isHw || isEnd;
 
 function logCell({ entry, fate, isHw, isEnd }, offset) {
@@ -73,11 +73,11 @@ function logCell({ entry, fate, isHw, isEnd }, offset) {
   const { from, epoch, what } = entry;
   return element("td", {
     class: classNames(hw, "entry", `epoch-${epoch % 6}`, fate),
-    title: `${what}, epoch ${epoch}${fate === "gone" ? ", cut off" : ""}`,
+    title: `${what}, epoch ${epoch}${fate === "gone" ? ", truncated" : ""}`,
   }, ...(from === offset ? [element("i", {}, String(epoch)), " ", what] : []));
 }
 
-/** The rows of a log: offsets, and what each replica has there. */
+/** Returns the rows of a log table: an offset range and a cell for each replica. */
 function logRows(replicas) {
   const offsets = borders(replicas);
   const epochs = cells => cells.map(({ entry }) => entry?.epoch).join();
@@ -92,7 +92,7 @@ function logRows(replicas) {
   });
 }
 
-/** Rows among their like become one; each turn keeps a neighbour on both sides. */
+/** Collapses similar rows, and keeps one row on each side of every change. */
 function shorten(logged) {
   const isKept = at => [at - 1, at, at + 1].some(near => logged[near]?.isTurn);
   const short = [];
@@ -138,7 +138,7 @@ function partitionTable(partition, replicas) {
   const logged = logRows(replicas);
   const short = shorten(logged);
   const toggle = element("button", { type: "button", "data-partition": partition },
-    isWhole ? "shorter" : "whole log");
+    isWhole ? "collapse" : "full log");
   return element("table", {},
     element("caption", {}, element("b", {}, partition), " ", leadersOf(replicas) || "no leader",
       short.length < logged.length ? toggle : null),
@@ -173,7 +173,7 @@ function renderState() {
   byId("facts").replaceChildren(...[...kinds].flatMap(factGroup));
 }
 
-/** Brings what the event changed into sight, if it is elsewhere in the list. */
+/** Scrolls the state that the event changed into view. */
 function showChange() {
   const pane = byId("after");
   const changed = pane.querySelector("mark, .new, .gone")?.closest("table, dl");

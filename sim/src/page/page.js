@@ -1,6 +1,6 @@
 let pending = null;
 
-/** Browsers allow few changes of the address: while a key is held, only the last one counts. */
+/** Debounces URL updates, because browsers rate-limit them and a held key causes many. */
 function rememberSoon() {
   clearTimeout(pending);
   pending = setTimeout(rememberNow, 300);
@@ -14,7 +14,7 @@ function rememberNow() {
 
 function renderRun() {
   view.opened.clear();
-  renderStory();
+  renderTimeline();
   markFaults();
   renderNames();
   layRows();
@@ -22,7 +22,7 @@ function renderRun() {
 
 function renderCursor() {
   showCursor();
-  markStory();
+  markTimeline();
   markCurve();
   renderState();
   showChange();
@@ -37,7 +37,7 @@ function show({ off, cursor }) {
 
 const reveal = () => diagram.scrollIntoView({ block: "nearest" });
 
-/** To a neighbour: the way back skips such steps. */
+/** Selects a nearby event without adding a browser history entry. */
 function step(event) {
   if (event === undefined) return;
   show({ off: view.off, cursor: event });
@@ -45,7 +45,7 @@ function step(event) {
   rememberSoon();
 }
 
-/** To somewhere else, with a way back. */
+/** Selects an event and adds a browser history entry. */
 function jump(event, off = view.off) {
   if (event === undefined || event === null) return;
   if (pending !== null) rememberNow();
@@ -58,7 +58,7 @@ function leap(event) {
   reveal();
 }
 
-/** The same moment in another run: both are alike until the fault. */
+/** Returns the event at the same time in another run. Both runs are identical up to the fault. */
 function momentIn(run) {
   const event = currentRun().events[view.cursor];
   const isSame = run.events[view.cursor]?.ms === event.ms;
@@ -70,13 +70,13 @@ function switchFault(run) {
   jump(momentIn(data.runs[off ?? 0]), off);
 }
 
-function neighbour(direction) {
+function neighbor(direction) {
   let row = rows.of[view.cursor] + direction;
   while (row >= 0 && row < rows.first.length && isFold(rows, row)) row += direction;
   return rows.first[row];
 }
 
-function neighbourOfProcess(direction) {
+function neighborOfProcess(direction) {
   const { events } = currentRun();
   const { p } = events[view.cursor];
   let event = view.cursor + direction;
@@ -91,7 +91,7 @@ function otherEnd() {
   return from ?? sent.get(view.cursor)?.find(([, to]) => to !== null)?.[1];
 }
 
-/** The next arrival of a message, either way, between the two whom this event's message joins. */
+/** Returns the next message arrival between the same two processes, in either direction. */
 function nextBetween() {
   const { events, messages } = currentRun();
   const other = otherEnd();
@@ -103,7 +103,7 @@ function nextBetween() {
   return arrivals.length === 0 ? undefined : Math.min(...arrivals);
 }
 
-/** After the last fault comes the first. */
+/** Returns the next fault, wrapping around at the end. */
 function nextFault() {
   const { events } = currentRun();
   const isFault = (event, at) => event.kind === "fault" && at > view.cursor;
@@ -125,10 +125,10 @@ function toggleHelp() {
 }
 
 const KEYS = {
-  j: () => step(neighbour(1)),
-  k: () => step(neighbour(-1)),
-  n: () => step(neighbourOfProcess(1)),
-  p: () => step(neighbourOfProcess(-1)),
+  j: () => step(neighbor(1)),
+  k: () => step(neighbor(-1)),
+  n: () => step(neighborOfProcess(1)),
+  p: () => step(neighborOfProcess(-1)),
   m: () => leap(otherEnd()),
   b: () => step(nextBetween()),
   e: () => leap(endOf(currentRun())),
@@ -172,7 +172,7 @@ function markChoice() {
   }
 }
 
-/** After a link, or the way back: from there on the arrow keys lead through the diagram. */
+/** Handles a link or the Back button, and focuses the diagram so that the arrow keys work. */
 function follow() {
   show(readAddress());
   reveal();

@@ -1,27 +1,24 @@
-//! What a user may say from outside of a test, and the command that makes its run again.
+//! Reads a test's environment variables, and builds the command that reproduces its run.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// A word of the environment.
+/// Reads an environment variable.
 #[expect(
     clippy::disallowed_methods,
-    reason = "the environment is a word of the user, no part of a run"
+    reason = "the environment selects runs but does not affect them"
 )]
-pub(super) fn word(name: &str) -> Option<String> {
+pub(super) fn env_var(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-/// The command that runs the calling test again, and no other, with that seed alone.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "where a test runs is a word of the user, no part of a run"
-)]
+/// Returns the command that reruns only the calling test, with only this seed.
+#[expect(clippy::disallowed_methods, reason = "the path of the test does not affect any run")]
 pub(super) fn again(seed: u64) -> String {
     let program = std::env::current_exe().ok();
     let thread = std::thread::current();
     let test = thread.name().filter(|name| *name != "main");
-    command(seed, word("CARGO_PKG_NAME").as_deref(), program.as_deref(), test)
+    command(seed, env_var("CARGO_PKG_NAME").as_deref(), program.as_deref(), test)
 }
 
 pub(super) fn command(
@@ -38,7 +35,7 @@ pub(super) fn command(
         program.parent().and_then(Path::file_name).is_some_and(|folder| folder == "examples")
     };
     let stem = program.filter(is_example).and_then(Path::file_stem).and_then(|stem| stem.to_str());
-    // Cargo adds a hash.
+    // Cargo appends a hash to the executable's name.
     if let Some((example, _)) = stem.and_then(|stem| stem.rsplit_once('-')) {
         let _ = write!(text, " --example {example}");
     }

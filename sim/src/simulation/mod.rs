@@ -1,5 +1,4 @@
-//! [`Simulation`]: a scenario with processors, feeds and invariants of one's own, run over seeds
-//! in a `#[test]`.
+//! [`Simulation`]: runs a scenario with your own processors, feeds and invariants in a `#[test]`.
 
 mod again;
 #[cfg(test)]
@@ -22,16 +21,17 @@ use crate::scenario::Scenario;
 use seedlog_sim_run::execute::{around, finish, trace};
 use seedlog_sim_run::print::{out as print_out, report as print_report};
 
-use again::{again, word};
+use again::{again, env_var};
 
-/// A scenario, and what a user adds to it.
+/// A scenario together with your own processors, feeds and invariants. See
+/// `docs/how-to/test-a-processor.md`.
 ///
 /// ```no_run
 /// # use seedlog::client::app::copy::Copy;
 /// # use seedlog_sim::app::keyed;
 /// seedlog_sim::Simulation::of("scenarios/mine.toml")
 ///     .processor("mine", |setup| Copy { output: setup.output() })
-///     .promise("mine", |input| {
+///     .expect_output("mine", |input| {
 ///         let key = input.key.clone().unwrap_or_default();
 ///         vec![keyed(key, input.value.clone().unwrap_or_default())]
 ///     })
@@ -43,19 +43,19 @@ pub struct Simulation {
     registry: Registry,
     invariants: Vec<Box<dyn Invariant>>,
     assignor: Option<CustomAssignor>,
-    /// What the scenario has to name.
+    /// The additions that the scenario must refer to by name.
     added: Vec<(Added, String)>,
-    /// Whether it has something that `sim run` does not know.
-    has_own: bool,
+    /// Whether it contains user code, so that `sim run` cannot reproduce its runs.
+    has_user_code: bool,
 }
 
-/// What a user adds by a name.
+/// The kind of a named addition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Added {
     App,
     Feed,
     Key,
-    Promise,
+    ExpectedOutput,
 }
 
 impl From<&str> for Simulation {
@@ -65,7 +65,7 @@ impl From<&str> for Simulation {
 }
 
 impl Simulation {
-    /// The scenario of that file.
+    /// Creates a simulation from a scenario file.
     #[must_use]
     pub fn of(file: impl Into<PathBuf>) -> Self {
         Simulation {
@@ -75,24 +75,27 @@ impl Simulation {
             invariants: Vec::new(),
             assignor: None,
             added: Vec::new(),
-            has_own: false,
+            has_user_code: false,
         }
     }
 
-    /// Another value for a key of the scenario, as `--set` does: `topic.retention.ms=5`.
+    /// Overrides a scenario key, like `--set`: `topic.retention.ms=5`.
     #[must_use]
     pub fn set(mut self, text: &str) -> Self {
         self.overrides.push(text.into());
         self
     }
 
-    /// A processor that an `[[app]]` may name as its kind: one is made for each process. Of what it
-    /// makes nothing is known, but that it has processed what its group is done with (A1), and at
-    /// most once nothing twice (A2): see [`Simulation::promise`]. One that calls an external store
-    /// needs `store = true` in its `[[app]]`.
+    /// Registers a processor that an `[[app]]` can use as its `kind`. `make` is called for each
+    /// process.
+    ///
+    /// By default, the output is not checked. The simulator only checks that every record below the
+    /// committed offset was processed (A1) and, in at-most-once mode, that none is processed twice
+    /// (A2). Use [`Simulation::expect_output`] to check the output. A processor that calls an
+    /// external store needs `store = true` in its `[[app]]`.
     ///
     /// # Panics
-    /// If there is an application of that name. A run panics if no `[[app]]` is of that kind.
+    /// Panics if an application with this name exists. A run panics if no `[[app]]` has this kind.
     #[must_use]
     pub fn processor<P, F>(self, name: &str, make: F) -> Self
     where
@@ -102,30 +105,41 @@ impl Simulation {
         self.app(name, ProcessorKind::new(make))
     }
 
-    /// What a processor owes of each record that comes in, whatever came before: the records that
-    /// it emits, by key and value; one without a topic goes to the first output of its `[[app]]`.
+    /// Declares the records that a processor must emit for each input record, regardless of earlier
+    /// input. Records are compared by key and value. A record without a topic goes to the first
+    /// output of the `[[app]]`.
     ///
-    /// Then, as its delivery mode says, each is made at least once (A1), at most once, or exactly
-    /// once (A2), and nothing else is made (A2).
+    /// The simulator checks that each record is produced at least once (A1), at most once or
+    /// exactly once (A2), according to the delivery mode, and that nothing else is produced (A2).
     ///
     /// # Panics
-    /// If that was said before of that name. A run panics if no `[[app]]` has a processor of that
-    /// name, or if somebody else writes to its outputs.
+    /// Panics if the output of this processor was already declared. A run panics if no `[[app]]`
+    /// uses the processor, or if another application or feed writes to its outputs.
     #[must_use]
-    pub fn promise<F>(mut self, name: &str, due: F) -> Self
+    pub fn expect_output<F>(mut self, name: &str, expected: F) -> Self
     where
         F: Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static,
     {
-        self.registry.add_promise(name, Makes::new(due));
-        self.added.push((Added::Promise, name.into()));
+        self.registry.add_promise(name, Makes::new(expected));
+        self.added.push((Added::ExpectedOutput, name.into()));
         self
     }
 
-    /// A key that an `[[app]]` of that name may have besides those of all: what it says is found by
+    /// Former name of [`Simulation::expect_output`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn promise<F>(self, name: &str, expected: F) -> Self
+    where
+        F: Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static,
+    {
+        self.expect_output(name, expected)
+    }
+
+    /// Allows an additional key in each `[[app]]` of this kind. Read its value with
     /// [`HostSetup::own`].
     ///
     /// # Panics
-    /// A run panics if no `[[app]]` is of that kind.
+    /// A run panics if no `[[app]]` has this kind.
     #[must_use]
     pub fn key(mut self, name: &str, key: &str) -> Self {
         self.registry.add_key(name, key);
@@ -133,62 +147,65 @@ impl Simulation {
         self
     }
 
-    /// An application that an `[[app]]` may name, whatever machine it is.
+    /// Registers an application, implemented as any state machine, that an `[[app]]` can use as its
+    /// `kind`.
     ///
     /// # Panics
-    /// If there is an application of that name. A run panics if no `[[app]]` is of that kind.
+    /// Panics if an application with this name exists. A run panics if no `[[app]]` has this kind.
     #[must_use]
     pub fn app(mut self, name: &str, kind: impl AppKind + 'static) -> Self {
         self.registry.add_app(name, Box::new(kind));
         self.added.push((Added::App, name.into()));
-        self.has_own = true;
+        self.has_user_code = true;
         self
     }
 
-    /// A workload that a `[[feed]]` may name.
+    /// Registers a record generator that a `[[feed]]` can use as its `kind`.
     ///
     /// # Panics
-    /// If there is a feed of that name. A run panics if no `[[feed]]` is of that kind.
+    /// Panics if a feed with this name exists. A run panics if no `[[feed]]` has this kind.
     #[must_use]
     pub fn feed(mut self, name: &str, feed: impl Feed) -> Self {
         self.registry.add_feed(name, Box::new(feed));
         self.added.push((Added::Feed, name.into()));
-        self.has_own = true;
+        self.has_user_code = true;
         self
     }
 
-    /// Something that must stay true.
+    /// Adds an invariant that every run checks.
     #[must_use]
     pub fn invariant(mut self, invariant: impl Invariant + 'static) -> Self {
         self.invariants.push(Box::new(invariant));
-        self.has_own = true;
+        self.has_user_code = true;
         self
     }
 
-    /// How the members of `[group]` share out partitions, in the classic protocol.
+    /// Sets the partition assignor that the members of `[group]` use with the classic protocol.
     #[must_use]
     pub fn assignor(mut self, assign: CustomAssignor) -> Self {
         self.assignor = Some(assign);
-        self.has_own = true;
+        self.has_user_code = true;
         self
     }
 
+    /// Loads the scenario.
+    ///
     /// # Panics
-    /// If the scenario cannot be read, has no place for what was added, or nobody can judge a
-    /// promise in it.
+    /// Panics if it cannot be read, does not use an addition, or has an expected output that cannot
+    /// be checked.
     fn scenario(&self) -> Arc<Scenario> {
         let scenario = match Scenario::load_with(&self.file, &self.overrides, &self.registry) {
             Ok(scenario) => Arc::new(Scenario { assignor: self.assignor, ..scenario }),
             Err(error) => panic!("{error}"),
         };
         for (added, name) in &self.added {
-            if let Some(wrong) = unnamed(&scenario, *added, name) {
+            if let Some(wrong) = unused(&scenario, *added, name) {
                 panic!("{}({name:?}): {wrong}", added.word());
             }
-            if *added == Added::Promise
-                && let Some(wrong) = unjudged(&scenario, name)
+            if *added == Added::ExpectedOutput
+                && let Some(wrong) = uncheckable(&scenario, name)
             {
-                panic!("promise({name:?}): {wrong}");
+                panic!("expect_output({name:?}): {wrong}");
             }
         }
         scenario
@@ -197,51 +214,58 @@ impl Simulation {
     fn begin(&self, scenario: &Arc<Scenario>, seed: u64) -> Run {
         let mut run = Run::new(scenario, seed, true);
         for invariant in &self.invariants {
-            run.watch.checkers.as_mut().expect("it has some").watch(invariant.clone_box());
+            run.watch
+                .checkers
+                .as_mut()
+                .expect("the run was created with checkers")
+                .watch(invariant.clone_box());
         }
         run
     }
 
-    /// Runs on to the end. What `sim run` does not know, a test makes again.
+    /// Runs to the end. If the simulation has user code, the report's command reruns the test.
     fn finish(&self, run: Run) -> Report {
         let mut report = finish(run);
-        if self.has_own {
+        if self.has_user_code {
             report.repro = again(report.seed);
         }
         report
     }
 
-    /// One run.
+    /// Runs one seed.
     ///
     /// # Panics
-    /// If the scenario cannot be read.
+    /// Panics if the scenario cannot be read.
     #[must_use]
     pub fn run(&self, seed: u64) -> Report {
         self.finish(self.begin(&self.scenario(), seed))
     }
 
-    /// One run, of which every event is told, as `sim trace` does.
+    /// Runs one seed and passes every event to `write`, in the format of `sim trace`.
     ///
     /// # Panics
-    /// If the scenario cannot be read.
+    /// Panics if the scenario cannot be read.
     pub fn trace(&self, seed: u64, write: impl FnMut(&str)) -> Report {
         let mut run = self.begin(&self.scenario(), seed);
         run.watch.trace = Some(Trace::new(0, u64::MAX, Format::Text, Vec::new()));
         trace(run, u64::MAX, write)
     }
 
-    /// The first run of these seeds that is not held.
+    /// Returns the report of the first seed whose run does not hold.
     ///
     /// # Panics
-    /// If there are no seeds, or the scenario cannot be read.
+    /// Panics if the range is empty or the scenario cannot be read.
     #[must_use]
     pub fn first_failure(&self, seeds: Range<u64>) -> Option<Report> {
         Some(self.search(seeds)).filter(|report| report.verdict != Verdict::Held)
     }
 
-    /// The first run that is not held; if all are, the first of all.
+    /// Returns the first run that does not hold, or the first run if all hold.
     fn search(&self, seeds: Range<u64>) -> Report {
-        assert!(!seeds.is_empty(), "{seeds:?} has no seeds, and would pass: write 0..200");
+        assert!(
+            !seeds.is_empty(),
+            "the seed range {seeds:?} is empty and would test nothing; use a range like 0..200"
+        );
         let scenario = self.scenario();
         let mut first = None;
         for seed in seeds {
@@ -254,44 +278,44 @@ impl Simulation {
         first.expect("there is a seed")
     }
 
-    /// Runs all these seeds, or the one that the environment's `SEED` names. `TRACE=1` prints every
-    /// event of the first of them.
+    /// Runs all seeds, or only the one in the environment variable `SEED`. `TRACE=1` prints every
+    /// event of the first seed.
     ///
     /// # Panics
-    /// If there are no seeds, the scenario cannot be read, or a run is not held: with its report
-    /// and the command that makes that run again. Also if the first seed makes another run the
-    /// second time.
+    /// Panics if a run does not hold, with its report and the command that reproduces it. Also
+    /// panics if the range is empty, the scenario cannot be read, or running a seed twice gives
+    /// different results.
     pub fn check(self, seeds: Range<u64>) {
-        let seeds = match word("SEED").map(|seed| seed.parse::<u64>()) {
+        let seeds = match env_var("SEED").map(|seed| seed.parse::<u64>()) {
             Some(Ok(seed)) => seed..seed + 1,
-            Some(Err(_)) => panic!("SEED has to be a whole number"),
+            Some(Err(_)) => panic!("SEED must be a whole number"),
             None => seeds,
         };
-        if word("TRACE").is_some_and(|trace| !trace.is_empty() && trace != "0") {
+        if env_var("TRACE").is_some_and(|trace| !trace.is_empty() && trace != "0") {
             let _ = self.trace(seeds.start, print_out);
         }
         let report = self.search(seeds);
-        if let Some(parted) = self.parted(&report) {
-            panic!("{parted}");
+        if let Some(nondeterminism) = self.nondeterminism(&report) {
+            panic!("{nondeterminism}");
         }
         if report.verdict == Verdict::Held {
             return;
         }
         let same = self.begin(&self.scenario(), report.seed);
         let mut text = print_report(&report, &around(same, &report));
-        if !self.has_own {
+        if !self.has_user_code {
             let _ = writeln!(text, "{}", again(report.seed));
         }
         panic!("{}", text.trim_end());
     }
 
-    /// What to say if the same seed makes another run.
-    fn parted(&self, report: &Report) -> Option<String> {
+    /// Runs a report's seed again, and returns an error message if the result differs.
+    fn nondeterminism(&self, report: &Report) -> Option<String> {
         let other = self.run(report.seed);
         let same = (&report.digest, report.events, &report.findings)
             == (&other.digest, other.events, &other.findings);
         (!same).then(|| {
-            let told = |report: &Report| {
+            let describe = |report: &Report| {
                 format!(
                     "{} after {} events: {}",
                     report.digest,
@@ -300,13 +324,13 @@ impl Simulation {
                 )
             };
             format!(
-                "seed {} does not make the same run twice:\n  {}\n  {}\nA processor, feed or \
-                 invariant has something in it that is not simulated: the time of day, randomness \
-                 but the context's, a thread, the order of a HashMap. Runs that differ prove \
-                 nothing; take it out.\n\n{}",
+                "seed {} is not deterministic; two runs gave:\n  {}\n  {}\nA processor, feed or \
+                 invariant depends on something that is not simulated, such as the system clock, \
+                 randomness that does not come from the context, a thread, or HashMap iteration \
+                 order. Remove that dependency, or failures cannot be reproduced.\n\n{}",
                 report.seed,
-                told(report),
-                told(&other),
+                describe(report),
+                describe(&other),
                 again(report.seed)
             )
         })
@@ -314,35 +338,35 @@ impl Simulation {
 }
 
 impl Added {
-    /// The method that adds it.
+    /// Returns the name of the method that makes this addition.
     const fn word(self) -> &'static str {
         match self {
             Added::App => "app",
             Added::Feed => "feed",
             Added::Key => "key",
-            Added::Promise => "promise",
+            Added::ExpectedOutput => "expect_output",
         }
     }
 }
 
-/// Why what was added by that name is never looked at.
-fn unnamed(scenario: &Scenario, added: Added, name: &str) -> Option<String> {
+/// Returns an error message if the scenario does not use the named addition.
+fn unused(scenario: &Scenario, added: Added, name: &str) -> Option<String> {
     let (table, is_named) = match added {
         Added::Feed => ("feed", scenario.feeds.iter().any(|feed| *feed.name == *name)),
-        Added::App | Added::Key | Added::Promise => {
+        Added::App | Added::Key | Added::ExpectedOutput => {
             ("app", scenario.apps.iter().any(|app| *app.name == *name))
         }
     };
     (!is_named).then(|| {
         format!(
-            "no [[{table}]] of the scenario is of that kind, so that a run would prove nothing of \
-             it: give one kind = {name:?}, or take it out here"
+            "no [[{table}]] in the scenario has this kind, so it would not be tested; set kind = \
+             {name:?} in one, or remove this call"
         )
     })
 }
 
-/// Why nobody can judge what is promised of an application of that name.
-fn unjudged(scenario: &Scenario, name: &str) -> Option<String> {
+/// Returns an error message if the expected output of the named application cannot be checked.
+fn uncheckable(scenario: &Scenario, name: &str) -> Option<String> {
     let apps = scenario.apps.iter().filter(|app| *app.name == *name);
     let writes = |app: &AppTable, topic: &TopicName| {
         app.output.contains(topic)
@@ -352,7 +376,9 @@ fn unjudged(scenario: &Scenario, name: &str) -> Option<String> {
     for app in apps {
         if app.kind.duty(app).is_none() {
             return Some(
-                "that kind is no processor of one's own: it says itself what it owes".into(),
+                "this kind was not registered with processor(), and defines its own expected \
+                 output"
+                    .into(),
             );
         }
         for topic in &app.output {
@@ -361,8 +387,8 @@ fn unjudged(scenario: &Scenario, name: &str) -> Option<String> {
             let mut writers = others.filter(|other| writes(other, topic)).map(|app| &app.name);
             if let Some(other) = writers.next().or(feeds.map(|feed| &feed.name).next()) {
                 return Some(format!(
-                    "the {other} writes to {topic:?}, too: what is whose is not known; give each \
-                     an output of its own"
+                    "{other} also writes to {topic:?}, so records cannot be attributed; give \
+                     each a separate output topic"
                 ));
             }
         }

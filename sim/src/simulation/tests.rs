@@ -1,4 +1,4 @@
-//! A user's simulations, right and wrong.
+//! Tests [`Simulation`] with correct and incorrect user code.
 
 mod own;
 
@@ -13,8 +13,8 @@ use super::again::command;
 use super::*;
 use crate::app::keyed;
 
-/// A scenario whose claim does not come true, with an application of that kind.
-#[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
+/// Returns a simulation with an application of this kind and a requirement that cannot be met.
+#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
 fn simulation(kind: &str) -> (Simulation, PathBuf) {
     let text = format!(
         "# Many.\nrequire = [\"processed >= 1000000\"]\n\
@@ -24,11 +24,11 @@ fn simulation(kind: &str) -> (Simulation, PathBuf) {
          [[app]]\nkind = \"{kind}\"\ninput = \"in\"\noutput = \"out\"\nformat = \"avro\"\n"
     );
     let path = std::env::temp_dir().join(format!("simulation-{}-{kind}.toml", std::process::id()));
-    std::fs::write(&path, text).expect("there is a place for temporary files");
+    std::fs::write(&path, text).expect("the temporary directory is writable");
     (Simulation::of(&path), path)
 }
 
-/// What a failing check prints.
+/// Returns the panic message of a failing `check`.
 fn printed(simulation: Simulation) -> String {
     let check = std::panic::AssertUnwindSafe(|| simulation.check(7..8));
     let payload = std::panic::catch_unwind(check).expect_err("too few are processed");
@@ -36,11 +36,10 @@ fn printed(simulation: Simulation) -> String {
 }
 
 const AGAIN: &str = "SEED=7 cargo test -p seedlog-sim \
-                     simulation::tests::a_run_with_kinds_of_ones_own_is_made_again_by_its_test \
-                     -- --exact";
+     simulation::tests::a_run_with_user_code_is_reproduced_by_its_test -- --exact";
 
 #[test]
-fn a_run_with_kinds_of_ones_own_is_made_again_by_its_test() {
+fn a_run_with_user_code_is_reproduced_by_its_test() {
     let (own, _) = simulation("mine");
     let own =
         own.processor("mine", |setup| Tickets { output: setup.output(), format: setup.format() });
@@ -57,7 +56,7 @@ fn a_run_with_kinds_of_ones_own_is_made_again_by_its_test() {
 }
 
 #[test]
-fn a_run_is_made_again_by_the_one_test_that_made_it() {
+fn the_reproduce_command_selects_only_the_calling_test() {
     let path = |path: &'static str| Some(Path::new(path));
     let unit = path("/t/debug/deps/clerk-0123456789abcdef");
     let example = path("/t/debug/examples/my-seats-0123456789abcdef");
@@ -76,7 +75,7 @@ fn a_run_is_made_again_by_the_one_test_that_made_it() {
     }
 }
 
-/// What a test gets to read that fails so.
+/// Returns the message with which `work` panics.
 fn why(work: impl FnOnce()) -> String {
     let work = std::panic::AssertUnwindSafe(work);
     let payload = seedlog_sim_run::execute::caught(move || (work.0)()).expect_err("it panics");
@@ -85,9 +84,9 @@ fn why(work: impl FnOnce()) -> String {
 }
 
 #[test]
-fn what_would_pass_or_judge_nothing_is_refused() {
+fn a_setup_that_would_test_nothing_is_rejected() {
     let lost = || simulation("lost").0.processor("lost", |_| Lost);
-    let none = "5..5 has no seeds, and would pass: write 0..200";
+    let none = "the seed range 5..5 is empty and would test nothing; use a range like 0..200";
     assert_eq!(why(|| lost().check(5..5)), none);
     assert_eq!(why(|| drop(lost().first_failure(5..5))), none);
     let twice = "there is an application \"copy\" already: name yours otherwise";
@@ -96,23 +95,23 @@ fn what_would_pass_or_judge_nothing_is_refused() {
     assert_eq!(why(|| drop(lost().feed("tickets", Clocked))), twice);
     let unnamed = |word: &str, table: &str| {
         format!(
-            "{word}(\"clerk\"): no [[{table}]] of the scenario is of that kind, so that a run \
-             would prove nothing of it: give one kind = \"clerk\", or take it out here"
+            "{word}(\"clerk\"): no [[{table}]] in the scenario has this kind, so it would not be \
+             tested; set kind = \"clerk\" in one, or remove this call"
         )
     };
     let promise = || lost().promise("clerk", |_| Vec::new());
-    assert_eq!(why(|| drop(promise().run(7))), unnamed("promise", "app"));
+    assert_eq!(why(|| drop(promise().run(7))), unnamed("expect_output", "app"));
     assert_eq!(why(|| lost().processor("clerk", |_| Lost).check(7..8)), unnamed("app", "app"));
     assert_eq!(why(|| lost().key("clerk", "queue").check(7..8)), unnamed("key", "app"));
     assert_eq!(why(|| lost().feed("clerk", Clocked).check(7..8)), unnamed("feed", "feed"));
-    let known = simulation("tickets").0.promise("tickets", |_| Vec::new());
-    let other = "promise(\"tickets\"): that kind is no processor of one's own: it says itself \
-                 what it owes";
+    let known = simulation("tickets").0.expect_output("tickets", |_| Vec::new());
+    let other = "expect_output(\"tickets\"): this kind was not registered with processor(), and \
+                 defines its own expected output";
     assert_eq!(why(|| drop(known.run(7))), other);
 }
 
 #[test]
-fn a_run_in_which_an_application_had_nothing_to_do_is_not_held() {
+fn a_run_with_an_idle_application_is_undecided() {
     let fed = |topic: &str, required: &str| {
         let (simulation, path) = simulation("idle");
         let text = std::fs::read_to_string(&path).expect("it was just written");
@@ -120,19 +119,19 @@ fn a_run_in_which_an_application_had_nothing_to_do_is_not_held() {
             .replace("processed >= 1000000", required)
             .replace("[[feed]]", "[[topics]]\nname = \"other\"\n[[feed]]")
             .replace("topic = \"in\"", &format!("topic = {topic:?}"));
-        std::fs::write(&path, text).expect("there is a place for temporary files");
+        std::fs::write(&path, text).expect("the temporary directory is writable");
         simulation.processor("idle", |_| Does(|_, context| context.ack())).run(7)
     };
-    let why = "the idle processed nothing: nothing lies in its input in";
+    let why = "application idle processed nothing: its input in is empty";
     let idle = fed("other", "leaders >= 1");
     assert_eq!((idle.verdict, &*idle.why), (Verdict::Undecided, why), "{idle:?}");
     let wanted = fed("other", "processed >= 0");
-    assert_eq!(wanted.verdict, Verdict::Held, "the scenario says that it may be: {wanted:?}");
+    assert_eq!(wanted.verdict, Verdict::Held, "the scenario allows it: {wanted:?}");
     let busy = fed("in", "leaders >= 1");
     assert_eq!(busy.verdict, Verdict::Held, "{busy:?}");
 }
 
-/// A processor that does nothing but that.
+/// A processor that calls a function.
 #[derive(Clone)]
 struct Does(fn(&ConsumedRecord, &mut Context<'_>));
 
@@ -148,9 +147,9 @@ fn copied(record: &ConsumedRecord) -> SendRecord {
     SendRecord { topic: "out".into(), ..record }
 }
 
-/// A scenario with crashes of applications, whose processor owes a copy of each record.
-#[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
-fn owing(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulation {
+/// Returns a simulation with application crashes, whose processor must copy each record.
+#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
+fn copying(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulation {
     let text = format!(
         "# Each is copied.\nrequire = [\"processed >= 20\"]\n\
          [workload]\nproducers = 0\nconsumers = 0\n[phases]\nsafety = \"15s\"\n\
@@ -165,38 +164,38 @@ fn owing(delivery: &str, does: fn(&ConsumedRecord, &mut Context<'_>)) -> Simulat
     let test = std::thread::current().name().unwrap_or_default().replace(':', "-");
     let name = format!("simulation-{}-{test}-{delivery}.toml", std::process::id());
     let path = std::env::temp_dir().join(name);
-    std::fs::write(&path, text).expect("there is a place for temporary files");
+    std::fs::write(&path, text).expect("the temporary directory is writable");
     Simulation::of(&path)
         .processor("mine", move |_| Does(does))
-        .promise("mine", |record| vec![SendRecord { topic: "".into(), ..copied(record) }])
+        .expect_output("mine", |record| vec![SendRecord { topic: "".into(), ..copied(record) }])
 }
 
 const MODES: [&str; 3] = ["at-most-once", "at-least-once", "exactly-once"];
 
-fn looks(report: &Report, code: &str) -> u64 {
+fn check_count(report: &Report, code: &str) -> u64 {
     report.checks.iter().find(|(name, ..)| name == code).map_or(0, |check| check.2)
 }
 
 #[test]
-fn what_a_processor_promises_is_judged_as_its_mode_has_it() {
+fn expected_output_is_checked_according_to_the_delivery_mode() {
     for mode in MODES {
-        let report = owing(mode, |record, context| context.emit(copied(record))).run(1);
+        let report = copying(mode, |record, context| context.emit(copied(record))).run(1);
         assert_eq!(report.verdict, Verdict::Held, "{mode}: {report:?}");
-        assert!(looks(&report, "A2") > 0, "{mode}: {report:?}");
-        assert_eq!(looks(&report, "A1") > 0, mode != "at-most-once", "{mode}: {report:?}");
+        assert!(check_count(&report, "A2") > 0, "{mode}: {report:?}");
+        assert_eq!(check_count(&report, "A1") > 0, mode != "at-most-once", "{mode}: {report:?}");
 
-        let dropped = owing(mode, |_, context| context.ack()).run(1);
+        let dropped = copying(mode, |_, context| context.ack()).run(1);
         let broken = if mode == "at-most-once" { vec![] } else { vec!["A1"] };
         assert_eq!(dropped.broken(), broken, "{mode}: {dropped:?}");
 
-        let doubled = owing(mode, |record, context| {
+        let duplicated = copying(mode, |record, context| {
             context.emit(copied(record));
             context.emit(copied(record));
         });
         let broken = if mode == "at-least-once" { vec![] } else { vec!["A2"] };
-        assert_eq!(doubled.run(1).broken(), broken, "{mode}");
+        assert_eq!(duplicated.run(1).broken(), broken, "{mode}");
 
-        let elsewhere = owing(mode, |record, context| {
+        let elsewhere = copying(mode, |record, context| {
             context.emit(copied(record));
             context.emit(SendRecord { topic: "log".into(), ..copied(record) });
         });
@@ -205,48 +204,52 @@ fn what_a_processor_promises_is_judged_as_its_mode_has_it() {
 }
 
 #[test]
-fn a_commit_past_what_was_never_processed_is_found_without_a_promise() {
-    let wrong = owing("at-least-once", |_, _| {}).set("defects=commit-then-process");
+fn a_commit_past_unprocessed_records_is_found_without_expected_output() {
+    let wrong = copying("at-least-once", |_, _| {}).set("defects=commit-then-process");
     let wrong = Simulation { registry: Registry::built_in(), ..wrong }
         .processor("mine", |_| Does(|record, context| context.emit(copied(record))));
-    let report = wrong.first_failure(0..10).expect("a crash comes between");
+    let report = wrong.first_failure(0..10).expect("a crash occurs between commit and processing");
     assert_eq!(report.broken(), ["A1"], "{report:?}");
     let detail = &report.findings[0].detail;
     assert!(detail.ends_with("but nobody has processed it"), "{detail}");
 }
 
 #[test]
-fn a_broken_promise_is_told_with_what_the_applications_did() {
-    let doubled = owing("exactly-once", |record, context| {
+fn the_timeline_of_a_violation_shows_application_events() {
+    let duplicated = copying("exactly-once", |record, context| {
         context.emit(copied(record));
         context.emit(copied(record));
     });
-    let report = doubled.run(1);
-    let story = around(doubled.begin(&doubled.scenario(), 1), &report);
-    assert!((3..=44).contains(&story.len()), "{story:#?}");
-    for told in [" works on in-", " gets in-0", " emits out "] {
-        assert!(story.iter().any(|line| line.contains(told)), "{told}: {story:#?}");
+    let report = duplicated.run(1);
+    let timeline = around(duplicated.begin(&duplicated.scenario(), 1), &report);
+    assert!((3..=44).contains(&timeline.len()), "{timeline:#?}");
+    for part in [" works on in-", " gets in-0", " emits out "] {
+        assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
     }
 }
 
 #[test]
-fn an_application_that_makes_no_progress_is_told_with_its_record_and_the_error() {
+fn a_stuck_application_is_reported_with_its_record_and_error() {
     let unsent = " cannot send to out what it emits for in-0 offset 5: MESSAGE_TOO_LARGE";
     let answer = " is answered MESSAGE_TOO_LARGE to its Produce";
-    // The brokers refuse it, or the client itself.
+    // The record is rejected by the broker, or by the client itself.
     for (limit, expected) in
         [("topic.max.message.bytes", &[unsent, answer][..]), ("app.0.max.request.size", &[unsent])]
     {
-        let large = owing("exactly-once", |record, context| {
+        let large = copying("exactly-once", |record, context| {
             let value = if record.offset.0 == 5 { vec![0; 200_000] } else { Vec::new() };
             context.emit(SendRecord { value: Some(value.into()), ..copied(record) });
         });
         let large = large.set(&format!("{limit}=100000"));
         let report = large.run(1);
-        assert_eq!(report.broken(), ["L0"], "what is aborted and begun again does not hang");
-        let story = around(large.begin(&large.scenario(), 1), &report);
-        for told in [" works on in-0 offset 5 "].iter().chain(expected) {
-            assert!(story.iter().any(|line| line.contains(told)), "{told}: {story:#?}");
+        assert_eq!(
+            report.broken(),
+            ["L0"],
+            "an aborted and restarted transaction is not a hanging one"
+        );
+        let timeline = around(large.begin(&large.scenario(), 1), &report);
+        for part in [" works on in-0 offset 5 "].iter().chain(expected) {
+            assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
         }
     }
 }
@@ -254,7 +257,7 @@ fn an_application_that_makes_no_progress_is_told_with_its_record_and_the_error()
 #[test]
 fn a_run_is_traced_to_its_end() {
     let mut text = String::new();
-    let report = owing("at-least-once", |record, context| context.emit(copied(record)))
+    let report = copying("at-least-once", |record, context| context.emit(copied(record)))
         .trace(1, |lines| text.push_str(lines));
     assert_eq!(report.verdict, Verdict::Held, "{report:?}");
     let last: u64 = text
@@ -266,8 +269,8 @@ fn a_run_is_traced_to_its_end() {
 }
 
 #[test]
-fn a_panic_of_a_users_is_told_by_its_name() {
-    let report = owing("at-least-once", |_, _| panic!("no seats")).run(1);
+fn a_panic_in_user_code_names_the_application() {
+    let report = copying("at-least-once", |_, _| panic!("no seats")).run(1);
     assert_eq!(report.verdict, Verdict::Panicked);
     let finding = &report.findings[0];
     assert_eq!(finding.claim, "no application, feed or invariant panics");
@@ -276,7 +279,7 @@ fn a_panic_of_a_users_is_told_by_its_name() {
     assert!(why.contains("tests.rs:"), "{why}");
 }
 
-/// Makes records that no seed knows.
+/// A feed whose records do not depend on the seed alone.
 #[derive(Clone)]
 struct Clocked;
 
@@ -290,17 +293,17 @@ impl Feed for Clocked {
 }
 
 #[test]
-fn what_is_not_simulated_is_found_although_every_run_is_held() {
-    let clocked = owing("at-least-once", |record, context| context.emit(copied(record)))
+fn nondeterminism_is_found_even_if_every_run_holds() {
+    let clocked = copying("at-least-once", |record, context| context.emit(copied(record)))
         .feed("clocked", Clocked)
         .set("feed.0.kind=clocked")
         .set("phases.safety=3s");
     let text = why(|| clocked.check(1..2));
-    assert!(text.starts_with("seed 1 does not make the same run twice:\n"), "{text}");
+    assert!(text.starts_with("seed 1 is not deterministic; two runs gave:\n"), "{text}");
 }
 
 #[test]
-fn an_app_of_ones_own_has_keys_of_its_own() {
+fn a_custom_app_can_have_custom_keys() {
     let own = || {
         simulation("lost").0.processor("lost", |setup| {
             assert_eq!(setup.own("limit"), Some("7"));
@@ -314,7 +317,7 @@ fn an_app_of_ones_own_has_keys_of_its_own() {
 }
 
 #[test]
-fn a_changelog_is_taken_out_with_the_mode_that_needs_it() {
+fn a_changelog_must_be_removed_with_the_mode_that_needs_it() {
     let (tickets, _) = simulation("tickets");
     let tickets = tickets.set("app.0.changelog=out");
     let kept = why(|| drop(tickets.set("app.0.delivery=at-least-once").run(7)));
@@ -325,7 +328,7 @@ fn a_changelog_is_taken_out_with_the_mode_that_needs_it() {
     }
 }
 
-/// Everything to one member.
+/// Assigns all partitions to one member.
 fn to_one(members: &[Member], counts: &Counts) -> Assignments {
     let all = counts.iter();
     let all = all.flat_map(|(topic, count)| (0..*count).map(|at| (topic.clone(), at)));
@@ -334,8 +337,8 @@ fn to_one(members: &[Member], counts: &Counts) -> Assignments {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
-fn members_share_out_partitions_as_the_user_has_it() {
+#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
+fn members_use_a_custom_assignor() {
     let text = "# One has all.\nrequire = [\"consumed >= 10\"]\n\
                 [broker]\ngroup.initial.rebalance.delay.ms = 500\n\
                 [workload]\nproducers = 1\nconsumers = 2\n[group]\ncommit = \"sync\"\n\
@@ -344,14 +347,14 @@ fn members_share_out_partitions_as_the_user_has_it() {
                 [[step]]\nwhen = [\"members(g) == 2\", \"owned(k1) == 4 or owned(k2) == 4\", \
                 \"consumed >= 10\"]\ndo = [\"end\"]\n";
     let path = std::env::temp_dir().join(format!("simulation-{}-share.toml", std::process::id()));
-    std::fs::write(&path, text).expect("there is a place for temporary files");
+    std::fs::write(&path, text).expect("the temporary directory is writable");
     let known = Simulation::of(&path).run(7);
     assert_eq!(known.verdict, Verdict::Undecided, "{known:?}");
     let own = Simulation::of(&path).assignor(to_one).run(7);
     assert_eq!(own.verdict, Verdict::Held, "{own:?}");
 }
 
-/// Says nothing of where its records go.
+/// A processor that emits records without a topic.
 #[derive(Clone)]
 struct Lost;
 
@@ -366,6 +369,9 @@ fn a_record_to_a_topic_that_does_not_exist_is_found_at_once() {
     let report = simulation("lost").0.processor("lost", |_| Lost).run(7);
     assert_eq!((report.verdict, report.broken()), (Verdict::Violated, vec!["L0".to_string()]));
     let detail = &report.findings[0].detail;
-    let end = " to topic \"\", which does not exist: that record will never be done";
-    assert!(detail.starts_with("the lost emits for in-") && detail.ends_with(end), "{detail}");
+    let end = " to topic \"\", which does not exist, so processing can never finish";
+    assert!(
+        detail.starts_with("application lost emits a record for in-") && detail.ends_with(end),
+        "{detail}"
+    );
 }

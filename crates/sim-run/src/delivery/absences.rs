@@ -1,4 +1,4 @@
-//! Which processes were away, and when. The account names these absences as causes.
+//! Tracks when processes were unavailable. The delivery report names these outages as causes.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_world::{Lifecycle, ProcessId};
 
-/// In which way a process was away.
+/// Why a process was unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Away {
     Crashed,
@@ -18,7 +18,7 @@ pub enum Away {
 }
 
 impl Away {
-    /// The absence that this lifecycle change begins, if it begins one.
+    /// Returns the kind of outage that a lifecycle change starts, if any.
     #[must_use]
     pub const fn of(change: Lifecycle) -> Option<Self> {
         match change {
@@ -30,57 +30,57 @@ impl Away {
         }
     }
 
-    /// `b1 ..`
+    /// Returns the verb phrase that follows the process name.
     const fn words(self) -> &'static str {
         match self {
             Away::Crashed => "crashed",
             Away::PowerLost => "lost power",
             Away::Stopped => "was stopped",
-            Away::Paused => "stood still",
-            Away::CutOff => "was cut off from the others",
+            Away::Paused => "was paused",
+            Away::CutOff => "was partitioned from the network",
         }
     }
 }
 
-/// One absence of a process.
+/// One outage of a process.
 #[derive(Clone, Debug)]
 pub struct Absence {
     pub who: ProcessId,
     name: Arc<str>,
     how: Away,
     pub from: Instant,
-    /// None: it still is.
+    /// `None` while the outage lasts.
     pub to: Option<Instant>,
 }
 
 impl Absence {
-    /// Whether it ends after that time, or has not ended.
+    /// Returns whether the outage ends after `at`, or has not ended.
     #[must_use]
     pub fn is_on(&self, at: Instant) -> bool {
         self.to.is_none_or(|end| end > at)
     }
 
-    /// How much of it falls into that time.
+    /// Returns how much of the outage overlaps the interval.
     #[must_use]
     pub fn within(&self, (from, to): (Instant, Instant)) -> Duration {
         let (from, to) = (self.from.max(from), self.to.unwrap_or(to).min(to));
         if from < to { to.since(from) } else { Duration::ZERO }
     }
 
-    /// `b2 lost power at 12.3 s`
+    /// Describes the outage, such as `b2 lost power at 12.3 s`.
     #[must_use]
     pub fn describe(&self) -> String {
         format!("{} {} at {}", self.name, self.how.words(), super::at(self.from))
     }
 }
 
-/// The newest of all absences, in the order in which they began.
+/// The most recent outages, in order of their start.
 #[derive(Clone, Debug, Default)]
 pub struct Absences(VecDeque<Absence>);
 
 const REMEMBERED: usize = 1 << 12;
 
-/// A wait is blamed on an absence that began at most this long before or after it.
+/// An outage that starts within this time of the start of a wait counts as its cause.
 const MOMENT: Duration = Duration::from_secs(1);
 
 impl Absences {
@@ -91,7 +91,7 @@ impl Absences {
         self.0.push_back(Absence { who, name: Arc::clone(name), how, from: now, to: None });
     }
 
-    /// Whoever was cut off is back, or the process runs again.
+    /// Ends a process's network isolation if `was_cut_off` is set, and its other outages otherwise.
     pub fn ends(&mut self, who: ProcessId, was_cut_off: bool, now: Instant) {
         for absence in self.0.iter_mut().rev().filter(|absence| absence.who == who) {
             if absence.to.is_none() && (absence.how == Away::CutOff) == was_cut_off {
@@ -100,7 +100,7 @@ impl Absences {
         }
     }
 
-    /// Nobody is cut off any more.
+    /// Ends all network isolations.
     pub fn all_connected(&mut self, now: Instant) {
         for absence in &mut self.0 {
             if absence.how == Away::CutOff && absence.to.is_none() {
@@ -109,7 +109,8 @@ impl Absences {
         }
     }
 
-    /// Of the processes that `is_one` accepts: the absence that took most of that time.
+    /// Returns the outage that overlaps the interval most, among the processes that `is_one`
+    /// accepts.
     pub fn during(
         &self,
         (from, to): (Instant, Instant),
@@ -120,9 +121,8 @@ impl Absences {
         self.0.iter().filter(overlaps).max_by_key(|absence| absence.within((from, to)))
     }
 
-    /// The absences that explain a wait in that time: at most three, in the order in which they
-    /// began. Those that began together with the wait come before those that only took an eighth of
-    /// it.
+    /// Returns up to three outages that explain a wait, in order of their start. Prefers outages
+    /// that started with the wait over those that only cover at least an eighth of it.
     pub fn all_during(
         &self,
         during: (Instant, Instant),
@@ -142,15 +142,16 @@ impl Absences {
         found
     }
 
-    /// The longest absence of the process of that name, if it took a quarter of that time.
+    /// Returns the longest outage of the named process that covers at least a quarter of the
+    /// interval.
     pub fn of(&self, name: &str, during: (Instant, Instant)) -> Option<&Absence> {
         let least = during.1.since(during.0) / 4;
         let mine = self.0.iter().filter(|it| *it.name == *name && it.within(during) >= least);
         mine.max_by_key(|absence| absence.within(during))
     }
 
-    /// How often one of these processes crashed, lost power or was stopped in that time, or just
-    /// before.
+    /// Counts how often the selected processes crashed, lost power or were stopped during the
+    /// interval or just before it.
     pub fn ended(&self, during: (Instant, Instant), is_one: impl Fn(ProcessId) -> bool) -> usize {
         let counts = |absence: &&Absence| {
             let in_time = absence.from + MOMENT >= during.0 && absence.from <= during.1;
@@ -160,7 +161,7 @@ impl Absences {
         self.0.iter().filter(counts).count()
     }
 
-    /// The first power loss of one of these from then on.
+    /// Returns the first power loss of a selected process at or after `from`.
     pub fn power_loss(
         &self,
         from: Instant,
@@ -170,7 +171,7 @@ impl Absences {
         lost.find(|absence| absence.from >= from && is_one(absence.who))
     }
 
-    /// The last absence of a process that had begun by then.
+    /// Returns the last outage of a process that started at or before `now`.
     pub fn before(&self, now: Instant, who: ProcessId) -> Option<&Absence> {
         self.0.iter().rev().find(|absence| absence.who == who && absence.from <= now)
     }

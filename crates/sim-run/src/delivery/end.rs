@@ -1,4 +1,4 @@
-//! What the account has to know about the run at its end.
+//! The end-of-run state that the delivery report needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use seedlog::ids::{Offset, PartitionId};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Checkers, Found};
 use seedlog_sim_cluster::scenario::Scenario;
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 
-use super::{Account, Statement, TopicPartition};
+use super::{DeliveryReport, Statement, TopicPartition};
 
-/// A name such as `group.instance.id` that several clients share, so that they fence each other.
+/// An ID such as `group.instance.id` that several clients share, so that they fence each other.
 pub struct Shared {
     pub setting: &'static str,
     pub name: Arc<str>,
@@ -26,27 +26,27 @@ pub struct EndOfRun<'a> {
     pub scenario: &'a Scenario,
     pub checkers: &'a Checkers,
     pub now: Instant,
-    /// How far a group has committed a partition.
+    /// Returns a group's committed offset for a partition.
     pub committed: &'a dyn Fn(&Arc<str>, &TopicPartition) -> Option<Offset>,
-    /// The brokers that have a partition.
+    /// Returns the brokers that host a partition.
     pub replicas: &'a dyn Fn(PartitionId) -> Vec<ProcessId>,
-    /// Whether a process is a broker or a controller.
+    /// Returns whether a process is a broker or a controller.
     pub is_server: &'a dyn Fn(ProcessId) -> bool,
-    /// Producers with a send that has no answer, and since when.
+    /// The producers with a pending send, and when they started waiting.
     pub waiting: BTreeMap<Arc<str>, Instant>,
     pub fenced: Vec<Shared>,
-    /// Whether the network lost, delayed or cut anything.
+    /// Whether the network lost, delayed or blocked any message.
     pub network: bool,
-    /// Whether anybody deleted records.
+    /// Whether a DeleteRecords request deleted any records.
     pub trimmed: bool,
-    /// Whether a replica led that was neither in sync nor eligible.
+    /// Whether an unclean leader election occurred.
     pub unclean: bool,
     /// The lowest limit of the scenario's `blocked` claims.
     pub least: Duration,
 }
 
 impl EndOfRun<'_> {
-    /// The settings of a group's members.
+    /// Returns the consumer settings of a group's members.
     pub(super) fn consumer_of(&self, group: &str) -> &ConsumerConfig {
         let mut apps = self.scenario.apps.iter();
         let app = apps.find(|app| &*app.group == group);
@@ -54,8 +54,8 @@ impl EndOfRun<'_> {
     }
 }
 
-impl Account {
-    /// What happened to records, the worst first. Empty if nothing did.
+impl DeliveryReport {
+    /// Returns what happened to the records, most severe first. Empty if there were no problems.
     #[must_use]
     pub fn statements(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
         let places = self.written.parts.keys();
@@ -80,15 +80,15 @@ fn fenced(shared: &Shared) -> Statement {
     let Shared { setting, name, clients, times } = shared;
     let clients = clients.join(" and ");
     Statement {
-        harm: Harm::Fenced,
+        harm: ClaimKind::Fenced,
         topic: None,
         group: None,
         count: *times,
         at: None,
-        what: format!("{clients} fence each other, {times} times"),
+        what: format!("{clients} fenced each other {times} times"),
         why: format!(
-            "they share the {setting} {name:?}, and each that starts shuts the others out"
+            "they share the {setting} {name:?}, so each one that starts fences the others"
         ),
-        cure: format!("a {setting} of its own for each client"),
+        cure: format!("give each client a unique {setting}"),
     }
 }

@@ -1,4 +1,4 @@
-//! What groups have missed, and what they have worked on more than once.
+//! Reports the records that groups skipped or reprocessed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,23 +7,23 @@ use seedlog::config::IsolationLevel;
 use seedlog::ids::{Offset, TopicName};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Fate, Found};
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::{CommitPosition, GroupWork};
 
 use super::readers::{Group, OwnerChange, ReprocessCause};
 use super::waits::uncoordinated;
 use super::written::Acked;
-use super::{Account, EndOfRun, Statement, TopicPartition, counted};
+use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
 
-/// A partition that is first assigned this long after the group began is a new partition.
+/// A partition counts as new if it is first assigned more than this long after the group started.
 const SOON: Duration = Duration::from_secs(10);
 
-/// Why a group never worked on a record.
+/// Why a group never processed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Missed {
     /// The group had no committed offset, and started after the record.
     BeganLate,
-    /// The same, in a partition that its members found only later.
+    /// Like `BeganLate`, but in a partition that the members discovered later.
     NewPartition,
     /// The group's committed offset had expired, and it started after the record.
     Expired,
@@ -32,9 +32,9 @@ enum Missed {
     CommittedFirst,
 }
 
-impl Account {
-    /// Records that a group never processed and never will: it has committed a later offset, or
-    /// they were deleted.
+impl DeliveryReport {
+    /// Reports records that a group never processed and never will, because it committed a later
+    /// offset or they were deleted.
     pub(super) fn skipped(
         &self,
         end: &EndOfRun<'_>,
@@ -59,7 +59,11 @@ impl Account {
                 let deleted = part.acked.iter().filter(|acked| acked.offset < found.start);
                 let deleted = deleted.filter(|acked| group.has_missed(place, acked)).count();
                 if deleted > 0 {
-                    add(Missed::Deleted, &place.0, u64::try_from(deleted).expect("it fits"));
+                    add(
+                        Missed::Deleted,
+                        &place.0,
+                        u64::try_from(deleted).expect("a count fits u64"),
+                    );
                 }
                 let passed = part.acked.iter().filter(|acked| acked.offset < upto);
                 for acked in passed.filter(|acked| is_there(end, found, acked)) {
@@ -70,24 +74,33 @@ impl Account {
                     }
                 }
             }
-            let told = causes.into_iter().map(|(why, (count, topics))| {
+            let reported = causes.into_iter().map(|(why, (count, topics))| {
                 let (why, cure) = explain(why, end, group);
                 let what = format!("group {name} skipped {}", of_topics(count, &topics));
                 let (topic, group) = (only(&topics), Some(name.to_string()));
-                Statement { harm: Harm::Skipped, topic, group, count, at: None, what, why, cure }
+                Statement {
+                    harm: ClaimKind::Skipped,
+                    topic,
+                    group,
+                    count,
+                    at: None,
+                    what,
+                    why,
+                    cure,
+                }
             });
-            statements.extend(told);
+            statements.extend(reported);
         }
         statements
     }
 
-    /// Records that groups have worked on more than once.
+    /// Reports records that groups processed more than once.
     pub(super) fn repeated(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
         let groups = self.groups.iter().filter(|(_, group)| !group.exact);
         groups.filter_map(|(name, group)| self.repeated_by(end, name, group)).collect()
     }
 
-    /// One statement per group, with the cause of most of its repeated records.
+    /// Returns the statement for one group, with the most frequent cause of reprocessing.
     fn repeated_by(&self, end: &EndOfRun<'_>, name: &Arc<str>, group: &Group) -> Option<Statement> {
         let mut causes: BTreeMap<ReprocessCause, (u64, Option<&OwnerChange>)> = BTreeMap::new();
         let mut topics: BTreeSet<&TopicName> = BTreeSet::new();
@@ -101,13 +114,14 @@ impl Account {
         let (how, (_, change)) = causes.into_iter().max_by_key(|(_, (count, _))| *count)?;
         let (why, cure) =
             self.why_uncommitted(group, change, end).unwrap_or_else(|| again(how, change, end));
-        let what = format!("group {name} processed {} again", of_topics(count, &topics));
+        let what = format!("group {name} reprocessed {}", of_topics(count, &topics));
         let (topic, group) = (only(&topics), Some(name.to_string()));
         let at = change.map(|change| change.at);
-        Some(Statement { harm: Harm::Repeated, topic, group, count, at, what, why, cure })
+        Some(Statement { harm: ClaimKind::Repeated, topic, group, count, at, what, why, cure })
     }
 
-    /// If a member crashed while the group's coordinator was away: it could not commit before.
+    /// Explains the reprocessing if a member crashed while the group coordinator was unavailable,
+    /// and so could not commit.
     fn why_uncommitted(
         &self,
         group: &Group,
@@ -119,11 +133,11 @@ impl Account {
         let away = self.absences.during(moment, |it| Some(it) == group.coordinator)?;
         let (why, cure) = uncoordinated(end, away);
         let (who, when) = (&change.who, super::at(change.at));
-        Some((format!("{who} crashed at {when} and could not commit before: {why}"), cure))
+        Some((format!("{who} crashed at {when} and had been unable to commit: {why}"), cure))
     }
 }
 
-/// Whether consumers get a record, with their `isolation.level`.
+/// Returns whether consumers can read a record with their `isolation.level`.
 pub(super) fn is_there(end: &EndOfRun<'_>, found: &Found, acked: &Acked) -> bool {
     match found.fate(acked.offset, acked.tag) {
         Some(Fate::Visible) => true,
@@ -146,62 +160,62 @@ fn why(group: &Group, place: &TopicPartition, offset: Offset) -> Missed {
 }
 
 fn explain(missed: Missed, end: &EndOfRun<'_>, group: &Group) -> (String, String) {
-    let earliest = "auto.offset.reset=earliest (without an offset a group reads a partition from \
-                    its beginning)";
+    let earliest = "set auto.offset.reset=earliest (a group without a committed offset then \
+                    reads from the start of the partition)";
     match missed {
         Missed::BeganLate => (
-            "it had no committed offset, and auto.offset.reset=latest starts after the records \
-             already there"
+            "it had no committed offset, and auto.offset.reset=latest skips existing records"
                 .into(),
             earliest.into(),
         ),
         Missed::NewPartition => (
             format!(
-                "members notice new partitions only every metadata.max.age.ms={}, and then \
-                 auto.offset.reset=latest starts after the records already there",
+                "members discover new partitions only every metadata.max.age.ms={}, and \
+                 auto.offset.reset=latest skips the records written until then",
                 end.scenario.consumer.metadata_max_age.as_millis()
             ),
             earliest.into(),
         ),
         Missed::Expired => (
             format!(
-                "its offsets were deleted after offsets.retention.minutes={} without a member, \
-                 and auto.offset.reset=latest then started after what had arrived meanwhile",
+                "its offsets expired after offsets.retention.minutes={} without a member, and \
+                 auto.offset.reset=latest then skipped the records written in the meantime",
                 end.scenario.broker.offsets_retention_minutes
             ),
-            format!("a longer offsets.retention.minutes, or {earliest}"),
+            format!("increase offsets.retention.minutes, or {earliest}"),
         ),
         Missed::Deleted if end.trimmed => (
-            "somebody deleted them (DeleteRecords) before it came to them".into(),
-            "look at the group's lag before records are deleted (kafka-consumer-groups)".into(),
+            "a DeleteRecords request deleted them before the group read them".into(),
+            "check the group's lag (kafka-consumer-groups) before deleting records".into(),
         ),
         Missed::Deleted => (
-            "they were deleted before it came to them".into(),
-            "a longer retention.ms, or larger retention.bytes (more disk), or more members".into(),
+            "they were deleted before the group read them".into(),
+            "increase retention.ms or retention.bytes (uses more disk), or add consumers".into(),
         ),
         Missed::CommittedFirst => committed_first(end, group),
     }
 }
 
-/// Why a group skipped records that were committed, and what prevents it.
+/// Returns the cause and mitigation for records whose offsets were committed before processing.
 fn committed_first(end: &EndOfRun<'_>, group: &Group) -> (String, String) {
     let work = end.scenario.group.as_ref();
     let position = work.and_then(|work| work.workers).map(|workers| workers.position);
     let by_client = work.is_some_and(GroupWork::is_client_to_commit);
     let (why, cure) = match position {
         Some(CommitPosition::Highest) => (
-            "members process several records at once and commit the highest that is finished, \
-             although earlier ones are not",
-            "commit only up to the first record that is not finished",
+            "members process records concurrently and commit the highest finished offset, even \
+             if earlier records are unfinished",
+            "commit only up to the first unfinished record",
         ),
         _ if by_client && end.scenario.consumer.auto_commit_in_background => (
-            "enable.auto.commit=true commits what the client has handed over, finished or not",
-            "store the offset of a record once it is finished (in librdkafka: \
+            "enable.auto.commit=true commits records once they are delivered to the application, \
+             even if they are unfinished",
+            "store a record's offset only after processing it (in librdkafka: \
              enable.auto.offset.store=false)",
         ),
         Some(CommitPosition::Taken | CommitPosition::Done) | None => (
             "their offsets were committed before they were processed",
-            "commit after processing (a crash then repeats records instead of skipping them)",
+            "commit after processing (a crash then reprocesses records instead of skipping them)",
         ),
     };
     let changes = group.parts.values().filter_map(|reader| reader.change.as_ref());
@@ -210,7 +224,7 @@ fn committed_first(end: &EndOfRun<'_>, group: &Group) -> (String, String) {
     (format!("{why}{}", crash.unwrap_or_default()), cure.into())
 }
 
-/// `5 records of orders`
+/// Formats a count as `5 records of orders`.
 fn of_topics(count: u64, topics: &BTreeSet<&TopicName>) -> String {
     let records = counted(count, "record");
     match only(topics) {
@@ -223,7 +237,7 @@ fn only(topics: &BTreeSet<&TopicName>) -> Option<String> {
     topics.first().filter(|_| topics.len() == 1).map(ToString::to_string)
 }
 
-/// Whether members may work for that long on what a poll gave them.
+/// Returns whether processing one poll can take at least `time`.
 fn works_for(end: &EndOfRun<'_>, time: Duration) -> bool {
     end.scenario.group.as_ref().is_some_and(|group| group.work.high() >= time)
 }
@@ -238,26 +252,26 @@ fn again(
         Some(change) => (&*change.who, format!(" at {}", super::at(change.at))),
         None => ("a member", String::new()),
     };
-    let often = "commit more often (more requests), and make processing idempotent: skip ids that \
-                 are done, or save results and offsets in one transaction";
+    let often = "commit more often (more requests), and make processing idempotent: deduplicate \
+                 by ID, or store results and offsets in one transaction";
     match how {
         ReprocessCause::Crash => (
-            format!("{who} crashed{when} and had not committed what it had processed"),
+            format!("{who} crashed{when} before committing the records it had processed"),
             often.into(),
         ),
         ReprocessCause::Timeout
             if end.fenced.iter().any(|it| it.setting == "group.instance.id") =>
         {
             (
-                format!("{who} was shut out{when}: another member has its group.instance.id"),
-                "a group.instance.id of its own for each".into(),
+                format!("{who} was fenced{when}: another member has the same group.instance.id"),
+                "give each member a unique group.instance.id".into(),
             )
         }
-        // No session can have timed out so early: the group itself was new.
+        // No session can time out this early, so the group itself was recreated.
         ReprocessCause::Timeout
             if change.is_some_and(|it| it.at < Instant::ZERO + consumer.session_timeout) =>
         {
-            (format!("{who} lost its partitions{when}, when the group began anew"), often.into())
+            (format!("{who} lost its partitions{when}, when the group was recreated"), often.into())
         }
         ReprocessCause::Timeout => {
             let (why, cure) = removed(end);
@@ -265,19 +279,21 @@ fn again(
         }
         ReprocessCause::Rebalance => (
             format!(
-                "a rebalance took partitions from {who}{when}, which had not committed what it had \
-                 processed"
+                "a rebalance revoked partitions from {who}{when} before it committed the records \
+                 it had processed"
             ),
             "commit when partitions are revoked (onPartitionsRevoked)".into(),
         ),
         ReprocessCause::Return => (
-            "its committed offset went back: a commit was refused, or lost with its log".into(),
+            "its committed offset moved backward: a commit was rejected, or was lost from the \
+             offsets topic"
+                .into(),
             often.into(),
         ),
     }
 }
 
-/// Why a member that goes on working is taken for dead, and what would prevent it.
+/// Returns the cause and mitigation for a live member that was removed from its group.
 pub(super) fn removed(end: &EndOfRun<'_>) -> (String, &'static str) {
     let consumer = &end.scenario.consumer;
     let session = consumer.session_timeout.as_millis();
@@ -286,17 +302,17 @@ pub(super) fn removed(end: &EndOfRun<'_>) -> (String, &'static str) {
             "its client sends heartbeats only between polls, and processing took longer than \
              session.timeout.ms={session}"
         );
-        let cure = "heartbeats while processing, fewer records a poll, or a longer \
-                    session.timeout.ms (a dead member is noticed later)";
+        let cure = "send heartbeats while processing, poll fewer records at a time, or increase \
+             session.timeout.ms (dead members are detected later)";
         return (why, cure);
     }
     if works_for(end, consumer.max_poll_interval) {
         let time = consumer.max_poll_interval.as_millis();
-        let cure = "fewer records a poll (max.poll.records), or a longer max.poll.interval.ms (a \
-                    member that hangs is noticed later)";
+        let cure = "reduce max.poll.records, or increase max.poll.interval.ms (stuck members are \
+             detected later)";
         return (format!("processing took longer than max.poll.interval.ms={time}"), cure);
     }
-    let cure = "a longer session.timeout.ms (a dead member is noticed later), and processing that \
-                is idempotent";
-    (format!("no heartbeat came for session.timeout.ms={session}"), cure)
+    let cure = "increase session.timeout.ms (dead members are detected later), and make processing \
+         idempotent";
+    (format!("no heartbeat arrived within session.timeout.ms={session}"), cure)
 }

@@ -1,13 +1,13 @@
-//! The account of a run: what became of everybody's records, and who had to wait, in the words of
-//! those who use Kafka.
+//! The delivery report: what happened to the records of a run, and which clients were blocked.
 //!
-//! Checkers judge what Kafka promises. The account counts what users call lost, skipped, repeated,
-//! doubled, out of order or stuck, whether the settings allow it or not, and names the setting and
-//! the event that led to it. A scenario says in `[claims]` which of it may not happen.
+//! Checkers verify Kafka's guarantees. The delivery report instead counts records that were lost,
+//! skipped, reprocessed, duplicated, reordered or delayed, even if the settings allow it. It names
+//! the setting and the event that caused each problem. A scenario limits these counts in
+//! `[claims]`.
 //!
-//! During the run, `written` keeps what producers were told, `readers` what groups have processed,
-//! `standalone` what other consumers have read, and `absences` which processes were away. At its
-//! `end`, `records`, `groups` and `waits` make statements of that.
+//! During the run, `written` tracks acknowledgments, `readers` what groups have processed,
+//! `standalone` what other consumers have read, and `absences` which processes were unavailable. At
+//! the `end`, `records`, `groups` and `waits` turn this data into statements.
 
 mod absences;
 mod end;
@@ -41,6 +41,9 @@ use seedlog_sim_world::{EPOCH_MS, Lifecycle, ProcessId};
 
 use crate::workload::{ClientEvent, Fed, Sent};
 
+/// Former name of [`DeliveryReport`].
+#[doc(hidden)]
+pub use DeliveryReport as Account;
 pub use end::{EndOfRun, Shared};
 pub use statement::{Statement, broken};
 pub use stretch::Percentiles;
@@ -52,34 +55,34 @@ use stretch::Latency;
 use transactions::LongTransactions;
 use written::{Acked, Written};
 
-/// A partition by its topic's name.
+/// A topic name and a partition index.
 type TopicPartition = (TopicName, i32);
 
 /// One value per partition, in the order in which the partitions were first seen.
 type ByPartition<T> = IndexMap<TopicPartition, T, FxBuildHasher>;
 
-/// What is kept of a run for its account.
+/// The data collected during a run for its delivery report.
 #[derive(Clone, Debug)]
-pub struct Account {
+pub struct DeliveryReport {
     written: Written,
     groups: BTreeMap<Arc<str>, Group>,
-    /// Processes that may be members of a group: the group, and the process's name.
+    /// The group and name of each process that can be a group member.
     members: BTreeMap<ProcessId, Member>,
-    /// Consumers that are in a group, by number.
+    /// The consumers that belong to a group, by number.
     consumers: Vec<ProcessId>,
-    /// Consumers without a group: their numbers follow those of the others.
+    /// The consumers without a group. They are numbered after the group members.
     standalone: Vec<StandaloneConsumer>,
-    /// Producers by their numbers.
+    /// The producer names, by number.
     producers: Vec<Arc<str>>,
     absences: Absences,
     transactions: LongTransactions,
-    /// Who began to lead a partition, and when.
+    /// The recent leaders of each partition, with their start times.
     leaders: BTreeMap<PartitionId, VecDeque<(Instant, ProcessId)>>,
     /// The size of each partition's ISR as its leader saw it, with the time of each change.
     in_sync: BTreeMap<PartitionId, VecDeque<(Instant, usize)>>,
-    /// Topics as the newest metadata has them.
+    /// The topic IDs in the latest metadata.
     topics: BTreeMap<TopicName, TopicId>,
-    /// When it was last tidied.
+    /// When deleted records were last pruned.
     tidied: Instant,
 }
 
@@ -89,7 +92,7 @@ struct Member {
     name: Arc<str>,
 }
 
-/// Changes remembered of each partition, the newest.
+/// The number of recent changes kept for each partition.
 const CHANGES: usize = 64;
 
 fn remember<T>(changes: &mut VecDeque<T>, change: T) {
@@ -101,37 +104,52 @@ fn remember<T>(changes: &mut VecDeque<T>, change: T) {
 
 const TIDY: Duration = Duration::from_secs(1);
 
-/// How long a deleted record stays in the account: somebody may still be processing it.
+/// How long a deleted record stays tracked, because a consumer may still be processing it.
 const DONE: Duration = Duration::from_secs(60);
 
-/// `12.3 s`
+/// Formats an instant as `12.3 s`.
 fn at(instant: Instant) -> String {
     let ms = ms(instant.since(Instant::ZERO));
     format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }
 
-/// `12.3 s`, or `12 ms` of little.
+/// Formats a duration as `12.3 s`, or as `12 ms` below one second.
 #[must_use]
 pub fn seconds(ms: u64) -> String {
     if ms < 1_000 { format!("{ms} ms") } else { format!("{}.{} s", ms / 1_000, ms % 1_000 / 100) }
 }
 
-/// `1 record`, `5 records`
-fn counted(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+/// Formats a count with its noun: `1 record`, `3,562 records`, `2 crashes`.
+#[must_use]
+pub fn counted(count: u64, noun: &str) -> String {
+    let ending = match count {
+        1 => "",
+        _ if ["s", "sh", "ch"].iter().any(|end| noun.ends_with(end)) => "es",
+        _ => "s",
+    };
+    format!("{} {noun}{ending}", thousands(count))
+}
+
+/// Formats a number with thousands separators: `3,562`.
+#[must_use]
+pub fn thousands(number: u64) -> String {
+    match number / 1_000 {
+        0 => number.to_string(),
+        high => format!("{},{:03}", thousands(high), number % 1_000),
+    }
 }
 
 fn ms(duration: Duration) -> u64 {
-    u64::try_from(millis(duration)).expect("time goes on")
+    u64::try_from(millis(duration)).expect("a duration is not negative")
 }
 
-/// When a client made a record, by its timestamp: the clocks of clients are right.
+/// Converts a record timestamp to simulated time. Client clocks have no skew.
 fn made_at(timestamp: Timestamp) -> Instant {
     let ms = u64::try_from(timestamp.0 - EPOCH_MS).unwrap_or(0);
     Instant::ZERO + Duration::from_millis(ms)
 }
 
-impl Account {
+impl DeliveryReport {
     #[must_use]
     pub fn new(scenario: &Scenario, cluster: &Cluster) -> Self {
         let (mut groups, mut members) = (BTreeMap::new(), BTreeMap::new());
@@ -158,7 +176,7 @@ impl Account {
             let instances = (0..app.instances).filter_map(|_| processes.next());
             members.extend(instances.map(|process| member(process, &app.group)));
         }
-        Account {
+        DeliveryReport {
             written: Written::default(),
             groups,
             members,
@@ -174,7 +192,7 @@ impl Account {
         }
     }
 
-    /// A client told its application something.
+    /// Records an event that a client reported to its application.
     pub fn client_did(&mut self, event: &ClientEvent, now: Instant) {
         match event {
             ClientEvent::Sent(Sent { record, topic, outcome, since }) => {
@@ -186,7 +204,7 @@ impl Account {
                 self.sent(by, (topic, *tag), outcome, (*since, now));
             }
             ClientEvent::Polled { consumer, records } => {
-                let number = usize::try_from(*consumer).expect("few clients");
+                let number = usize::try_from(*consumer).expect("the client number fits usize");
                 let Some(process) = self.consumers.get(number) else {
                     let standalone = &mut self.standalone[number - self.consumers.len()];
                     return standalone.polled(records, &self.written, now);
@@ -211,8 +229,8 @@ impl Account {
                     group.gone((process, &name), ReprocessCause::Rebalance, now);
                 }
             }
-            // It commits offsets in transactions: a record that is processed again had no effect
-            // before.
+            // The group commits offsets in transactions, so reprocessing a record has no visible
+            // effect.
             ClientEvent::Offsets(_, group, _) => {
                 if let Some(group) = self.groups.get_mut(group) {
                     group.exact = true;
@@ -247,14 +265,14 @@ impl Account {
         }
     }
 
-    /// The process of a consumer that is in a group, its name, and the group.
+    /// Returns the process, name and group of a consumer that belongs to a group.
     fn consumer(&mut self, number: u32) -> Option<(ProcessId, Arc<str>, &mut Group)> {
         let process = *self.consumers.get(usize::try_from(number).ok()?)?;
         let Member { group, name } = self.members.get(&process)?;
         Some((process, Arc::clone(name), self.groups.get_mut(group)?))
     }
 
-    /// A process noted something.
+    /// Records an event that a process emitted.
     pub fn noted(&mut self, process: ProcessId, event: &Event, now: Instant) {
         match event {
             Event::LeaderStarted { partition, .. } => {
@@ -316,7 +334,7 @@ impl Account {
         }
     }
 
-    /// A process went, or came back.
+    /// Records that a process started, stopped, paused or resumed.
     pub fn lifecycle(
         &mut self,
         (process, name): (ProcessId, &Arc<str>),
@@ -343,7 +361,7 @@ impl Account {
         }
     }
 
-    /// Somebody is cut off from all others, or not any more.
+    /// Records that a process was isolated from all others, or was reconnected.
     pub fn cut_off(&mut self, who: (ProcessId, &Arc<str>), is_cut: bool, now: Instant) {
         match is_cut {
             true => self.absences.begins(who.0, who.1, Away::CutOff, now),
@@ -351,12 +369,12 @@ impl Account {
         }
     }
 
-    /// All links are whole.
+    /// Records that all network partitions have healed.
     pub fn healed(&mut self, now: Instant) {
         self.absences.all_connected(now);
     }
 
-    /// Takes over newer metadata. A topic that was deleted and created again starts from nothing.
+    /// Applies newer metadata. Resets the data of a topic that was deleted and recreated.
     pub fn updated(&mut self, image: &Image) {
         for (name, id) in &image.names {
             let before = self.topics.insert(name.clone(), *id);
@@ -373,7 +391,7 @@ impl Account {
         Some(PartitionId { topic: *self.topics.get(topic)?, partition: *partition })
     }
 
-    /// Forgets deleted records after a while, so that the account of an endless run stays small.
+    /// Prunes records some time after their deletion, to bound memory use in long runs.
     pub fn tidy(&mut self, checkers: &Checkers, now: Instant) {
         if now < self.tidied + TIDY {
             return;
@@ -396,7 +414,7 @@ impl Account {
         }
     }
 
-    /// How long sends took, and how long records took from producer to consumer.
+    /// Returns the send latency and the end-to-end latency from producer to consumer.
     #[must_use]
     pub fn latencies(&self) -> [(&'static str, Option<Percentiles>); 2] {
         let mut all = Latency::default();

@@ -1,4 +1,4 @@
-//! What groups have worked on: once, again, or never; and how long they got nothing.
+//! Tracks which records each group processed and how often, and how long it was blocked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,16 +15,16 @@ use super::stretch::{Latency, Stretch};
 use super::written::{Acked, Written};
 use super::{ByPartition, TopicPartition};
 
-/// Why a record was worked on again.
+/// Why a record was reprocessed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ReprocessCause {
     /// The member that had processed it crashed before it committed.
     Crash,
-    /// The member that had processed it was removed after a timeout, and may have gone on working.
+    /// The member that had processed it was removed after a timeout, and may have kept processing.
     Timeout,
     /// A rebalance gave the partition to another member.
     Rebalance,
-    /// The same member did it again: its committed offset went back.
+    /// The same member processed it again, because its committed offset moved backward.
     Return,
 }
 
@@ -36,39 +36,41 @@ pub struct OwnerChange {
     pub at: Instant,
 }
 
-/// Who has a partition.
+/// The member that owns a partition.
 #[derive(Clone, Debug)]
 struct Owner {
     process: ProcessId,
     name: Arc<str>,
 }
 
-/// How far a group has come in one partition.
+/// A group's progress in one partition.
 #[derive(Clone, Debug, Default)]
 pub struct GroupPosition {
-    /// The offset that `done` begins at.
+    /// The offset of the first entry of `done`.
     first: i64,
-    /// Which record was worked on at each offset; 0 for none.
+    /// A hash of the record processed at each offset, or 0 if none was.
     done: VecDeque<u32>,
     last: Instant,
-    /// The longest time in which there was something to read and nobody read it.
+    /// The longest interval in which records were available but none was read.
     waited: Stretch,
     owner: Option<Owner>,
-    /// When a member first got the partition.
+    /// When the partition was first assigned to a member.
     pub taken: Option<Instant>,
     pub change: Option<OwnerChange>,
-    /// How many records were processed again, by cause, with the change of owner before the first.
+    /// The number of reprocessed records by cause, with the ownership change that preceded the
+    /// first.
     pub again: BTreeMap<ReprocessCause, (u64, Option<OwnerChange>)>,
     /// Where the group started at the end of the log (`auto.offset.reset=latest`): the offset, and
     /// whether an earlier committed offset had expired.
     pub late: Vec<(Offset, bool)>,
-    /// Its committed offset was removed, and there is no new one.
+    /// Whether the committed offset was removed and not yet replaced.
     expired: bool,
     /// Records that were deleted before the group processed them.
     pub deleted: u64,
 }
 
-/// Marks an offset as processed where the record is not known: applications note only offsets.
+/// Marks an offset as processed when the record is unknown, because applications report only
+/// offsets.
 const SOME: u32 = 1;
 
 impl GroupPosition {
@@ -81,9 +83,9 @@ impl GroupPosition {
         self.owner.as_ref().is_some_and(|owner| owner.process == process)
     }
 
-    /// A member gets the partition. True if the previous owner has not given it up: it was removed
-    /// after a timeout, and may still be working.
-    fn is_given(&mut self, (process, name): (ProcessId, &Arc<str>), now: Instant) -> bool {
+    /// Assigns the partition to a member. Returns true if the previous owner did not release it:
+    /// that member was removed after a timeout, and may still be processing.
+    fn assign(&mut self, (process, name): (ProcessId, &Arc<str>), now: Instant) -> bool {
         self.taken.get_or_insert(now);
         let owner = Owner { process, name: Arc::clone(name) };
         if let Some(old) = self.owner.replace(owner).filter(|old| old.process != process) {
@@ -94,7 +96,7 @@ impl GroupPosition {
         false
     }
 
-    /// Whether the group has processed this very record at that offset.
+    /// Returns whether the group has processed this exact record at this offset.
     #[must_use]
     fn has_done(&self, offset: Offset, tag: Tag) -> bool {
         let index = usize::try_from(offset.0 - self.first).ok();
@@ -102,14 +104,14 @@ impl GroupPosition {
         known == SOME || known == Self::mark(tag)
     }
 
-    /// Whether the group has processed any record at that offset.
+    /// Returns whether the group has processed any record at this offset.
     fn has_done_some(&self, offset: Offset) -> bool {
         let index = usize::try_from(offset.0 - self.first).ok();
         index.and_then(|index| self.done.get(index)).is_some_and(|mark| *mark != 0)
     }
 
-    /// Notes that a record was worked on. True if it was before.
-    fn does(&mut self, offset: Offset, mark: u32) -> bool {
+    /// Marks a record as processed. Returns true if it had been processed before.
+    fn mark_processed(&mut self, offset: Offset, mark: u32) -> bool {
         if self.done.is_empty() {
             self.first = offset.0;
         }
@@ -117,7 +119,8 @@ impl GroupPosition {
             self.done.push_front(0);
             self.first -= 1;
         }
-        let index = usize::try_from(offset.0 - self.first).expect("it is not before the first");
+        let index =
+            usize::try_from(offset.0 - self.first).expect("the offset is not below the first");
         if self.done.len() <= index {
             self.done.resize(index + 1, 0);
         }
@@ -130,13 +133,13 @@ impl GroupPosition {
         self.again.entry(how).or_insert((0, change)).0 += 1;
     }
 
-    /// Something was read now that could have been read since then.
+    /// Records a read of data that had been available from `since` on.
     fn got(&mut self, since: Instant, now: Instant) {
         self.waited.waited(since.max(self.last), now);
         self.last = now;
     }
 
-    /// The longest wait, also one that is not over: something is unread since `left`.
+    /// Returns the longest wait, including an ongoing one for a record that is unread since `left`.
     #[must_use]
     pub fn longest(&self, left: Option<Instant>, now: Instant) -> Stretch {
         let mut longest = self.waited;
@@ -153,30 +156,30 @@ impl GroupPosition {
     }
 }
 
-/// A group, or the processes of an application.
+/// A consumer group, or the instances of an application.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     pub topics: Vec<TopicName>,
-    /// It commits offsets and output in one transaction: a record that is processed again had no
-    /// effect before.
+    /// Whether it commits offsets and output in one transaction, so that reprocessing has no
+    /// visible effect.
     pub exact: bool,
-    /// Its members poll again before they have processed what they got.
+    /// Whether its members poll again before they finish processing the previous records.
     pub piles_up: bool,
     pub parts: ByPartition<GroupPosition>,
-    /// Records that are written from this time on are for the group to process.
+    /// The group is expected to process the records written from this time on.
     pub since: Option<Instant>,
     began: Option<Instant>,
-    /// When members were taken for dead.
+    /// The times at which members were removed after a timeout.
     pub removals: BTreeSet<Instant>,
-    /// Who coordinates it.
+    /// The broker that is the group coordinator.
     pub coordinator: Option<ProcessId>,
-    /// What members were given last and may still work on.
-    in_hand: BTreeMap<ProcessId, Vec<(TopicPartition, Offset)>>,
+    /// The records that each member polled last and may still be processing.
+    in_progress: BTreeMap<ProcessId, Vec<(TopicPartition, Offset)>>,
     /// The time from the creation of a record until a member gets it.
     pub latency: Latency,
 }
 
-/// What is written while the first members get their partitions does not count as skipped.
+/// Records written during this initial assignment period do not count as skipped.
 const SETTLING: Duration = Duration::from_secs(5);
 
 impl Group {
@@ -189,14 +192,14 @@ impl Group {
         self.parts.entry(place).or_default()
     }
 
-    /// A rebalance changed what a member holds.
+    /// Records a change in a member's assignment.
     pub fn rebalanced(&mut self, who: (ProcessId, &Arc<str>), change: &Rebalance, now: Instant) {
         match change {
             Rebalance::Assigned(partitions, _) => {
                 self.began.get_or_insert(now);
                 self.since.get_or_insert(now);
                 for place in partitions {
-                    if self.reader(place.clone()).is_given(who, now) {
+                    if self.reader(place.clone()).assign(who, now) {
                         self.removals.insert(now);
                     }
                 }
@@ -217,7 +220,7 @@ impl Group {
     ) {
         for place in places {
             let reader = self.reader(place.clone());
-            // Otherwise another member has it already.
+            // Otherwise another member already owns the partition.
             if reader.is_of(who.0) {
                 reader.owner = None;
                 reader.change = Some(OwnerChange { how, who: Arc::clone(who.1), at: now });
@@ -228,15 +231,15 @@ impl Group {
         }
     }
 
-    /// A member's process died, or it has left.
+    /// Records that a member crashed or left the group.
     pub fn gone(&mut self, who: (ProcessId, &Arc<str>), how: ReprocessCause, now: Instant) {
-        self.in_hand.remove(&who.0);
+        self.in_progress.remove(&who.0);
         let places = self.parts.iter().filter(|(_, reader)| reader.is_of(who.0));
         let places: Vec<TopicPartition> = places.map(|(place, _)| place.clone()).collect();
         self.lost(who, &places, how, now);
     }
 
-    /// A member got records.
+    /// Records the result of a member's poll.
     pub fn polled(
         &mut self,
         who: ProcessId,
@@ -244,12 +247,12 @@ impl Group {
         written: &Written,
         now: Instant,
     ) {
-        let mut hand = self.in_hand.remove(&who).unwrap_or_default();
+        let mut polled = self.in_progress.remove(&who).unwrap_or_default();
         let parts = &self.parts;
         let is_open = |place: &TopicPartition, offset| {
             parts.get(place).is_some_and(|reader| !reader.has_done_some(offset))
         };
-        hand.retain(|(place, offset)| self.piles_up && is_open(place, *offset));
+        polled.retain(|(place, offset)| self.piles_up && is_open(place, *offset));
         for record in records {
             let place = (record.topic.clone(), record.partition);
             let made = super::made_at(record.timestamp).min(now);
@@ -257,23 +260,24 @@ impl Group {
             // A record that is not acknowledged yet counts as readable only from now on.
             let since = written.there_since(&place, record.offset).unwrap_or(now);
             self.reader(place.clone()).got(since.min(now), now);
-            hand.push((place, record.offset));
+            polled.push((place, record.offset));
         }
-        self.in_hand.insert(who, hand);
+        self.in_progress.insert(who, polled);
     }
 
-    /// Members have worked on these.
+    /// Records that members have processed these records.
     pub fn worked(&mut self, records: &[ConsumedRecord]) {
         for record in records {
             let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
             let reader = self.reader((record.topic.clone(), record.partition));
-            if reader.does(record.offset, GroupPosition::mark(tag)) {
+            if reader.mark_processed(record.offset, GroupPosition::mark(tag)) {
                 reader.repeats();
             }
         }
     }
 
-    /// An application has processed a record that could be read since `since`, if that is known.
+    /// Records that an application processed a record. `since` is when it became readable, if
+    /// known.
     pub fn processed(
         &mut self,
         place: TopicPartition,
@@ -286,12 +290,12 @@ impl Group {
             Some(since) => reader.got(since, now),
             None => reader.last = now,
         }
-        if reader.does(offset, SOME) {
+        if reader.mark_processed(offset, SOME) {
             reader.repeats();
         }
     }
 
-    /// A member without a committed offset was told where to start.
+    /// Records an offset reset by a member without a committed offset.
     pub fn reset(&mut self, note: &ResetNote, now: Instant) {
         if note.offset == Offset::NONE {
             return;
@@ -305,24 +309,26 @@ impl Group {
         }
     }
 
-    /// The group's offset in a partition was committed, or removed.
+    /// Records that the group's offset for a partition was committed or removed.
     pub fn committed(&mut self, place: TopicPartition, offset: Offset) {
         self.reader(place).expired = offset == Offset::NONE;
     }
 
-    /// Whether the group should have processed this record, has not, and no member has it in hand.
+    /// Returns whether the group should have processed this record, but has not and is not
+    /// processing it.
     #[must_use]
     pub fn has_missed(&self, place: &TopicPartition, acked: &Acked) -> bool {
         let is_due = self.since.is_some_and(|since| since <= acked.at);
         let done = self.parts.get(place).is_some_and(|it| it.has_done(acked.offset, acked.tag));
-        let mut held = self.in_hand.values().flatten();
+        let mut held = self.in_progress.values().flatten();
         is_due && !done && !held.any(|(at, offset)| at == place && *offset == acked.offset)
     }
 
-    /// Since when the oldest record waits that the group should have processed, if there is one.
+    /// Returns the acknowledgment time of the oldest record that the group still has to process.
     #[must_use]
     pub fn left(&self, place: &TopicPartition, acked: &VecDeque<Acked>) -> Option<Instant> {
-        // Backwards: records are processed nearly in order, so what is left is at the end.
+        // Search backward. Records are processed nearly in order, so the unprocessed ones are at
+        // the end.
         let begins = self.parts.get(place).and_then(|reader| reader.late.last());
         let begins = begins.map_or(Offset::ZERO, |(offset, _)| *offset);
         let is_left = |acked: &&Acked| acked.offset >= begins && self.has_missed(place, acked);
@@ -330,8 +336,8 @@ impl Group {
         undone.map(|acked| acked.at).min()
     }
 
-    /// Records of a partition below an offset were deleted; `gone` are the acknowledged ones of
-    /// them.
+    /// Records the deletion of a partition's records below an offset. `gone` are the acknowledged
+    /// ones.
     pub fn deleted(&mut self, place: &TopicPartition, below: Offset, gone: &[Acked]) {
         if !self.topics.contains(&place.0) {
             return;

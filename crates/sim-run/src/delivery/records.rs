@@ -1,4 +1,4 @@
-//! What became of acknowledged records: lost, written twice, out of order.
+//! Reports records that were lost, failed, duplicated or reordered.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,21 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::{Found, Misplaced};
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
 use super::waits::Reason;
 use super::written::{Acked, WrittenPartition};
-use super::{Account, EndOfRun, Statement, TopicPartition, counted};
+use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
 
-/// Records of one partition that are gone.
+/// The lost records of one partition.
 struct LostRecords {
     id: PartitionId,
     place: TopicPartition,
     records: Vec<Acked>,
 }
 
-impl Account {
-    /// Records that were acknowledged and that nobody will read.
+impl DeliveryReport {
+    /// Reports records that were acknowledged but are no longer in the log.
     pub(super) fn lost(
         &self,
         end: &EndOfRun<'_>,
@@ -36,9 +36,9 @@ impl Account {
                 topics.entry(&place.0).or_default().push(loss);
             }
         }
-        let told =
+        let reported =
             topics.into_iter().map(|(topic, losses)| self.loss_statement(end, topic, &losses));
-        told.chain(self.unheard(end, found)).collect()
+        reported.chain(self.lost_without_acks(end, found)).collect()
     }
 
     fn loss_statement(
@@ -61,20 +61,20 @@ impl Account {
         });
         let (event, at) = how.map_or((String::new(), None), |(event, at)| (event, Some(at)));
         let (why, cure) = allows_loss(end, topic, was_alone);
-        let is = if count == 1 { "is" } else { "are" };
+        let is = if count == 1 { "was" } else { "were" };
         Statement {
-            harm: Harm::Lost,
+            harm: ClaimKind::Lost,
             topic: Some(topic.to_string()),
             group: None,
             count,
             at,
-            what: format!("{} of {place} {is} gone", counted(count, "acknowledged record")),
+            what: format!("{} of {place} {is} lost", counted(count, "acknowledged record")),
             why: format!("{why}{event}"),
             cure,
         }
     }
 
-    /// Whether their leader was the only replica in sync when it acknowledged one of them.
+    /// Returns whether the leader was the only in-sync replica when it acknowledged a lost record.
     fn was_alone(&self, loss: &LostRecords) -> bool {
         let Some(sizes) = self.in_sync.get(&loss.id) else { return false };
         let size =
@@ -82,7 +82,7 @@ impl Account {
         loss.records.iter().any(|acked| size(acked.at) == Some(1))
     }
 
-    /// The first power loss of one of the replicas after the records were acknowledged.
+    /// Describes the first power loss of a replica after the records were acknowledged.
     fn power_loss(&self, end: &EndOfRun<'_>, loss: &LostRecords) -> Option<(String, Instant)> {
         let first = loss.records.iter().map(|acked| acked.at).min()?;
         let replicas = (end.replicas)(loss.id);
@@ -90,7 +90,7 @@ impl Account {
         Some((format!("; {}", absence.describe()), absence.from))
     }
 
-    /// What happened to the leader that had acknowledged them, and when.
+    /// Describes what happened to the leader that acknowledged the records, and returns when.
     fn how_lost(&self, loss: &LostRecords) -> Option<(String, Instant)> {
         let last = loss.records.iter().map(|acked| acked.at).max()?;
         let leaders = self.leaders.get(&loss.id)?;
@@ -103,13 +103,14 @@ impl Account {
         let (since, _) = next?;
         let (topic, partition) = &loss.place;
         let when = super::at(*since);
-        let event = format!("; {topic}-{partition} got another leader at {when}, without a crash");
+        let event =
+            format!("; the leader of {topic}-{partition} changed at {when} without a crash");
         Some((event, *since))
     }
 
-    /// Records sent with acks=0 that are in no log. Not counted if anything was deleted from a log:
-    /// they may have been there.
-    fn unheard(
+    /// Reports records sent with acks=0 that are in no log. Reports nothing if any log start offset
+    /// has advanced, because they may have been deleted.
+    fn lost_without_acks(
         &self,
         end: &EndOfRun<'_>,
         found: &BTreeMap<TopicPartition, Found>,
@@ -129,7 +130,7 @@ impl Account {
         let (topic, _) = lost.first()?;
         let (why, cure) = allows_loss(end, topic, true);
         Some(Statement {
-            harm: Harm::Lost,
+            harm: ClaimKind::Lost,
             topic: Some(topic.to_string()),
             group: None,
             count: length(&lost),
@@ -140,8 +141,8 @@ impl Account {
         })
     }
 
-    /// Sends that producers gave up. Transactional producers do not count, as they abort, nor do
-    /// feeds, as they send again.
+    /// Reports failed sends. Excludes transactional producers, which abort, and feeds, which
+    /// resend.
     pub(super) fn given_up(&self, end: &EndOfRun<'_>) -> Option<Statement> {
         let transacts = |number| {
             let all = end.scenario.transactions.as_ref();
@@ -149,81 +150,83 @@ impl Account {
         };
         let plain = (0..).zip(&self.producers).filter(|(number, _)| !transacts(*number));
         let senders = plain.filter_map(|(_, name)| self.written.senders.get(name));
-        let (mut count, mut perhaps, mut last) = (0, 0, None);
+        let (mut count, mut uncertain, mut last) = (0, 0, None);
         for sender in senders {
             count += sender.given_up.0;
-            perhaps += sender.given_up.1;
+            uncertain += sender.given_up.1;
             last = sender.error.or(last);
         }
         let (error, after) = last?;
         let config = &end.scenario.producer;
-        let (why, cure) = refused(config, error, after)
+        let (why, cure) = failed_early(config, error, after)
             .or_else(|| self.without_replicas(end, end.now))
-            .unwrap_or_else(|| too_late(config, error));
-        let there = match perhaps {
+            .unwrap_or_else(|| timed_out(config, error));
+        let there = match uncertain {
             0 => String::new(),
-            _ => format!(" ({perhaps} of them may be there all the same)"),
+            _ => format!(" ({uncertain} may have been written)"),
         };
-        let were = if count == 1 { "was" } else { "were" };
         Some(Statement {
-            harm: Harm::Failed,
+            harm: ClaimKind::Failed,
             topic: None,
             group: None,
             count,
             at: None,
-            what: format!("{} {were} given up by producers{there}", counted(count, "record")),
+            what: format!("{} failed{there}", counted(count, "send")),
             why,
             cure,
         })
     }
 
-    /// Records that were written more than once, or after later ones of their producer.
+    /// Reports records that were duplicated, or written after later records of the same producer.
     pub(super) fn misplaced(&self, end: &EndOfRun<'_>) -> Vec<Statement> {
         let idempotent = end.scenario.producer.is_idempotent();
         let restarts = end.scenario.producer.sequence_restart == SequenceRestart::All;
         let (again, order) = match idempotent {
             true if restarts => (
-                "after an error in one partition this client (librdkafka; here \
-                 producer.sequence.restart=all) sends records of others again with new sequence \
-                 numbers, by which brokers cannot tell that they have them",
-                "although its producer is idempotent",
+                "after an error in one partition, this client (librdkafka; here \
+                 producer.sequence.restart=all) resends records of other partitions with new \
+                 sequence numbers, so brokers cannot detect the duplicates",
+                "this happened even though the producer is idempotent",
             ),
             true if end.checkers.are_doubles_excused() => (
-                "the network delivered a request twice (network.duplicate; no TCP does), and the \
-                 producer heard only of the copy that was refused",
-                "although its producer is idempotent",
+                "the network delivered a request twice (network.duplicate, which TCP never \
+                 does), and the producer received only the response that rejected the copy",
+                "this happened even though the producer is idempotent",
             ),
-            true => ("although its producer is idempotent", "although its producer is idempotent"),
+            true => (
+                "this happened even though the producer is idempotent",
+                "this happened even though the producer is idempotent",
+            ),
             false => (
-                "the producer retried sends whose answer it did not get, and with \
-                 enable.idempotence=false brokers cannot tell that they have them",
-                "with enable.idempotence=false a retry is written after the sends that were in \
-                 flight behind it (max.in.flight.requests.per.connection)",
+                "the producer retried sends that got no response, and with \
+                 enable.idempotence=false brokers cannot detect the duplicates",
+                "with enable.idempotence=false, a retry is written after later sends that were \
+                 already in flight (max.in.flight.requests.per.connection)",
             ),
         };
         let cure = match idempotent {
-            true if restarts => "consumers that skip ids which they have seen, or the Java client",
+            true if restarts => "deduplicate by ID in consumers, or use the Java client",
             true => "",
-            false => "enable.idempotence=true (needs acks=all)",
+            false => "set enable.idempotence=true (requires acks=all)",
         };
         let all = [
-            (Harm::Doubled, end.checkers.doubled(), "written more than once", again),
+            (ClaimKind::Doubled, end.checkers.doubled(), "written more than once", again),
             (
-                Harm::Reordered,
+                ClaimKind::Reordered,
                 end.checkers.overtaken(),
-                "written after later ones of their producer",
+                "written after later records of the same producer",
                 order,
             ),
         ];
-        let told =
+        let reported =
             |(harm, found, what, why)| self.misplaced_statement(harm, found, (what, why, cure));
-        all.into_iter().flat_map(told).collect()
+        all.into_iter().flat_map(reported).collect()
     }
 
-    /// One statement per topic.
+    /// Returns one statement per affected topic.
     fn misplaced_statement(
         &self,
-        harm: Harm,
+        harm: ClaimKind,
         found: &BTreeMap<PartitionId, Misplaced>,
         (what, why, cure): (&str, &str, &str),
     ) -> Vec<Statement> {
@@ -251,7 +254,8 @@ impl Account {
     }
 }
 
-/// Acknowledged records that are not at their offsets, although nobody deleted or compacted them.
+/// Returns the acknowledged records that are missing from their offsets, but were not deleted or
+/// compacted.
 fn gone(
     part: &WrittenPartition,
     found: &Found,
@@ -269,31 +273,34 @@ fn length<T>(list: &[T]) -> u64 {
     u64::try_from(list.len()).expect("a length fits u64")
 }
 
-/// More `retries` than this count as no limit.
+/// A `retries` value of at least this counts as unlimited.
 const SOME_RETRIES: u32 = 1_000;
 
-/// Why a producer gives a record up before `delivery.timeout.ms`, and what would have prevented it.
-fn refused(config: &ProducerConfig, error: ErrorCode, after: Duration) -> Option<Reason> {
+/// Returns the cause and mitigation for a send that failed before `delivery.timeout.ms` expired.
+fn failed_early(config: &ProducerConfig, error: ErrorCode, after: Duration) -> Option<Reason> {
     let (why, cure) = if error == ErrorCode::MessageTooLarge {
         (
-            format!("they are larger than the topic takes ({error})"),
-            "a larger max.message.bytes, or smaller records",
+            format!("the records exceed the topic's size limit ({error})"),
+            "increase max.message.bytes, or send smaller records",
         )
     } else if config.retries == 0 {
         (
-            format!("retries=0 gives up at the first error, the last of which was {error}"),
-            "retries (delivery.timeout.ms says for how long)",
+            format!("with retries=0, a send fails at the first error; last error: {error}"),
+            "enable retries (delivery.timeout.ms limits their duration)",
         )
     } else if after < config.delivery_timeout && config.retries < SOME_RETRIES {
         (
-            format!("they were sent again retries={} times, at last with {error}", config.retries),
-            "more retries (delivery.timeout.ms says for how long)",
+            format!("retries={} was exhausted; last error: {error}", config.retries),
+            "increase retries (delivery.timeout.ms limits their duration)",
         )
     } else if after < config.delivery_timeout && error != ErrorCode::RequestTimedOut {
         let after = super::seconds(super::ms(after));
         (
-            format!("a broker refused them for good; the last, after {after}, with {error}"),
-            "an application that sends them again",
+            format!(
+                "a broker rejected them with a non-retriable error; last error, after {after}: \
+                 {error}"
+            ),
+            "resend failed records in the application",
         )
     } else {
         return None;
@@ -301,15 +308,15 @@ fn refused(config: &ProducerConfig, error: ErrorCode, after: Duration) -> Option
     Some((why, cure.into()))
 }
 
-/// The reason where `delivery.timeout.ms` ran out.
-fn too_late(config: &ProducerConfig, error: ErrorCode) -> Reason {
+/// Returns the cause and mitigation for a send that failed because `delivery.timeout.ms` expired.
+fn timed_out(config: &ProducerConfig, error: ErrorCode) -> Reason {
     let time = config.delivery_timeout.as_millis();
-    let why = format!("delivery.timeout.ms={time} was over, at last with {error}");
-    let cure = "a longer delivery.timeout.ms, or an application that sends them again";
+    let why = format!("delivery.timeout.ms={time} expired; last error: {error}");
+    let cure = "increase delivery.timeout.ms, or resend failed records in the application";
     (why, cure.into())
 }
 
-/// The setting that let acknowledged records of a topic be lost, and those that prevent it.
+/// Returns the setting that allowed a topic to lose acknowledged records, and the mitigation.
 fn allows_loss(end: &EndOfRun<'_>, topic: &TopicName, was_alone: bool) -> (String, String) {
     let image = end.checkers.image();
     let id = image.names.get(topic);
@@ -319,28 +326,34 @@ fn allows_loss(end: &EndOfRun<'_>, topic: &TopicName, was_alone: bool) -> (Strin
     let config = id.and_then(|id| image.topic_config(*id));
     let (min, unclean) =
         config.map_or((1, false), |it| (it.min_insync_replicas, it.unclean_leader_election));
-    let safe = "acks=all and min.insync.replicas=2 (a send waits for a second replica, and is \
-                refused while there is none)";
+    let safe = "set acks=all and min.insync.replicas=2 (sends wait for a second replica, and are \
+         rejected while there is none)";
     let (why, cure): (&str, &str) = match end.scenario.producer.acks {
-        AcksSetting::None => ("acks=0 asks nobody whether a record has arrived", safe),
+        AcksSetting::None => {
+            ("with acks=0, the producer does not wait for an acknowledgment", safe)
+        }
         AcksSetting::Leader | AcksSetting::All if replicas == 1 => (
-            "the topic has one replica",
-            "replication-factor=3, acks=all and min.insync.replicas=2 (three times the disk)",
+            "the topic has only one replica",
+            "set replication-factor=3, acks=all and min.insync.replicas=2 (uses three times the \
+             disk space)",
         ),
         AcksSetting::Leader | AcksSetting::All if unclean && end.unclean => (
-            "unclean.leader.election.enable=true let a replica lead that lacks them",
-            "unclean.leader.election.enable=false (nobody leads until one that has all is back)",
+            "unclean.leader.election.enable=true allowed a replica without them to become leader",
+            "set unclean.leader.election.enable=false (the partition stays offline until an \
+             in-sync replica returns)",
         ),
         AcksSetting::Leader => {
-            ("acks=1 lets a leader acknowledge alone, before another replica has the record", safe)
+            ("with acks=1, the leader acknowledges a record before it is replicated", safe)
         }
         AcksSetting::All if min <= 1 && was_alone => (
-            "acks=all with min.insync.replicas=1 lets a leader acknowledge alone",
-            "min.insync.replicas=2 (sends are refused while one replica is left)",
+            "with acks=all and min.insync.replicas=1, the leader can acknowledge a record that \
+             no other replica has",
+            "set min.insync.replicas=2 (sends are rejected while only one replica is in sync)",
         ),
         AcksSetting::All => (
-            "a replica led next that had lost them with its power, before they were on its disk",
-            "brokers that do not lose power together, or log.flush.interval.messages=1 (slow)",
+            "the next leader had lost them in a power failure before they were flushed to disk",
+            "put brokers on independent power supplies, or set log.flush.interval.messages=1 \
+             (slow)",
         ),
     };
     (why.into(), cure.into())

@@ -1,4 +1,4 @@
-//! Consumers without a group: each reads every partition by itself, from the start.
+//! Tracks consumers without a group. Each one reads every partition independently.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,31 +7,31 @@ use seedlog::ids::Offset;
 use seedlog::op::ConsumedRecord;
 use seedlog::time::Instant;
 use seedlog_sim_check::Found;
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 
 use super::groups::is_there;
 use super::stretch::{Latency, Stretch};
 use super::written::Written;
-use super::{Account, ByPartition, EndOfRun, Statement, TopicPartition, counted};
+use super::{ByPartition, DeliveryReport, EndOfRun, Statement, TopicPartition, counted};
 
 #[derive(Clone, Debug)]
 pub struct StandaloneConsumer {
     pub process: ProcessId,
     pub name: Arc<str>,
     parts: ByPartition<Position>,
-    /// Since when its process runs; none while it is down, which does not count as waiting.
+    /// When its process started. `None` while it is down, which does not count as waiting.
     up: Option<Instant>,
-    /// The longest time in which it got none of the records that a partition had, and which
+    /// The longest interval in which it read none of a partition's available records, and the
     /// partition.
     longest: Option<(Stretch, TopicPartition)>,
     /// The time from the creation of a record until the consumer gets it.
     pub latency: Latency,
-    /// Up to where it has ever read.
+    /// The highest position that it has reached in each partition, across restarts.
     furthest: ByPartition<Offset>,
-    /// Offsets that it skipped when it started: the partition, the first, and the end.
+    /// The offset ranges that it skipped at startup: partition, first offset and end offset.
     pub gaps: Vec<(TopicPartition, Offset, Offset)>,
-    /// Records that it got once more after its process had begun again.
+    /// The number of records that it read again after a restart.
     pub repeated: u64,
 }
 
@@ -74,7 +74,7 @@ impl StandaloneConsumer {
             let since = since.max(self.up.unwrap_or(now));
             let furthest = self.furthest.entry(place.clone()).or_default();
             let again = records.iter().filter(|record| record.offset < *furthest).count();
-            self.repeated += u64::try_from(again).expect("a poll is small");
+            self.repeated += u64::try_from(again).expect("a count fits u64");
             if *furthest < first.offset && !self.parts.contains_key(&place) {
                 self.gaps.push((place.clone(), *furthest, first.offset));
             }
@@ -86,7 +86,7 @@ impl StandaloneConsumer {
         }
     }
 
-    /// Its process began: it reads everything once more.
+    /// Records a restart, which resets the consumer's positions.
     pub fn started(&mut self, now: Instant) {
         if self.up.is_none() {
             self.up = Some(now);
@@ -98,15 +98,15 @@ impl StandaloneConsumer {
         self.up = None;
     }
 
-    /// A topic was deleted and created again.
+    /// Resets the data of a topic that was deleted and recreated.
     pub fn forget(&mut self, topic: &str) {
         self.parts.retain(|(name, _), _| &**name != topic);
         self.furthest.retain(|(name, _), _| &**name != topic);
         self.gaps.retain(|((name, _), ..)| &**name != topic);
     }
 
-    /// Its longest wait and the partition, also if that wait is not over. `left` says since when a
-    /// partition has something to read from an offset on.
+    /// Returns the longest wait, which may be ongoing, and its partition. `left` returns since when
+    /// a partition has had unread records at or after an offset.
     #[must_use]
     pub fn longest<'a>(
         &self,
@@ -127,8 +127,9 @@ impl StandaloneConsumer {
     }
 }
 
-impl Account {
-    /// Records that consumers without a group skipped or read again, as they commit no offsets.
+impl DeliveryReport {
+    /// Reports records that consumers without a group skipped or reread because they commit no
+    /// offsets.
     pub(super) fn without_offsets(
         &self,
         end: &EndOfRun<'_>,
@@ -143,7 +144,7 @@ impl Account {
         for consumer in &self.standalone {
             let skipped: usize = consumer.gaps.iter().filter_map(left_out).sum();
             let skipped = u64::try_from(skipped).expect("a count fits u64");
-            let told = |harm, count, what, why: &str, cure: &str| Statement {
+            let statement = |harm, count, what, why: &str, cure: &str| Statement {
                 harm,
                 topic: None,
                 group: None,
@@ -154,18 +155,18 @@ impl Account {
                 cure: cure.into(),
             };
             if skipped > 0 {
-                let why = "it is in no group and has no committed offset, and \
-                           auto.offset.reset=latest starts after the records already there";
-                let cure = "a group.id and commits, or auto.offset.reset=earliest";
+                let why = "it has no group and no committed offset, and auto.offset.reset=latest \
+                           skips existing records";
+                let cure = "set a group.id and commit offsets, or set auto.offset.reset=earliest";
                 let what = format!("skipped {}", counted(skipped, "record"));
-                statements.push(told(Harm::Skipped, skipped, what, why, cure));
+                statements.push(statement(ClaimKind::Skipped, skipped, what, why, cure));
             }
             if consumer.repeated > 0 {
-                let why = "it is in no group and has no committed offset, so it began anew after \
-                           each crash";
+                let why =
+                    "it has no group and no committed offset, so it started over after each crash";
                 let what = format!("read {} again", counted(consumer.repeated, "record"));
-                let cure = "a group.id and commits";
-                statements.push(told(Harm::Repeated, consumer.repeated, what, why, cure));
+                let cure = "set a group.id and commit offsets";
+                statements.push(statement(ClaimKind::Repeated, consumer.repeated, what, why, cure));
             }
         }
         statements

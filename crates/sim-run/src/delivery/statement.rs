@@ -1,28 +1,28 @@
-//! What an account says: one kind of thing that happened to records, in their users' words.
+//! The entries of a delivery report, and their comparison with the scenario's claims.
 
 use std::fmt::Write as _;
 
 use seedlog::time::Instant;
-use seedlog_sim_cluster::scenario::claims::{Claim, Harm, Whose};
+use seedlog_sim_cluster::scenario::claims::{Claim, ClaimKind, Scope};
 use serde_json::{Value, json};
 
 use super::{ms, seconds};
 
-/// One kind of thing that happened, why, and what would have prevented it.
+/// One delivery problem, with its cause and its mitigation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
-    pub harm: Harm,
+    pub harm: ClaimKind,
     pub topic: Option<String>,
     pub group: Option<String>,
-    /// How many records; for [`Harm::Blocked`], milliseconds.
+    /// The number of records, or milliseconds for [`ClaimKind::Blocked`].
     pub count: u64,
-    /// When it began, if that is known.
+    /// When the problem began, if known.
     pub at: Option<Instant>,
-    /// `5 acknowledged records of orders-0 are gone`
+    /// What happened, such as `5 acknowledged records of orders-0 were lost`.
     pub what: String,
-    /// The setting that allows it, and what happened.
+    /// The cause: the setting that allows it, and the event that triggered it.
     pub why: String,
-    /// What prevents it, with its price. Empty where nothing does.
+    /// The mitigation and its cost. Empty if there is none.
     pub cure: String,
 }
 
@@ -41,16 +41,17 @@ impl Statement {
         })
     }
 
-    fn is_of(&self, whose: &Whose) -> bool {
+    fn is_of(&self, whose: &Scope) -> bool {
         match whose {
-            Whose::Everybodys => true,
-            Whose::Topic(topic) => self.topic.as_ref() == Some(topic),
-            Whose::Group(group) => self.group.as_ref() == Some(group),
+            Scope::Everybodys => true,
+            Scope::Topic(topic) => self.topic.as_ref() == Some(topic),
+            Scope::Group(group) => self.group.as_ref() == Some(group),
         }
     }
 }
 
-/// How a claim is broken by what happened, if it is, and when that began.
+/// Checks a claim against the delivery report. If it is violated, returns a description and the
+/// time at which the problem began.
 #[must_use]
 pub fn broken(
     claim: &Claim,
@@ -60,8 +61,8 @@ pub fn broken(
     // A claim about one topic or group replaces the general one there.
     let has_own = |it: &Statement| {
         let mut own =
-            all.iter().filter(|own| own.harm == it.harm && own.whose != Whose::Everybodys);
-        claim.whose == Whose::Everybodys && own.any(|own| it.is_of(&own.whose))
+            all.iter().filter(|own| own.harm == it.harm && own.whose != Scope::Everybodys);
+        claim.whose == Scope::Everybodys && own.any(|own| it.is_of(&own.whose))
     };
     let matching = account.iter().filter(|it| it.harm == claim.harm && it.is_of(&claim.whose));
     let matching = matching.filter(|it| !has_own(it));
@@ -70,9 +71,9 @@ pub fn broken(
         return None;
     }
     let worst = matching.max_by_key(|statement| statement.count)?;
-    let is_time = claim.harm == Harm::Blocked;
+    let is_time = claim.harm == ClaimKind::Blocked;
     let most = if is_time { seconds(claim.most) } else { claim.most.to_string() };
     let mut text = format!("{}: {}", worst.what, worst.why);
-    let _ = write!(text, " ({} may be {most} at most)", claim.harm.name());
+    let _ = write!(text, " (the limit for {} is {most})", claim.harm.key());
     Some((text, worst.at))
 }

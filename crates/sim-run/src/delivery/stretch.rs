@@ -1,4 +1,4 @@
-//! Time in which nothing went on, and how long things took.
+//! Intervals without progress, and latency histograms.
 
 use seedlog::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ impl Stretch {
         self.to.since(self.from)
     }
 
-    /// Nothing went on from then until now.
+    /// Records an interval without progress, and keeps it if it is the longest.
     pub fn waited(&mut self, from: Instant, now: Instant) {
         if from < now && now.since(from) > self.length() {
             *self = Stretch { from, to: now };
@@ -31,10 +31,10 @@ pub struct Latency {
     worst: u64,
 }
 
-/// Steps between one power of two and the next.
+/// The number of buckets between one power of two and the next.
 const STEPS: u64 = 16;
 
-/// Milliseconds within which half of all, 99 of 100, and all were done.
+/// The median, 99th percentile and maximum, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Percentiles {
     pub p50: u64,
@@ -44,7 +44,7 @@ pub struct Percentiles {
 
 impl Latency {
     pub fn took(&mut self, ms: u64) {
-        let index = usize::try_from(place(ms)).expect("a few hundred places");
+        let index = usize::try_from(bucket(ms)).expect("a bucket index fits usize");
         if self.counts.len() <= index {
             self.counts.resize(index + 1, 0);
         }
@@ -61,7 +61,7 @@ impl Latency {
         self.worst = self.worst.max(other.worst);
     }
 
-    /// None if nothing was measured.
+    /// Returns `None` if nothing was measured.
     #[must_use]
     pub fn percentiles(&self) -> Option<Percentiles> {
         let within = |hundredths: u64| {
@@ -82,7 +82,7 @@ impl Latency {
     }
 }
 
-fn place(ms: u64) -> u64 {
+fn bucket(ms: u64) -> u64 {
     if ms < STEPS {
         return ms;
     }
@@ -90,13 +90,13 @@ fn place(ms: u64) -> u64 {
     (power + 1) * STEPS + (ms >> power) - STEPS
 }
 
-/// The longest duration that is counted in this place.
-fn upper(place: u64) -> u64 {
-    if place < STEPS {
-        return place;
+/// Returns the longest duration that a bucket holds.
+fn upper(bucket: u64) -> u64 {
+    if bucket < STEPS {
+        return bucket;
     }
-    let power = place / STEPS - 1;
-    ((place % STEPS + STEPS + 1) << power) - 1
+    let power = bucket / STEPS - 1;
+    ((bucket % STEPS + STEPS + 1) << power) - 1
 }
 
 #[cfg(test)]
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_are_those_of_what_was_measured() {
+    fn percentiles_match_the_samples() {
         assert_eq!(Latency::default().percentiles(), None);
         let mut latency = Latency::default();
         (1..=10).for_each(|ms| latency.took(ms));
@@ -120,9 +120,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_time_is_told_to_within_a_sixteenth(ms in 0_u64..1 << 40) {
-            let told = upper(place(ms));
-            prop_assert!(ms <= told && told - ms <= ms / STEPS, "{ms} is told as {told}");
+        fn durations_are_accurate_to_a_sixteenth(ms in 0_u64..1 << 40) {
+            let reported = upper(bucket(ms));
+            prop_assert!(ms <= reported && reported - ms <= ms / STEPS, "{ms}: {reported}");
         }
     }
 

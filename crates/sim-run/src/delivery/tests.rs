@@ -1,30 +1,30 @@
-//! What an account says of small runs, and that it says nothing where nothing happened.
+//! Tests the delivery report on small runs.
 
 use std::sync::Arc;
 
 use seedlog_sim_cluster::scenario::Scenario;
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 
 use crate::execute::execute;
 use crate::run::{Report, Verdict};
 
-/// The run of a scenario of those lines.
+/// Runs a scenario that consists of these lines.
 fn run(lines: &str) -> Report {
     let text = format!("# Records are there.\n{lines}");
     let scenario = Scenario::parse("s.toml", &text, &[]).unwrap_or_else(|error| panic!("{error}"));
     execute(&Arc::new(scenario), 1)
 }
 
-/// What is said of a harm: how much of it, and why.
-fn describe(report: &Report, harm: Harm) -> Option<(u64, &str)> {
-    let mut told = report.account.iter().filter(|statement| statement.harm == harm);
-    let found = told.next().map(|statement| (statement.count, &*statement.why));
-    assert!(told.next().is_none(), "{:?}", report.account);
+/// Returns the count and cause of the only statement about a harm.
+fn describe(report: &Report, harm: ClaimKind) -> Option<(u64, &str)> {
+    let mut matching = report.account.iter().filter(|statement| statement.harm == harm);
+    let found = matching.next().map(|statement| (statement.count, &*statement.why));
+    assert!(matching.next().is_none(), "{:?}", report.account);
     found
 }
 
 #[test]
-fn what_a_leader_acknowledged_alone_is_told_as_lost_with_the_setting_that_let_it() {
+fn unreplicated_records_are_reported_as_lost_with_the_cause() {
     let report = run(r#"
 [topic]
 min.insync.replicas = 1
@@ -54,14 +54,14 @@ when = "up($old)"
 after = "20s"
 do = ["end"]
 "#);
-    let (count, why) = describe(&report, Harm::Lost).unwrap_or_else(|| panic!("{report:?}"));
+    let (count, why) = describe(&report, ClaimKind::Lost).unwrap_or_else(|| panic!("{report:?}"));
     assert_eq!(count, 3, "{:?}", report.account);
     assert!(why.contains("min.insync.replicas=1") && why.contains("lost power"), "{why}");
-    assert_eq!(report.verdict, Verdict::Held, "nobody claimed anything: {}", report.why);
+    assert_eq!(report.verdict, Verdict::Held, "the scenario has no claims: {}", report.why);
 }
 
 #[test]
-fn nothing_is_said_where_nothing_happened() {
+fn a_run_without_problems_has_an_empty_report() {
     let report = run(r#"
 [phases]
 safety = "10s"
@@ -79,7 +79,7 @@ members = 2
 }
 
 #[test]
-fn a_claim_is_broken_for_whom_it_is_made() {
+fn a_claim_applies_only_to_its_scope() {
     let crashes = r#"
 [phases]
 safety = "30s"
@@ -98,10 +98,10 @@ for = "1s"
 "#;
     for (claim, verdict) in [
         ("", Verdict::Held),
-        ("[claims]\nrepeated = 100000", Verdict::Held),
-        ("[claims]\nrepeated = 0", Verdict::Violated),
-        ("[claims]\ngroups.g.repeated = 0", Verdict::Violated),
-        ("[claims]\nrepeated = 0\ngroups.g.repeated = 100000", Verdict::Held),
+        ("[claims]\nreprocessed = 100000", Verdict::Held),
+        ("[claims]\nreprocessed = 0", Verdict::Violated),
+        ("[claims]\ngroups.g.reprocessed = 0", Verdict::Violated),
+        ("[claims]\nreprocessed = 0\ngroups.g.reprocessed = 100000", Verdict::Held),
     ] {
         let report = run(&format!("{claim}{crashes}"));
         assert_eq!(report.verdict, verdict, "{claim:?}: {} {:?}", report.why, report.account);
@@ -112,7 +112,7 @@ for = "1s"
 }
 
 #[test]
-fn what_is_deleted_before_a_group_comes_to_it_is_told() {
+fn records_deleted_before_being_read_are_reported_as_skipped() {
     let report = run(r#"
 [phases]
 safety = "20s"
@@ -135,14 +135,15 @@ do = ["start k1"]
 after = "60s"
 do = ["end"]
 "#);
-    let (count, why) = describe(&report, Harm::Skipped).expect("forty were never read");
+    let (count, why) = describe(&report, ClaimKind::Skipped).expect("40 records were never read");
     assert_eq!(count, 40, "{:?}", report.account);
     assert!(why.contains("DeleteRecords"), "{why}");
 }
 
-/// Without a group, too, readers of committed data wait for a producer that died.
+/// A `read_committed` consumer without a group is also blocked by the transaction of a dead
+/// producer.
 #[test]
-fn a_consumer_without_a_group_is_told_to_wait_for_the_transaction_that_holds_it_up() {
+fn an_open_transaction_is_reported_as_blocking_a_standalone_consumer() {
     let report = run(r#"
 [producer]
 transaction.timeout.ms = 60000
@@ -171,7 +172,8 @@ do = ["crash p1", "send p2 orders-0 5"]
 when = "consumed >= 5"
 do = ["end"]
 "#);
-    let (count, why) = describe(&report, Harm::Blocked).unwrap_or_else(|| panic!("{report:?}"));
+    let (count, why) =
+        describe(&report, ClaimKind::Blocked).unwrap_or_else(|| panic!("{report:?}"));
     assert!((50_000..80_000).contains(&count), "{:?}", report.account);
     assert!(why.contains("read_committed") && why.contains("p1"), "{why}");
 }

@@ -1,4 +1,4 @@
-//! Transactions that stay open, and keep readers of committed data waiting.
+//! Tracks long-running transactions, which block `read_committed` consumers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use seedlog::time::{Duration, Instant};
 
 use super::TopicPartition;
 
-/// A transaction that was open for long.
+/// A transaction that is open, or that was open for a long time.
 #[derive(Clone, Debug)]
 pub struct LongTransaction {
     pub id: Arc<str>,
@@ -23,12 +23,12 @@ pub struct LongTransactions {
     over: VecDeque<LongTransaction>,
 }
 
-/// Shorter transactions are forgotten once they are over.
+/// Shorter transactions are dropped when they complete.
 const LONG: Duration = Duration::from_secs(1);
 const REMEMBERED: usize = 1 << 10;
 
 impl LongTransactions {
-    /// A transaction changed its state in its coordinator's log.
+    /// Records a transaction state change from the coordinator's log.
     pub fn noted(&mut self, note: &TransactionNote, now: Instant) {
         let id = &note.transactional_id;
         match note.to {
@@ -61,7 +61,7 @@ impl LongTransactions {
         }
     }
 
-    /// The transaction that kept a partition's readers waiting for most of that time.
+    /// Returns the transaction that blocked a partition for at least half of the interval.
     pub fn during(
         &self,
         place: &TopicPartition,

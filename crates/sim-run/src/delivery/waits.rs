@@ -1,4 +1,4 @@
-//! Who could not write or read, for how long, and why.
+//! Reports which clients were blocked from writing or reading, for how long, and why.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use seedlog::coordinator::kind_of;
 use seedlog::ids::PartitionId;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::Found;
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::ProcessId;
 use seedlog_sim_world::value::print_duration;
 
@@ -15,17 +15,17 @@ use super::absences::Absence;
 use super::groups::{is_there, removed};
 use super::readers::{Group, GroupPosition, ReprocessCause};
 use super::stretch::Stretch;
-use super::{Account, EndOfRun, Statement, TopicPartition, at, ms, seconds};
+use super::{DeliveryReport, EndOfRun, Statement, TopicPartition, at, ms, seconds};
 
-/// Shorter waits are not reported, unless a claim asks for them.
+/// Shorter waits are not reported, unless a `blocked` claim sets a lower limit.
 const LONG: Duration = Duration::from_secs(10);
 
-/// A wait is blamed on an absence that began at most this long before it.
-const LED: Duration = Duration::from_secs(1);
+/// An outage that starts at most this long before a wait counts as its cause.
+const MARGIN: Duration = Duration::from_secs(1);
 
-impl Account {
-    /// The longest waits: for each topic, for each group, and of producers and consumers by
-    /// themselves.
+impl DeliveryReport {
+    /// Reports the longest wait of each topic, each group, each producer, and of standalone
+    /// consumers.
     pub(super) fn blocked(
         &self,
         end: &EndOfRun<'_>,
@@ -45,11 +45,11 @@ impl Account {
                 statements.push(waited(wait, &what, (Some(topic), None), reason));
             }
         }
-        let told = statements.iter().map(|it| it.count).max().unwrap_or(0);
+        let reported = statements.iter().map(|it| it.count).max().unwrap_or(0);
         for (name, sender) in &self.written.senders {
             let wait = sender.longest(end.waiting.get(name).copied(), end.now);
-            if wait.length() >= least && ms(wait.length()) > told {
-                let what = format!("no send of {name} was acknowledged for");
+            if wait.length() >= least && ms(wait.length()) > reported {
+                let what = format!("no send by {name} was acknowledged for");
                 let own = self.absences.of(name, (wait.from, wait.to));
                 let reason = self
                     .without_replicas(end, wait.from + wait.length() / 2)
@@ -69,7 +69,7 @@ impl Account {
             });
             let Some((wait, place)) = waits.max_by_key(|(wait, _)| wait.length()) else { continue };
             if wait.length() >= least {
-                let what = format!("group {name} read nothing of {}-{} for", place.0, place.1);
+                let what = format!("group {name} read nothing from {}-{} for", place.0, place.1);
                 let reason = self.why_unread(end, (name, group), place, wait);
                 statements.push(waited(wait, &what, (Some(&place.0), Some(name)), reason));
             }
@@ -78,7 +78,7 @@ impl Account {
         statements
     }
 
-    /// The longest wait of a consumer that is in no group.
+    /// Reports the longest wait of any consumer without a group.
     fn unread(
         &self,
         end: &EndOfRun<'_>,
@@ -105,11 +105,11 @@ impl Account {
             let why = if away.is_empty() { self.absent(end, wait) } else { describe_all(&away) };
             (why, String::new())
         });
-        let what = format!("{} read nothing of {}-{} for", consumer.name, place.0, place.1);
+        let what = format!("{} read nothing from {}-{} for", consumer.name, place.0, place.1);
         Some(waited(wait, &what, (Some(&place.0), None), reason))
     }
 
-    /// Whether consumers with `read_committed` waited for an open transaction, and for which.
+    /// Explains a wait of `read_committed` consumers by an open transaction, if there was one.
     fn why_uncommitted_data(
         &self,
         end: &EndOfRun<'_>,
@@ -121,17 +121,19 @@ impl Account {
         }
         let open = self.transactions.during(place, (wait.from, wait.to))?;
         let why = format!(
-            "with isolation.level=read_committed nobody reads past an open transaction, and that \
-             of {} was open since {}",
+            "with isolation.level=read_committed, consumers cannot read past an open \
+             transaction, and the transaction of {} had been open since {}",
             open.id,
             at(open.from)
         );
-        let cure = "shorter transactions, a shorter transaction.timeout.ms (longer ones are \
-                    aborted), or isolation.level=read_uncommitted (aborted records are read, too)";
+        let cure = "keep transactions short, reduce transaction.timeout.ms (longer transactions \
+                    are aborted), or set isolation.level=read_uncommitted (also reads aborted \
+                    records)";
         Some((why, cure.into()))
     }
 
-    /// A partition that had fewer replicas left than `min.insync.replicas` at that time.
+    /// Explains a problem by a partition with fewer than `min.insync.replicas` available replicas
+    /// at `when`.
     pub(super) fn without_replicas(&self, end: &EndOfRun<'_>, when: Instant) -> Option<Reason> {
         let image = end.checkers.image();
         let users = image.partitions().filter(|(id, _)| kind_of(image, *id).is_none());
@@ -143,34 +145,37 @@ impl Account {
             let config = image.topic_config(id.topic);
             let min = config.map_or(1, |config| config.min_insync_replicas);
             let min = usize::try_from(min).unwrap_or(usize::MAX);
-            // Nobody has to wait for more replicas than there are.
+            // The effective minimum is capped at the replication factor.
             if away.is_empty() || left >= min.min(replicas.len()) {
                 return None;
             }
             let (topic, partition) = (&image.topics.get(&id.topic)?.name, id.partition);
             let away = describe_all(&away);
             let why = match left {
-                0 => format!("{topic}-{partition} has no replica left: {away}"),
+                0 => format!("{topic}-{partition} had no available replica: {away}"),
                 _ => format!(
-                    "{topic}-{partition} has fewer replicas left than min.insync.replicas={min}: \
-                     {away}"
+                    "{topic}-{partition} had fewer available replicas than \
+                     min.insync.replicas={min}: {away}"
                 ),
             };
             let cure = format!(
-                "replication-factor={} (more disk), and one broker after the other: the next goes \
-                 once the last is in sync again",
+                "set replication-factor={} (uses more disk), and stop brokers one at a time, \
+                 each after the previous one is back in sync",
                 min + 1
             );
             Some((why, cure))
         })
     }
 
-    /// Which servers were away during the wait; otherwise, whether it was the network.
+    /// Explains a wait by server outages or, if there were none, by the network.
     fn absent(&self, end: &EndOfRun<'_>, wait: Stretch) -> String {
         let away = self.absences.all_during((wait.from, wait.to), end.is_server);
         match away.is_empty() {
-            true if end.network => "the network lost or held back what was sent".into(),
-            true => "nobody was away, and the network lost nothing: look at the timeouts".into(),
+            true if end.network => "the network lost or delayed messages".into(),
+            true => {
+                "no server was down and the network lost no messages; check the timeout settings"
+                    .into()
+            }
             false => describe_all(&away),
         }
     }
@@ -188,44 +193,43 @@ impl Account {
         match self.absences.all_during((wait.from, wait.to), concerns)[..] {
             [] => (self.absent(end, wait), String::new()),
             [one] if Some(one.who) != leader => {
-                let cure = "min.insync.replicas below the number of replicas, and a shorter \
-                            replica.lag.time.max.ms (a slow replica leaves the ISR sooner)";
-                (format!("it waited for a replica: {}", one.describe()), cure.into())
+                let cure = "keep min.insync.replicas below the replication factor, and reduce \
+                     replica.lag.time.max.ms (slow replicas leave the ISR sooner)";
+                (format!("the leader waited for a replica: {}", one.describe()), cure.into())
             }
             [one] if self.led_within(id, one, wait) => {
                 let time = end.scenario.producer.request_timeout.as_millis();
-                let cure = "a shorter request.timeout.ms (slow brokers are asked twice)";
+                let cure = "reduce request.timeout.ms (causes more retries to slow brokers)";
                 let why = format!(
-                    "its leader {}, another one led soon, and clients waited for the old one for \
-                     request.timeout.ms={time}",
+                    "its leader {}; a new leader was elected quickly, but clients waited \
+                     request.timeout.ms={time} for the old one",
                     one.describe()
                 );
                 (why, cure.into())
             }
             [one] if one.from + end.scenario.controller.broker_session_timeout * 2 < wait.to => (
-                format!("its leader {}, and nobody else could lead", one.describe()),
+                format!("its leader {}, and no other replica could be elected", one.describe()),
                 match replicas.len() {
-                    1 => "replication-factor=3 (three times the disk)".into(),
+                    1 => "set replication-factor=3 (uses three times the disk space)".into(),
                     _ => String::new(),
                 },
             ),
             [one] => {
-                let cure = "a shorter broker.session.timeout.ms (a slow broker loses its \
-                            partitions sooner)";
+                let cure = "reduce broker.session.timeout.ms (slow brokers lose leadership sooner)";
                 (format!("its leader {}", one.describe()), cure.into())
             }
             ref several => {
                 let cure =
-                    "more replicas (more disk), so that enough are left for min.insync.replicas";
+                    "add replicas (uses more disk), so that enough remain for min.insync.replicas";
                 (
-                    format!("too few of its replicas were left: {}", describe_all(several)),
+                    format!("too few of its replicas were available: {}", describe_all(several)),
                     cure.into(),
                 )
             }
         }
     }
 
-    /// Whether another broker led in the first half of a wait for a leader that was gone.
+    /// Returns whether another broker became leader during the first half of the wait.
     fn led_within(&self, id: Option<PartitionId>, gone: &Absence, wait: Stretch) -> bool {
         let leaders = id.and_then(|id| self.leaders.get(&id));
         let middle = wait.from + wait.length() / 2;
@@ -233,7 +237,7 @@ impl Account {
         leaders.any(|(since, who)| *since > gone.from && *since <= middle && *who != gone.who)
     }
 
-    /// The first reason that explains most of the wait; otherwise one that explains some of it.
+    /// Returns the first cause that explains most of a group's wait or, failing that, part of it.
     fn why_unread(
         &self,
         end: &EndOfRun<'_>,
@@ -268,14 +272,14 @@ impl Account {
             .unwrap_or_else(|| (self.absent(end, wait), String::new()))
     }
 
-    /// Members came and went until the wait was half over.
+    /// Explains a wait by membership changes that lasted for at least half of it.
     fn why_unstable(&self, group: &Group, wait: Stretch) -> Option<Reason> {
         if group.since.is_some_and(|since| since < wait.from + wait.length() / 2) {
             return None;
         }
         let absence =
             self.absences.during((wait.from, wait.to), |it| self.members.contains_key(&it))?;
-        Some((format!("its members came and went, and {}", absence.describe()), String::new()))
+        Some((format!("its membership kept changing, and {}", absence.describe()), String::new()))
     }
 
     fn is_member(&self, group: &Group, who: ProcessId) -> bool {
@@ -283,7 +287,8 @@ impl Account {
         its.is_some_and(|its| std::ptr::eq(its, group))
     }
 
-    /// A member crashed, and others got its partitions only after its session had timed out.
+    /// Explains a wait by a crashed member whose partitions were reassigned only after its session
+    /// timeout.
     fn why_orphaned(
         &self,
         end: &EndOfRun<'_>,
@@ -301,21 +306,21 @@ impl Account {
         let away = self.absences.during(during, |process| its(&process));
         if is_alone && away.is_some_and(|away| away.within(during) * 2 >= wait.length()) {
             let why = format!("{who} crashed at {when}, and the group has no other member");
-            return Some((why, "a second member".into()));
+            return Some((why, "add a second member".into()));
         }
         let (name, time) = session(end, group_id);
-        let fits = change.at + LED >= wait.from && change.at + time * 2 >= wait.to;
+        let fits = change.at + MARGIN >= wait.from && change.at + time * 2 >= wait.to;
         if !fits || change.at > wait.to {
             return None;
         }
         let time = print_duration(time);
         let why = format!(
-            "{who} crashed at {when}, and others get its partitions only after {name} ({time})"
+            "{who} crashed at {when}, and its partitions are reassigned only after {name} ({time})"
         );
-        Some((why, format!("a shorter {name} (a slow member is shut out sooner)")))
+        Some((why, format!("reduce {name} (slow members are removed sooner)")))
     }
 
-    /// Several members ended, and others got the partitions of each only after its session timeout.
+    /// Explains a wait by several stopped members, each of which cost a session timeout.
     fn why_shrinking(
         &self,
         end: &EndOfRun<'_>,
@@ -327,14 +332,14 @@ impl Account {
         let (name, time) = session(end, group_id);
         let time = print_duration(time);
         let why = format!(
-            "its members ended {times} times meanwhile, and others get the partitions of one only \
-             after {name} ({time})"
+            "its members stopped {times} times in that period, and their partitions are \
+             reassigned only after {name} ({time})"
         );
-        let cure = format!("a shorter {name} (a slow member is shut out sooner)");
+        let cure = format!("reduce {name} (slow members are removed sooner)");
         (times > 1).then_some((why, cure))
     }
 
-    /// Members were away, for whatever reason.
+    /// Explains a wait by any outage of the group's members.
     fn why_without(&self, group: &Group, wait: Stretch) -> Option<Reason> {
         let is_member = |who| self.is_member(group, who);
         let away = self.absences.all_during((wait.from, wait.to), is_member);
@@ -342,27 +347,27 @@ impl Account {
     }
 }
 
-/// Why, and what would prevent it.
+/// A cause and its mitigation.
 pub(super) type Reason = (String, String);
 
 fn describe_all(away: &[&Absence]) -> String {
-    let told: Vec<String> = away.iter().map(|absence| absence.describe()).collect();
-    told.join(", ")
+    let reported: Vec<String> = away.iter().map(|absence| absence.describe()).collect();
+    reported.join(", ")
 }
 
-/// A coordinator that is away, and what would replace it.
+/// Returns the cause and mitigation for an unavailable group coordinator.
 pub(super) fn uncoordinated(end: &EndOfRun<'_>, absence: &Absence) -> Reason {
     let cure = match end.scenario.broker.offsets_topic_replication_factor {
         1 => {
-            "offsets.topic.replication.factor=3, so that another broker can take the group over \
-             (a topic that is there needs more replicas: kafka-reassign-partitions)"
+            "set offsets.topic.replication.factor=3, so that another broker can take over the \
+             group (for an existing offsets topic, add replicas with kafka-reassign-partitions)"
         }
         _ => "",
     };
     (format!("the group's coordinator {}", absence.describe()), cure.into())
 }
 
-/// The session timeout that holds for a group: the setting's name, and its value.
+/// Returns the name and value of the session timeout that applies to a group.
 fn session(end: &EndOfRun<'_>, group: &str) -> (&'static str, Duration) {
     let consumer = end.consumer_of(group);
     match consumer.group_protocol {
@@ -374,49 +379,53 @@ fn session(end: &EndOfRun<'_>, group: &str) -> (&'static str, Duration) {
     }
 }
 
-/// Members were removed from the group again and again, and others started at the same records.
+/// Explains a wait by members that were repeatedly removed, so that others restarted at the same
+/// records.
 fn why_again(end: &EndOfRun<'_>, group: &Group, wait: Stretch) -> Option<Reason> {
     let times = group.removals.range(wait.from..=wait.to).count();
     let (why, cure) = removed(end);
-    let why = format!("members were removed from the group {times} times meanwhile: {why}");
+    let why = format!("members were removed from the group {times} times in that period: {why}");
     (times > 1).then(|| (why, cure.into()))
 }
 
-/// All members run, but none knows of the partition yet, or they are still processing.
+/// Explains a wait by running members that have not discovered the partition or are still
+/// processing.
 fn why_held(
     end: &EndOfRun<'_>,
     group: &Group,
     reader: Option<&GroupPosition>,
     wait: Stretch,
 ) -> Option<Reason> {
-    let others = group.since.is_some_and(|since| since <= wait.from + LED);
+    let others = group.since.is_some_and(|since| since <= wait.from + MARGIN);
     let taken = reader.and_then(|reader| reader.taken);
-    if others && taken.is_none_or(|taken| taken + LED >= wait.to) {
+    if others && taken.is_none_or(|taken| taken + MARGIN >= wait.to) {
         let time = end.scenario.consumer.metadata_max_age.as_millis();
         let why = format!(
-            "no member knew of that partition: they look for new ones every \
+            "no member had discovered the partition: members refresh metadata only every \
              metadata.max.age.ms={time}"
         );
-        return Some((why, "a shorter metadata.max.age.ms (more requests)".into()));
+        return Some((why, "reduce metadata.max.age.ms (more requests)".into()));
     }
     let work = end.scenario.group.as_ref().map(|group| group.work);
-    work.filter(|work| work.high() >= LED).map(|work| {
+    work.filter(|work| work.high() >= MARGIN).map(|work| {
         let time = print_duration(work.high());
         let why = format!(
-            "members were still processing what they had: it may take {time}, and a rebalance \
-             waits for the slowest"
+            "members were still processing earlier records, which can take {time}, and a \
+             rebalance waits for the slowest member"
         );
-        (why, "fewer records a poll (max.poll.records)".into())
+        (why, "reduce max.poll.records".into())
     })
 }
 
-/// Members process records more slowly than new ones arrive.
+/// Explains a wait by members that process records more slowly than new ones arrive.
 fn why_slow(end: &EndOfRun<'_>, group_id: &str) -> Option<Reason> {
     let group = end.scenario.group.as_ref().filter(|group| &*group.id == group_id)?;
     let time = print_duration(group.work.high());
-    let each = if group.workers.is_some() { "a record" } else { "what a poll gives" };
-    let why = format!("its members were still processing what they had, {time} at most for {each}");
-    let cure = "more partitions, and a member for each; or faster processing";
+    let each = if group.workers.is_some() { "per record" } else { "per poll" };
+    let why = format!(
+        "its members were still processing earlier records, which takes up to {time} {each}"
+    );
+    let cure = "add partitions and a consumer for each, or speed up processing";
     (group.work.high() > Duration::ZERO).then(|| (why, cure.into()))
 }
 
@@ -428,7 +437,7 @@ fn waited(
 ) -> Statement {
     let count = ms(wait.length());
     Statement {
-        harm: Harm::Blocked,
+        harm: ClaimKind::Blocked,
         topic: topic.map(ToString::to_string),
         group: group.map(ToString::to_string),
         count,

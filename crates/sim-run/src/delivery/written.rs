@@ -1,4 +1,4 @@
-//! What was acknowledged to producers and feeds, and how long they waited for that.
+//! Tracks the acknowledgments that producers and feeds received, and how long they waited.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -20,13 +20,13 @@ pub struct Acked {
     pub at: Instant,
 }
 
-/// What was written to one partition.
+/// The acknowledged writes to one partition.
 #[derive(Clone, Debug, Default)]
 pub struct WrittenPartition {
-    /// In the order in which it was acknowledged.
+    /// In order of acknowledgment.
     pub acked: VecDeque<Acked>,
     last: Instant,
-    /// The longest time in which sends to it were open and none was acknowledged.
+    /// The longest interval in which sends to the partition were pending and none was acknowledged.
     pub waited: Stretch,
 }
 
@@ -34,15 +34,15 @@ pub struct WrittenPartition {
 #[derive(Clone, Debug, Default)]
 pub struct Sender {
     last: Instant,
-    /// Since when every send has failed.
+    /// The start of the current series of failed sends.
     failing: Option<Instant>,
-    /// The longest time in which it had open sends and none was acknowledged.
+    /// The longest interval in which its sends were pending and none was acknowledged.
     waited: Stretch,
-    /// Sends that were given up, and how many of them may have been written all the same.
+    /// The number of failed sends, and how many of them may have been written.
     pub given_up: (u64, u64),
-    /// The error of the last send that was given up, and how long it was tried.
+    /// The error of the last failed send, and how long that send took.
     pub error: Option<(ErrorCode, Duration)>,
-    /// Sends with acks=0: nobody says what became of them.
+    /// The records sent with acks=0, whose outcome is unknown.
     pub blind: Vec<(TopicName, Tag)>,
 }
 
@@ -50,16 +50,16 @@ pub struct Sender {
 pub struct Written {
     pub parts: ByPartition<WrittenPartition>,
     pub senders: BTreeMap<Arc<str>, Sender>,
-    /// The time from an application's send to its answer.
+    /// The time from a send until its acknowledgment.
     pub latency: Latency,
 }
 
 impl Written {
-    /// A send was acknowledged that was made at `since`.
+    /// Records the acknowledgment of a send that started at `since`.
     pub fn acked(&mut self, by: &Arc<str>, place: TopicPartition, acked: Acked, since: Instant) {
         let now = acked.at;
         let ms = millis(now.since(since));
-        self.latency.took(u64::try_from(ms).expect("time goes on"));
+        self.latency.took(u64::try_from(ms).expect("a duration is not negative"));
         let sender = self.sender(by);
         let from = sender.failing.take().unwrap_or(since.max(sender.last));
         sender.waited.waited(from, now);
@@ -74,27 +74,29 @@ impl Written {
         part.acked.push_back(acked);
     }
 
-    /// A send failed that was made at `since`; perhaps the record is there all the same.
+    /// Records the failure of a send that started at `since`. `uncertain` means that the record may
+    /// have been written.
     pub fn failed(
         &mut self,
         by: &Arc<str>,
-        (error, perhaps): (ErrorCode, bool),
+        (error, uncertain): (ErrorCode, bool),
         (since, now): (Instant, Instant),
     ) {
         let sender = self.sender(by);
         sender.failing.get_or_insert(since.max(sender.last));
         sender.given_up.0 += 1;
-        sender.given_up.1 += u64::from(perhaps);
+        sender.given_up.1 += u64::from(uncertain);
         sender.error = Some((error, now.since(since)));
     }
 
-    /// When a record was acknowledged, and so could be read; none for records of applications.
+    /// Returns when a record was acknowledged and so became readable. Returns `None` for the output
+    /// of applications.
     #[must_use]
     pub fn there_since(&self, place: &TopicPartition, offset: Offset) -> Option<Instant> {
         self.parts.get(place)?.since(offset)
     }
 
-    /// Its process died: it does not wait any more.
+    /// Records that a sender's process died, which ends its wait.
     pub fn gone(&mut self, by: &str) {
         if let Some(sender) = self.senders.get_mut(by) {
             sender.failing = None;
@@ -107,7 +109,7 @@ impl Written {
 }
 
 impl Sender {
-    /// The longest wait, also one that is not over: a send has had no answer since `open`.
+    /// Returns the longest wait, including an ongoing one for a send that is pending since `open`.
     #[must_use]
     pub fn longest(&self, open: Option<Instant>, now: Instant) -> Stretch {
         let mut longest = self.waited;
@@ -120,10 +122,10 @@ impl Sender {
 }
 
 impl WrittenPartition {
-    /// When the record at that offset was acknowledged.
+    /// Returns when the record at this offset was acknowledged.
     #[must_use]
     pub fn since(&self, offset: Offset) -> Option<Instant> {
-        // Answers come nearly in the order of offsets.
+        // Acknowledgments arrive nearly in offset order.
         let near = self.acked.partition_point(|acked| acked.offset < offset);
         self.acked.get(near).filter(|acked| acked.offset == offset).map(|acked| acked.at)
     }

@@ -1,4 +1,4 @@
-//! Faults of disks.
+//! Plans disk faults.
 
 use seedlog_sim_cluster::scenario::script::{Action, DiskAct, ProcessAct};
 use seedlog_sim_world::ProcessId;
@@ -6,7 +6,7 @@ use seedlog_sim_world::ProcessId;
 use super::{PlannedFault, Source, Survivors};
 
 impl Survivors<'_> {
-    /// A server that a source aims at: clients have no disk that matters.
+    /// Picks a source's target if it is a server. Client disks hold no relevant state.
     fn target_disk(&self, source: &mut Source) -> Option<ProcessId> {
         let process = self.target(source)?;
         self.view.cluster.node(process).map(|_| process)
@@ -27,7 +27,7 @@ impl Survivors<'_> {
         if !self.may_be_away(process) {
             return None;
         }
-        let lasts = source.settings.lasts.expect("a disk does not stall for ever");
+        let lasts = source.settings.lasts.expect("a disk stall is never permanent");
         let time = lasts.draw(&mut source.rng);
         let group = self.view.cluster.only(process);
         Some(PlannedFault {
@@ -38,8 +38,8 @@ impl Survivors<'_> {
         })
     }
 
-    /// The write that fails is lost and the process stops itself, so this is a crash with loss of
-    /// data.
+    /// Plans a disk error. The failed write is lost and the process stops, so this counts as a
+    /// crash with data loss.
     pub(super) fn fail_disk(&self, source: &mut Source, act: DiskAct) -> Option<PlannedFault> {
         let process = self.target_disk(source)?;
         if !self.may_be_away(process) || !self.may_lose(process) {
@@ -55,8 +55,8 @@ impl Survivors<'_> {
         })
     }
 
-    /// Crashes a process and flips a bit in one of its logs: the recovery at its next start finds
-    /// it.
+    /// Plans a crash and a bit flip in one of the process's logs. Log recovery finds it at the next
+    /// start.
     pub(super) fn rot_disk(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.target_disk(source)?;
         if !self.may_be_away(process) || !self.may_lose(process) {

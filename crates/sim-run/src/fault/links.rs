@@ -1,4 +1,4 @@
-//! Faults between processes: groups, processes and single links that are cut or slow.
+//! Plans network faults: partitions, isolated processes, and single links that are cut or slow.
 
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
@@ -7,13 +7,13 @@ use seedlog_sim_world::ProcessId;
 
 use super::{PlannedFault, Source, Survivors};
 
-/// Processes that have exchanged a message within this time count as connected: heartbeats come
-/// more often.
+/// Processes that exchanged a message within this time count as connected. Heartbeats are more
+/// frequent than this.
 pub(super) const LATELY: Duration = Duration::from_secs(3);
 
 impl Survivors<'_> {
-    /// Splits the processes into two groups that cannot reach each other. The smaller has at most
-    /// as many servers as the atlas lets be away.
+    /// Plans a partition into two sides. The smaller side has at most as many servers as the fault
+    /// budget allows.
     pub(super) fn split(&self, rng: &mut Rng) -> Option<PlannedFault> {
         let inside = self.minority(rng);
         if inside.is_empty() {
@@ -31,7 +31,7 @@ impl Survivors<'_> {
         })
     }
 
-    /// Draws servers and clients to cut off together: at most as many servers as the atlas allows.
+    /// Draws the servers and clients of the smaller side, within the fault budget.
     fn minority(&self, rng: &mut Rng) -> Vec<ProcessId> {
         let mut inside = Vec::new();
         let (cluster, atlas) = (self.view.cluster, &self.view.scenario.atlas);
@@ -62,15 +62,15 @@ impl Survivors<'_> {
         inside
     }
 
-    /// Cuts all links of one process: those from it, those to it, or both.
+    /// Plans to cut a process's outbound links, its inbound links, or both.
     pub(super) fn cut_off(
         &self,
         source: &mut Source,
         (from_it, to_it): (bool, bool),
     ) -> Option<PlannedFault> {
         let process = self.target(source)?;
-        let is_for_good = source.settings.lasts.is_none();
-        if !self.may_be_away(process) || (is_for_good && !self.may_lose(process)) {
+        let is_permanent = source.settings.lasts.is_none();
+        if !self.may_be_away(process) || (is_permanent && !self.may_lose(process)) {
             return None;
         }
         let (one, all) = (self.view.cluster.only(process), ProcessSet::Everybody);
@@ -80,11 +80,12 @@ impl Survivors<'_> {
             begin: vec![cut],
             end: vec![Action::Link(LinkAct::Heal, one, all, true)],
             away: vec![process],
-            loses: is_for_good.then_some(process),
+            loses: is_permanent.then_some(process),
         })
     }
 
-    /// Cuts a server off from its own kind, the other, or both. It goes on answering clients.
+    /// Plans to cut a server off from the brokers, the controllers, or both. Clients can still
+    /// reach it.
     pub(super) fn strand(&self, source: &mut Source) -> Option<PlannedFault> {
         let process = self.target(source).filter(|process| self.may_be_away(*process))?;
         let others = [ProcessSet::Servers, ProcessSet::Brokers, ProcessSet::Controllers];
@@ -99,8 +100,8 @@ impl Survivors<'_> {
         })
     }
 
-    /// Disturbs one direction between a process and one that it is connected to: a fault of an
-    /// unused link would change nothing.
+    /// Plans a fault in one direction of a link that is in use. A fault on an unused link would
+    /// have no effect.
     pub(super) fn disturb_link(&self, source: &mut Source, act: LinkAct) -> Option<PlannedFault> {
         let from = self.target(source)?;
         let peers = self.view.world.peers(from, LATELY);

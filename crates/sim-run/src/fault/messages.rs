@@ -1,4 +1,4 @@
-//! Faults of single messages: those of one kind are late or lost, while all others go on.
+//! Plans faults that delay or drop the messages of one API, while other messages flow normally.
 
 use seedlog::message::Api;
 use seedlog_sim_cluster::scenario::script::{Action, MessageHold, ProcessSet};
@@ -38,8 +38,8 @@ const OF_GROUPS: &[Api] = &[
 const OF_TRANSACTIONS: &[Api] =
     &[Api::AddPartitionsToTxn, Api::TxnOffsetCommit, Api::EndTxn, Api::WriteTxnMarkers];
 
-/// What the processes of a scenario say to each other.
-fn spoken(scenario: &Scenario) -> Vec<Api> {
+/// Returns the APIs that the processes of a scenario use.
+fn apis_in_use(scenario: &Scenario) -> Vec<Api> {
     let has_groups = scenario.group.is_some() || !scenario.apps.is_empty();
     let transacts =
         scenario.transactions.is_some() || scenario.apps.iter().any(|app| app.is_exactly_once());
@@ -49,12 +49,12 @@ fn spoken(scenario: &Scenario) -> Vec<Api> {
         (has_groups, OF_GROUPS),
         (transacts, OF_TRANSACTIONS),
     ];
-    lists.iter().filter(|(is_spoken, _)| *is_spoken).flat_map(|(_, apis)| *apis).copied().collect()
+    lists.iter().filter(|(is_used, _)| *is_used).flat_map(|(_, apis)| *apis).copied().collect()
 }
 
 impl Survivors<'_> {
-    /// Keeps back the next few requests or responses of one API, and what follows them on their
-    /// connections; or loses just those.
+    /// Plans to hold the next few requests or responses of one API, and the messages behind them on
+    /// their connections. For `lose`, drops only the matching messages.
     pub(super) fn hold(&self, number: usize, source: &mut Source) -> Option<PlannedFault> {
         let is_anywhere = source.settings.target == Target::Anyone && source.coordinator.is_none();
         let end = match is_anywhere {
@@ -62,8 +62,11 @@ impl Survivors<'_> {
             false => self.view.cluster.only(self.target(source)?),
         };
         let Source { settings, rng, .. } = source;
-        let apis =
-            if settings.apis.is_empty() { &spoken(self.view.scenario) } else { &settings.apis };
+        let apis = if settings.apis.is_empty() {
+            &apis_in_use(self.view.scenario)
+        } else {
+            &settings.apis
+        };
         let api = Some(rng.pick(apis));
         let kind = if rng.chance(1, 2) { MessageKind::Request } else { MessageKind::Response };
         let (name, count) = (format!("late{number}"), 1 + rng.below(3));

@@ -1,58 +1,58 @@
-//! Faults: the sources that begin them again and again, which of them a cluster survives, and what
-//! the remaining processes can do after them.
+//! Fault generation: the sources that inject faults repeatedly, the fault budget that limits them,
+//! and the progress that the remaining processes can still make.
 //!
-//! A source only decides: it returns script actions, which the run carries out and records.
+//! A source only makes decisions. It returns script actions, which the run executes and records.
 
-mod able;
-mod atlas;
+mod budget;
+mod core_set;
 mod disks;
-mod healthy;
 mod links;
 mod messages;
 mod plan;
+mod progress;
 mod source;
 mod topics;
 
 use seedlog::time::Duration;
 
-pub use atlas::{DataLoss, atlas_on};
-pub use healthy::draw_order;
+pub use budget::{DataLoss, atlas_on};
+pub use core_set::draw_order;
 pub use source::Source;
 pub(crate) use topics::done_with;
 
 use seedlog_sim_cluster::cluster::{Process, Timer, Transition, View};
 use seedlog_sim_cluster::scenario::script::{Action, ProcessAct, ProcessSet};
-use seedlog_sim_cluster::scenario::{Cue, Scenario};
+use seedlog_sim_cluster::scenario::{Scenario, Trigger};
 use seedlog_sim_world::{Fault, ProcessId, Seed, World};
 
-/// A few round trips.
+/// The duration of a few network round trips.
 const ROUND_TRIPS_NANOS: u64 = 20_000_000;
 
 /// All sources of a run, and the lasting effects of their faults.
 #[derive(Clone, Debug)]
 pub struct Faults {
-    /// Whether faults are limited to what the cluster survives.
+    /// Whether the fault budget is enabled.
     pub atlas_on: bool,
     pub sources: Vec<Source>,
     /// Whether sources still begin and end faults.
     pub are_active: bool,
     pub data_loss: DataLoss,
-    /// Processes that are gone for good.
+    /// The processes that have failed permanently.
     pub gone: Vec<ProcessId>,
     /// The processes that are healed after the faults. Empty until then.
     pub core: Vec<ProcessId>,
 }
 
-/// What a run does for a source.
+/// The actions that a source asks the run to execute.
 #[derive(Debug)]
 pub struct Task {
     pub actions: Vec<Action>,
-    /// The timer that it then sets, and for how long from now.
+    /// The timer to set afterward, and its delay.
     pub next: Option<(Timer, Duration)>,
 }
 
-/// A cluster and its faults so far: tells which further faults it survives, and what the remaining
-/// processes can do.
+/// A view of the cluster and its faults so far. It determines which further faults fit the fault
+/// budget, and what the remaining processes can do.
 #[derive(Clone, Copy)]
 pub struct Survivors<'a> {
     pub view: View<'a>,
@@ -72,7 +72,7 @@ impl Faults {
         }
     }
 
-    /// Every source begins to wait for its first fault.
+    /// Schedules the first fault of every source.
     pub fn begin(&mut self, world: &mut World<Process>) {
         for (index, source) in self.sources.iter_mut().enumerate() {
             let at = world.now() + source.pause();
@@ -80,30 +80,30 @@ impl Faults {
         }
     }
 
-    /// Stops all sources. Faults in force stay in force.
+    /// Stops all sources. Active faults remain in effect.
     pub fn stop(&mut self) {
         self.are_active = false;
     }
 
-    /// Marks a process as gone for good: it is not healed or restarted any more.
+    /// Marks a process as permanently failed, so that it is never healed or restarted.
     pub fn abandon(&mut self, process: ProcessId, world: &mut World<Process>) {
         if self.is_gone(process) {
             return;
         }
         self.gone.push(process);
-        // A pause is counted when it ends, and this one does not.
+        // A pause is normally counted when it ends, and this one never ends.
         if world.is_paused(process) {
             world.count(Fault::Pause);
         }
     }
 
-    /// Whether a process is gone for good.
+    /// Returns whether a process has failed permanently.
     #[must_use]
     pub fn is_gone(&self, process: ProcessId) -> bool {
         self.gone.contains(&process)
     }
 
-    /// All processes that are away now or gone for good, wiped voters included.
+    /// Returns all processes that are currently or permanently unavailable, including wiped voters.
     fn away(&self) -> Vec<ProcessId> {
         let mut away: Vec<ProcessId> =
             self.sources.iter().flat_map(|source| source.away.iter().copied()).collect();
@@ -113,14 +113,14 @@ impl Faults {
         away
     }
 
-    /// Whether a process is under a fault of some source, or gone for good.
+    /// Returns whether a process is the target of an active fault or has failed permanently.
     #[must_use]
     pub fn is_affected(&self, process: ProcessId) -> bool {
         self.is_gone(process) || self.sources.iter().any(|source| source.away.contains(&process))
     }
 
-    /// Whether a source begins a fault, now that its time has come. One that aims at a state
-    /// waits for that first.
+    /// Returns whether a source whose timer has fired should begin a fault. A source with a trigger
+    /// first waits for that trigger.
     pub fn is_due(&mut self, index: usize) -> bool {
         let source = &mut self.sources[index];
         let limit = source.settings.count;
@@ -131,11 +131,11 @@ impl Faults {
         !source.waits_for_state
     }
 
-    /// Begins the sources that wait for this change of a transaction. One that is appended but not
-    /// committed may be lost again, so it begins them only one time in four.
+    /// Triggers the sources that wait for this transaction state change. An appended but
+    /// uncommitted change may still be lost, so it triggers them only one time in four.
     ///
-    /// They begin a nanosecond later. A replay carries out its actions before all other events of
-    /// the same time, and so the fault would come before the change that it was aimed at.
+    /// The fault begins one nanosecond later. A replay executes its actions before all other events
+    /// at the same time, so the fault would otherwise precede its trigger.
     pub fn transition(&mut self, transition: Transition, world: &mut World<Process>) {
         for (index, source) in self.sources.iter_mut().enumerate() {
             let is_its = source.waits_for_state && source.settings.when == Some(transition.to);
@@ -149,9 +149,9 @@ impl Faults {
         }
     }
 
-    /// Begins the sources that wait for this: half of the time at once, and otherwise while the
-    /// messages that follow from it are under way.
-    pub fn cue(&mut self, cue: Cue, process: ProcessId, world: &mut World<Process>) {
+    /// Triggers the sources that wait for this event. Half of the time the fault begins
+    /// immediately, and otherwise while the resulting messages are in flight.
+    pub fn cue(&mut self, cue: Trigger, process: ProcessId, world: &mut World<Process>) {
         for (index, source) in self.sources.iter_mut().enumerate() {
             if self.are_active && source.waits_for_state && source.settings.cue == Some(cue) {
                 source.waits_for_state = false;
@@ -163,7 +163,7 @@ impl Faults {
         }
     }
 
-    /// A source decides on its next fault, if there is one that the cluster survives.
+    /// Plans and begins a source's next fault, if one fits the fault budget.
     pub fn begin_next(&mut self, index: usize, view: View<'_>) -> Task {
         let mut source = self.sources[index].clone();
         let planned = Survivors { view, faults: self }.plan(index, &mut source);
@@ -175,8 +175,8 @@ impl Faults {
                 }
                 source.begin(index, planned, view)
             }
-            // A source that aims at a state waits for the next transaction that reaches it. After a
-            // pause there may be none in that state.
+            // A source with a trigger waits for the next occurrence. After a fixed pause, no
+            // transaction may be in the target state.
             None if source.settings.waits() => {
                 source.waits_for_state = true;
                 Task { actions: Vec::new(), next: None }
@@ -187,8 +187,8 @@ impl Faults {
         task
     }
 
-    /// Ends the current fault of a source. If that would leave a partition without any candidate
-    /// for leadership, the fault lasts a second longer.
+    /// Ends the current fault of a source. If that would leave a partition without a leader
+    /// candidate, extends the fault by one second.
     pub fn end_last(&mut self, index: usize, view: View<'_>) -> Option<Task> {
         if !self.are_active {
             return None;
@@ -204,27 +204,27 @@ impl Faults {
     }
 }
 
-/// What a source has decided.
+/// A fault that a source has decided to inject.
 #[derive(Default)]
 struct PlannedFault {
     begin: Vec<Action>,
     /// The actions that undo it. Empty if nothing has to be undone.
     end: Vec<Action>,
-    /// The processes that are away meanwhile.
+    /// The processes that are unavailable during the fault.
     away: Vec<ProcessId>,
-    /// The process whose disk loses data. One that goes for good loses all of it.
+    /// The process whose disk loses data. A permanent failure loses all of it.
     loses: Option<ProcessId>,
 }
 
 impl PlannedFault {
-    /// One that nothing has to undo.
+    /// Creates a fault that needs no repair.
     fn of(action: Action) -> Self {
         PlannedFault { begin: vec![action], ..PlannedFault::default() }
     }
 }
 
 impl Source {
-    /// The time until its next fault.
+    /// Draws the time until the next fault.
     fn pause(&mut self) -> Duration {
         self.settings.every.draw(&mut self.rng)
     }
@@ -233,7 +233,7 @@ impl Source {
         (Timer::FaultBegins(index), self.pause())
     }
 
-    /// Begins a fault, and ends it after a while, if it does not last for ever.
+    /// Begins a fault, and schedules its end unless it is permanent.
     fn begin(&mut self, index: usize, planned: PlannedFault, view: View<'_>) -> Task {
         let PlannedFault { begin: mut actions, end, away, .. } = planned;
         self.begun += 1;

@@ -2,7 +2,7 @@
 
 use seedlog::ids::NodeId;
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog_sim_cluster::cluster::stray;
+use seedlog_sim_cluster::cluster::fuzz;
 use seedlog_sim_cluster::scenario::script::{
     Action, ClockAct, DiskAct, LinkAct, Part, ProcessAct, Role, Unflushed,
 };
@@ -12,15 +12,15 @@ use seedlog_sim_world::ProcessId;
 use super::{PlannedFault, Source, Survivors};
 
 impl Survivors<'_> {
-    /// The next fault of a source; None if there is no target for it, or the cluster would not
-    /// survive it. `number` is the source's place among all.
+    /// Plans the next fault of a source. Returns `None` if there is no target, or the fault would
+    /// exceed the budget. `number` is the index of the source.
     pub(super) fn plan(&self, number: usize, source: &mut Source) -> Option<PlannedFault> {
         use FaultKind as F;
         match source.settings.kind {
             F::Crash | F::Power => self.stop(source, (ProcessAct::Crash, ProcessAct::Start)),
             F::Pause => self.stop(source, (ProcessAct::Pause, ProcessAct::Resume)),
             F::Wipe => self.stop(source, (ProcessAct::Wipe, ProcessAct::Start)),
-            // The restart also cuts short a shutdown that hangs.
+            // The restart also ends a shutdown that hangs.
             F::Shutdown | F::Roll => self.stop(source, (ProcessAct::Shutdown, ProcessAct::Restart)),
             F::Split => self.split(&mut source.rng),
             F::Isolate => self.cut_off(source, (true, true)),
@@ -58,7 +58,8 @@ impl Survivors<'_> {
         }
     }
 
-    /// One of the processes that a source aims at: it is up, and no other fault has it.
+    /// Picks a target for a source: a matching process that is up and not affected by another
+    /// fault.
     pub(super) fn target(&self, source: &mut Source) -> Option<ProcessId> {
         let (view, cluster) = (self.view, self.view.cluster);
         let target = source.settings.target;
@@ -89,19 +90,18 @@ impl Survivors<'_> {
             }
         };
         let comes_back = source.settings.lasts.is_some();
-        let is_well = |process: &ProcessId| {
+        let is_healthy = |process: &ProcessId| {
             let role = cluster.who(*process).role;
             (role != Role::Store || target == Target::Store)
-                // The admin client is never gone for good: it has to elect leaders where only an
-                // operator can.
+                // The admin client never fails permanently, because unclean elections need it.
                 && (role != Role::Admin || comes_back)
                 && source.coordinator.is_none_or(|cued| cued == *process)
                 && view.world.is_up(*process)
                 && !view.world.is_paused(*process)
                 && !self.faults.is_affected(*process)
         };
-        let well: Vec<ProcessId> = all.into_iter().filter(is_well).collect();
-        (!well.is_empty()).then(|| source.rng.pick(&well))
+        let healthy: Vec<ProcessId> = all.into_iter().filter(is_healthy).collect();
+        (!healthy.is_empty()).then(|| source.rng.pick(&healthy))
     }
 
     pub(super) fn random_partition(&self, source: &mut Source) -> Option<Part> {
@@ -113,7 +113,7 @@ impl Survivors<'_> {
         (!parts.is_empty()).then(|| rng.pick(&parts))
     }
 
-    /// Stops or pauses one process, for a time or for good.
+    /// Plans to stop or pause one process, temporarily or permanently.
     fn stop(
         &self,
         source: &mut Source,
@@ -124,13 +124,13 @@ impl Survivors<'_> {
             true => self.next_to_restart(source)?,
             false => self.target(source)?,
         };
-        let is_for_good = source.settings.lasts.is_none();
-        let loses = matches!(kind, FaultKind::Power | FaultKind::Wipe) || is_for_good;
+        let is_permanent = source.settings.lasts.is_none();
+        let loses = matches!(kind, FaultKind::Power | FaultKind::Wipe) || is_permanent;
         if !self.may_be_away(process)
             || (loses && !self.may_lose(process))
             || (begin != ProcessAct::Pause && !self.may_die(process))
         {
-            source.held_back += u64::from(is_for_good);
+            source.held_back += u64::from(is_permanent);
             return None;
         }
         let group = self.view.cluster.only(process);
@@ -154,7 +154,7 @@ impl Survivors<'_> {
         })
     }
 
-    /// The next server of a rolling restart, once every partition has its whole ISR again.
+    /// Returns the next server of a rolling restart, once every partition has a full ISR again.
     fn next_to_restart(&self, source: &mut Source) -> Option<ProcessId> {
         let view = self.view;
         let count = view.cluster.brokers + view.cluster.controllers;
@@ -199,13 +199,13 @@ impl Survivors<'_> {
     }
 }
 
-/// The number of a tool's request. A tool that is aimed at coordinators is a stray client.
-#[expect(clippy::wildcard_enum_match_arm, reason = "any other is an operator")]
+/// Draws the number of a `tool` request. A tool that targets coordinators is a fuzzing client.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other targets get admin tool requests")]
 fn tool(source: &mut Source) -> u64 {
     let first = match source.settings.target {
-        Target::GroupCoordinator => stray::NUMBERS,
-        Target::TransactionCoordinator => 2 * stray::NUMBERS,
+        Target::GroupCoordinator => fuzz::NUMBERS,
+        Target::TransactionCoordinator => 2 * fuzz::NUMBERS,
         _ => 0,
     };
-    first + source.rng.below(stray::NUMBERS)
+    first + source.rng.below(fuzz::NUMBERS)
 }

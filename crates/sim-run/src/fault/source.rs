@@ -1,4 +1,4 @@
-//! The state of one fault source: its own stream of randomness, and what it has done.
+//! The state of one fault source: its random stream and its current fault.
 
 use seedlog::rng::Rng;
 use seedlog_sim_cluster::scenario::script::Action;
@@ -11,28 +11,28 @@ use seedlog_sim_world::{ProcessId, Seed};
 pub struct Source {
     pub settings: FaultSource,
     pub rng: Rng,
-    /// Faults that it has begun.
+    /// The number of faults that it has begun.
     pub begun: u64,
-    /// Permanent faults that it did not begin, since the cluster would not have survived them.
+    /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
     /// The actions that end its current fault.
     pub undo: Vec<Action>,
-    /// Who is away because of it.
+    /// The processes that its current fault makes unavailable.
     pub away: Vec<ProcessId>,
-    /// Whether it waits for the state that it aims at.
+    /// Whether it is waiting for its trigger.
     pub waits_for_state: bool,
-    /// The server that has come to that state.
+    /// The server that triggered it.
     pub coordinator: Option<ProcessId>,
-    /// Of a rolling restart: the server that comes next.
+    /// The next server of a rolling restart.
     pub next_server: u32,
 }
 
-/// The sources that exist in this run, drawn by seed.
+/// Draws the sources that are active in this run.
 #[must_use]
 pub fn sources(scenario: &Scenario, seed: Seed) -> Vec<Source> {
     let mut list = Vec::new();
     for (index, settings) in scenario.faults.iter().enumerate() {
-        let entity = u64::try_from(index).expect("few sources");
+        let entity = u64::try_from(index).expect("the source index fits u64");
         let mut rng = seed.stream("fault", entity, 0);
         let mut exists = settings.exists.draw(&mut rng);
         let mut settings = settings.clone();
@@ -59,7 +59,7 @@ pub fn sources(scenario: &Scenario, seed: Seed) -> Vec<Source> {
     list
 }
 
-/// 1/4, 1/2, 1, 2 or 4 times a span.
+/// Scales a span by 1/4, 1/2, 1, 2 or 4.
 fn scaled(span: Span, step: u64) -> Span {
     let times = |duration: seedlog::time::Duration| match step {
         0 => duration / 4,

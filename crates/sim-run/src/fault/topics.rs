@@ -1,4 +1,5 @@
-//! What operators do to topics: create, grow, move, configure and delete them, and delete records.
+//! Plans admin operations on topics: create, add partitions, reassign, configure, delete, and
+//! delete records.
 
 use std::sync::Arc;
 
@@ -14,25 +15,25 @@ use super::{PlannedFault, Source, Survivors};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
-/// A setting that is drawn, and its value.
+/// The name and value of a randomly chosen setting.
 type Drawn = (&'static str, String);
 
-/// The topic that a source makes for itself.
+/// Returns the name of the source's private topic.
 fn own_topic(number: usize) -> TopicName {
     format!("churn-{number}").into()
 }
 
-/// Whether coordinators keep their state in it.
+/// Returns whether coordinators store their state in this topic.
 fn is_internal(topic: &str) -> bool {
     [CoordinatorKind::Group, CoordinatorKind::Transaction].iter().any(|kind| kind.topic() == topic)
 }
 
 fn small(rng: &mut Rng, bound: u64) -> u32 {
-    u32::try_from(rng.below(bound)).expect("a small number")
+    u32::try_from(rng.below(bound)).expect("the bound fits u32")
 }
 
 impl Survivors<'_> {
-    /// A topic of the source's own is made, or removed.
+    /// Plans to create or delete the source's private topic.
     pub(super) fn churn(&self, number: usize, rng: &mut Rng) -> PlannedFault {
         let topic = own_topic(number);
         PlannedFault::of(match self.view.image.names.contains_key(&topic) {
@@ -41,7 +42,7 @@ impl Survivors<'_> {
         })
     }
 
-    /// A topic of the source's own gets more partitions, and is removed when it has many.
+    /// Plans to add partitions to the source's private topic, or to delete it once it has many.
     pub(super) fn grow(&self, number: usize, rng: &mut Rng) -> PlannedFault {
         let topic = own_topic(number);
         let image = self.view.image;
@@ -54,15 +55,15 @@ impl Survivors<'_> {
         })
     }
 
-    /// A topic that clients use gets one more partition.
+    /// Plans to add one partition to a topic that clients use.
     pub(super) fn grow_in_use(&self, source: &mut Source) -> Option<PlannedFault> {
         let topic = self.random_partition(source)?.topic;
         let count = u32::try_from(self.view.partitions_of(&topic).len()).ok()?;
         Some(PlannedFault::of(Action::Grow(topic, count + 1)))
     }
 
-    /// A partition gets as many replicas as before, on other brokers where there are some. A source
-    /// that names its topics may also cancel a move that is under way.
+    /// Plans to reassign a partition to random brokers, with the same replication factor. A source
+    /// that names its topics may also cancel an ongoing reassignment.
     pub(super) fn reassign(&self, source: &mut Source) -> Option<PlannedFault> {
         let (part, rng) = (self.random_partition(source)?, &mut source.rng);
         let (state, cluster) = (self.view.partition(&part)?, self.view.cluster);
@@ -83,7 +84,7 @@ impl Survivors<'_> {
         Some(PlannedFault::of(Action::Reassign(part, to)))
     }
 
-    /// A setting of a topic changes, and changes back.
+    /// Plans to change a topic setting and later restore it.
     pub(super) fn configure(&self, source: &mut Source) -> Option<PlannedFault> {
         let (topic, rng) = (self.random_partition(source)?.topic, &mut source.rng);
         let (name, value) = match self.keeps_all(&topic) {
@@ -101,17 +102,17 @@ impl Survivors<'_> {
         Some(PlannedFault { begin: vec![begin], end: vec![set(before)], ..PlannedFault::default() })
     }
 
-    /// Whether applications need every record of a topic: they work on it, or keep their state in
-    /// it.
+    /// Returns whether every record of a topic is needed: it is internal, or the input or changelog
+    /// of an application.
     fn keeps_all(&self, topic: &TopicName) -> bool {
         let mut apps = self.view.scenario.apps.iter();
         is_internal(topic)
             || apps.any(|app| app.input.contains(topic) || app.changelog.as_ref() == Some(topic))
     }
 
-    /// A setting that deletes records.
+    /// Draws a setting that deletes records.
     fn shortening(&self, rng: &mut Rng) -> Drawn {
-        // A compacted topic takes no record without a key.
+        // A compacted topic rejects records without a key.
         let policies = ["delete", "compact", "compact,delete"];
         let policies =
             if self.view.scenario.workload.keys > 0 { &policies[..] } else { &policies[..1] };
@@ -122,8 +123,8 @@ impl Survivors<'_> {
         }
     }
 
-    /// Deletes records from the beginning of a partition, half of the time all of them. Records
-    /// that an application has still to read stay, and so do changelogs.
+    /// Plans to delete records from the start of a partition, half of the time all of them. Keeps
+    /// changelogs and the records that an application has not read yet.
     pub(super) fn trim(&self, source: &mut Source) -> Option<PlannedFault> {
         let (part, rng) = (self.random_partition(source)?, &mut source.rng);
         let view = self.view;
@@ -132,12 +133,12 @@ impl Survivors<'_> {
         let (start, end) = (replica.start, done_with(view, &part, replica.high_watermark));
         let length = u64::try_from(end - start).ok().filter(|length| *length > 0)?;
         let less = if rng.chance(1, 2) { 0 } else { rng.below(length) };
-        let to = end.0 - i64::try_from(less).expect("less than an offset");
+        let to = end.0 - i64::try_from(less).expect("the distance fits i64");
         Some(PlannedFault::of(Action::Trim(part, Number::Literal(to))))
     }
 }
 
-/// The offset, `end` at most, below which no application needs the records any more.
+/// Returns the offset, at most `end`, below which no application needs the records.
 pub(crate) fn done_with(view: View<'_>, part: &Part, end: Offset) -> Offset {
     if is_internal(&part.topic) {
         return Offset::ZERO;
@@ -156,15 +157,15 @@ pub(crate) fn done_with(view: View<'_>, part: &Part, end: Offset) -> Offset {
     done.min().map_or(end, |done| done.min(end))
 }
 
-/// Whether an action would leave a partition without any candidate for leadership. A change of
-/// min.insync.replicas clears the ELR (KIP-966), and a partition without a leader has no ISR.
+/// Returns whether an action would leave a partition without a leader candidate. A change of
+/// `min.insync.replicas` clears the ELR (KIP-966), and a partition without a leader has no ISR.
 pub(super) fn leaves_no_candidate(view: View<'_>, action: &Action) -> bool {
     let Action::SetConfig(topic, name, _) = action else { return false };
     let mut states = view.partitions_of(topic).into_iter().filter_map(|part| view.partition(&part));
     &**name == MIN_ISR && states.any(|state| state.leader == NodeId::NONE)
 }
 
-/// A setting that deletes no records.
+/// Draws a setting that deletes no records.
 fn harmless(rng: &mut Rng) -> Drawn {
     match rng.below(6) {
         0 => ("segment.bytes", (2_000 + rng.below(1_000_000)).to_string()),

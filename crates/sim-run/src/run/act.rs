@@ -1,4 +1,4 @@
-//! Carries out what was decided: by scripts, by fault sources, by clients and by recorded runs.
+//! Executes the actions of scripts, fault sources, the workload and recordings.
 
 use seedlog::ids::Offset;
 use seedlog::time::millis;
@@ -17,13 +17,13 @@ use crate::workload::Due;
 
 /// Decisions of fault sources, of the workload and of scripts.
 impl Run {
-    /// Carries out an action that a source or a workload decided, and records it.
+    /// Records and executes an action that a fault source or the workload chose.
     pub(crate) fn decided(&mut self, action: &Action) {
         self.decisions.note(self.world.now(), action);
         self.perform(action);
     }
 
-    /// Begins the next fault of a source, if one is due.
+    /// Starts the next fault of a source, if one is due.
     pub(super) fn begin_fault(&mut self, source: usize) {
         if !self.faults.is_due(source) {
             return;
@@ -34,7 +34,7 @@ impl Run {
         self.carry_out(task);
     }
 
-    /// Ends the current fault of a source: its time is over.
+    /// Ends the current fault of a source when its duration has elapsed.
     pub(super) fn end_fault(&mut self, source: usize) {
         self.refresh_metadata();
         let view = self.metadata.view(&self.scenario, &self.world, &self.watch);
@@ -53,7 +53,7 @@ impl Run {
         }
     }
 
-    /// A producer's timer has fired: it sends a record, or begins or ends a transaction.
+    /// Handles a producer's timer: sends a record, or begins or ends a transaction.
     pub(super) fn send_due(&mut self, producer: usize) {
         let settings = &self.scenario.workload;
         let Some(due) = self.workload.due(producer, settings, &self.world) else { return };
@@ -63,7 +63,7 @@ impl Run {
             Due::Send => {
                 let topic = self.workload.send_anywhere(producer, &mut self.world);
                 self.decisions.note_send(self.world.now(), producer, &topic);
-                self.tell_checkers();
+                self.notify_checkers();
             }
             Due::Begin => self.transact(producer, TransactAct::Begin),
             Due::End(Decision::Commit) => self.transact(producer, TransactAct::Commit),
@@ -73,12 +73,12 @@ impl Run {
     }
 
     fn transact(&mut self, producer: usize, act: TransactAct) {
-        let number = u32::try_from(producer + 1).expect("few producers");
+        let number = u32::try_from(producer + 1).expect("the producer number fits u32");
         let node = NodeExpr::Who(Who { role: Role::Producer, number });
         self.decided(&Action::Transact(act, node));
     }
 
-    /// A feed's timer has fired: it sends, if it has something to send.
+    /// Handles a feed's timer: sends a record if the feed has one.
     pub(super) fn feed_due(&mut self, feed: usize) {
         let feeder = &self.workload.feeders[feed];
         let is_due = feeder.wants(self.workload.wants_new()) && self.world.is_up(feeder.process);
@@ -88,7 +88,7 @@ impl Run {
         self.workload.wait_to_feed(feed, &mut self.world);
     }
 
-    /// Carries out every step of the script whose time has come.
+    /// Executes every script step that is due.
     pub(super) fn advance_script(&mut self) {
         while self.script.is_running() {
             let (steps, at) = self.script.position();
@@ -98,8 +98,8 @@ impl Run {
                 StepDue::Act => self.step_acts(step),
                 StepDue::Skip => Ok(true),
                 StepDue::End => return self.script.end(),
-                StepDue::GiveUp(_) if self.deeds.has_spared => self.step_acts(step),
-                StepDue::GiveUp(what) => Err(format!("waited in vain for {what:?}")),
+                StepDue::GiveUp(_) if self.action_filter.has_spared => self.step_acts(step),
+                StepDue::GiveUp(what) => Err(format!("timed out waiting for {what:?}")),
             };
             match holds {
                 Ok(true) => {}
@@ -112,32 +112,33 @@ impl Run {
         }
     }
 
-    /// Carries out one step: binds names, checks `expect` and `assert`, then acts. False if an
-    /// `assert` does not hold.
+    /// Executes one step: binds names, checks `expect` and `assert`, then runs the actions. Returns
+    /// false if an `assert` fails.
     ///
     /// # Errors
-    /// If an `expect` does not hold, or an expression names a process that does not exist now (a
-    /// partition has no leader, ..): the script did not reach the state that it is about.
+    /// Fails if an `expect` does not hold, or an expression matches no process (for example, a
+    /// partition has no leader). The script then did not reach the state that it tests.
     fn step_acts(&mut self, step: &Step) -> Result<bool, String> {
         for (name, binding) in &step.bind {
             let value = self.evaluator().bind(binding);
-            let value = value.ok_or_else(|| format!("nothing to bind {name:?} to"))?;
+            let value = value
+                .ok_or_else(|| format!("cannot bind {name:?}: the expression has no value"))?;
             self.script.bind(name, value);
         }
         let now = self.evaluator();
         if let Some(missed) = step.expect.iter().find(|expect| !now.holds(&expect.what))
-            && !self.deeds.has_spared
+            && !self.action_filter.has_spared
         {
             return Err(format!("expected {:?}", missed.text));
         }
         if let Some(broken) = step.assert.iter().find(|assert| !now.holds(&assert.what)) {
             let detail = format!("{}: {:?} does not hold", self.place(step), broken.text);
-            self.violate("S1", "Script", "what a script asserts is true", detail);
+            self.violate("S1", "Script", "the script's assertions hold", detail);
             return Ok(false);
         }
         for action in &step.act {
-            if !self.perform(&action.what) && !self.deeds.has_spared {
-                return Err(format!("nobody to do {:?} with", action.text));
+            if !self.perform(&action.what) && !self.action_filter.has_spared {
+                return Err(format!("no process can perform {:?}", action.text));
             }
         }
         Ok(true)
@@ -151,30 +152,35 @@ impl Run {
 
 /// Decisions of a recorded run.
 impl Run {
-    /// Whether a recording says what clients do now. It ends where its promise was broken, and a
-    /// shrunk one earlier. A replay that gets further is judged by its progress like any run, so
-    /// once the cluster heals, clients finish what they have begun.
+    /// Returns whether the recording currently controls the clients. A recording ends at its
+    /// violation, or earlier if it was shrunk. A replay that gets further must make progress like
+    /// any run, so clients finish their work once the cluster heals.
     fn is_recorded(&self) -> bool {
         self.decisions.is_replaying()
             && (self.faults.are_active || !self.decisions.have_ended(self.world.now()))
     }
 
-    /// Whether recorded faults are still to come. So it is at the end of their phase if the cluster
-    /// has booted sooner than it did then, and nobody would heal them later.
+    /// Returns whether recorded faults are still pending. This happens at the end of the safety
+    /// phase if the cluster booted faster than in the recording. The phase must wait for them,
+    /// because nothing would heal them later.
     pub(super) fn has_faults_left(&self) -> bool {
-        self.decisions.left().any(|action| self.maker(action).is_none())
+        self.decisions.left().any(|action| self.deciding_timer(action).is_none())
     }
 
-    /// Carries out the recorded decisions whose time has come.
+    /// Executes the recorded decisions that are due.
     pub(super) fn replay_due(&mut self) {
         while let Some(mut action) = self.decisions.due(self.world.now()) {
-            // Among the events of one instant, it keeps the place of the timer that has made it.
-            if self.maker(&action).is_some_and(|it| self.world.has_control_now(it.encode())) {
+            // Among simultaneous events, a decision keeps the position of the timer that made it.
+            if self
+                .deciding_timer(&action)
+                .is_some_and(|it| self.world.has_control_now(it.encode()))
+            {
                 return;
             }
             self.decisions.advance();
             self.refresh_metadata();
-            // It spared what applications had still to read, and now they may have read less.
+            // The recorded trim kept the records that applications had not read. They may have read
+            // fewer in this replay.
             if let Action::Trim(part, Number::Literal(to)) = &mut action {
                 *to = done_with(self.view(), part, Offset(*to)).0;
             }
@@ -182,9 +188,9 @@ impl Run {
         }
     }
 
-    /// The timer that makes such a decision, if it runs in a replay too.
+    /// Returns the timer that makes this kind of decision, if that timer also runs in a replay.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the timers of faults are not replayed")]
-    fn maker(&self, action: &Action) -> Option<Timer> {
+    fn deciding_timer(&self, action: &Action) -> Option<Timer> {
         let now = self.evaluator();
         match action {
             Action::Send(producer, ..) | Action::Transact(_, producer) => {
@@ -204,10 +210,10 @@ impl Run {
 
 /// Actions.
 impl Run {
-    /// Carries out an action. False if that was impossible: a partition has no leader, a producer
-    /// has no transaction to end, ..
+    /// Executes an action. Returns false if that is impossible, for example because a partition has
+    /// no leader or a producer has no open transaction.
     pub fn perform(&mut self, action: &Action) -> bool {
-        if !self.deeds.admit(action) {
+        if !self.action_filter.admit(action) {
             return true;
         }
         if let Some(trace) = &mut self.watch.trace {
@@ -231,8 +237,8 @@ impl Run {
         self.perform_named(action).unwrap_or(false)
     }
 
-    /// None if an expression names a process that does not exist now, false if the process could
-    /// not do it.
+    /// Returns `None` if an expression matches no process, and `Some(false)` if the process cannot
+    /// perform the action.
     fn perform_named(&mut self, action: &Action) -> Option<bool> {
         let now = self.evaluator();
         match action {
@@ -299,8 +305,8 @@ impl Run {
         Some(true)
     }
 
-    /// Actions of producers, consumers and feeds.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller passes acts of clients only")]
+    /// Executes an action of a producer, consumer or feed.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller passes only client actions")]
     fn client_act(&mut self, action: &Action) -> Option<bool> {
         let now = self.evaluator();
         let done = match action {
@@ -335,9 +341,9 @@ impl Run {
                 self.workload.set_sending(*on, is_replay, &mut self.world);
                 true
             }
-            other => unreachable!("{other} is no act of a client"),
+            other => unreachable!("{other} is not a client action"),
         };
-        self.tell_checkers();
+        self.notify_checkers();
         Some(done)
     }
 
@@ -367,8 +373,9 @@ impl Run {
         }
     }
 
-    /// Changes the links between two groups, each given with its current processes. Named processes
-    /// that are cut from a whole class (`all`, `brokers`, ..) count as cut off in the account.
+    /// Changes the links between two process sets, each given with its current members. The
+    /// delivery report treats named processes that are cut from a whole class (such as `all` or
+    /// `brokers`) as isolated.
     fn link_act(
         &mut self,
         act: &LinkAct,

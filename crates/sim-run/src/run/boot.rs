@@ -1,4 +1,4 @@
-//! What a run begins with: clocks and a network as its seed draws them, and a cluster that serves.
+//! The start of a run: draws clock errors and network faults, and checks that the cluster is ready.
 
 use seedlog::time::Duration;
 use seedlog_sim_cluster::cluster::{Process, View};
@@ -7,11 +7,12 @@ use seedlog_sim_cluster::scenario::{ClockErrors, RatioRange, Scenario};
 use seedlog_sim_world::value::{Draw as _, Ratio, Span};
 use seedlog_sim_world::{NetworkFaults, ProcessId, Subject, World};
 
-/// How long TCP waits before it sends again: 200 ms at first, and twice as long the next time.
+/// The range of TCP retransmission delays: 200 ms for the first attempt, and twice that for the
+/// second.
 const RETRANSMISSION: (Duration, Duration) =
     (Duration::from_millis(200), Duration::from_millis(600));
 
-/// Draws how wrong a server's clock is.
+/// Draws the skew and drift of a server's clock.
 pub fn set_clock(process: ProcessId, clock: &ClockErrors, world: &mut World<Process>) {
     let mut rng = world.seed().stream("clock", u64::from(process.0), 0);
     let mut dice = world.dice(Subject::Clock(process), &mut rng);
@@ -32,11 +33,12 @@ pub fn set_clock(process: ProcessId, clock: &ClockErrors, world: &mut World<Proc
     }
 }
 
-/// What is missing until every broker serves and every partition has its whole ISR.
+/// Returns why the cluster is not ready, or `None` once every broker serves and every ISR is
+/// complete.
 pub fn not_served(view: View<'_>) -> Option<String> {
     for broker in view.cluster.all(Role::Broker) {
         if !view.serves(broker) {
-            return Some(format!("{} does not serve", view.cluster.who(broker)));
+            return Some(format!("{} is not serving", view.cluster.who(broker)));
         }
     }
     view.partitions().into_iter().find_map(|part| match view.partition(&part) {
@@ -51,13 +53,13 @@ pub fn not_served(view: View<'_>) -> Option<String> {
     })
 }
 
-/// How often each fault of the network happens in this run: drawn once.
+/// Draws the probability of each network fault, once per run.
 pub fn draw_network(scenario: &Scenario, world: &mut World<Process>) -> NetworkFaults {
-    let said = &scenario.network;
+    let settings = &scenario.network;
     let mut rng = world.seed().stream("network", 0, 0);
     let mut dice = world.dice(Subject::Network, &mut rng);
-    // In half of the runs of a swarm the network behaves like TCP: connections break, but single
-    // messages are not lost, doubled or reordered.
+    // In half of the swarm runs the network behaves like TCP: connections break, but single
+    // messages are not lost, duplicated or reordered.
     let is_tcp = scenario.swarm && dice.under(2) == 0;
     let single = |range: RatioRange| if is_tcp { RatioRange::NEVER } else { range };
     let mut draw = |range: RatioRange| {
@@ -74,7 +76,7 @@ pub fn draw_network(scenario: &Scenario, world: &mut World<Process>) -> NetworkF
         let between = fine(low) + (fine(high) - fine(low)) * step / 1_000;
         Ratio::new(u32::try_from(between).expect("below the scale"), scale)
     };
-    let resend = draw(said.resend);
+    let resend = draw(settings.resend);
     let late = match resend.numerator {
         0 => NetworkFaults::default().delay_by,
         _ => Span::new(RETRANSMISSION.0, RETRANSMISSION.1),
@@ -82,14 +84,14 @@ pub fn draw_network(scenario: &Scenario, world: &mut World<Process>) -> NetworkF
     NetworkFaults {
         delay: resend,
         delay_by: late,
-        latency: said.delay,
-        loss: draw(single(said.loss)),
-        duplicate: draw(single(said.duplicate)),
-        corrupt: draw(said.corrupt),
-        reset: draw(said.reset),
-        breaks: draw(said.breaks),
-        reorder: draw(single(said.reorder)),
-        old_connection: draw(said.ghost),
+        latency: settings.delay,
+        loss: draw(single(settings.loss)),
+        duplicate: draw(single(settings.duplicate)),
+        corrupt: draw(settings.corrupt),
+        reset: draw(settings.reset),
+        breaks: draw(settings.breaks),
+        reorder: draw(single(settings.reorder)),
+        old_connection: draw(settings.ghost),
         ..NetworkFaults::default()
     }
 }

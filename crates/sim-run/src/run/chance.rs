@@ -1,4 +1,4 @@
-//! What chance decided, in words: `p1>b2 Produce request: 17 lost; 33 delay:3000000`.
+//! The text format of recorded random outcomes: `p1>b2 Produce request: 17 lost; 33 delay:3000000`.
 
 use seedlog::message::Api;
 use seedlog_sim_cluster::cluster::Cluster;
@@ -7,17 +7,17 @@ use seedlog_sim_world::{
     Chance, Chances, MessageFaults, MessageKind, Occasion, ProcessId, Subject,
 };
 
-/// How many decisions share a line.
-const TO_A_LINE: usize = 12;
+/// The maximum number of outcomes per line.
+const PER_LINE: usize = 12;
 
-/// All decisions, some to a line, by subject.
+/// Formats all outcomes, grouped by subject.
 #[must_use]
 pub fn lines(chances: &Chances, cluster: &Cluster) -> Vec<String> {
     let all: Vec<(&Occasion, &Chance)> = chances.iter().collect();
     let mut lines = Vec::new();
     for about in all.chunk_by(|(one, _), (other, _)| one.subject == other.subject) {
         let subject = subject(about[0].0.subject, cluster);
-        for some in about.chunks(TO_A_LINE) {
+        for some in about.chunks(PER_LINE) {
             let some: Vec<String> =
                 some.iter().map(|(occasion, chance)| one(occasion, chance)).collect();
             lines.push(format!("{subject}: {}", some.join("; ")));
@@ -58,7 +58,7 @@ fn name(kind: MessageKind) -> &'static str {
     }
 }
 
-/// Reads a line; None if it is malformed.
+/// Parses a line. Returns `None` if it is malformed.
 #[must_use]
 pub fn parse(line: &str, names: &Names, cluster: &Cluster) -> Option<Chances> {
     let (about, list) = line.split_once(": ")?;
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_read_as_they_are_written() {
+    fn lines_round_trip() {
         let (names, cluster) = cluster();
         let written = [
             "network: 1 500 12 3",
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_is_refused() {
+    fn malformed_lines_are_rejected() {
         let (names, cluster) = cluster();
         for wrong in [
             "",

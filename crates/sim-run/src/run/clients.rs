@@ -1,4 +1,4 @@
-//! Tells the checkers and the account what clients did, and who is cut off.
+//! Forwards client events and network isolation to the checkers and the delivery report.
 
 use seedlog::ids::Offset;
 use seedlog::op::{Outcome, Rebalance};
@@ -10,14 +10,14 @@ use super::Watch;
 use crate::workload::{ClientEvent, Sent};
 
 impl Watch {
-    /// Passes on all events of clients, and empties the list.
-    pub fn tell(&mut self, events: &mut Vec<ClientEvent>, now: Instant) {
+    /// Forwards all client events, and empties the list.
+    pub fn forward_all(&mut self, events: &mut Vec<ClientEvent>, now: Instant) {
         for event in events.drain(..) {
-            self.tell_one(&event, now);
+            self.forward(&event, now);
         }
     }
 
-    fn tell_one(&mut self, event: &ClientEvent, now: Instant) {
+    fn forward(&mut self, event: &ClientEvent, now: Instant) {
         if let Some(chronicle) = &mut self.chronicle {
             chronicle.client_did(event, now);
         }
@@ -73,7 +73,7 @@ impl Watch {
         }
     }
 
-    /// Tells the account who is cut off from all others, or not any more.
+    /// Records in the delivery report that processes were isolated or reconnected.
     pub fn cut_off(&mut self, who: &[ProcessId], is_cut: bool, world: &World<Process>) {
         let Some(account) = &mut self.account else { return };
         for process in who {
@@ -81,7 +81,7 @@ impl Watch {
         }
     }
 
-    /// Drops deleted records from the account, so that it does not grow for ever.
+    /// Prunes deleted records from the delivery report, to bound its memory use.
     pub fn tidy(&mut self, now: Instant) {
         if let (Some(account), Some(checkers)) = (&mut self.account, &self.checkers) {
             account.tidy(checkers, now);

@@ -1,8 +1,9 @@
-//! The decisions of a run, as they are recorded and carried out again.
+//! Records and replays the decisions of a run.
 //!
-//! Each fault and each workload operation is a script action with its time; random choices about
-//! single messages, disks and records are kept by the world. A replay uses both instead of drawing
-//! them, so it reproduces a failure even after the seed has come to mean another run.
+//! Each fault and each workload operation is a script action with a time. The world records the
+//! random outcomes for single messages, disks and records. A replay uses both instead of drawing
+//! new ones, so it reproduces a failure even after a code change has altered what the seed
+//! generates.
 
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use seedlog_sim_cluster::scenario::script::{Action, NodeExpr, Role, Who};
 
 use super::Recording;
 
-/// What was decided so far, or what is to be carried out.
+/// The decisions recorded so far, or the decisions to replay.
 #[derive(Clone, Debug, Default)]
 pub struct Decisions {
-    /// None: not recorded.
+    /// `None` if the run is not being recorded.
     log: Option<Vec<(Instant, Action)>>,
     replay: Option<Arc<Recording>>,
     next: usize,
@@ -27,20 +28,20 @@ impl Decisions {
         self.replay.is_some()
     }
 
-    /// Whether the time of the last recorded decision is past. At that very time the timer that
-    /// made it fires once more.
+    /// Returns whether `now` is strictly after the last recorded decision. At the time of that
+    /// decision, the timer that made it still fires.
     pub(super) fn have_ended(&self, now: Instant) -> bool {
         let last = self.replay.as_ref().and_then(|recording| recording.decisions.last());
         last.is_none_or(|(at, _)| *at < now)
     }
 
-    /// The recorded decisions that are still to be carried out.
+    /// Returns the recorded decisions that have not been replayed yet.
     pub(super) fn left(&self) -> impl Iterator<Item = &Action> {
         let recorded = self.replay.iter().flat_map(|recording| &recording.decisions[self.next..]);
         recorded.map(|(_, action)| action)
     }
 
-    /// What was recorded.
+    /// Returns the decisions recorded so far.
     #[must_use]
     pub fn log(&self) -> &[(Instant, Action)] {
         self.log.as_deref().unwrap_or(&[])
@@ -54,34 +55,34 @@ impl Decisions {
 
     pub(super) fn note_send(&mut self, at: Instant, producer: usize, topic: &TopicName) {
         if self.log.is_some() {
-            let number = u32::try_from(producer + 1).expect("few producers");
+            let number = u32::try_from(producer + 1).expect("the producer number fits u32");
             let node = NodeExpr::Who(Who { role: Role::Producer, number });
             self.note(at, &Action::Send(node, topic.clone(), None, 1));
         }
     }
 
-    /// Starts to record.
+    /// Starts recording.
     pub(super) fn record(&mut self) {
         self.log = Some(Vec::new());
     }
 
-    /// Carries out that recording's decisions from now on.
+    /// Starts replaying a recording.
     pub(super) fn replay(&mut self, recording: Recording) {
         self.replay = Some(Arc::new(recording));
     }
 
-    /// The next recorded decision whose time has come.
+    /// Returns the next recorded decision if it is due.
     pub(super) fn due(&self, now: Instant) -> Option<Action> {
         let (at, action) = self.replay.as_ref()?.decisions.get(self.next)?;
         (*at <= now).then(|| action.clone())
     }
 
-    /// Goes on to the decision after the one that was due.
+    /// Advances to the next recorded decision.
     pub(super) fn advance(&mut self) {
         self.next += 1;
     }
 
-    /// How many recorded decisions have been carried out.
+    /// Returns the number of decisions replayed so far.
     pub(super) fn replayed(&self) -> u64 {
         u64::try_from(self.next).expect("a count fits")
     }

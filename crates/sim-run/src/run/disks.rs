@@ -1,4 +1,4 @@
-//! What actions do to disks.
+//! Applies actions to disks.
 
 use seedlog::ids::LogId;
 use seedlog::machine::{FileKey, LogName};
@@ -8,7 +8,7 @@ use seedlog_sim_world::{DiskFaults, ProcessId, World};
 
 use super::Watch;
 
-/// The usual settings of disks, and how often each disk was formatted.
+/// The default disk settings, and how often each disk has been formatted.
 #[derive(Clone, Debug)]
 pub struct Disks {
     usual: DiskFaults,
@@ -49,8 +49,8 @@ impl Disks {
         world.set_disk(process, self.usual.clone());
     }
 
-    /// Replaces a disk by an empty one. It gets a new directory id, so the quorum takes the server
-    /// for another voter (KIP-853).
+    /// Replaces a disk with an empty one. It gets a new directory ID, so the quorum treats the
+    /// server as a different voter (KIP-853).
     pub fn replace(&mut self, process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
         world.wipe(process, watch);
         let place = usize::try_from(process.0).expect("a u32 fits usize");
@@ -62,7 +62,7 @@ impl Disks {
     }
 }
 
-/// A log that has records, of `part` or else of any partition.
+/// Returns a non-empty log of `part`, or of any partition if `part` is `None`.
 fn log_with_records(
     process: ProcessId,
     part: Option<&Part>,

@@ -25,7 +25,7 @@ pub struct Evaluator<'a> {
 }
 
 impl Evaluator<'_> {
-    /// The process that an expression means now.
+    /// Resolves an expression to a process.
     #[must_use]
     pub fn node(&self, node: &NodeExpr) -> Option<ProcessId> {
         let view = self.view;
@@ -39,7 +39,8 @@ impl Evaluator<'_> {
             NodeExpr::Follower(part, number) => {
                 let partition = view.partition(part)?;
                 let others = partition.replicas.iter().filter(|node| **node != partition.leader);
-                let index = usize::try_from(number.saturating_sub(1)).expect("few replicas");
+                let index = usize::try_from(number.saturating_sub(1))
+                    .expect("the replica index fits usize");
                 view.process(*others.into_iter().nth(index)?)
             }
             NodeExpr::Controller => view.controller(),
@@ -61,21 +62,21 @@ impl Evaluator<'_> {
         }
     }
 
-    /// A producer's index in the workload.
+    /// Resolves an expression to a producer's index in the workload.
     #[must_use]
     pub fn producer(&self, node: &NodeExpr) -> Option<usize> {
         let who = self.view.cluster.who(self.node(node)?);
-        let index = usize::try_from(who.number - 1).expect("few clients");
+        let index = usize::try_from(who.number - 1).expect("the client number fits usize");
         (who.role == Role::Producer).then_some(index)
     }
 
-    /// A group member's index in the workload.
+    /// Resolves an expression to a group member's index in the workload.
     #[must_use]
     pub fn member(&self, node: &NodeExpr) -> Option<usize> {
         self.workload.member(self.node(node)?)
     }
 
-    /// All processes that an expression means now; None if one of them does not exist.
+    /// Resolves a process set. Returns `None` if one of its expressions matches no process.
     #[must_use]
     pub fn group(&self, group: &ProcessSet) -> Option<Vec<ProcessId>> {
         match group {
@@ -94,7 +95,8 @@ impl Evaluator<'_> {
         }
     }
 
-    /// A fault or its end, with the names of those whom its expressions mean now.
+    /// Returns a fault or repair with its expressions replaced by the names of the matching
+    /// processes.
     #[must_use]
     pub fn named(&self, action: &Action) -> Action {
         let one = |node: &mut NodeExpr| {
@@ -126,7 +128,7 @@ impl Evaluator<'_> {
         action
     }
 
-    /// The number that an expression means now.
+    /// Evaluates a numeric expression.
     #[must_use]
     pub fn number(&self, number: &Number) -> Option<i64> {
         let view = self.view;
@@ -164,7 +166,8 @@ impl Evaluator<'_> {
             Number::Starts(node) => i64::from(self.view.world.incarnation(self.node(node)?)),
             Number::Partitions(topic) => {
                 let id = self.view.image.names.get(topic)?;
-                i64::try_from(self.view.image.topics.get(id)?.partitions.len()).expect("a count")
+                i64::try_from(self.view.image.topics.get(id)?.partitions.len())
+                    .expect("a count fits i64")
             }
             Number::LastStable(part, node) => replica(part, node)?.last_stable.0,
             Number::Committed(..)
@@ -176,7 +179,8 @@ impl Evaluator<'_> {
         })
     }
 
-    /// The transactional id of a producer such as `p1`. Any other word is taken as an id.
+    /// Returns the transactional ID of a producer such as `p1`. Any other word is used as the ID
+    /// itself.
     fn transactional_id(&self, word: &Arc<str>) -> Arc<str> {
         let number = word.strip_prefix('p').and_then(|number| number.parse::<u32>().ok());
         let producer = number.and_then(|number| number.checked_sub(1));
@@ -185,7 +189,7 @@ impl Evaluator<'_> {
         id.unwrap_or_else(|| Arc::clone(word))
     }
 
-    /// A number that coordinators or group members know.
+    /// Evaluates a number that comes from a coordinator or a group member.
     fn coordinated(&self, number: &Number) -> Option<i64> {
         let coordinators = self.view.coordinators;
         let count = |count: usize| i64::try_from(count).expect("a count fits i64");
@@ -256,7 +260,7 @@ impl Evaluator<'_> {
         i64::try_from(fenced + count.sum::<u64>()).ok()
     }
 
-    /// Whether a condition holds now.
+    /// Evaluates a condition.
     #[must_use]
     pub fn holds(&self, condition: &Condition) -> bool {
         match condition {
@@ -350,7 +354,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// The value that a `bind` gives to its name.
+    /// Evaluates the right-hand side of a `bind`.
     #[must_use]
     pub fn bind(&self, binding: &Binding) -> Option<BoundValue> {
         match binding {
@@ -360,7 +364,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// What a script has bound to a name.
+/// The value that a script has bound to a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BoundValue {
     Process(ProcessId),

@@ -1,4 +1,4 @@
-//! Messages that actions hold back, under the names that a script gives them.
+//! Messages that `hold` actions keep back, by the name of the hold.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::scenario::script::MessageHold;
 use seedlog_sim_world::{self as world, HoldId, ProcessId, World};
 
-/// The holds of a run by name. One hold of a script is several of the world: one for each pair of
-/// sender and receiver.
+/// The holds of a run by name. One script hold maps to one world hold per pair of sender and
+/// receiver.
 #[derive(Clone, Debug, Default)]
 pub struct HeldMessages(BTreeMap<String, Vec<HoldId>>);
 
 impl HeldMessages {
-    /// Holds messages from `from` to `to`; None stands for any process.
+    /// Holds messages from `from` to `to`. `None` matches any process.
     pub fn hold(
         &mut self,
         hold: &MessageHold,
@@ -59,14 +59,14 @@ impl HeldMessages {
         }
     }
 
-    /// Loses the messages held under a name, and ends the hold.
+    /// Drops the messages held under a name, and ends the hold.
     pub fn discard(&mut self, name: &str, world: &mut World<Process>) {
         for hold in self.0.remove(name).unwrap_or_default() {
             world.discard(hold);
         }
     }
 
-    /// How many messages are held under a name.
+    /// Returns the number of messages held under a name.
     #[must_use]
     pub fn count(&self, name: &str, world: &World<Process>) -> u64 {
         self.0.get(name).into_iter().flatten().map(|hold| world.held(*hold)).sum()

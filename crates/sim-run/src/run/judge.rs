@@ -1,5 +1,5 @@
-//! Finds what a run has still to do: sends without an answer, records that are not read or
-//! processed, transactions that are open, and applications that did nothing.
+//! Finds the outstanding work of a run: pending sends, unread or unprocessed records, open
+//! transactions, and idle applications.
 
 use seedlog::config::{AcksSetting, OffsetReset};
 use seedlog::ids::{NodeId, Offset, PartitionId, TopicName};
@@ -15,7 +15,7 @@ use super::phase::Probes;
 use crate::fault::Survivors;
 use crate::workload::{Feeder, ProducerClient, Workload};
 
-/// Looks at a run, and changes nothing.
+/// A read-only view of a run for liveness checks and the report.
 #[derive(Clone, Copy)]
 pub struct Judge<'a> {
     pub view: View<'a>,
@@ -24,7 +24,7 @@ pub struct Judge<'a> {
     pub watch: &'a Watch,
 }
 
-/// So many acknowledged sends to a partition are progress, whatever their offsets.
+/// This many acknowledged sends to a partition count as progress, regardless of their offsets.
 const ENOUGH: i64 = 10;
 
 impl Judge<'_> {
@@ -32,16 +32,19 @@ impl Judge<'_> {
         self.survivors.faults.is_gone(process)
     }
 
-    /// What has not made progress since the core was healed.
+    /// Describes a partition that has not made progress since the core was healed, if there is one.
     pub fn no_progress(&self, probes: &Probes) -> Option<String> {
         let parts = self.view.partitions_with_grown();
         parts.iter().find_map(|part| self.unhealthy(part)).or_else(|| self.unacknowledged(probes))
     }
 
-    /// A partition that lacks a leader, or a part of its ISR.
+    /// Describes the problem if a partition lacks a leader or a healthy replica is missing from its
+    /// ISR.
     fn unhealthy(&self, part: &Part) -> Option<String> {
         let view = self.view;
-        let Some(state) = view.partition(part) else { return Some(format!("{part} is gone")) };
+        let Some(state) = view.partition(part) else {
+            return Some(format!("{part} no longer exists"));
+        };
         if !self.survivors.can_lead(state) {
             return None;
         }
@@ -53,10 +56,10 @@ impl Judge<'_> {
             |node: &&NodeId| view.process(**node).is_some_and(|process| core.contains(&process));
         let mut healthy = state.replicas.iter().filter(is_in_core);
         let node = healthy.find(|node| !state.isr.contains(node))?;
-        Some(format!("b{node} does not come back into the ISR of {part}"))
+        Some(format!("b{node} has not rejoined the ISR of {part}"))
     }
 
-    /// A partition that could acknowledge a probe and has not.
+    /// Describes a partition that should have acknowledged a probe but has not, if there is one.
     fn unacknowledged(&self, probes: &Probes) -> Option<String> {
         let scenario = self.view.scenario;
         let mut producers = self.workload.producers.iter();
@@ -67,9 +70,9 @@ impl Judge<'_> {
         let (after, answered) = (self.workload.advance(), self.workload.answered());
         let written = &scenario.workload.topics;
         let is_stuck = |topic: usize, partition: usize| {
-            // A log that has lost everything starts again at a low offset.
-            let answers = answered[topic][partition] - probes.answered[topic][partition];
-            after[topic][partition] <= probes.before[topic][partition] && answers < ENOUGH
+            // A log that has lost all its data restarts at a low offset.
+            let acks = answered[topic][partition] - probes.answered[topic][partition];
+            after[topic][partition] <= probes.before[topic][partition] && acks < ENOUGH
         };
         let topics = scenario.topics.iter().enumerate();
         let topics = topics.filter(|(_, topic)| written.contains(&topic.name));
@@ -78,20 +81,20 @@ impl Judge<'_> {
                 (0..after[index].len()).filter(move |partition| is_stuck(index, *partition));
             stuck.map(|partition| Part {
                 topic: topic.name.clone(),
-                partition: i32::try_from(partition).expect("few partitions"),
+                partition: i32::try_from(partition).expect("the partition index fits i32"),
             })
         });
         let part = stuck.into_iter().find(|part| self.survivors.acknowledge(part))?;
-        Some(format!("no send to {part} is acknowledged"))
+        Some(format!("no send to {part} was acknowledged"))
     }
 
-    /// Whether a producer can prove progress.
+    /// Returns whether a producer can send probes to demonstrate progress.
     pub fn may_probe(&self, producer: &ProducerClient) -> bool {
         let can_end = producer.transactor.is_none() || self.survivors.can_end_transactions();
         !self.is_gone(producer.process) && can_end
     }
 
-    /// Sends that have no answer yet, and will have one.
+    /// Counts the pending sends that are expected to complete.
     pub fn unanswered(&self) -> u64 {
         let producers = self.workload.producers.iter().filter(|one| !self.is_gone(one.process));
         let can_send = |feeder: &&Feeder| {
@@ -102,13 +105,14 @@ impl Judge<'_> {
             + feeders.map(Feeder::pending).sum::<u64>()
     }
 
-    /// A consumer or a group that has not read everything. Those that are gone for good do not
-    /// count.
+    /// Describes a consumer or group that has not read everything. Permanently failed consumers are
+    /// ignored.
     pub fn unread(&self) -> Option<String> {
         let (due, gone) = (self.due_to_readers(), &self.survivors.faults.gone);
         self.workload.unread(&due, gone).or_else(|| {
             let group = self.view.scenario.group.as_ref()?;
-            // With auto.offset.reset=latest a group may skip records; the account reports them.
+            // With auto.offset.reset=latest a group may skip records. The delivery report covers
+            // those.
             let may_skip = self.view.scenario.consumer.auto_offset_reset == OffsetReset::Latest;
             let can_read =
                 !may_skip && self.survivors.can_coordinate(&group.id) && !self.may_any_hang();
@@ -116,7 +120,8 @@ impl Judge<'_> {
         })
     }
 
-    /// Whether a member still reads what the partition's former owner has read before it.
+    /// Returns whether a member is still rereading records that the partition's previous owner had
+    /// read.
     pub fn is_any_member_behind(&self) -> bool {
         let members = self.workload.members.iter().filter(|one| !self.is_gone(one.process));
         let members: Vec<u32> = members.map(|member| member.number).collect();
@@ -124,14 +129,15 @@ impl Judge<'_> {
         checkers.is_some_and(|it| it.is_any_behind(|consumer| members.contains(&consumer)))
     }
 
-    /// Up to which offset there is something to read, by topic and partition; -1 for nothing.
+    /// Returns the last offset that consumers must read, by topic and partition, or -1 if there is
+    /// none.
     fn due_to_readers(&self) -> Vec<Vec<i64>> {
         let mut due = self.workload.acked.clone();
         for (topic, highest) in self.view.scenario.topics.iter().zip(&mut due) {
             for (partition, highest) in (0..).zip(highest) {
                 let part = Part { topic: topic.name.clone(), partition };
                 *highest = self.visible(&part, *highest).min(self.last_there(&part));
-                // What is deleted is not to be read any more.
+                // Deleted records no longer need to be read.
                 if self.log_start(&part).unwrap_or(0) > *highest {
                     *highest = -1;
                 }
@@ -140,8 +146,8 @@ impl Judge<'_> {
         due
     }
 
-    /// The last offset in the leader's log. It may be below acknowledged ones: after the loss of
-    /// all replicas a log starts again.
+    /// Returns the last offset in the leader's log. It can be below acknowledged offsets, because a
+    /// log restarts after the loss of all replicas.
     fn last_there(&self, part: &Part) -> i64 {
         let view = self.view;
         let leader = view.partition(part).and_then(|state| view.process(state.leader));
@@ -149,16 +155,16 @@ impl Judge<'_> {
         replica.map_or(i64::MAX, |replica| replica.end.0 - 1)
     }
 
-    /// The leader's log start offset; None if there is no leader.
+    /// Returns the leader's log start offset, or `None` if there is no leader.
     fn log_start(&self, part: &Part) -> Option<i64> {
         let view = self.view;
         let leader = view.process(view.partition(part)?.leader)?;
         Some(view.replica(leader, view.id(part)?)?.start.0)
     }
 
-    /// The last offset, up to `highest`, that consumers with read_committed can get. Without enough
-    /// replicas the high watermark does not advance, and a transaction that cannot end holds back
-    /// the last stable offset.
+    /// Returns the last offset, up to `highest`, that `read_committed` consumers can read. Without
+    /// enough replicas the high watermark does not advance, and a transaction that cannot end holds
+    /// back the last stable offset.
     fn visible(&self, part: &Part, highest: i64) -> i64 {
         let hangs = self.view.id(part).is_some_and(|id| self.may_hang(id));
         if self.survivors.can_end_transactions() && !hangs {
@@ -167,8 +173,8 @@ impl Judge<'_> {
         highest.min(self.last_visible(part).unwrap_or(-1))
     }
 
-    /// Whether a transaction is open after its log or its coordinator's has lost committed
-    /// records. It may be that only an operator can end it (KIP-664).
+    /// Returns whether a transaction is open after its partition or its coordinator lost committed
+    /// records. Such a transaction may need an operator to abort it (KIP-664).
     fn may_hang(&self, id: PartitionId) -> bool {
         let view = self.view;
         let has_lost = self.watch.checkers.as_ref().is_some_and(|it| it.may_hang(id));
@@ -177,8 +183,8 @@ impl Judge<'_> {
         replica.is_some_and(|replica| replica.last_stable < replica.high_watermark)
     }
 
-    /// Whether such a transaction may keep a group's offsets or an application's changelog from
-    /// being read.
+    /// Returns whether any such transaction exists. It could block reads of group offsets or of an
+    /// application's changelog.
     fn may_any_hang(&self) -> bool {
         self.view.image.partitions().any(|(id, _)| self.may_hang(id))
     }
@@ -192,7 +198,7 @@ impl Judge<'_> {
         Some(last)
     }
 
-    /// An input that an application has not finished: records of producers, or of other
+    /// Describes input that an application has not finished, from producers or from other
     /// applications.
     pub fn unprocessed(&self) -> Option<String> {
         if self.may_any_hang() {
@@ -209,8 +215,9 @@ impl Judge<'_> {
             .or_else(|| self.unprocessed_by_apps())
     }
 
-    /// An application that has not finished a partition up to `highest`. The coordinator is asked,
-    /// too: a commit has no event if the coordinator died before it knew that the log had it.
+    /// Describes an application that has not finished a partition up to `highest`. Also queries the
+    /// coordinator, because a commit emits no event if the coordinator died before the commit was
+    /// replicated.
     fn unprocessed_in(&self, topic: &TopicName, partition: i32, highest: i64) -> Option<String> {
         let view = self.view;
         let highest = self.visible(&Part { topic: topic.clone(), partition }, highest);
@@ -225,8 +232,8 @@ impl Judge<'_> {
         })
     }
 
-    /// Records that an application has sent to another one or to itself, and that are not finished.
-    /// Only the checkers know the last offset of these logs.
+    /// Describes unfinished records that an application sent to itself or to another application.
+    /// Only the checkers track the last offset of these logs.
     fn unprocessed_by_apps(&self) -> Option<String> {
         let checkers = self.watch.checkers.as_ref()?;
         self.view.partitions().iter().find_map(|part| {
@@ -235,9 +242,9 @@ impl Judge<'_> {
         })
     }
 
-    /// An application that has processed nothing, so that the run proves nothing about it. If the
-    /// scenario has a requirement on `processed`, that one decides how much is enough, and 0 allows
-    /// even an application without input.
+    /// Describes an application that processed nothing, so that the run proves nothing about it. A
+    /// requirement on `processed` takes precedence, and a minimum of 0 allows an application
+    /// without input.
     pub fn idle_app(&self) -> Option<String> {
         let (view, scenario) = (self.view, self.view.scenario);
         let mut required = scenario.require.iter().chain(&scenario.atlas.require);
@@ -248,8 +255,8 @@ impl Judge<'_> {
         let checkers = self.watch.checkers.as_ref()?;
         let parts = view.partitions();
         let has_worked = |app: &AppTable| self.watch.apps.has_worked(app);
-        // With the atlas off, faults may keep all input from an application. That is accepted if
-        // another application has worked.
+        // Without a fault budget, faults may block all input of an application. That is accepted if
+        // another application processed records.
         let is_cut_off =
             !self.survivors.faults.atlas_on && scenario.apps.iter().any(|app| has_worked(app));
         let mut idle = scenario.apps.iter().filter(|app| !has_worked(app));
@@ -260,16 +267,16 @@ impl Judge<'_> {
             let inputs = inputs.join(", ");
             let why = match (parts.any(|part| last(part).is_some()), required) {
                 (false, _) if is_cut_off => return None,
-                (false, _) => format!("nothing lies in its input {inputs}"),
-                (true, None) => format!("it had too little time for its input {inputs}"),
+                (false, _) => format!("its input {inputs} is empty"),
+                (true, None) => format!("the run was too short for it to process {inputs}"),
                 (true, Some(_)) => return None,
             };
-            Some(format!("the {} processed nothing: {why}", app.name))
+            Some(format!("application {} processed nothing: {why}", app.name))
         })
     }
 
-    /// A transaction that is still open, or a producer that is not done with its own. None if
-    /// faults keep transactions from ending.
+    /// Describes an open transaction, or a producer that has not finished one. Returns `None` if
+    /// faults prevent transactions from ending.
     pub fn unfinished(&self) -> Option<String> {
         if !self.survivors.can_end_transactions() {
             return None;

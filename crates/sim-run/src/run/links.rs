@@ -1,4 +1,4 @@
-//! What actions do to the network between processes.
+//! Applies actions to network links.
 
 use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::script::LinkAct;
@@ -6,10 +6,10 @@ use seedlog_sim_world::{NetworkFaults, ProcessId, World};
 
 use super::Watch;
 
-/// From one process to another.
+/// A directed link: sender and receiver.
 type Link = (ProcessId, ProcessId);
 
-/// The settings of all links, and which links have a delay of their own.
+/// The default link settings, and the links that have extra latency.
 #[derive(Clone, Debug)]
 pub struct LinkFaults {
     usual: NetworkFaults,
@@ -28,13 +28,13 @@ impl LinkFaults {
         self.usual = usual;
     }
 
-    /// Ends all random faults of the network. The usual latency stays.
+    /// Ends all random network faults. The normal latency remains.
     pub fn calm(&mut self, world: &mut World<Process>) {
         let latency = self.usual.latency;
         self.set_usual(NetworkFaults { latency, ..NetworkFaults::default() }, world);
     }
 
-    /// Applies an action to links. Links of processes that are gone for good are not healed.
+    /// Applies an action to links. Links of permanently failed processes are not healed.
     pub fn act(
         &mut self,
         act: &LinkAct,
@@ -64,7 +64,7 @@ impl LinkFaults {
         }
     }
 
-    /// Heals all links, except cut ones of processes that are gone for good.
+    /// Heals all links, except the cut links of permanently failed processes.
     pub fn heal_all(&mut self, gone: &[ProcessId], cluster: &Cluster, world: &mut World<Process>) {
         let links = gone.iter().flat_map(|one| cluster.everybody().map(|other| (*one, other)));
         let links = links.flat_map(|(one, other)| [(one, other), (other, one)]);
@@ -80,11 +80,11 @@ impl LinkFaults {
         }
     }
 
-    /// Connects the core, and every other process that can talk to all of it. A process that is cut
-    /// off from a part of the core gets cut off from everybody.
+    /// Connects the core and every process that can reach all of it. A process that is cut off from
+    /// part of the core is isolated completely.
     ///
-    /// Otherwise a leader could keep its partitions, as controllers (even ones outside the core)
-    /// hear it, while clients or followers in the core cannot reach it.
+    /// Otherwise a leader could keep its partitions because controllers (even ones outside the
+    /// core) receive its heartbeats, while clients or followers in the core cannot reach it.
     pub fn connect(&mut self, core: &[ProcessId], world: &mut World<Process>, watch: &mut Watch) {
         self.end_lags(world);
         let everybody: Vec<ProcessId> = watch.cluster.everybody().collect();
@@ -104,13 +104,13 @@ impl LinkFaults {
     }
 }
 
-/// Whether a process outside the core and some process of the core do not hear each other.
+/// Returns whether a process outside the core has a blocked link to or from a process in the core.
 fn is_cut_off(one: ProcessId, core: &[ProcessId], world: &World<Process>) -> bool {
     let is_cut = |other: &ProcessId| world.is_blocked(one, *other) || world.is_blocked(*other, one);
     !core.contains(&one) && core.iter().any(is_cut)
 }
 
-/// Every link from one group to another, one way or both.
+/// Returns every link from one set of processes to another, and the reverse links if `both` is set.
 #[must_use]
 pub fn between(from: &[ProcessId], to: &[ProcessId], both: bool) -> Vec<Link> {
     let mut links = Vec::new();
@@ -125,7 +125,7 @@ pub fn between(from: &[ProcessId], to: &[ProcessId], both: bool) -> Vec<Link> {
     links
 }
 
-/// Cuts all links between those inside and all others.
+/// Cuts all links between the `inside` processes and all others.
 pub fn isolate(inside: &[ProcessId], cluster: &Cluster, world: &mut World<Process>) {
     for one in inside {
         for other in cluster.everybody().filter(|other| !inside.contains(other)) {

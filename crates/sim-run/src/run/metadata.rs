@@ -1,7 +1,7 @@
-//! The committed metadata that a run sees, and the faults that only metadata shows.
+//! Tracks the committed metadata, and counts the faults that are visible only in metadata.
 //!
-//! A request of a fault source may be lost, refused, or change nothing. So a fault such as a
-//! reassignment is counted only when committed metadata shows it.
+//! The request of a fault source may be lost, be rejected, or change nothing. A fault such as a
+//! reassignment is therefore counted only when committed metadata shows it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ use seedlog_sim_world::{Fault, ProcessId, World};
 
 use super::Watch;
 
-/// Metadata, and what is compared with it to see what has changed.
+/// The current metadata, and the earlier state that it is compared with.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     /// The newest metadata that a running controller has applied.
     pub image: Arc<Image>,
-    /// The newest image that was ever compared, and how far the metadata log was applied in it.
+    /// The newest image compared so far. `applied` is its offset in the metadata log.
     counted: Arc<Image>,
     applied: Offset,
     /// The latest topic id of each name, deleted topics included.
@@ -35,7 +35,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The cluster as seen from outside.
+    /// Returns an external view of the cluster.
     #[must_use]
     pub fn view<'a>(
         &'a self,
@@ -64,8 +64,8 @@ impl Metadata {
         self.image = image;
     }
 
-    /// The faults that `image` shows since the last comparison. `applied` is its offset in the
-    /// metadata log; an image that is older than the last one shows none.
+    /// Returns the faults that `image` shows since the last comparison. `applied` is its offset in
+    /// the metadata log. An image older than the last one shows none.
     fn compare(&mut self, applied: Offset, image: &Arc<Image>) -> Vec<Fault> {
         let mut seen = Vec::new();
         if applied <= self.applied || Arc::ptr_eq(image, &self.counted) {
@@ -105,8 +105,8 @@ impl Metadata {
         }
     }
 
-    /// Counts a reassignment when no replica is being added or removed any more. One that was
-    /// cancelled, or only reordered the replicas, does not count.
+    /// Counts a reassignment once it is complete. One that was canceled, or only reordered the
+    /// replicas, does not count.
     fn compare_replicas(&mut self, image: &Image, seen: &mut Vec<Fault>) {
         let sorted = |replicas: &[NodeId]| {
             let mut replicas = replicas.to_vec();
@@ -130,9 +130,8 @@ impl Metadata {
         self.moving.retain(|id, _| image.partition(*id).is_some());
     }
 
-    /// Counts elections and deletions of records by the answers to the admin client. An election
-    /// that changed nothing is answered with an error; a deletion counts if it has raised the log
-    /// start offset.
+    /// Counts elections and record deletions from the admin client's responses. An election that
+    /// changed nothing returns an error. A deletion counts if it raised the log start offset.
     pub fn answered(&mut self, outcome: &Outcome, world: &mut World<Process>) {
         let Outcome::Answered(response) = outcome else { return };
         if let Response::ElectLeaders(response) = &**response {
@@ -151,7 +150,7 @@ impl Metadata {
     }
 }
 
-/// The partitions that both images have, as each has them.
+/// Returns the old and new state of each partition that is in both images.
 fn side_by_side<'a>(
     old: &'a Image,
     new: &'a Image,
@@ -165,8 +164,8 @@ fn side_by_side<'a>(
     })
 }
 
-/// Counts a controlled shutdown if it was complete: the controller no longer has the broker as
-/// active, and the broker has left its clean shutdown file.
+/// Counts a controlled shutdown if it completed: the controller no longer lists the broker as
+/// active, and the broker wrote its clean shutdown file.
 pub fn count_shutdown(process: ProcessId, cluster: &Cluster, world: &mut World<Process>) {
     let Some(node) = cluster.node(process) else { return };
     let Some((_, image)) = newest_image(world, cluster) else { return };

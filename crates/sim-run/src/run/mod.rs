@@ -1,25 +1,26 @@
-//! One run: a simulated world, the clients in it, the faults, and the checkers.
+//! One run: a simulated world with its clients, faults and checkers.
 //!
-//! A run is plain data: a clone of it is a fork that goes on by itself. Three files may change all
-//! of it: this one goes from event to event, `phase` leads through boot, faults, healing and drain,
-//! and `act` carries out actions. The others change only their own part, or only read ([`Judge`],
-//! [`Evaluator`]). Commands choose what is observed (`watch`).
+//! A run is plain data, so a clone is an independent fork. Three modules can modify all of it: this
+//! one steps through events, `phase` drives boot, faults, healing and drain, and `act` executes
+//! actions. The other modules modify only their own part, or only read ([`Judge`], [`Evaluator`]).
+//! Commands select what is observed through [`Watch`].
 
-mod account;
 mod act;
+mod action_filter;
 mod boot;
 mod chance;
 mod chronicle;
 mod clients;
 mod decision;
-mod deeds;
+mod delivery_report;
 pub mod diagram;
 mod disks;
 mod evaluate;
 mod flight;
+mod guarantees;
 mod held;
-pub mod holes;
 mod judge;
+pub mod known_issues;
 mod line;
 mod links;
 mod metadata;
@@ -27,7 +28,6 @@ mod names;
 mod narrate;
 mod phase;
 mod processes;
-mod promises;
 mod recording;
 mod recover;
 mod refused;
@@ -47,22 +47,25 @@ use seedlog::time::{Duration, Instant, millis};
 use seedlog_sim_cluster::cluster::{self, Cluster, Process, Timer, View};
 use seedlog_sim_cluster::scenario::script::{Action, Condition, ProcessAct, Role};
 use seedlog_sim_cluster::scenario::{Error, Scenario};
-use seedlog_sim_conformance::Conduct;
+use seedlog_sim_conformance::Conformance;
 use seedlog_sim_world::{Fault, Lifecycle, ProcessId, Seed, Stepped, World};
 
-use crate::delivery::Account;
+use crate::delivery::DeliveryReport;
 use crate::fault::{Faults, Survivors};
 use crate::workload::Workload;
 
+use action_filter::ActionFilter;
+pub use action_filter::{Size, Spare};
 pub use chronicle::Chronicle;
 pub use decision::Decisions;
-use deeds::Deeds;
-pub use deeds::{Size, Spare};
 pub use diagram::Diagram;
 use disks::Disks;
 pub use evaluate::Evaluator;
 use held::HeldMessages;
 pub use judge::Judge;
+/// Former name of [`known_issues`].
+#[doc(hidden)]
+pub use known_issues as holes;
 pub use line::{Line, Moment, mentions};
 use links::LinkFaults;
 use metadata::Metadata;
@@ -73,17 +76,21 @@ pub use report::{Finding, Report, Verdict, shell_word};
 pub use script::Script;
 pub use story::Story;
 pub use trace::{Format, Trace, shorten};
-pub use watch::{Marks, Watch};
+/// Former name of [`Coverage`].
+#[doc(hidden)]
+pub use watch::Coverage as Marks;
+pub use watch::{Coverage, Watch};
 
-/// Why a run ended before its time.
+/// Why a run ended early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
     Violated,
-    /// The run did not get to what it is about: no boot, or a script that could not go on.
+    /// The run did not reach the state that it tests: the cluster did not boot, or the script could
+    /// not continue.
     Undecided(String),
 }
 
-/// The broken promises that no checker reports, and why the run stopped early.
+/// The violations found outside the checkers, and why the run stopped early.
 #[derive(Clone, Debug, Default)]
 pub struct Ending {
     pub findings: Vec<Finding>,
@@ -106,17 +113,17 @@ pub struct Run {
     disks: Disks,
     shutdowns: Shutdowns,
     script: Script,
-    deeds: Deeds,
+    action_filter: ActionFilter,
     phase: Phase,
     ending: Ending,
 }
 
 /// How long a process that stopped itself stays down.
-const SUPERVISOR: Duration = Duration::from_secs(1);
+const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Constructors, and views of the state.
 impl Run {
-    /// Why the run could not go on, if it was given up.
+    /// Returns why the run was abandoned as undecided, if it was.
     pub fn given_up(&self) -> Option<&str> {
         if let Some(Stop::Undecided(why)) = &self.ending.stop { Some(why) } else { None }
     }
@@ -125,19 +132,19 @@ impl Run {
         !matches!(self.phase, Phase::Boot { .. })
     }
 
-    /// A run at its beginning, with all checkers or with none.
+    /// Creates a run before its first event, with all checkers or with none.
     #[must_use]
     pub fn new(scenario: &Arc<Scenario>, seed: u64, with_checkers: bool) -> Self {
         let seed = Seed(seed);
         let scenario = scenario.drawn_by(seed);
         let (mut world, cluster) = cluster::build(&scenario, seed);
         Timer::Boot.set(&mut world, Instant::ZERO);
-        let checkers = with_checkers.then(|| promises::checkers(&scenario, &cluster));
-        let account = with_checkers.then(|| Account::new(&scenario, &cluster));
+        let checkers = with_checkers.then(|| guarantees::checkers(&scenario, &cluster));
+        let account = with_checkers.then(|| DeliveryReport::new(&scenario, &cluster));
         let config = cluster::world_config(&scenario);
         let mut watch = Watch::new(&cluster, checkers, account);
-        watch.conduct =
-            (with_checkers && scenario.conduct).then(|| Conduct::new(&scenario, &world));
+        watch.conformance =
+            (with_checkers && scenario.conduct).then(|| Conformance::new(&scenario, &world));
         Run {
             workload: Workload::new(&scenario, &cluster, seed),
             world,
@@ -150,7 +157,7 @@ impl Run {
             disks: Disks::new(config.disk, &cluster),
             shutdowns: Shutdowns::default(),
             script: Script::new(&scenario.steps),
-            deeds: Deeds::default(),
+            action_filter: ActionFilter::default(),
             phase: Phase::BEGIN,
             ending: Ending::default(),
             cluster,
@@ -158,11 +165,11 @@ impl Run {
         }
     }
 
-    /// A run that carries out the decisions of a recording instead of drawing its own. With
-    /// `delays`, the usual delays of messages and disks are drawn from that seed.
+    /// Creates a run that replays the decisions of a recording instead of drawing its own. With
+    /// `delays`, normal network and disk delays are drawn from that seed.
     ///
     /// # Errors
-    /// If the recorded scenario can no longer be parsed.
+    /// Fails if the recorded scenario cannot be parsed.
     pub fn replaying(recording: Recording, delays: Option<u64>) -> Result<Run, Error> {
         let scenario = recording.scenario()?;
         let mut run = Run::new(&Arc::new(scenario), recording.seed, true);
@@ -181,28 +188,28 @@ impl Run {
         Ok(run)
     }
 
-    /// Starts to record decisions, for a [`Recording`].
+    /// Starts recording decisions for a [`Recording`].
     pub fn record(&mut self) {
         self.decisions.record();
         self.world.record_chances();
     }
 
-    /// The same run without some of its faults.
+    /// Returns the same run with the selected faults suppressed.
     #[must_use]
     pub fn spared(mut self, spare: Spare) -> Run {
-        self.deeds.spare = spare;
+        self.action_filter.spare = spare;
         self.spare_messages();
         self
     }
 
-    /// What befalls single messages is a fault too.
+    /// Disables message faults if all remaining faults are suppressed.
     fn spare_messages(&mut self) {
-        if self.deeds.spare == Spare::Rest {
+        if self.action_filter.spare == Spare::Rest {
             self.links.calm(&mut self.world);
         }
     }
 
-    /// How much was done so far.
+    /// Returns the number of faults and client operations so far.
     #[must_use]
     pub fn size(&self) -> Size {
         use Fault::{Break, Corrupt, Delay, Duplicate, Loss, Reorder};
@@ -210,11 +217,11 @@ impl Run {
         let of_messages: u64 =
             of_messages.map(|it| self.world.delivered_faults().get(it)).iter().sum();
         let sent: u64 = self.workload.producers.iter().map(|producer| producer.totals.sent).sum();
-        let faults = u64::try_from(self.deeds.faults).expect("a count fits");
-        Size { faults: faults + of_messages, operations: self.deeds.operations + sent }
+        let faults = u64::try_from(self.action_filter.faults).expect("a count fits");
+        Size { faults: faults + of_messages, operations: self.action_filter.operations + sent }
     }
 
-    /// How many of the recorded decisions have been carried out.
+    /// Returns the number of recorded decisions replayed so far.
     #[must_use]
     pub fn replayed(&self) -> u64 {
         self.decisions.replayed() + self.world.chances_taken()
@@ -230,7 +237,7 @@ impl Run {
         self.ending.stop.is_some() || self.phase == Phase::Over
     }
 
-    /// The cluster as seen from outside.
+    /// Returns an external view of the cluster.
     #[must_use]
     pub fn view(&self) -> View<'_> {
         self.metadata.view(&self.scenario, &self.world, &self.watch)
@@ -251,7 +258,7 @@ impl Run {
         }
     }
 
-    /// Evaluates the expressions of a script against the current state.
+    /// Returns an evaluator for script expressions against the current state.
     #[must_use]
     pub fn evaluator(&self) -> Evaluator<'_> {
         Evaluator {
@@ -262,13 +269,13 @@ impl Run {
         }
     }
 
-    /// The same, with the newest metadata.
+    /// Refreshes the metadata, and returns an evaluator for script expressions.
     pub fn now(&mut self) -> Evaluator<'_> {
         self.refresh_metadata();
         self.evaluator()
     }
 
-    /// Whether that is true now.
+    /// Returns whether a condition is currently true.
     pub fn holds(&mut self, condition: &Condition) -> bool {
         self.now().holds(condition)
     }
@@ -278,21 +285,21 @@ impl Run {
         millis(self.world.now().since(Instant::ZERO))
     }
 
-    /// The result, once the run is over.
+    /// Builds the report. Call it when the run is over.
     #[must_use]
     pub fn report(&self) -> Report {
         self.judge().report(&self.ending)
     }
 }
 
-/// From event to event.
+/// The event loop.
 impl Run {
     /// Runs to the end.
     pub fn finish_all(&mut self) {
         while self.step() {}
     }
 
-    /// Delivers one event and does what follows from it. False once the run is over.
+    /// Delivers one event and handles its consequences. Returns false once the run is over.
     pub fn step(&mut self) -> bool {
         if self.is_over() {
             return false;
@@ -300,7 +307,7 @@ impl Run {
         match self.world.step(&mut self.watch) {
             Stepped::Delivered(_) => {}
             Stepped::Control(timer) => self.timer(Timer::decode(timer)),
-            Stepped::Idle => self.give_up("nothing is left to happen".into()),
+            Stepped::Idle => self.give_up("the event queue is empty".into()),
         }
         self.react();
         if self.watch.coordinators.has_news() || !self.watch.cues.is_empty() {
@@ -319,7 +326,7 @@ impl Run {
         !self.is_over()
     }
 
-    /// Tells the faults that wait for a state what the last step has brought about.
+    /// Notifies the faults that wait for a trigger of the state changes in the last step.
     #[cold]
     fn cue_faults(&mut self) {
         for transition in self.watch.coordinators.take_transitions(&self.metadata.image) {
@@ -357,22 +364,22 @@ impl Run {
             Timer::Supervise(process) => self.supervise(process),
             Timer::Client(process) => {
                 self.workload.timer(&mut self.world, process);
-                // At once: the run may end before anybody is answered.
+                // Do this now, because the run may end before the next call returns.
                 self.serve_clients();
             }
         }
     }
 
-    /// Tells the applications what the last step did to processes and calls.
+    /// Notifies the workload of the process changes and call results of the last step.
     #[inline]
     fn react(&mut self) {
         while !self.watch.changes.is_empty() || !self.watch.returned.is_empty() {
-            self.tell_workload();
+            self.notify_workload();
         }
     }
 
     #[inline(never)]
-    fn tell_workload(&mut self) {
+    fn notify_workload(&mut self) {
         for (process, change) in std::mem::take(&mut self.watch.changes) {
             self.workload.lifecycle(&mut self.world, &self.cluster, process, change);
             if change == Lifecycle::Halted {
@@ -396,18 +403,18 @@ impl Run {
     #[cold]
     fn halted(&mut self, process: ProcessId) {
         metadata::count_shutdown(process, &self.cluster, &mut self.world);
-        // A script restarts what it has shut down itself. A producer halts without a script: to
-        // replace a client that can no longer be used.
+        // A script restarts the processes that it shut down. A producer also halts by itself, to
+        // replace a client that is no longer usable.
         if self.script.is_empty() || self.cluster.who(process).role == Role::Producer {
-            let at = self.world.now() + SUPERVISOR;
+            let at = self.world.now() + RESTART_DELAY;
             Timer::Supervise(process).set(&mut self.world, at);
         }
     }
 
-    /// A process that stopped itself is started again, as an init system would.
+    /// Restarts a process that stopped itself, as an init system would.
     fn supervise(&mut self, process: ProcessId) {
         let is_wanted = match self.faults.are_active {
-            // A recording has these starts in it.
+            // A recording already contains these restarts.
             true => !self.faults.is_affected(process) && !self.decisions.is_replaying(),
             false => self.faults.core.contains(&process),
         };
@@ -417,13 +424,13 @@ impl Run {
         }
     }
 
-    /// Sets the timers that clients asked for, tells the checkers what clients did, and ends the
-    /// clients that have closed.
+    /// Sets the timers that clients requested, forwards client events to the checkers, and stops
+    /// the clients that have closed.
     fn serve_clients(&mut self) {
         for (process, at) in std::mem::take(&mut self.workload.timers) {
             Timer::Client(process).set(&mut self.world, at);
         }
-        self.tell_checkers();
+        self.notify_checkers();
         for process in std::mem::take(&mut self.workload.closing) {
             self.world.quit(process, &mut self.watch);
         }
@@ -433,8 +440,8 @@ impl Run {
         }
     }
 
-    fn tell_checkers(&mut self) {
-        self.watch.tell(&mut self.workload.events, self.world.now());
+    fn notify_checkers(&mut self) {
+        self.watch.forward_all(&mut self.workload.events, self.world.now());
     }
 
     fn refresh_metadata(&mut self) {
@@ -446,8 +453,9 @@ impl Run {
         self.ending.stop = Some(Stop::Undecided(why));
     }
 
-    /// Ends the run: one of the [`PROMISES`](seedlog_sim_cluster::scenario::require::PROMISES) that no checker
-    /// watches was broken.
+    /// Ends the run with a violation of one of the
+    /// [`RUN_INVARIANTS`](seedlog_sim_cluster::scenario::require::RUN_INVARIANTS), which no
+    /// checker covers.
     fn violate(&mut self, code: &str, name: &str, claim: &str, detail: String) {
         self.ending.findings.push(Finding {
             code: code.into(),
@@ -455,6 +463,7 @@ impl Run {
             claim: claim.into(),
             at_ms: self.simulated_ms(),
             event: self.world.events(),
+            subject: seedlog_sim_check::Subject::from_text(&detail),
             detail,
         });
         self.ending.stop = Some(Stop::Violated);

@@ -1,4 +1,5 @@
-//! A run's life: the cluster boots, faults rage, a core heals and has to make progress.
+//! The phases of a run: the cluster boots, faults are injected, then a core of servers heals and
+//! must make progress.
 
 use seedlog::event::AstrayNote;
 use seedlog::ids::{CallId, NodeId};
@@ -15,15 +16,15 @@ use super::{Run, processes};
 use crate::fault::draw_order;
 use crate::workload::{ProducerClient, created};
 
-/// Where a run is in its life.
+/// The current phase of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Servers start; topics are made.
+    /// Servers start, and topics are created.
     Boot {
         until: Instant,
         topics: Topics,
     },
-    /// Faults and scripts.
+    /// Faults are injected, and the script runs.
     Safety {
         until: Instant,
     },
@@ -32,11 +33,11 @@ pub enum Phase {
         until: Instant,
         probes: Probes,
     },
-    /// Clients work, and the cluster has to become calm.
+    /// The stabilization phase: clients keep working, and the cluster must become stable.
     Calm {
         until: Instant,
     },
-    /// Producers have stopped; consumers read to the end.
+    /// Producers have stopped, and consumers read to the end.
     Drain {
         until: Instant,
     },
@@ -44,7 +45,7 @@ pub enum Phase {
 }
 
 impl Phase {
-    /// Before anything has started.
+    /// The phase before the first event.
     pub(super) const BEGIN: Phase = Phase::Boot { until: Instant::FAR, topics: Topics::NotYet };
 }
 
@@ -55,23 +56,24 @@ pub enum Topics {
     Made,
 }
 
-/// Records that prove progress: one to each partition, again until each is acknowledged.
+/// The state of the probe records that demonstrate progress. One is sent to each partition,
+/// repeatedly, until each has acknowledged one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probes {
     /// [`crate::workload::Workload::advance`] when the phase began.
     pub(super) before: Vec<Vec<i64>>,
-    /// [`crate::workload::Workload::answered`] then.
+    /// [`crate::workload::Workload::answered`] when the phase began.
     pub(super) answered: Vec<Vec<i64>>,
     next: Instant,
 }
 
-/// How often conditions are checked that can come true without an event.
+/// The polling interval for conditions that can become true without an event.
 pub const TICK: Duration = Duration::from_millis(50);
-/// Between two rounds of probes.
+/// The interval between two rounds of probes.
 const PROBE: Duration = Duration::from_secs(2);
 
 impl Run {
-    /// Begins: servers and the admin client start.
+    /// Starts the servers and the admin client.
     pub(super) fn boot(&mut self) {
         for process in self.cluster.servers() {
             set_clock(process, &self.scenario.clock, &mut self.world);
@@ -84,7 +86,7 @@ impl Run {
         Timer::Tick.set(&mut self.world, now + TICK);
     }
 
-    /// Checks whether the phase is over, and goes on to the next.
+    /// Advances to the next phase if the current one is over.
     pub(super) fn tick(&mut self) {
         self.refresh_metadata();
         let now = self.world.now();
@@ -101,7 +103,7 @@ impl Run {
                 }
             }
             Phase::Liveness { until, probes } => self.tick_liveness(until, probes),
-            Phase::Calm { until } => self.tick_calm(until),
+            Phase::Calm { until } => self.tick_stabilization(until),
             Phase::Drain { until } => self.tick_drain(until),
             Phase::Over => return,
         }
@@ -131,7 +133,7 @@ impl Run {
         if self.world.now() >= until {
             let why = match next {
                 Topics::Made => not_served(self.view()).unwrap_or_default(),
-                Topics::NotYet | Topics::Asked(_) => "the topics were not made".to_string(),
+                Topics::NotYet | Topics::Asked(_) => "the topics were not created".to_string(),
             };
             return self.give_up(format!("the cluster did not boot: {why}"));
         }
@@ -143,10 +145,10 @@ impl Run {
             chronicle.booted();
         }
         let network = draw_network(&self.scenario, &mut self.world);
-        let doubles = network.duplicate.numerator > 0;
+        let duplicates = network.duplicate.numerator > 0;
         self.links.set_usual(network, &mut self.world);
         self.spare_messages();
-        if doubles
+        if duplicates
             && self.scenario.producer.max_in_flight > 1
             && let Some(checkers) = &mut self.watch.checkers
         {
@@ -167,8 +169,8 @@ impl Run {
         }
     }
 
-    /// Lets random faults and sends go on for that long at most. Then the cluster heals, and is
-    /// judged as at the end of any run.
+    /// Limits random faults and sends to at most `time` from now. The cluster then heals, and the
+    /// usual end-of-run checks apply.
     pub fn heal_within(&mut self, time: Duration) {
         if let Phase::Safety { until } = &mut self.phase {
             *until = (*until).min(self.world.now() + time);
@@ -216,14 +218,15 @@ impl Run {
         let now = self.world.now();
         let Some(missing) = self.judge().no_progress(&probes) else {
             self.phase = Phase::Drain { until };
-            return self.begin_calm();
+            return self.begin_stabilization();
         };
         if now >= until {
             return self.stuck(missing);
         }
         self.widen_core(until);
         if now >= probes.next {
-            // Producers may wait for a partition without a leader, so its election waits for none.
+            // Producers may be blocked on a leaderless partition, so elect a leader even if no
+            // producer is free.
             let (has_probed, has_elected) = (self.send_probes(), self.lead_abandoned());
             if has_probed || has_elected {
                 probes.next = now + PROBE;
@@ -232,9 +235,9 @@ impl Run {
         self.phase = Phase::Liveness { until, probes };
     }
 
-    /// Heals a broker that was left out, if a partition has come to need it: what was under way
-    /// when the core was chosen may have cost the others their places. They have half of the time
-    /// for progress, which ends at `until`, to do without it.
+    /// Adds a broker to the core if a partition turns out to need it. Requests that were in flight
+    /// when the core was chosen may have removed the other replicas from the ISR. This applies only
+    /// in the second half of the liveness phase, which ends at `until`.
     fn widen_core(&mut self, until: Instant) {
         if until.since(self.world.now()) >= self.scenario.phases.liveness / 2 {
             return;
@@ -246,22 +249,23 @@ impl Run {
         }
     }
 
-    fn begin_calm(&mut self) {
+    fn begin_stabilization(&mut self) {
         let (now, phases) = (self.world.now(), self.scenario.phases);
         let is_whole = self.faults.gone.is_empty() && self.faults.data_loss.lost_voters.is_empty();
-        if let Some(conduct) =
-            self.watch.conduct.as_mut().filter(|_| is_whole && !phases.calm.is_zero())
+        if let Some(conformance) =
+            self.watch.conformance.as_mut().filter(|_| is_whole && !phases.calm.is_zero())
         {
-            conduct.unrest = Some((now, String::new()));
+            conformance.unrest = Some((now, String::new()));
             let (on, is_replay) = (self.scenario.workload.automatic, self.decisions.is_replaying());
             self.workload.set_sending(on, is_replay, &mut self.world);
             self.phase = Phase::Calm { until: now + phases.liveness + phases.calm };
         }
     }
 
-    fn tick_calm(&mut self, until: Instant) {
+    fn tick_stabilization(&mut self, until: Instant) {
         let (now, phases) = (self.world.now(), self.scenario.phases);
-        let last = self.watch.conduct.as_ref().and_then(|conduct| conduct.unrest.clone());
+        let last =
+            self.watch.conformance.as_ref().and_then(|conformance| conformance.unrest.clone());
         let last = last.filter(|(at, _)| now.since(*at) < phases.calm).map(|(_, what)| what);
         let unrest = last.or_else(|| unsettled(self.view()));
         if unrest.is_some() && now < until {
@@ -271,7 +275,8 @@ impl Run {
             let (calm, within) = (print_duration(phases.calm), print_duration(phases.liveness));
             checkers.expect(Check::Calm, unrest.is_none(), || {
                 format!(
-                    "no {calm} were calm within {within}; in the end {}",
+                    "the cluster was not stable for {calm} at any time within {within}; last \
+                     problem: {}",
                     unrest.unwrap_or_default()
                 )
             });
@@ -280,8 +285,8 @@ impl Run {
         self.phase = Phase::Drain { until: now + phases.liveness };
     }
 
-    /// Sends one record to each partition that can acknowledge it, from a producer that is free.
-    /// False if no producer is.
+    /// Sends one record from a free producer to each partition that can acknowledge it. Returns
+    /// false if no producer is free.
     fn send_probes(&mut self) -> bool {
         let (judge, written) = (self.judge(), &self.scenario.workload.topics);
         let takes =
@@ -301,12 +306,13 @@ impl Run {
         if in_transaction {
             self.workload.wait_to_send(producer, &mut self.world);
         }
-        self.tell_checkers();
+        self.notify_checkers();
         true
     }
 
-    /// Elects a leader uncleanly, as an operator would, where a partition has neither leader nor
-    /// ISR nor ELR. A change of min.insync.replicas clears the ELR (KIP-966). False if none is so.
+    /// Triggers an unclean election, as an operator would, for each partition without a leader, ISR
+    /// or ELR. A change of `min.insync.replicas` clears the ELR (KIP-966). Returns false if there
+    /// is no such partition.
     fn lead_abandoned(&mut self) -> bool {
         let view = self.view();
         let is_abandoned = |part: &Part| {
@@ -317,24 +323,24 @@ impl Run {
         };
         let mut abandoned = view.partitions_with_grown();
         abandoned.retain(is_abandoned);
-        // Here it is a repair, which a run without faults needs too.
-        let spare = std::mem::take(&mut self.deeds.spare);
+        // This election is a repair, so it must not be suppressed like a fault.
+        let spare = std::mem::take(&mut self.action_filter.spare);
         for part in &abandoned {
             self.perform(&Action::Elect(part.clone(), true));
         }
-        self.deeds.spare = spare;
+        self.action_filter.spare = spare;
         !abandoned.is_empty()
     }
 
-    /// Reports a lack of progress; as a hanging transaction if there is one, since that explains
-    /// it.
+    /// Reports a lack of progress. If a transaction is hanging, reports that instead, because it is
+    /// the cause.
     fn stuck(&mut self, mut missing: String) {
         let (lasts, due) = (self.scenario.phases.liveness, self.scenario.recovery_time());
         if lasts < due {
             let (lasts, due) = (print_duration(lasts), print_duration(due));
             missing += &format!(
-                " (within the {lasts} of phases.liveness; the timeouts in force may take {due}, \
-                 which it is when left out)"
+                " (within phases.liveness = {lasts}; the configured timeouts can take {due}, \
+                 which is the default)"
             );
         }
         let can_end = self.survivors().can_end_transactions();
@@ -349,7 +355,8 @@ impl Run {
         }
     }
 
-    /// Reports an application that emits to a topic that does not exist: it would wait for ever.
+    /// Reports an application that emits to a topic that does not exist, because it would wait
+    /// forever.
     #[cold]
     pub(super) fn judge_undeliverable(&mut self) {
         let Some(note) = self.watch.apps.astray.take() else { return };
@@ -361,8 +368,8 @@ impl Run {
         let name = app.map_or(&*note.group, |app| &*app.name);
         let AstrayNote { topic, partition, offset, to, .. } = &note;
         let detail = format!(
-            "the {name} emits for {topic}-{partition} offset {offset} to topic {to:?}, which does \
-             not exist: that record will never be done"
+            "application {name} emits a record for {topic}-{partition} offset {offset} to topic \
+             {to:?}, which does not exist, so processing can never finish"
         );
         self.violate("L0", "Progress", PROGRESS, detail);
     }
@@ -381,10 +388,10 @@ impl Run {
             return;
         }
         if self.world.now() >= until {
-            let pending = || format!("{pending} sends have no answer");
+            let pending = || format!("{pending} sends are still pending");
             return self.stuck(missing.unwrap_or_else(pending));
         }
-        // Probes need no group coordinator, so only readers may miss its broker.
+        // Probes need no group coordinator, so a missing coordinator shows only in this phase.
         self.widen_core(until);
     }
 
@@ -406,6 +413,5 @@ impl Run {
     }
 }
 
-const PROGRESS: &str = "once a large enough core is healthy, partitions have leaders and whole \
-                        ISRs, sends are acknowledged, and consumers and applications read \
-                        everything";
+const PROGRESS: &str = "once enough servers are healthy, partitions have leaders and full ISRs, \
+                        sends are acknowledged, and consumers and applications read all records";

@@ -1,4 +1,4 @@
-//! What actions do to processes.
+//! Applies actions to processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -53,15 +53,15 @@ pub fn reset(process: ProcessId, world: &mut World<Process>) {
 pub struct Shutdowns {
     /// The number of shutdowns so far, which is the call id of the latest.
     begun: u64,
-    /// The incarnation that shuts down, or did so last.
+    /// For each process, the incarnation that is shutting down or did so last.
     last: BTreeMap<ProcessId, u32>,
     /// Processes to start as soon as they are down.
     start_next: BTreeSet<ProcessId>,
 }
 
 impl Shutdowns {
-    /// Controlled where the process knows how (brokers, applications, members of a group),
-    /// otherwise a crash.
+    /// Starts a controlled shutdown of a broker, application or group member. Crashes any other
+    /// process.
     pub fn begin(
         &mut self,
         process: ProcessId,
@@ -88,7 +88,8 @@ impl Shutdowns {
         }
     }
 
-    /// Starts a process, or lets it end its shutdown first, as an init system does.
+    /// Starts a process. If it is shutting down, waits for that to finish first, as an init system
+    /// does.
     pub fn start(&mut self, process: ProcessId, world: &mut World<Process>, watch: &mut Watch) {
         let is_ending = self.last.get(&process) == Some(&world.incarnation(process));
         if is_ending && world.is_up(process) && !world.is_paused(process) {
@@ -98,7 +99,7 @@ impl Shutdowns {
         }
     }
 
-    /// Starts those that were to start and are down by now.
+    /// Starts the processes whose start was waiting for their shutdown.
     #[inline]
     pub fn go_on(&mut self, world: &mut World<Process>, watch: &mut Watch) {
         if !self.start_next.is_empty() {
@@ -114,7 +115,7 @@ impl Shutdowns {
         };
         let over: Vec<ProcessId> = self.start_next.extract_if(.., is_over).collect();
         for process in over {
-            // Somebody else may have started it.
+            // Another action may have started it already.
             if !world.is_up(process) {
                 world.start(process, watch);
             }

@@ -22,22 +22,23 @@ pub struct Recording {
     pub overrides: Vec<String>,
     /// The settings that the seed drew.
     pub drawn: Vec<(String, String)>,
-    /// Used for what is not recorded: the usual delays, and the random numbers of processes.
+    /// The seed for everything that is not recorded: normal delays and the random numbers of
+    /// processes.
     pub seed: u64,
-    /// Where the usual delays come from, if not from that seed: each moment has its own
-    /// ([`set_timed_delays`](seedlog_sim_world::World::set_timed_delays)).
+    /// A separate seed for time-based delays, if any. See
+    /// [`set_timed_delays`](seedlog_sim_world::World::set_timed_delays).
     pub delays: Option<u64>,
-    /// Whether faults were limited to what the cluster survives.
+    /// Whether the fault budget was enabled.
     pub atlas_on: bool,
     /// Faults and sends.
     pub decisions: Vec<(Instant, Action)>,
-    /// What happened to single messages, disks and records.
+    /// The random outcomes for single messages, disks and records.
     pub chances: Arc<Chances>,
     /// Digests, each with the number of events up to it.
     pub checkpoints: Vec<(u64, String)>,
     /// The name of the verdict.
     pub verdict: String,
-    /// The codes of the promises that were broken, each once.
+    /// The codes of the violated invariants, without duplicates.
     pub broken: Vec<String>,
     pub digest: String,
     pub events: u64,
@@ -50,24 +51,24 @@ fn quoted(text: &str) -> String {
 }
 
 impl Recording {
-    /// Whether a text is one, and no scenario.
+    /// Returns whether a text is a recording rather than a scenario.
     #[must_use]
     pub fn is_one(text: &str) -> bool {
         text.lines().next() == HEADING.lines().next()
     }
 
-    /// Who takes part.
+    /// Returns the processes of the recorded run.
     ///
     /// # Panics
-    /// If its scenario cannot be parsed, although a run was made from it.
+    /// Panics if the recorded scenario cannot be parsed.
     #[must_use]
     pub fn cluster(&self) -> Cluster {
         let scenario = Scenario::parse(&self.file, &self.text, &self.overrides);
-        Cluster::of(&scenario.expect("a run was made from it"))
+        Cluster::of(&scenario.expect("the scenario was parsed before"))
     }
 
-    /// What was decided, for people: each fault and operation with its time, then what happened to
-    /// single messages.
+    /// Formats the decisions for display: each fault and operation with its time, then the message
+    /// faults.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let decisions = self.decisions.iter().map(|(at, act)| {
@@ -79,7 +80,7 @@ impl Recording {
         decisions.chain(chance::lines(&chances, &self.cluster())).collect()
     }
 
-    /// How many decisions it holds.
+    /// Returns the number of recorded decisions.
     #[must_use]
     pub fn len(&self) -> u64 {
         u64::try_from(self.decisions.len() + self.chances.len()).expect("a count fits")
@@ -90,10 +91,10 @@ impl Recording {
         self.len() == 0
     }
 
-    /// The scenario as the run drew it.
+    /// Returns the scenario with the values that the run drew.
     ///
     /// # Errors
-    /// If it can no longer be parsed.
+    /// Fails if the recorded scenario cannot be parsed.
     pub fn scenario(&self) -> Result<Scenario, Error> {
         let mut scenario = Scenario::parse(&self.file, &self.text, &self.overrides)?;
         scenario.fix(&self.drawn).map_err(|what| Error {
@@ -105,10 +106,10 @@ impl Recording {
         Ok(scenario)
     }
 
-    /// The file's text.
+    /// Serializes the recording as TOML.
     ///
     /// # Panics
-    /// If its scenario cannot be parsed, although a run was made from it.
+    /// Panics if the recorded scenario cannot be parsed.
     #[must_use]
     pub fn print(&self) -> String {
         let cluster = self.cluster();
@@ -139,10 +140,10 @@ impl Recording {
         out
     }
 
-    /// Reads a recorded run.
+    /// Parses a recording.
     ///
     /// # Errors
-    /// What is wrong with it, and where.
+    /// Returns the first problem and its location.
     pub fn parse(file: &str, text: &str) -> Result<Recording, Error> {
         let text = Text::parse(file, text, &[])?;
         let mut root = Table::root(&text);
@@ -154,7 +155,8 @@ impl Recording {
         let (scenario_file, scenario_text) = (string("file")?, string("text")?);
         let (seed, verdict, digest) = (string("seed")?, string("verdict")?, string("digest")?);
         let number = |root: &Table<'_>, key: &'static str, text: &str| {
-            let wrong = |_| root.error(key, root.place(), "is no number", "record the run again");
+            let wrong =
+                |_| root.error(key, root.place(), "is not a number", "record the run again");
             text.parse::<u64>().map_err(wrong)
         };
         let seed = number(&root, "seed", &seed)?;
@@ -194,7 +196,7 @@ impl Recording {
     }
 }
 
-/// Writes an array of strings, each on its line.
+/// Writes an array of strings, one per line.
 fn array(out: &mut String, key: &str, lines: impl Iterator<Item = String>) {
     let _ = writeln!(out, "{key} = [");
     for line in lines {

@@ -1,4 +1,4 @@
-//! What a run does after a crash point: the process starts again, and the cluster heals.
+//! Continues a run after a crash point: the process restarts, and the cluster heals.
 
 use std::sync::Arc;
 
@@ -8,9 +8,9 @@ use seedlog_sim_world::Crashed;
 use super::{Phase, Run, Script, Spare, processes};
 
 impl Run {
-    /// Starts the process again. Clients go on for that long, without a script and without new
-    /// faults. Then everybody is healed, and judged as at the end of any run. If the crash was more
-    /// than the cluster is meant to survive, only safety counts.
+    /// Restarts the crashed process. Clients continue for `time`, without a script or new faults.
+    /// Then all processes heal, and the usual end-of-run checks apply. If the crash exceeded the
+    /// fault budget, only safety is checked.
     pub fn recover(&mut self, crashed: &Crashed, time: Duration) {
         self.refresh_metadata();
         let survives = self.survivors().survive(crashed);
@@ -18,7 +18,7 @@ impl Run {
         let scenario = Arc::make_mut(&mut self.scenario);
         (scenario.atlas.brokers, scenario.atlas.controllers) = (0, 0);
         scenario.phases.safety = time;
-        // Its own time may be just enough for the faults that it has planned.
+        // The scenario's own liveness time may only cover its planned faults.
         if !scenario.phases.liveness.is_zero() {
             scenario.phases.liveness = scenario.phases.liveness.max(scenario.recovery_time());
         }
@@ -26,7 +26,7 @@ impl Run {
             scenario.claims.clear();
         }
         self.script = Script::new(&[]);
-        self.deeds.spare = Spare::Rest;
+        self.action_filter.spare = Spare::Rest;
         if self.has_booted() {
             self.phase = Phase::Safety { until: self.world.now() + time };
         }

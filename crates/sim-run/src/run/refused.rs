@@ -1,16 +1,16 @@
-//! Finds the error in an answer to an application's client.
+//! Extracts the error code from a response to an application's client.
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Response;
 use seedlog::message::refusal::error_of;
 
-/// The first error of an answer to a member of a group, or to a producer.
+/// Returns the first error in a response to a group member or a producer.
 #[must_use]
 pub fn refused(response: &Response) -> Option<ErrorCode> {
-    worked(response)
-        .or_else(|| joined(response))
-        .or_else(|| committed(response))
-        .or_else(|| transacted(response))
+    data_error(response)
+        .or_else(|| membership_error(response))
+        .or_else(|| offset_error(response))
+        .or_else(|| transaction_error(response))
         .or_else(|| first([error_of(response)]))
 }
 
@@ -18,56 +18,56 @@ fn first(errors: impl IntoIterator<Item = ErrorCode>) -> Option<ErrorCode> {
     errors.into_iter().find(|error| !error.is_ok())
 }
 
-fn worked(response: &Response) -> Option<ErrorCode> {
-    if let Response::Produce(answer) = response {
-        first(answer.partitions.iter().map(|partition| partition.error))
-    } else if let Response::Fetch(answer) = response {
-        first([answer.error].into_iter().chain(answer.partitions.iter().map(|each| each.error)))
+fn data_error(response: &Response) -> Option<ErrorCode> {
+    if let Response::Produce(body) = response {
+        first(body.partitions.iter().map(|partition| partition.error))
+    } else if let Response::Fetch(body) = response {
+        first([body.error].into_iter().chain(body.partitions.iter().map(|each| each.error)))
     } else {
         None
     }
 }
 
-fn joined(response: &Response) -> Option<ErrorCode> {
-    if let Response::FindCoordinator(answer) = response {
-        first(answer.coordinators.iter().map(|found| found.error))
-    } else if let Response::JoinGroup(answer) = response {
-        first([answer.error])
-    } else if let Response::SyncGroup(answer) = response {
-        first([answer.error])
-    } else if let Response::Heartbeat(answer) = response {
-        first([answer.error])
-    } else if let Response::ConsumerGroupHeartbeat(answer) = response {
-        first([answer.error])
+fn membership_error(response: &Response) -> Option<ErrorCode> {
+    if let Response::FindCoordinator(body) = response {
+        first(body.coordinators.iter().map(|found| found.error))
+    } else if let Response::JoinGroup(body) = response {
+        first([body.error])
+    } else if let Response::SyncGroup(body) = response {
+        first([body.error])
+    } else if let Response::Heartbeat(body) = response {
+        first([body.error])
+    } else if let Response::ConsumerGroupHeartbeat(body) = response {
+        first([body.error])
     } else {
         None
     }
 }
 
-fn committed(response: &Response) -> Option<ErrorCode> {
-    if let Response::OffsetCommit(answer) = response {
-        first(answer.partitions.iter().map(|(_, _, error)| *error))
-    } else if let Response::OffsetFetch(answer) = response {
-        let of = answer.groups.iter().flat_map(|group| {
+fn offset_error(response: &Response) -> Option<ErrorCode> {
+    if let Response::OffsetCommit(body) = response {
+        first(body.partitions.iter().map(|(_, _, error)| *error))
+    } else if let Response::OffsetFetch(body) = response {
+        let of = body.groups.iter().flat_map(|group| {
             let partitions = group.partitions.iter().map(|partition| partition.error);
             [group.error].into_iter().chain(partitions)
         });
         first(of)
-    } else if let Response::TxnOffsetCommit(answer) = response {
-        first(answer.partitions.iter().map(|(_, _, error)| *error))
+    } else if let Response::TxnOffsetCommit(body) = response {
+        first(body.partitions.iter().map(|(_, _, error)| *error))
     } else {
         None
     }
 }
 
-fn transacted(response: &Response) -> Option<ErrorCode> {
-    if let Response::AddPartitionsToTxn(answer) = response {
-        let of = answer.transactions.iter().flat_map(|(_, partitions)| partitions);
-        first([answer.error].into_iter().chain(of.map(|(_, _, error)| *error)))
-    } else if let Response::AddOffsetsToTxn(answer) = response {
-        first([answer.error])
-    } else if let Response::EndTxn(answer) = response {
-        first([answer.error])
+fn transaction_error(response: &Response) -> Option<ErrorCode> {
+    if let Response::AddPartitionsToTxn(body) = response {
+        let of = body.transactions.iter().flat_map(|(_, partitions)| partitions);
+        first([body.error].into_iter().chain(of.map(|(_, _, error)| *error)))
+    } else if let Response::AddOffsetsToTxn(body) = response {
+        first([body.error])
+    } else if let Response::EndTxn(body) = response {
+        first([body.error])
     } else {
         None
     }

@@ -1,11 +1,11 @@
-//! The admin requests that actions stand for.
+//! Converts actions to admin requests.
 
 use std::sync::Arc;
 
 use seedlog::ids::{NodeId, Offset, TopicName, TopicRef};
 use seedlog::message::{Request, admin, offsets};
 use seedlog::time::Duration;
-use seedlog_sim_cluster::cluster::stray;
+use seedlog_sim_cluster::cluster::fuzz;
 use seedlog_sim_cluster::scenario::Topic;
 use seedlog_sim_cluster::scenario::script::{Action, NodeExpr, Number, Part};
 
@@ -14,7 +14,8 @@ use super::Evaluator;
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Evaluator<'_> {
-    /// None if the action needs no admin request, or names a process that does not exist now.
+    /// Returns the admin request for an action. Returns `None` if it needs none, or if an
+    /// expression matches no process.
     pub fn admin_request(&self, action: &Action) -> Option<Request> {
         let timeout = ADMIN_TIMEOUT;
         Some(match action {
@@ -55,7 +56,7 @@ impl Evaluator<'_> {
                 })
             }
             Action::SetConfig(topic, name, value) => set_config(topic, name, value.as_ref()),
-            Action::Tool(number) if *number >= stray::NUMBERS => stray::request(*number, self.view),
+            Action::Tool(number) if *number >= fuzz::NUMBERS => fuzz::request(*number, self.view),
             Action::Tool(number) => super::tool::request(*number, self.view),
             Action::Trim(part, to) => self.trim_request(part, to)?,
             Action::Process(..)
@@ -134,7 +135,7 @@ fn set_config(topic: &Arc<str>, name: &Arc<str>, value: Option<&Arc<str>>) -> Re
     })
 }
 
-/// Makes the topics of a scenario.
+/// Returns the request that creates the topics of a scenario.
 #[must_use]
 pub fn create_topics(topics: &[Topic]) -> Request {
     let topics = topics.iter().map(|topic| {

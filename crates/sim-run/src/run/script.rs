@@ -1,4 +1,4 @@
-//! Where a directed scenario is in its steps, and what it waits for.
+//! Tracks the current step of a scripted scenario and what it waits for.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,27 +11,27 @@ use seedlog_sim_world::World;
 use super::TICK;
 use super::evaluate::{BoundValue, Evaluator};
 
-/// Where a script is.
+/// The execution state of a script.
 #[derive(Clone, Debug)]
 pub struct Script {
     steps: Arc<[Step]>,
     at: usize,
-    /// When the current step began to wait: the end of the step before.
+    /// When the previous step ended and the current one began to wait.
     pub since: Instant,
     is_running: bool,
     bound: BTreeMap<String, BoundValue>,
 }
 
-/// What the step that waits does now.
+/// What the waiting step does next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepDue {
-    /// It goes on waiting.
+    /// It keeps waiting.
     Nothing,
     Act,
     Skip,
     /// The script ends here.
     End,
-    /// It has waited in vain, for this.
+    /// It timed out waiting for this condition.
     GiveUp(String),
 }
 
@@ -52,10 +52,10 @@ impl Script {
         self.bound.get(name).copied()
     }
 
-    /// A line with what its names stand for now.
+    /// Replaces the bound names in a line with their values.
     #[must_use]
     pub fn resolve(&self, mut line: String, cluster: &Cluster) -> String {
-        // Backwards: `$older` comes before `$old`.
+        // Use reverse order, so that `$older` is replaced before `$old`.
         for (name, value) in self.bound.iter().rev() {
             let value = match value {
                 BoundValue::Process(process) => cluster.who(*process).to_string(),
@@ -75,13 +75,13 @@ impl Script {
         self.steps.is_empty()
     }
 
-    /// Whether a step is waiting.
+    /// Returns whether a step is waiting.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.is_running
     }
 
-    /// All steps, and the place of the one that waits.
+    /// Returns all steps and the index of the waiting one.
     #[must_use]
     pub fn position(&self) -> (Arc<[Step]>, usize) {
         (Arc::clone(&self.steps), self.at)
@@ -97,7 +97,7 @@ impl Script {
         self.at = self.steps.len();
     }
 
-    /// Begins to wait for a step, and sets timers for the times that matter to it.
+    /// Starts waiting for a step, and sets timers for its delay and its timeout.
     pub fn wait_for(&mut self, step: usize, world: &mut World<Process>) {
         self.at = step;
         self.since = world.now();
@@ -114,8 +114,8 @@ impl Script {
         }
     }
 
-    /// Sets a timer to look at the conditions again, while a step waits: one on time can come true
-    /// without any event.
+    /// Sets a timer to reevaluate the waiting step's conditions, because a condition on time can
+    /// become true without any event.
     pub fn tick(&self, world: &mut World<Process>) {
         if self.is_running {
             let at = world.now() + TICK;
@@ -123,7 +123,7 @@ impl Script {
         }
     }
 
-    /// What a step does now, if it has waited since [`Script::since`].
+    /// Returns what a step that has waited since [`Script::since`] does now.
     #[must_use]
     pub fn due(&self, step: &Step, now: &Evaluator<'_>) -> StepDue {
         let (time, begin) = (now.view.world.now(), self.since + step.after);

@@ -1,9 +1,9 @@
-//! Runs are the same whenever they should be, and different whenever they should be.
+//! Tests the determinism, recording and verdicts of runs.
 
 mod apps;
 mod conformance;
-mod ever;
 mod faults;
+mod permanent;
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ fn scenario(more: &str) -> (Arc<Scenario>, String) {
          [[fault]]\nkind = \"crash\"\ntarget = \"server\"\nevery = \"500ms..2s\"\n\
          for = \"100ms..1s\"\n"
     );
-    let scenario = Scenario::parse("small.toml", &text, &[]).expect("a sound scenario");
+    let scenario = Scenario::parse("small.toml", &text, &[]).expect("the scenario is valid");
     (Arc::new(scenario), text)
 }
 
@@ -31,7 +31,7 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
 }
 
 #[test]
-fn a_fork_goes_on_as_its_original_would_and_leaves_it_alone() {
+fn a_fork_is_independent_and_identical_to_its_original() {
     let (scenario, _) = scenario("");
     let mut run = Run::new(&scenario, 5, true);
     for _ in 0..3_000 {
@@ -50,89 +50,89 @@ fn a_difference_is_found_at_its_first_event() {
     let (scenario, _) = scenario("");
     let run = Run::new(&scenario, 5, true);
     assert_eq!(first_difference(run.clone(), run.clone()), None);
-    let mut crooked = run.clone();
+    let mut skewed = run.clone();
     for _ in 0..500 {
-        crooked.step();
+        skewed.step();
     }
-    let event = crooked.world.events();
-    let mut straight = run;
-    while straight.world.events() < event {
-        straight.step();
+    let event = skewed.world.events();
+    let mut original = run;
+    while original.world.events() < event {
+        original.step();
     }
     let victim = ProcessId(3);
-    crooked.world.skew_clock(victim, 1_000_000);
-    let found = first_difference(straight, crooked);
+    skewed.world.skew_clock(victim, 1_000_000);
+    let found = first_difference(original, skewed);
     assert!(found.is_some_and(|found| found > event), "{found:?} comes after {event}");
 }
 
 #[test]
-fn a_recorded_run_is_carried_out_again() {
+fn a_replay_matches_its_recording() {
     let (scenario, text) = scenario("");
     let (report, recording) = record(&scenario, text, 9);
-    let read = Recording::parse("r.toml", &recording.print()).expect("what is printed reads");
+    let read = Recording::parse("r.toml", &recording.print()).expect("a printed recording parses");
     assert_eq!(read, recording);
-    let run = Run::replaying(read.clone(), None).expect("a sound scenario");
+    let run = Run::replaying(read.clone(), None).expect("the scenario is valid");
     let again = replay(run, &read);
     assert_eq!((&again.report.digest, again.parted), (&report.digest, None));
     assert_eq!((again.exit_code(), again.carried_out), (0, read.len()));
 }
 
 #[test]
-fn a_recording_survives_a_change_of_what_its_seed_means() {
+fn a_recording_does_not_depend_on_fault_probabilities() {
     let (scenario, text) = scenario("[network]\nloss = \"5/1000\"\nduplicate = \"5/1000\"\n");
     let (report, mut recording) = record(&scenario, text, 9);
     assert!(report.count("fault.loss") > 0, "{:?}", report.faults);
     recording.text = recording.text.replace("loss = \"5/1000\"", "loss = \"999/1000\"");
-    let run = Run::replaying(recording.clone(), None).expect("a sound scenario");
+    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
     let again = replay(run, &recording);
     assert_eq!((again.report.digest, again.parted), (report.digest, None));
     recording.chances = Arc::default();
-    let run = Run::replaying(recording.clone(), None).expect("a sound scenario");
+    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
     let without = replay(run, &recording);
-    assert_eq!(without.report.count("fault.loss"), 0, "what is not recorded does not happen");
+    assert_eq!(without.report.count("fault.loss"), 0, "faults that are not recorded do not happen");
     assert!(without.parted.is_some());
 }
 
 #[test]
-fn a_replay_says_where_it_left_the_recorded_way() {
+fn a_replay_reports_where_it_diverged() {
     let (scenario, text) = scenario("");
     let (_, mut recording) = record(&scenario, text, 9);
     let middle = recording.decisions.len() / 2;
     recording.decisions.truncate(middle);
-    let run = Run::replaying(recording.clone(), None).expect("a sound scenario");
+    let run = Run::replaying(recording.clone(), None).expect("the scenario is valid");
     let parted = replay(run, &recording);
     assert!(parted.parted.is_some_and(|(before, after)| before < after));
-    let why = "half of the faults that the scenario asks for are gone";
+    let why = "half of the scenario's faults are missing";
     assert_eq!((parted.report.verdict, parted.exit_code()), (Verdict::Undecided, 3), "{why}");
 }
 
 #[test]
-fn a_run_that_did_not_do_what_was_asked_is_undecided() {
+fn a_run_with_an_unmet_requirement_is_undecided() {
     let (scenario, _) = scenario("require = [\"fault.wipe >= 1\"]");
     let report = execute(&scenario, 1);
     assert_eq!(report.verdict, Verdict::Undecided, "{:?}", report.findings);
 }
 
 #[test]
-fn a_second_shutdown_of_a_broker_breaks_no_rule_of_conduct() {
-    let text = "# Twice.\nconduct = true\n\
+fn a_second_broker_shutdown_passes_the_conformance_checks() {
+    let text = "# Twice.\nconformance = true\n\
                 [[step]]\nafter = \"1s\"\ndo = [\"shutdown b3\", \"shutdown b3\"]\n\
                 [[step]]\nafter = \"2s\"\ndo = \"end\"\n";
-    let scenario = Scenario::parse("twice.toml", text, &[]).expect("a sound scenario");
+    let scenario = Scenario::parse("twice.toml", text, &[]).expect("the scenario is valid");
     let report = execute(&Arc::new(scenario), 1);
     assert_eq!(report.verdict, Verdict::Held, "{:?}", report.findings);
 }
 
 #[test]
-fn a_run_in_which_nobody_does_anything_is_undecided() {
+fn a_run_without_activity_is_undecided() {
     let text = "# Nothing is lost.\n[workload]\nproducers = 0\n[phases]\nsafety = \"1s\"\n";
-    let scenario = Scenario::parse("idle.toml", text, &[]).expect("a sound scenario");
+    let scenario = Scenario::parse("idle.toml", text, &[]).expect("the scenario is valid");
     let report = execute(&Arc::new(scenario), 1);
     assert_eq!(report.verdict, Verdict::Undecided, "{:?}", report.findings);
 }
 
 #[test]
-fn a_lost_segment_comes_late_with_all_that_follows_and_nothing_is_sent_twice() {
+fn tcp_retransmission_delays_messages_without_loss_or_reordering() {
     let (scenario, _) = scenario("[network]\nresend = \"1/50\"\n");
     let report = execute(&scenario, 4);
     assert_eq!(report.verdict, Verdict::Held, "{} {:?}", report.why, report.findings);
@@ -141,7 +141,7 @@ fn a_lost_segment_comes_late_with_all_that_follows_and_nothing_is_sent_twice() {
 }
 
 #[test]
-fn who_is_cut_off_from_the_core_is_cut_off_from_everybody() {
+fn a_process_cut_off_from_the_core_is_fully_isolated() {
     let (scenario, _) = scenario("");
     let mut run = Run::new(&scenario, 5, true);
     while !matches!(run.phase, Phase::Safety { .. }) {
@@ -151,7 +151,7 @@ fn who_is_cut_off_from_the_core_is_cut_off_from_everybody() {
     let everybody: Vec<ProcessId> = run.cluster.everybody().collect();
     let outside: Vec<ProcessId> =
         everybody.iter().copied().filter(|process| !run.faults.core.contains(process)).collect();
-    let [away, well, ..] = *outside else { panic!("a broker and a controller are left out") };
+    let [away, healthy, ..] = *outside else { panic!("a broker and a controller are left out") };
     run.world.block(run.faults.core[0], away);
     run.heal_core();
     for one in everybody.iter().copied() {
@@ -159,11 +159,14 @@ fn who_is_cut_off_from_the_core_is_cut_off_from_everybody() {
             assert_eq!(run.world.is_blocked(one, other), one == away || other == away);
         }
     }
-    assert!(run.world.is_blocked(well, away), "also from who is outside, but well");
+    assert!(
+        run.world.is_blocked(healthy, away),
+        "it is also isolated from healthy processes outside the core"
+    );
 }
 
 #[test]
-fn a_swarm_draws_the_atlas_and_a_scenario_that_says_it_gets_it() {
+fn a_swarm_draws_the_fault_budget_unless_the_scenario_sets_it() {
     let off = |more: &str| {
         let (scenario, _) = scenario(more);
         (0..40).filter(|seed| !crate::fault::atlas_on(&scenario, Seed(*seed))).count()
@@ -171,17 +174,17 @@ fn a_swarm_draws_the_atlas_and_a_scenario_that_says_it_gets_it() {
     assert_eq!(off(""), 0);
     let drawn = off("swarm = true");
     assert!((4..=16).contains(&drawn), "{drawn} of 40");
-    assert_eq!(off("swarm = true\n[atlas]\non = true"), 0);
-    assert_eq!(off("[atlas]\non = false"), 40);
+    assert_eq!(off("swarm = true\n[fault_budget]\non = true"), 0);
+    assert_eq!(off("[fault_budget]\non = false"), 40);
 }
 
 #[test]
-fn without_the_atlas_only_safety_is_checked() {
+fn without_a_fault_budget_only_safety_is_checked() {
     for on in [true, false] {
-        let (scenario, _) = scenario(&format!("[atlas]\non = {on}"));
+        let (scenario, _) = scenario(&format!("[fault_budget]\non = {on}"));
         let report = execute(&scenario, 1);
         assert_eq!((report.atlas_on, report.verdict), (on, Verdict::Held));
-        // Whether everything is read in the end is asked after the liveness phase.
+        // J8 (every record was read) is checked only after the liveness phase.
         assert_eq!(report.count("check.J8") > 0, on);
     }
 }

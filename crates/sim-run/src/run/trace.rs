@@ -1,4 +1,4 @@
-//! Lines that tell what happened, event by event.
+//! Formats the event-by-event trace of a run.
 
 use std::fmt::Write as _;
 
@@ -9,13 +9,13 @@ use seedlog::record::{BatchHeader, records};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
-/// Collects lines of the events from `from` to `to`.
+/// Collects the trace lines of the events from `from` to `to`.
 #[derive(Clone, Debug)]
 pub struct Trace {
     pub from: u64,
     pub to: u64,
     pub format: Format,
-    /// Only what happens to these processes; empty: to all.
+    /// The processes to trace. Empty means all.
     pub only: Vec<String>,
     pub lines: Vec<String>,
 }
@@ -58,7 +58,7 @@ impl Trace {
         }
     }
 
-    /// A fault or a script's action.
+    /// Traces a fault or a script action.
     pub fn action(&mut self, world: &World<Process>, what: &str) {
         if (self.from..=self.to).contains(&world.events()) {
             let name = "run";
@@ -93,7 +93,7 @@ impl Trace {
     }
 }
 
-/// Writes each `ConnId(N)` as `ConnId(SPACE/NUMBER)`: N packs both into one integer.
+/// Rewrites each `ConnId(N)` as `ConnId(SPACE/NUMBER)`, because N packs both into one integer.
 fn plain_connections(text: &str) -> String {
     const NAME: &str = "ConnId(";
     let mut plain = String::with_capacity(text.len());
@@ -114,7 +114,7 @@ fn plain_connections(text: &str) -> String {
     plain
 }
 
-/// Replaces escaped bytes by a summary, and cuts what is still too long to read.
+/// Replaces escaped bytes with a summary, and truncates overlong text.
 #[must_use]
 pub fn shorten(text: String) -> String {
     const LIMIT: usize = 600;
@@ -137,17 +137,17 @@ pub fn shorten(text: String) -> String {
     short
 }
 
-/// How many record values are shown of a batch.
+/// The maximum number of record values shown per batch.
 const SHOWN: usize = 3;
 
-/// The bytes as text, if they are short and printable.
+/// Returns the bytes as text if they are short and printable.
 fn plain(bytes: &Bytes) -> Option<&str> {
     const LIMIT: usize = 200;
     let text = std::str::from_utf8(bytes).ok().filter(|text| (1..LIMIT).contains(&text.len()))?;
     text.chars().all(|letter| letter.is_ascii_graphic() || letter == ' ').then_some(text)
 }
 
-/// Sums up escaped bytes: a batch by its header and its first values, short text as it is, anything
+/// Summarizes escaped bytes: a batch by its header and first values, short text as is, and anything
 /// else by its length.
 fn summary(escaped: &str) -> String {
     let bytes = unescape(escaped);
@@ -155,16 +155,16 @@ fn summary(escaped: &str) -> String {
         Ok(header) => {
             let BatchHeader { base_offset, leader_epoch, .. } = header;
             let last = header.last_offset();
-            let mut told = format!("<batch {base_offset}..{last} epoch {leader_epoch}");
+            let mut text = format!("<batch {base_offset}..{last} epoch {leader_epoch}");
             if header.producer_id != ProducerId::NONE {
                 let BatchHeader { producer_id, producer_epoch, base_sequence, .. } = header;
-                let _ = write!(told, " producer {producer_id}/{producer_epoch} #{base_sequence}");
+                let _ = write!(text, " producer {producer_id}/{producer_epoch} #{base_sequence}");
             }
             let records = records(&bytes).unwrap_or_default();
             let values = records.iter().filter_map(|record| plain(record.value.as_ref()?));
-            values.take(SHOWN).for_each(|value| told.extend([" ", value]));
-            told.push('>');
-            told
+            values.take(SHOWN).for_each(|value| text.extend([" ", value]));
+            text.push('>');
+            text
         }
         Err(_) => {
             plain(&bytes).map_or_else(|| format!("<{} bytes>", bytes.len()), ToOwned::to_owned)
@@ -198,7 +198,7 @@ fn unescape(text: &str) -> Bytes {
     bytes.into()
 }
 
-/// Where an escaped string ends.
+/// Returns the index of the quote that ends an escaped string.
 fn closing_quote(text: &str) -> usize {
     let mut escaped = false;
     for (index, byte) in text.bytes().enumerate() {

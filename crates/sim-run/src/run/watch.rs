@@ -1,19 +1,19 @@
-//! What looks at every event of a run: it feeds the checkers, counts what happened, and keeps what
-//! the run itself has to react to.
+//! Observes every event of a run: feeds the checkers, updates counters, and queues what the run
+//! must react to.
 
 use std::collections::BTreeMap;
 use std::hint::cold_path;
 
-use seedlog::event::{Event, Mark, RaftRole};
+use seedlog::event::{CoveragePoint, Event, RaftRole};
 use seedlog::ids::CallId;
 use seedlog::machine::{Effect, FileKey, Input, Survived, SurvivedLog};
 use seedlog::op::Outcome;
 use seedlog_sim_check::Checkers;
 use seedlog_sim_cluster::app::Progress;
 use seedlog_sim_cluster::cluster::{Cluster, Coordinators, Process};
-use seedlog_sim_cluster::scenario::Cue;
+use seedlog_sim_cluster::scenario::Trigger;
 use seedlog_sim_cluster::scenario::script::Role;
-use seedlog_sim_conformance::Conduct;
+use seedlog_sim_conformance::Conformance;
 use seedlog_sim_world::{Lifecycle, Observer, ProcessId, World};
 
 use super::chronicle::Chronicle;
@@ -21,52 +21,56 @@ use super::diagram::Diagram;
 use super::names::Names;
 use super::story::Story;
 use super::trace::Trace;
-use crate::delivery::Account;
+use crate::delivery::DeliveryReport;
 
 /// The observer of a run.
 #[derive(Clone)]
 pub struct Watch {
     pub cluster: Cluster,
-    /// None in benchmarks.
+    /// `None` if checks are disabled.
     pub checkers: Option<Checkers>,
-    pub(crate) conduct: Option<Conduct>,
+    pub(crate) conformance: Option<Conformance>,
     pub trace: Option<Trace>,
     pub story: Option<Story>,
     pub chronicle: Option<Chronicle>,
     pub diagram: Option<Diagram>,
     pub names: Names,
-    /// Calls that were answered in the last step.
+    /// The calls that returned in the last step.
     pub returned: Vec<(ProcessId, CallId, Outcome)>,
-    /// What happened to processes in the last step.
+    /// The process lifecycle changes in the last step.
     pub changes: Vec<(ProcessId, Lifecycle)>,
-    /// What servers did in it that faults may wait for.
-    pub cues: Vec<(Cue, ProcessId)>,
-    pub marks: Marks,
+    /// The server events in the last step that can trigger faults.
+    pub cues: Vec<(Trigger, ProcessId)>,
+    pub marks: Coverage,
     pub coordinators: Coordinators,
-    /// What applications have done.
+    /// The progress of applications.
     pub apps: Progress,
-    /// What became of the records. None in benchmarks.
-    pub account: Option<Account>,
+    /// The data for the delivery report. `None` if checks are disabled.
+    pub account: Option<DeliveryReport>,
 }
 
-/// How often something of interest happened.
+/// Counters for elections and coverage points.
 #[derive(Clone, Debug, Default)]
-pub struct Marks {
-    /// Brokers that began to lead a partition.
+pub struct Coverage {
+    /// How often a broker became a partition leader.
     pub leaders: u64,
-    /// Controllers that began to lead the quorum.
+    /// How often a controller became the quorum leader.
     pub controllers: u64,
-    /// The rare branches that were reached.
-    sometimes: BTreeMap<Mark, u64>,
+    /// How often each coverage point was reached.
+    sometimes: BTreeMap<CoveragePoint, u64>,
 }
 
 impl Watch {
     #[must_use]
-    pub fn new(cluster: &Cluster, checkers: Option<Checkers>, account: Option<Account>) -> Self {
+    pub fn new(
+        cluster: &Cluster,
+        checkers: Option<Checkers>,
+        account: Option<DeliveryReport>,
+    ) -> Self {
         Watch {
             cluster: cluster.clone(),
             checkers,
-            conduct: None,
+            conformance: None,
             trace: None,
             story: None,
             chronicle: None,
@@ -75,7 +79,7 @@ impl Watch {
             returned: Vec::new(),
             changes: Vec::new(),
             cues: Vec::new(),
-            marks: Marks::default(),
+            marks: Coverage::default(),
             coordinators: Coordinators::default(),
             apps: Progress::default(),
             account,
@@ -86,7 +90,7 @@ impl Watch {
         self.cluster.node(process)
     }
 
-    /// Tells the checkers that wall clocks may be wrong.
+    /// Notifies the checkers that wall clocks may be wrong.
     pub fn doubt_clocks(&mut self) {
         if let Some(checkers) = &mut self.checkers {
             checkers.doubt_clocks();
@@ -94,9 +98,9 @@ impl Watch {
     }
 }
 
-impl Marks {
-    /// The rare branches that were reached, and how often.
-    pub fn reached(&self) -> impl Iterator<Item = (Mark, u64)> {
+impl Coverage {
+    /// Returns the coverage points that were reached, and how often.
+    pub fn reached(&self) -> impl Iterator<Item = (CoveragePoint, u64)> {
         self.sometimes.iter().map(|(mark, count)| (*mark, *count))
     }
 
@@ -150,9 +154,9 @@ impl Observer<Process> for Watch {
         let node = self.cluster.node(process);
         let Some(checkers) = &mut self.checkers else { return };
         checkers.at(world.now(), world.events());
-        if let Some(conduct) = &mut self.conduct {
-            conduct.delivered(input);
-            conduct.rests(world, process, checkers);
+        if let Some(conformance) = &mut self.conformance {
+            conformance.delivered(input);
+            conformance.rests(world, process, checkers);
         }
         if let (Some(node), Input::Flushed { log, upto }) = (node, input) {
             checkers.flushed(node, *log, upto.offset);
@@ -165,7 +169,7 @@ impl Observer<Process> for Watch {
     fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
         for effect in effects {
             self.names.learn(world.name(process), effect);
-            if let Some(cue) = Cue::of(effect) {
+            if let Some(cue) = Trigger::of(effect) {
                 self.cues.push((cue, process));
             }
             if let Effect::Note(event) = effect {
@@ -194,8 +198,8 @@ impl Observer<Process> for Watch {
             diagram.effects(world, process, effects);
         }
         let Some(checkers) = &mut self.checkers else { return };
-        if let Some(conduct) = &mut self.conduct {
-            conduct.stepped(world, process, effects, checkers);
+        if let Some(conformance) = &mut self.conformance {
+            conformance.stepped(world, process, effects, checkers);
         }
         match self.cluster.node(process) {
             Some(node) => {
@@ -260,7 +264,7 @@ impl Observer<Process> for Watch {
     }
 }
 
-/// What a process finds on its disk, as its machine gets to see it.
+/// Returns the disk contents that a process sees when it starts.
 fn survived(world: &World<Process>, process: ProcessId) -> Survived {
     let disk = world.disk(process);
     let logs = disk.logs().map(|(log, name)| SurvivedLog {
@@ -269,7 +273,7 @@ fn survived(world: &World<Process>, process: ProcessId) -> Survived {
         headers: bytes::Bytes::new(),
         chunks: disk.batches(log).map(|(_, batch)| batch.clone()).collect(),
     });
-    // In their order, as `Survived` has them.
+    // `Survived` requires the files in key order.
     let starts = disk.logs().map(|(log, _)| FileKey::LogStart(log));
     let files = [FileKey::Snapshot, FileKey::CleanShutdown].into_iter().chain(starts);
     let files = files.filter_map(|key| Some((key, disk.file(key)?.clone())));

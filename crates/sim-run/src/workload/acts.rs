@@ -1,5 +1,4 @@
-//! What clients do when a script, or a recorded run, says so. What they do on their own goes the
-//! same way.
+//! Client operations for scripts and recordings. The automatic workload uses the same functions.
 
 use seedlog::ids::TopicName;
 use seedlog_sim_check::Decision;
@@ -9,14 +8,14 @@ use seedlog_sim_world::{ProcessId, World};
 
 use super::Workload;
 
-/// Producers and members are given by their index in the workload's lists.
+/// Producers and members are identified by their index in the workload's lists.
 impl Workload {
     #[must_use]
     pub fn member(&self, process: ProcessId) -> Option<usize> {
         self.members.iter().position(|member| member.process == process)
     }
 
-    /// A producer sends this many records to a topic.
+    /// Sends `records` records from a producer to a topic.
     pub fn send(
         &mut self,
         producer: usize,
@@ -29,14 +28,14 @@ impl Workload {
         }
     }
 
-    /// A producer sends a record to a topic that it chooses.
+    /// Sends one record from a producer to a random topic, and returns the topic.
     pub fn send_anywhere(&mut self, producer: usize, world: &mut World<Process>) -> TopicName {
         let topic = self.producers[producer].topic();
         self.send(producer, (&topic, None), 1, world);
         topic
     }
 
-    /// False if the producer sends without transactions.
+    /// Performs a transactional call. Returns false if the producer is not transactional.
     pub fn transact(
         &mut self,
         producer: usize,
@@ -52,7 +51,7 @@ impl Workload {
         }
     }
 
-    /// A producer commits, with its transaction, the offsets that a member would commit.
+    /// Adds a member's uncommitted offsets to a producer's transaction.
     pub fn send_offsets(
         &mut self,
         producer: usize,
@@ -67,7 +66,7 @@ impl Workload {
         self.producers[producer].send_offsets(world, positions, group, &mut self.events)
     }
 
-    /// False if a member has nothing to commit.
+    /// Performs a member's call. Returns false for a commit if there is nothing to commit.
     pub fn act(&mut self, member: usize, act: MemberAct, world: &mut World<Process>) -> bool {
         let member = &mut self.members[member];
         match act {
@@ -82,8 +81,7 @@ impl Workload {
         true
     }
 
-    /// One send of a feed: of what it has to repeat, or of something new. False if the process is
-    /// no feed.
+    /// Sends a feed's next record, retries first. Returns false if the process is not a feed.
     pub fn feed(&mut self, process: ProcessId, world: &mut World<Process>) -> bool {
         let mut feeders = self.feeders.iter_mut();
         let Some(feeder) = feeders.find(|feeder| feeder.process == process) else { return false };
@@ -91,8 +89,8 @@ impl Workload {
         true
     }
 
-    /// A producer sends one record to each of these partitions, in a transaction if it is
-    /// transactional. Returns whether it is.
+    /// Sends one record to each partition, in a transaction if the producer is transactional.
+    /// Returns whether it is.
     pub fn probe(&mut self, producer: usize, parts: &[Part], world: &mut World<Process>) -> bool {
         let in_transaction = self.producers[producer].begin(world);
         for part in parts {

@@ -1,4 +1,4 @@
-//! The application that administers the cluster.
+//! The admin client of the workload.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use seedlog::op::{Op, Outcome};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{ProcessId, World};
 
-/// The admin client: requests under way and the newest answers.
+/// The pending requests and awaited responses of the admin client.
 #[derive(Clone, Debug)]
 pub struct AdminClient {
     pub process: ProcessId,
     calls: u64,
     pending: BTreeMap<CallId, Arc<Op>>,
-    /// Answers that somebody waits for.
-    answers: BTreeMap<CallId, Outcome>,
+    /// The responses that have not been collected with [`Self::take`] yet.
+    responses: BTreeMap<CallId, Outcome>,
     awaited: Option<CallId>,
 }
 
@@ -28,7 +28,7 @@ impl AdminClient {
             process,
             calls: 0,
             pending: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             awaited: None,
         }
     }
@@ -43,46 +43,47 @@ impl AdminClient {
         call
     }
 
-    /// Sends one request whose answer will be asked for by [`Self::take`].
+    /// Sends one request, and keeps its response for [`Self::take`].
     pub fn ask_and_wait(&mut self, world: &mut World<Process>, request: Request) -> CallId {
         let call = self.ask(world, request);
         self.awaited = Some(call);
         call
     }
 
-    /// The answer to a request, once.
+    /// Removes and returns the response to a request.
     pub fn take(&mut self, call: CallId) -> Option<Outcome> {
-        self.answers.remove(&call)
+        self.responses.remove(&call)
     }
 
     pub fn returned(&mut self, call: CallId, outcome: &Outcome) {
         self.pending.remove(&call);
         if self.awaited == Some(call) {
             self.awaited = None;
-            self.answers.insert(call, outcome.clone());
+            self.responses.insert(call, outcome.clone());
         }
     }
 
-    /// The process died. Returns how many requests never get an answer.
+    /// Handles the death of the process. Returns the number of requests that will never get a
+    /// response.
     pub fn gone(&mut self) -> u64 {
         let lost = u64::try_from(self.pending.len()).expect("a length fits u64");
         self.pending.clear();
         if let Some(call) = self.awaited.take() {
-            self.answers.insert(call, Outcome::Unknown(ErrorCode::NetworkException));
+            self.responses.insert(call, Outcome::Unknown(ErrorCode::NetworkException));
         }
         lost
     }
 }
 
-/// Whether every topic of a CreateTopics answer exists now; otherwise the first error.
+/// Checks that every topic in a CreateTopics response now exists.
 ///
 /// # Errors
-/// What the controller said about the first topic that it did not make.
+/// Returns the error of the request, or of the first topic that was not created.
 pub fn created(outcome: &Outcome) -> Result<(), String> {
     match outcome {
         Outcome::Answered(response) => {
             let Response::CreateTopics(response) = &**response else {
-                return Err(format!("{:?} in place of CreateTopics", response.api()));
+                return Err(format!("expected a CreateTopics response, got {:?}", response.api()));
             };
             let made = |error| matches!(error, ErrorCode::None | ErrorCode::TopicAlreadyExists);
             match response.topics.iter().find(|topic| !made(topic.error)) {
@@ -95,6 +96,6 @@ pub fn created(outcome: &Outcome) -> Result<(), String> {
         | Outcome::Sent { .. }
         | Outcome::Polled(_)
         | Outcome::Rebalanced(_)
-        | Outcome::Committed(_) => Err("no answer".into()),
+        | Outcome::Committed(_) => Err("no response".into()),
     }
 }

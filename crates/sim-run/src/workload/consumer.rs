@@ -1,4 +1,4 @@
-//! An application that reads everything.
+//! A consumer without a group that reads every partition.
 
 use std::sync::Arc;
 
@@ -9,24 +9,24 @@ use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::{ProcessId, World};
 
-use super::whims::Whims;
+use super::rare_calls::RareCalls;
 
-/// One consumer process: it has all partitions of all topics assigned and polls without a pause.
+/// One consumer process. It assigns itself all partitions of all topics, and polls continuously.
 #[derive(Clone, Debug)]
 pub struct ConsumerClient {
     pub process: ProcessId,
-    /// From 0.
+    /// The consumer's index, from 0.
     pub number: u32,
-    life: u64,
+    incarnation: u64,
     calls: u64,
     polling: Option<CallId>,
     topics: Arc<[TopicName]>,
-    /// The next offset to read, by topic and partition, in this life.
+    /// The next offset to read in this incarnation, by topic and partition.
     positions: Vec<Vec<i64>>,
-    /// All that it reads.
+    /// The assigned partitions.
     partitions: Vec<(TopicName, i32)>,
     max_records: usize,
-    whims: Option<Whims>,
+    rare_calls: Option<RareCalls>,
     pub consumed: u64,
 }
 
@@ -37,7 +37,7 @@ impl ConsumerClient {
     #[must_use]
     pub fn new(scenario: &Scenario, number: u32, process: ProcessId) -> Self {
         let positions = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![0; usize::try_from(topic.partitions).expect("few partitions")]
+            vec![0; usize::try_from(topic.partitions).expect("the partition count fits usize")]
         };
         let partitions = scenario.topics.iter().flat_map(|topic| {
             (0..).zip(0..topic.partitions).map(|(partition, _)| (topic.name.clone(), partition))
@@ -45,30 +45,30 @@ impl ConsumerClient {
         ConsumerClient {
             process,
             number,
-            life: 0,
+            incarnation: 0,
             calls: 0,
             polling: None,
             topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
             positions: scenario.topics.iter().map(positions).collect(),
             max_records: usize::try_from(scenario.workload.poll_records).unwrap_or(usize::MAX),
             partitions: partitions.collect(),
-            whims: None,
+            rare_calls: None,
             consumed: 0,
         }
     }
 
-    pub(super) fn with_whims(self, whims: Whims) -> Self {
-        ConsumerClient { whims: Some(whims), ..self }
+    pub(super) fn with_rare_calls(self, rare_calls: RareCalls) -> Self {
+        ConsumerClient { rare_calls: Some(rare_calls), ..self }
     }
 
     fn call(&mut self, world: &mut World<Process>, op: Op) -> CallId {
         self.calls += 1;
-        let call = CallId((self.life << 40) + self.calls);
+        let call = CallId((self.incarnation << 40) + self.calls);
         world.call(self.process, call, Arc::new(op));
         call
     }
 
-    /// Takes all partitions and begins to poll; also after a restart.
+    /// Assigns all partitions and starts polling. Also called after a restart.
     pub fn started(&mut self, world: &mut World<Process>) {
         self.call(world, Op::Assign(self.partitions.clone()));
         self.poll(world);
@@ -79,17 +79,17 @@ impl ConsumerClient {
         self.polling = Some(self.call(world, op));
     }
 
-    /// The process died; the next life reads from the beginning.
+    /// Handles the death of the process. The next incarnation reads from the beginning.
     pub fn gone(&mut self) {
-        self.life += 1;
+        self.incarnation += 1;
         self.polling = None;
-        self.whims.iter_mut().for_each(Whims::forget);
+        self.rare_calls.iter_mut().for_each(RareCalls::forget);
         for positions in &mut self.positions {
             positions.fill(0);
         }
     }
 
-    /// The records of a poll, if the answered call was one.
+    /// Handles the result of a call. Returns the records if it was a non-empty poll.
     pub fn returned(
         &mut self,
         world: &mut World<Process>,
@@ -103,9 +103,11 @@ impl ConsumerClient {
             self.call(world, seek);
         }
         self.poll(world);
-        let whims = self.whims.as_mut();
-        if let Some(whim) = whims.and_then(|it| it.of_consumer(world.now(), &self.partitions)) {
-            self.call(world, whim);
+        let rare_calls = self.rare_calls.as_mut();
+        if let Some(rare_call) =
+            rare_calls.and_then(|it| it.of_consumer(world.now(), &self.partitions))
+        {
+            self.call(world, rare_call);
         }
         let Outcome::Polled(records) = outcome else { return None };
         self.consumed += u64::try_from(records.len()).expect("a length fits u64");
@@ -120,8 +122,8 @@ impl ConsumerClient {
         (!records.is_empty()).then(|| Arc::clone(records))
     }
 
-    /// A partition that it has not read up to its last acknowledged offset, and how far it has come
-    /// there.
+    /// Returns the topic, partition and position of a partition that has unread acknowledged
+    /// records.
     #[must_use]
     pub fn behind(&self, acked: &[Vec<i64>]) -> Option<(usize, usize, i64)> {
         for (topic, (positions, highest)) in self.positions.iter().zip(acked).enumerate() {

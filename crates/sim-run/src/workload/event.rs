@@ -1,4 +1,4 @@
-//! What happened to clients, as far as checkers and the account have to know of it.
+//! The client events that the checkers and the delivery report consume.
 
 use std::sync::Arc;
 
@@ -9,17 +9,17 @@ use seedlog_sim_check::{Decision, RecordId, TransactionRef};
 
 use super::Fed;
 
-/// A send that ended.
+/// A completed send.
 #[derive(Clone, Debug)]
 pub struct Sent {
     pub record: RecordId,
     pub topic: TopicName,
     pub outcome: Outcome,
-    /// When its application asked for it.
+    /// When the application called send.
     pub since: Instant,
 }
 
-/// Something that a client did, or that its application learned from it.
+/// An operation of a client, or a result that it reported to its application.
 #[derive(Clone, Debug)]
 pub enum ClientEvent {
     Sent(Sent),
@@ -30,18 +30,18 @@ pub enum ClientEvent {
     },
     /// A record was sent in a transaction.
     Joined(TransactionRef, RecordId),
-    /// A consumer's positions were given to a transaction.
+    /// A consumer's offsets were added to a transaction.
     Offsets(TransactionRef, Arc<str>, Vec<Position>),
-    /// An application asks its producer to commit or to abort.
+    /// The application requested a commit or an abort.
     Ending(TransactionRef, Decision),
-    /// What came of that.
+    /// The commit or abort returned.
     Ended(TransactionRef, Decision, Outcome),
     Rebalanced {
         consumer: u32,
         group: Arc<str>,
         change: Arc<Rebalance>,
     },
-    /// A member has worked on these records.
+    /// A member processed these records.
     Worked {
         group: Arc<str>,
         records: Arc<[ConsumedRecord]>,

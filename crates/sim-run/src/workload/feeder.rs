@@ -1,4 +1,4 @@
-//! A process that sends what a feed makes.
+//! A process that sends the records that a feed generates.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,32 +13,32 @@ use seedlog_sim_cluster::app::{FeedTable, HostedFeed};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{ProcessId, Seed, Subject, World};
 
-/// One feeding process and what it has sent.
+/// The state of one feed process.
 #[derive(Clone, Debug)]
 pub struct Feeder {
     pub process: ProcessId,
     table: Arc<FeedTable>,
     feed: Box<dyn HostedFeed>,
-    life: u64,
+    incarnation: u64,
     calls: u64,
-    /// What has no answer yet, and since when.
+    /// The pending sends and their start times.
     pending: BTreeMap<CallId, (SendRecord, Instant)>,
-    /// What is sent again before anything new.
+    /// The records to resend before any new record.
     again: VecDeque<SendRecord>,
-    /// Draws what is sent.
+    /// Draws the records.
     rng: Rng,
-    /// Draws when.
+    /// Draws the send times.
     pace: Rng,
-    /// Draws what is sent again although it has an answer. A replay draws from it, and not from
-    /// the pace.
+    /// Draws which acknowledged records are sent again. This is separate from `pace`, because a
+    /// replay draws from it too.
     repeats: Rng,
     pub made: u64,
     pub acked: u64,
-    /// Records sent once more, unanswered or not.
+    /// The number of resent records, whether or not they had been acknowledged.
     pub repeated: u64,
 }
 
-/// A send of a feed that ended.
+/// A completed send of a feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fed {
     /// The process that sent it.
@@ -49,8 +49,8 @@ pub struct Fed {
     pub since: Instant,
 }
 
-/// Calls of one incarnation never have the number of another one's.
-const LIFE: u64 = 1 << 40;
+/// The range of call IDs per incarnation, so that incarnations never share an ID.
+const CALLS_PER_INCARNATION: u64 = 1 << 40;
 
 impl Feeder {
     #[must_use]
@@ -59,7 +59,7 @@ impl Feeder {
             process,
             feed: table.feed.clone(),
             table: Arc::clone(table),
-            life: 0,
+            incarnation: 0,
             calls: 0,
             pending: BTreeMap::new(),
             again: VecDeque::new(),
@@ -72,24 +72,24 @@ impl Feeder {
         }
     }
 
-    /// What it writes to, unless its records say otherwise.
+    /// Returns the topic for records that do not name one.
     #[must_use]
     pub fn topic(&self) -> &TopicName {
         &self.table.topic
     }
 
-    /// When the next send is due, from now.
+    /// Draws the time until the next send.
     pub fn pause(&mut self) -> Duration {
         self.table.every.draw(&mut self.pace)
     }
 
-    /// Sends without an answer.
+    /// Returns the number of sends that are pending or waiting to be resent.
     #[must_use]
     pub fn pending(&self) -> u64 {
         u64::try_from(self.pending.len() + self.again.len()).expect("a length fits u64")
     }
 
-    /// Whether it has something to send now. Something new counts only if `wants_new`.
+    /// Returns whether there is a record to send now. New records count only if `wants_new` is set.
     #[must_use]
     pub fn wants(&self, wants_new: bool) -> bool {
         let open = u64::try_from(self.pending.len()).expect("a length fits u64");
@@ -97,7 +97,7 @@ impl Feeder {
         open < self.table.pending && (!self.again.is_empty() || (wants_new && has_more))
     }
 
-    /// Sends what waits to be sent again, otherwise something new.
+    /// Resends the oldest waiting record, or sends a new one.
     pub fn send(&mut self, world: &mut World<Process>) {
         if let Some(record) = self.again.pop_front() {
             self.repeated += 1;
@@ -115,28 +115,28 @@ impl Feeder {
     }
 
     fn call(&mut self, world: &mut World<Process>, record: SendRecord) {
-        // Nobody answers for a process that is down.
+        // A call to a process that is down never returns.
         if !world.is_up(self.process) {
             return self.again.push_back(record);
         }
         self.calls += 1;
-        let call = CallId(self.life * LIFE + self.calls);
+        let call = CallId(self.incarnation * CALLS_PER_INCARNATION + self.calls);
         self.pending.insert(call, (record.clone(), world.now()));
         world.call(self.process, call, Arc::new(Op::Send(record)));
     }
 
-    /// The process died: after its restart it repeats the sends that have no answer. Returns how
-    /// many those are.
+    /// Handles the death of the process, and returns the number of pending sends. They are resent
+    /// after the restart.
     pub fn gone(&mut self) -> u64 {
         let lost = std::mem::take(&mut self.pending);
-        self.life += 1;
+        self.incarnation += 1;
         self.calls = 0;
         let count = u64::try_from(lost.len()).expect("a length fits u64");
         self.again.extend(lost.into_values().map(|(record, _)| record));
         count
     }
 
-    /// A call was answered. None if it was made before the last restart.
+    /// Handles the result of a call. Returns `None` if the call is from an earlier incarnation.
     pub fn returned(&mut self, by: &Arc<str>, call: CallId, outcome: &Outcome) -> Option<Fed> {
         let (record, since) = self.pending.remove(&call)?;
         self.feed.answered(&record, outcome);

@@ -1,5 +1,4 @@
-//! An application that is a member of a group: it takes what the group gives it, and commits how
-//! far it has come.
+//! A consumer group member that processes its assigned partitions and commits its progress.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,83 +14,83 @@ use seedlog_sim_world::{ProcessId, Seed, World};
 
 use super::ClientEvent;
 use super::pool::Pool;
-use super::whims::Whims;
+use super::rare_calls::RareCalls;
 
 /// One member process.
 #[derive(Clone, Debug)]
 pub struct MemberClient {
     pub process: ProcessId,
-    /// From 0, among all consumers.
+    /// The index among all consumers, from 0.
     pub number: u32,
     work: Arc<GroupWork>,
     topics: Arc<[TopicName]>,
     max_records: usize,
-    life: u64,
+    incarnation: u64,
     calls: u64,
     stage: MemberStage,
-    /// Commits that have no answer, oldest first.
+    /// The pending commits, oldest first.
     commits: Vec<(CallId, Vec<Position>)>,
-    /// The next offset of each partition that is processed and not committed.
+    /// The next offset of each partition that has processed but uncommitted records.
     done: BTreeMap<(TopicName, i32), Offset>,
-    /// Workers, if it processes several records at once.
+    /// The worker pool, if the member processes records concurrently.
     pool: Option<Pool>,
-    /// `auto.commit.interval.ms`, and when the application commits next that does so itself.
+    /// `auto.commit.interval.ms`, and the time of the application's next periodic commit.
     pace: (Duration, Instant),
     /// `commit.before.rejoin`
     commits_before_rejoin: bool,
-    /// What the group has given it.
+    /// The assigned partitions.
     owned: Vec<(TopicName, i32)>,
     metadata: GroupMetadata,
-    /// When it leaves the group for a moment.
+    /// When the member next leaves and rejoins the group.
     leaves_at: Option<Instant>,
-    /// Whether it was asked to close.
+    /// Whether a close was requested.
     closing: bool,
     rng: Rng,
-    whims: Whims,
-    /// The highest offset read by topic and partition, in all lives.
+    rare_calls: RareCalls,
+    /// The highest offset read by topic and partition, across all incarnations.
     pub reached: Vec<Vec<i64>>,
     pub consumed: u64,
-    /// How often it lost its membership and had a request refused for that.
+    /// How often a request was rejected because the member had been removed from the group.
     pub fenced: u64,
-    /// Whether that was counted since it last joined.
+    /// Whether `fenced` was incremented since the member last joined.
     is_fenced: bool,
-    /// What the workload has not taken over yet.
+    /// The events that the workload has not collected yet.
     pub events: Vec<ClientEvent>,
 }
 
-/// What the application waits for.
+/// What the application is waiting for.
 #[derive(Clone, Debug)]
 enum MemberStage {
-    /// Nothing: it has not begun, or a script leads it.
+    /// Nothing: it has not started, or a script controls it.
     Out,
     Poll(CallId),
-    /// The records of a poll are worked on.
+    /// The processing of a poll's records, until this time.
     Work(Arc<[ConsumedRecord]>, Instant),
-    /// Workers have as much as they take, or it closes and waits until they are done.
+    /// The worker pool: it is full, or must finish before the member closes.
     Full,
-    /// A commit, before it goes on.
+    /// The result of a commit.
     Commit(CallId, After),
     Leave(CallId),
     Close(CallId),
-    /// Closed: its process may end.
+    /// Nothing: it is closed, and its process may exit.
     Closed,
-    /// Some time, after an error.
-    Rest(Instant),
+    /// The end of the backoff after an error.
+    Backoff(Instant),
 }
 
-/// What comes after a commit.
+/// What follows a commit.
 #[derive(Clone, Debug)]
 enum After {
     Poll,
-    /// Processing these records, if it succeeds: at-most-once delivery.
+    /// Process these records if the commit succeeds (at-most-once delivery).
     Work(Arc<[ConsumedRecord]>),
 }
 
 /// How long a poll waits for records.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// How long it waits after an error.
-const REST: Duration = Duration::from_millis(200);
-const LIFE: u64 = 1 << 40;
+/// The backoff after an error.
+const BACKOFF: Duration = Duration::from_millis(200);
+const CALLS_PER_INCARNATION: u64 = 1 << 40;
 
 impl MemberClient {
     #[must_use]
@@ -103,7 +102,7 @@ impl MemberClient {
         process: ProcessId,
     ) -> Self {
         let reached = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![-1; usize::try_from(topic.partitions).expect("few partitions")]
+            vec![-1; usize::try_from(topic.partitions).expect("the partition count fits usize")]
         };
         MemberClient {
             process,
@@ -111,7 +110,7 @@ impl MemberClient {
             work: Arc::new(work.clone()),
             topics: scenario.topics.iter().map(|topic| topic.name.clone()).collect(),
             max_records: usize::try_from(scenario.workload.poll_records).unwrap_or(usize::MAX),
-            life: 0,
+            incarnation: 0,
             calls: 0,
             stage: MemberStage::Out,
             commits: Vec::new(),
@@ -124,7 +123,7 @@ impl MemberClient {
             leaves_at: None,
             closing: false,
             rng: seed.stream("member", u64::from(number), 0),
-            whims: Whims::new(scenario, seed, process),
+            rare_calls: RareCalls::new(scenario, seed, process),
             reached: scenario.topics.iter().map(reached).collect(),
             consumed: 0,
             fenced: 0,
@@ -138,19 +137,19 @@ impl MemberClient {
         &self.work.id
     }
 
-    /// The partitions that it believes to own.
+    /// Returns the partitions that the member considers assigned to it.
     #[must_use]
     pub fn owned(&self) -> &[(TopicName, i32)] {
         &self.owned
     }
 
-    /// Its member id and generation, as it was told.
+    /// Returns the member ID and generation of its last assignment.
     #[must_use]
     pub fn metadata(&self) -> &GroupMetadata {
         &self.metadata
     }
 
-    /// The offsets that it has not committed yet.
+    /// Returns the offsets that have not been committed yet.
     #[must_use]
     pub fn positions(&self) -> Vec<Position> {
         let position = |((topic, partition), offset): (&(TopicName, i32), &Offset)| Position {
@@ -165,12 +164,12 @@ impl MemberClient {
 
     fn call(&mut self, world: &mut World<Process>, op: Op) -> CallId {
         self.calls += 1;
-        let call = CallId(self.life * LIFE + self.calls);
+        let call = CallId(self.incarnation * CALLS_PER_INCARNATION + self.calls);
         world.call(self.process, call, Arc::new(op));
         call
     }
 
-    /// Joins, and begins to poll; also after a restart.
+    /// Subscribes and starts polling. Also called after a restart.
     pub fn started(&mut self, world: &mut World<Process>) {
         if self.work.automatic {
             self.subscribe(world);
@@ -179,7 +178,7 @@ impl MemberClient {
     }
 
     pub fn subscribe(&mut self, world: &mut World<Process>) {
-        self.whims.forget();
+        self.rare_calls.forget();
         let topics = self.topics.to_vec();
         self.call(world, Op::Subscribe(topics));
         let stay = self.work.stay;
@@ -197,13 +196,13 @@ impl MemberClient {
         call
     }
 
-    /// Polls. The answer may be a rebalance instead of records.
+    /// Polls. The result may be a rebalance instead of records.
     pub fn poll(&mut self, world: &mut World<Process>) {
         let op = Op::Poll { max_records: self.max_records, timeout: TIMEOUT };
         self.stage = MemberStage::Poll(self.call(world, op));
     }
 
-    /// Commits all that is done.
+    /// Commits all processed offsets.
     pub fn commit(&mut self, world: &mut World<Process>) -> Option<CallId> {
         let positions = self.positions();
         if positions.is_empty() {
@@ -215,14 +214,14 @@ impl MemberClient {
         Some(call)
     }
 
-    /// Gives up its uncommitted offsets to a transaction.
+    /// Removes and returns the uncommitted offsets, for a transaction to commit.
     pub fn take_positions(&mut self) -> Vec<Position> {
         let positions = self.positions();
         self.done.clear();
         positions
     }
 
-    /// Closes it, once what was polled is processed and committed.
+    /// Closes the member once the polled records are processed and committed.
     pub fn close(&mut self, world: &mut World<Process>) {
         self.closing = true;
         if matches!(self.stage, MemberStage::Out) {
@@ -230,7 +229,7 @@ impl MemberClient {
         }
     }
 
-    /// Whether it is closed, so that its process may end.
+    /// Returns whether the member is closed, so that its process may exit.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self.stage, MemberStage::Closed)
@@ -247,9 +246,9 @@ impl MemberClient {
         self.metadata = outside(&self.work.id);
     }
 
-    /// The process died.
+    /// Handles the death of the process.
     pub fn gone(&mut self) {
-        self.life += 1;
+        self.incarnation += 1;
         self.calls = 0;
         self.closing = false;
         self.stage = MemberStage::Out;
@@ -261,19 +260,19 @@ impl MemberClient {
         self.metadata = outside(&self.work.id);
     }
 
-    /// Its timer went off: it may have rested or worked for long enough. Returns when to call this
+    /// Handles the member's timer, which may end a backoff or processing. Returns when to call this
     /// again.
     pub fn timer(&mut self, world: &mut World<Process>) -> Option<Instant> {
         let now = world.now();
-        let wake = self.tend(world);
+        let wake = self.run_pool(world);
         match std::mem::replace(&mut self.stage, MemberStage::Out) {
-            MemberStage::Rest(until) if until <= now && self.closing => {
+            MemberStage::Backoff(until) if until <= now && self.closing => {
                 self.commit_and_close(world)
             }
-            MemberStage::Rest(until) if until <= now => self.poll(world),
+            MemberStage::Backoff(until) if until <= now => self.poll(world),
             MemberStage::Work(records, until) if until <= now => self.worked(world, &records),
             MemberStage::Full => {
-                self.go_on(world);
+                self.proceed(world);
             }
             stage @ (MemberStage::Out
             | MemberStage::Poll(_)
@@ -282,14 +281,14 @@ impl MemberClient {
             | MemberStage::Leave(_)
             | MemberStage::Close(_)
             | MemberStage::Closed
-            | MemberStage::Rest(_)) => self.stage = stage,
+            | MemberStage::Backoff(_)) => self.stage = stage,
         }
         wake
     }
 
-    /// Takes note of what workers have done, gives them more, and commits if it is time to. Returns
-    /// when to look again.
-    fn tend(&mut self, world: &mut World<Process>) -> Option<Instant> {
+    /// Collects finished records from the workers, gives them new ones, and commits if that is due.
+    /// Returns when to call this again.
+    fn run_pool(&mut self, world: &mut World<Process>) -> Option<Instant> {
         let (now, by_client) = (world.now(), self.work.is_client_to_commit());
         let pool = self.pool.as_mut()?;
         let finished = pool.turn(now, self.work.work, &mut self.rng);
@@ -314,21 +313,21 @@ impl MemberClient {
         wake
     }
 
-    /// A call was answered. Returns when to call [`Self::timer`], if it wants that.
+    /// Handles the result of a call. Returns when to call [`Self::timer`], if needed.
     pub fn returned(
         &mut self,
         world: &mut World<Process>,
         call: CallId,
         outcome: &Outcome,
     ) -> Option<Instant> {
-        if call.0 / LIFE != self.life {
+        if call.0 / CALLS_PER_INCARNATION != self.incarnation {
             return None;
         }
         if let Some(index) = self.commits.iter().position(|(known, _)| *known == call) {
             let (_, positions) = self.commits.remove(index);
-            // Whoever closes tries once: with an error that comes at once it would never end.
+            // A closing member does not retry. With an immediate error it would loop forever.
             if *outcome != Outcome::Done && !self.closing {
-                self.say_again(&positions);
+                self.retry_commit(&positions);
             }
             let (consumer, group) = (self.number, Arc::clone(&self.work.id));
             self.events.push(ClientEvent::Committed {
@@ -361,15 +360,16 @@ impl MemberClient {
             | MemberStage::Leave(_)
             | MemberStage::Close(_)
             | MemberStage::Closed
-            | MemberStage::Rest(_)) => {
+            | MemberStage::Backoff(_)) => {
                 self.stage = stage;
                 None
             }
         }
     }
 
-    /// Keeps offsets whose commit has failed: workers may have no new ones for a long time.
-    fn say_again(&mut self, positions: &[Position]) {
+    /// Keeps the offsets of a failed commit for a retry, because workers may not finish new records
+    /// for a long time.
+    fn retry_commit(&mut self, positions: &[Position]) {
         let Some(pool) = &self.pool else { return };
         for at in positions.iter().filter(|at| pool.holds(&at.topic, at.partition)) {
             self.done.entry((at.topic.clone(), at.partition)).or_insert(at.offset);
@@ -402,11 +402,11 @@ impl MemberClient {
                 }
                 if let Some(pool) = &mut self.pool {
                     pool.take(records);
-                    let wake = self.tend(world);
-                    return earliest([wake, self.go_on(world)]);
+                    let wake = self.run_pool(world);
+                    return earliest([wake, self.proceed(world)]);
                 }
                 if records.is_empty() {
-                    return self.go_on(world);
+                    return self.proceed(world);
                 }
                 if self.work.delivery == MemberDelivery::AtMostOnce {
                     self.note_done(records);
@@ -429,28 +429,29 @@ impl MemberClient {
                 if let Some(seek) = super::read_again(world, self.process) {
                     self.call(world, seek);
                 }
-                // Kafka's client gives up on these errors, and its application opens another.
+                // These errors are fatal for Kafka's client, so its application creates a new one.
                 if let Outcome::Failed(
                     ErrorCode::UnreleasedInstanceId | ErrorCode::GroupIdNotFound,
                 ) = outcome
                 {
                     self.subscribe(world);
                 }
-                self.rest(world.now())
+                self.back_off(world.now())
             }
             Outcome::Done | Outcome::Sent { .. } | Outcome::Committed(_) | Outcome::Answered(_) => {
-                self.rest(world.now())
+                self.back_off(world.now())
             }
         }
     }
 
-    fn rest(&mut self, now: Instant) -> Option<Instant> {
-        self.stage = MemberStage::Rest(now + REST);
-        Some(now + REST)
+    fn back_off(&mut self, now: Instant) -> Option<Instant> {
+        self.stage = MemberStage::Backoff(now + BACKOFF);
+        Some(now + BACKOFF)
     }
 
-    /// The next poll, unless a script leads, or it is time to leave for a moment.
-    fn go_on(&mut self, world: &mut World<Process>) -> Option<Instant> {
+    /// Polls again, unless the workers are busy, the member is closing or due to leave, or a script
+    /// controls it.
+    fn proceed(&mut self, world: &mut World<Process>) -> Option<Instant> {
         let is_busy = |pool: &Pool| pool.is_full() || (self.closing && !pool.is_idle());
         if self.pool.as_ref().is_some_and(is_busy) {
             self.stage = MemberStage::Full;
@@ -468,8 +469,8 @@ impl MemberClient {
             self.stage = MemberStage::Leave(self.unsubscribe(world));
             return None;
         }
-        if let Some(whim) = self.whims.of_member(world.now(), &self.topics) {
-            self.call(world, whim);
+        if let Some(rare_call) = self.rare_calls.of_member(world.now(), &self.topics) {
+            self.call(world, rare_call);
         }
         self.poll(world);
         None
@@ -481,13 +482,14 @@ impl MemberClient {
                 self.owned.extend(partitions.iter().cloned());
                 self.metadata = metadata.clone();
                 self.is_fenced = false;
-                self.go_on(world)
+                self.proceed(world)
             }
             Rebalance::Lost(partitions) => {
                 self.give_up(partitions);
-                self.go_on(world)
+                self.proceed(world)
             }
-            // It owns them until its next poll, so it can still commit what is done.
+            // The member owns them until its next poll, so it can still commit the processed
+            // offsets.
             Rebalance::Revoked(partitions) => {
                 let commits = match self.work.commit {
                     CommitMode::Sync | CommitMode::Async => true,
@@ -501,7 +503,7 @@ impl MemberClient {
                     return self.commit_and_wait(world, After::Poll);
                 }
                 self.give_up(partitions);
-                self.go_on(world)
+                self.proceed(world)
             }
         }
     }
@@ -518,7 +520,7 @@ impl MemberClient {
                 self.stage = MemberStage::Commit(call, after);
                 None
             }
-            None => self.go_on(world),
+            None => self.proceed(world),
         }
     }
 
@@ -530,8 +532,8 @@ impl MemberClient {
     ) -> Option<Instant> {
         match after {
             After::Work(records) if *outcome == Outcome::Done => self.work_on(world, &records),
-            // If the commit failed, the records are not processed: they may be another member's.
-            After::Work(_) | After::Poll => self.go_on(world),
+            // If the commit failed, skip the records. They may belong to another member now.
+            After::Work(_) | After::Poll => self.proceed(world),
         }
     }
 
@@ -556,8 +558,8 @@ impl MemberClient {
         self.events.push(ClientEvent::Worked { group, records: Arc::clone(&records) });
         let records = &*records;
         let next = match (self.work.delivery, self.work.commit) {
-            (MemberDelivery::AtMostOnce, _) => self.go_on(world),
-            (MemberDelivery::AtLeastOnce, CommitMode::Auto) => self.go_on(world),
+            (MemberDelivery::AtMostOnce, _) => self.proceed(world),
+            (MemberDelivery::AtLeastOnce, CommitMode::Auto) => self.proceed(world),
             (MemberDelivery::AtLeastOnce, CommitMode::Sync) => {
                 self.note_done(records);
                 self.commit_and_wait(world, After::Poll)
@@ -565,14 +567,14 @@ impl MemberClient {
             (MemberDelivery::AtLeastOnce, CommitMode::Async) => {
                 self.note_done(records);
                 self.commit(world);
-                self.go_on(world)
+                self.proceed(world)
             }
             (MemberDelivery::AtLeastOnce, CommitMode::None) => {
                 self.note_done(records);
-                self.go_on(world)
+                self.proceed(world)
             }
         };
-        assert!(next.is_none(), "after its work a member goes on at once");
+        assert!(next.is_none(), "a member continues immediately after processing");
     }
 
     fn note_done(&mut self, records: &[ConsumedRecord]) {
@@ -593,7 +595,7 @@ impl MemberClient {
     }
 }
 
-/// The metadata of a consumer that is in no group.
+/// Returns the metadata of a consumer that has not joined its group.
 fn outside(group: &Arc<str>) -> GroupMetadata {
     GroupMetadata { group: Arc::clone(group), member: "".into(), instance: None, generation: -1 }
 }
@@ -606,7 +608,7 @@ mod tests {
     use seedlog_sim_cluster::cluster::{self, Cluster};
     use seedlog_sim_cluster::scenario::script::Role;
 
-    /// A member that has begun, in a world in which nobody answers it by himself.
+    /// Returns a started member in a world where only the test completes its calls.
     fn member(commit: &str) -> (MemberClient, World<Process>) {
         member_with(&format!("commit = {commit:?}"))
     }
@@ -622,7 +624,7 @@ mod tests {
         (member, world)
     }
 
-    /// The call that the stage waits for.
+    /// Returns the call that the member is waiting for.
     fn awaited(member: &MemberClient) -> (&'static str, CallId) {
         match &member.stage {
             MemberStage::Poll(call) => ("poll", *call),
@@ -633,14 +635,14 @@ mod tests {
             | MemberStage::Work(..)
             | MemberStage::Full
             | MemberStage::Closed
-            | MemberStage::Rest(_)) => {
+            | MemberStage::Backoff(_)) => {
                 panic!("{stage:?} waits for no call")
             }
         }
     }
 
-    /// Answers that call; what is waited for then.
-    fn answer(
+    /// Completes the awaited call, and returns what the member waits for next.
+    fn complete(
         member: &mut MemberClient,
         world: &mut World<Process>,
         outcome: Outcome,
@@ -664,17 +666,17 @@ mod tests {
     }
 
     #[test]
-    fn a_member_commits_what_it_has_done_where_it_commits_itself() {
+    fn a_member_commits_processed_offsets_in_manual_modes() {
         for (commit, then) in [("auto", "poll"), ("sync", "commit"), ("async", "poll")] {
             let (mut member, mut world) = member(commit);
-            assert_eq!(answer(&mut member, &mut world, records(&[4, 5])), then, "{commit}");
+            assert_eq!(complete(&mut member, &mut world, records(&[4, 5])), then, "{commit}");
             assert_eq!(member.commits.len(), usize::from(commit != "auto"), "{commit}");
             assert_eq!(member.consumed, 2);
         }
     }
 
     #[test]
-    fn a_member_that_is_closed_works_on_what_it_polled_commits_it_and_ends() {
+    fn a_closing_member_processes_and_commits_its_last_poll() {
         for (commit, way) in [
             ("auto", &["close", "nothing"][..]),
             ("sync", &["commit", "close", "nothing"]),
@@ -683,17 +685,17 @@ mod tests {
         ] {
             let (mut member, mut world) = member(commit);
             member.close(&mut world);
-            assert_eq!(awaited(&member).0, "poll", "{commit}: the poll comes to its end");
+            assert_eq!(awaited(&member).0, "poll", "{commit}: the pending poll finishes first");
             let mut outcome = records(&[4, 5]);
             for next in way {
-                assert_eq!(answer(&mut member, &mut world, outcome), *next, "{commit}");
+                assert_eq!(complete(&mut member, &mut world, outcome), *next, "{commit}");
                 outcome = Outcome::Done;
             }
             assert_eq!(member.consumed, 2, "{commit}");
             assert!(matches!(member.events.last(), Some(ClientEvent::Left { .. })), "{commit}");
             member.gone();
             member.started(&mut world);
-            assert_eq!(awaited(&member).0, "poll", "{commit}: its next life goes on");
+            assert_eq!(awaited(&member).0, "poll", "{commit}: the next incarnation polls");
         }
     }
 
@@ -701,38 +703,45 @@ mod tests {
     fn a_member_with_workers_polls_on_and_closes_once_they_are_done() {
         let keys = "commit = \"async\"\nworkers = 2\nposition = \"taken\"\nwork = \"1h\"";
         let (mut member, mut world) = member_with(keys);
-        assert_eq!(answer(&mut member, &mut world, records(&[4])), "poll");
+        assert_eq!(complete(&mut member, &mut world, records(&[4])), "poll");
         let (commit, positions) = member.commits[0].clone();
-        assert_eq!((positions[0].offset, member.consumed), (Offset(5), 0), "nothing is done");
+        assert_eq!(
+            (positions[0].offset, member.consumed),
+            (Offset(5), 0),
+            "nothing is processed yet"
+        );
         let refused = Outcome::Failed(ErrorCode::RebalanceInProgress);
         member.returned(&mut world, commit, &refused);
-        assert_eq!(member.positions()[0].offset, Offset(5), "it is said again");
+        assert_eq!(member.positions()[0].offset, Offset(5), "the commit is retried");
         member.close(&mut world);
         let (_, poll) = awaited(&member);
         let wake = member.returned(&mut world, poll, &records(&[]));
-        assert!(matches!(member.stage, MemberStage::Full) && wake.is_none(), "it is woken already");
+        assert!(
+            matches!(member.stage, MemberStage::Full) && wake.is_none(),
+            "a timer is already set"
+        );
         member.gone();
-        assert!(member.pool.is_some_and(|pool| pool.is_idle()), "its work dies with it");
+        assert!(member.pool.is_some_and(|pool| pool.is_idle()), "a crash discards its work");
     }
 
     #[test]
-    fn what_is_taken_away_is_not_committed_and_what_is_asked_back_is() {
+    fn revoked_partitions_are_committed_and_lost_ones_are_not() {
         let part = || ("orders".into(), 0);
         let (mut member, mut world) = member("none");
-        answer(&mut member, &mut world, records(&[4]));
+        complete(&mut member, &mut world, records(&[4]));
         assert_eq!(member.positions().len(), 1);
         let lost = Rebalance::Lost(vec![part()]);
-        assert_eq!(answer(&mut member, &mut world, Outcome::Rebalanced(lost.into())), "poll");
+        assert_eq!(complete(&mut member, &mut world, Outcome::Rebalanced(lost.into())), "poll");
         assert_eq!(member.positions(), []);
         member.work = Arc::new(GroupWork { commit: CommitMode::Async, ..(*member.work).clone() });
         member.done.insert(part(), Offset(9));
         let revoked = Rebalance::Revoked(vec![part()]);
-        let next = answer(&mut member, &mut world, Outcome::Rebalanced(revoked.into()));
+        let next = complete(&mut member, &mut world, Outcome::Rebalanced(revoked.into()));
         assert_eq!(next, "commit");
     }
 
     #[test]
-    fn a_stay_that_ends_since_somebody_else_is_in_its_place_is_counted_once() {
+    fn fencing_is_counted_once_per_membership() {
         let table = [
             (ErrorCode::IllegalGeneration, 1),
             (ErrorCode::UnknownMemberId, 1),
@@ -747,7 +756,7 @@ mod tests {
             member.note_fencing(&Outcome::Failed(error));
             assert_eq!(member.fenced, fenced, "{error:?}");
             let again = Rebalance::Assigned(vec![("orders".into(), 0)], outside(&"g".into()));
-            answer(&mut member, &mut world, Outcome::Rebalanced(again.into()));
+            complete(&mut member, &mut world, Outcome::Rebalanced(again.into()));
             member.note_fencing(&Outcome::Failed(error));
             assert_eq!(member.fenced, fenced * 2, "{error:?}");
         }

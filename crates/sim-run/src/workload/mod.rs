@@ -1,8 +1,8 @@
-//! What applications do with the cluster: producers that send unique records, consumers that read
-//! everything, an admin client; and what came of it.
+//! The client workload: producers that send unique records, consumers that read everything, and an
+//! admin client.
 //!
-//! Every operation ends ok, fail (surely without effect) or info (unknown). A checker has to know
-//! which, or it would blame a correct cluster.
+//! Every operation ends as ok, fail (certainly without effect) or info (unknown). Checkers need
+//! this distinction, or they would report violations in a correct cluster.
 
 mod acts;
 mod admin;
@@ -13,8 +13,8 @@ mod member;
 mod pace;
 mod pool;
 mod producer;
+mod rare_calls;
 mod transactor;
-mod whims;
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{Lifecycle, ProcessId, Seed, World};
 
-use self::whims::Whims;
+use self::rare_calls::RareCalls;
 
 pub use admin::{AdminClient, created};
 pub use consumer::ConsumerClient;
@@ -39,7 +39,7 @@ pub use member::MemberClient;
 pub use producer::{ProducerClient, source};
 pub use transactor::{Due, Next, TransactionTotals, Transactor};
 
-/// Operations by how they ended.
+/// The number of operations by result.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct History {
     pub ok: u64,
@@ -47,45 +47,46 @@ pub struct History {
     pub info: u64,
 }
 
-/// The applications of a run.
+/// The clients of a run.
 #[derive(Clone, Debug)]
 pub struct Workload {
     pub producers: Vec<ProducerClient>,
-    /// The first consumers, if there is a group.
+    /// The group members. They are the first consumers by number.
     pub members: Vec<MemberClient>,
-    /// All other consumers.
+    /// The consumers without a group.
     pub consumers: Vec<ConsumerClient>,
     pub admin: AdminClient,
     pub feeders: Vec<Feeder>,
     pub history: History,
-    /// Whether producers send on their own.
+    /// Whether producers send automatically.
     pub sending: bool,
-    /// Whether a recording sends in their place.
+    /// Whether sends come from a recording instead.
     is_replay: bool,
-    /// Whether transactional producers begin on their own.
+    /// Whether transactional producers begin transactions automatically.
     automatic: bool,
-    /// Whether clients that end are started again. Where there is a script, it says when.
+    /// Whether stopped clients restart automatically. In a scripted scenario, the script restarts
+    /// them.
     supervised: bool,
-    /// The highest acknowledged offset of each partition of each topic of the scenario, -1 for
-    /// none. Records of a transaction count once it is committed.
+    /// The highest acknowledged offset by topic and partition, or -1 if there is none. Records of a
+    /// transaction count once it commits.
     pub acked: Vec<Vec<i64>>,
-    /// How many records were acknowledged, by topic and partition.
+    /// The number of acknowledged records, by topic and partition.
     answered: Vec<Vec<i64>>,
-    /// With acks=1 a new leader may give offsets a second time, so the last acknowledged one
-    /// counts, not the highest.
+    /// Whether `acked` holds the last acknowledged offset instead of the highest. With acks=1, a
+    /// new leader may reuse offsets.
     falls_back: bool,
     topics: Vec<TopicName>,
-    /// What checkers have not been told yet.
+    /// The events that have not been forwarded to the checkers yet.
     pub events: Vec<ClientEvent>,
-    /// Clients that their applications close, and open anew.
+    /// The clients that their applications are closing in order to recreate them.
     pub closing: Vec<ProcessId>,
-    /// Processes that were shut down and have come to their end.
+    /// The processes that have completed a controlled shutdown.
     pub closed: Vec<ProcessId>,
-    /// Clients that want to be woken at some time.
+    /// The timers that clients have requested.
     pub timers: Vec<(ProcessId, Instant)>,
 }
 
-/// If a poll failed because a batch cannot be read, the application seeks back and reads it again.
+/// Returns the seek that retries a batch, if a poll failed because the batch was unreadable.
 fn read_again(world: &World<Process>, process: ProcessId) -> Option<Op> {
     let Some(Process::Consumer(consumer)) = world.node(process) else { return None };
     let (topic, partition, offset) = consumer.unreadable()?;
@@ -106,7 +107,7 @@ impl Workload {
                 }
                 Some(_) | None => consumers.push(
                     ConsumerClient::new(scenario, number, process)
-                        .with_whims(Whims::new(scenario, seed, process)),
+                        .with_rare_calls(RareCalls::new(scenario, seed, process)),
                 ),
             }
         }
@@ -114,7 +115,7 @@ impl Workload {
         let feeders =
             feeders.map(|((number, process), table)| Feeder::new(table, seed, number, process));
         let partitions = |topic: &seedlog_sim_cluster::scenario::Topic| {
-            vec![-1; usize::try_from(topic.partitions).expect("few partitions")]
+            vec![-1; usize::try_from(topic.partitions).expect("the partition count fits usize")]
         };
         Workload {
             producers: producers.collect(),
@@ -142,7 +143,7 @@ impl Workload {
         }
     }
 
-    /// A process started or ended: its client starts over.
+    /// Resets or starts a client when its process stops or starts.
     pub fn lifecycle(
         &mut self,
         world: &mut World<Process>,
@@ -151,7 +152,7 @@ impl Workload {
         change: Lifecycle,
     ) {
         let who = cluster.who(process);
-        let index = usize::try_from(who.number - 1).expect("few clients");
+        let index = usize::try_from(who.number - 1).expect("the client number fits usize");
         let gone = match change {
             Lifecycle::Crashed | Lifecycle::PowerLost | Lifecycle::Halted => true,
             Lifecycle::Started => false,
@@ -177,7 +178,7 @@ impl Workload {
         }
     }
 
-    /// A client answered a call.
+    /// Handles the result of a client call.
     pub fn returned(
         &mut self,
         world: &mut World<Process>,
@@ -187,7 +188,7 @@ impl Workload {
         outcome: &Outcome,
     ) {
         let who = cluster.who(process);
-        let index = usize::try_from(who.number - 1).expect("few clients");
+        let index = usize::try_from(who.number - 1).expect("the client number fits usize");
         match who.role {
             Role::Producer => self.producer_returned(process, index, call, outcome),
             Role::Consumer => match index.checked_sub(self.members.len()) {
@@ -212,7 +213,7 @@ impl Workload {
                 }
                 self.events.push(ClientEvent::Fed(fed));
             }
-            // An application gets no other call than the one to close.
+            // The only call that an application receives is the one to close.
             Role::App if *outcome == Outcome::Done => self.closed.push(process),
             Role::Broker | Role::Controller | Role::Store | Role::App => {}
         }
@@ -245,13 +246,13 @@ impl Workload {
             }
         };
         self.count(outcome);
-        // A script says itself when a new life begins.
+        // In a scripted scenario, the script restarts the client.
         if next == Next::NewLife && self.automatic && !self.closing.contains(&process) {
             self.closing.push(process);
         }
     }
 
-    /// Once a transaction is committed, its records count as acknowledged.
+    /// Counts the records of a committed transaction as acknowledged.
     fn note_ended(&mut self, index: usize) {
         let committed = matches!(
             self.events.last(),
@@ -278,7 +279,8 @@ impl Workload {
         let timer = member.returned(world, call, outcome);
         self.events.append(&mut member.events);
         let process = member.process;
-        // Fatal for Kafka's clients: another member may have the same `group.instance.id`.
+        // This error is fatal for Kafka clients: another member may have the same
+        // `group.instance.id`.
         let is_fenced = *outcome == Outcome::Failed(ErrorCode::FencedInstanceId);
         if is_fenced && self.supervised && !self.closing.contains(&process) {
             self.closing.push(process);
@@ -292,7 +294,7 @@ impl Workload {
         }
     }
 
-    /// A timer of a client went off.
+    /// Handles a client's timer.
     pub fn timer(&mut self, world: &mut World<Process>, process: ProcessId) {
         if let Some(member) = self.members.iter_mut().find(|member| member.process == process)
             && world.is_up(process)
@@ -322,13 +324,13 @@ impl Workload {
         }
     }
 
-    /// Numbers by topic and partition that grow with each acknowledged record.
+    /// Returns a counter per topic and partition that grows with each acknowledged record.
     #[must_use]
     pub fn advance(&self) -> &[Vec<i64>] {
         if self.falls_back { &self.answered } else { &self.acked }
     }
 
-    /// How many records were acknowledged, by topic and partition.
+    /// The number of acknowledged records, by topic and partition.
     #[must_use]
     pub fn answered(&self) -> &[Vec<i64>] {
         &self.answered
@@ -342,14 +344,15 @@ impl Workload {
         self.answered[topic][partition] += 1;
     }
 
-    /// Sends that have no answer yet.
+    /// Returns the number of pending sends.
     #[must_use]
     pub fn pending(&self) -> u64 {
         let fed: u64 = self.feeders.iter().map(Feeder::pending).sum();
         fed + self.producers.iter().map(ProducerClient::pending).sum::<u64>()
     }
 
-    /// A transactional producer that is not ready for its next transaction, and not gone for good.
+    /// Describes a transactional producer that is not ready for its next transaction. Permanently
+    /// failed producers are ignored.
     #[must_use]
     pub fn unfinished(&self, gone: &[ProcessId]) -> Option<String> {
         let is_busy = |one: &&ProducerClient| !one.is_free() && !gone.contains(&one.process);
@@ -357,30 +360,30 @@ impl Workload {
         Some(format!("producer p{} cannot begin a transaction", busy.number() + 1))
     }
 
-    /// How often producers and members were fenced.
+    /// Returns how often producers and members were fenced.
     #[must_use]
     pub fn fenced(&self) -> u64 {
         let members: u64 = self.members.iter().map(|member| member.fenced).sum();
         members + self.producers.iter().map(|p| p.transactions().fenced).sum::<u64>()
     }
 
-    /// Records that consumers have got.
+    /// Returns the number of records that consumers have received.
     #[must_use]
     pub fn consumed(&self) -> u64 {
         let members: u64 = self.members.iter().map(|member| member.consumed).sum();
         members + self.consumers.iter().map(|consumer| consumer.consumed).sum::<u64>()
     }
 
-    /// Whether every consumer that is not gone for good has read everything up to these offsets, by
-    /// topic and partition; otherwise who has not.
+    /// Describes a consumer without a group that has not read up to the `due` offsets, by topic and
+    /// partition. Permanently failed consumers are ignored.
     #[must_use]
     pub fn unread(&self, due: &[Vec<i64>], gone: &[ProcessId]) -> Option<String> {
         for consumer in self.consumers.iter().filter(|one| !gone.contains(&one.process)) {
             if let Some((topic, partition, position)) = consumer.behind(due) {
                 let highest = due[topic][partition];
                 return Some(format!(
-                    "consumer k{} is at offset {position} of {}-{partition}, offset {highest} was \
-                     acknowledged",
+                    "consumer k{} is at offset {position} of {}-{partition}, but offset \
+                     {highest} was acknowledged",
                     consumer.number + 1,
                     self.topics[topic],
                 ));
@@ -389,7 +392,8 @@ impl Workload {
         None
     }
 
-    /// What no member has read. None if all members are gone for good.
+    /// Describes a partition that the group has not read up to its `due` offset. Returns `None` if
+    /// all members have failed permanently.
     #[must_use]
     pub fn unread_by_group(&self, due: &[Vec<i64>], gone: &[ProcessId]) -> Option<String> {
         let first = self.members.iter().find(|member| !gone.contains(&member.process))?;
@@ -399,8 +403,8 @@ impl Workload {
                 let reached = reached.max().unwrap_or(-1);
                 if reached < *highest {
                     return Some(format!(
-                        "group {} has read {}-{partition} up to offset {reached}, offset {highest} \
-                         was acknowledged",
+                        "group {} has read {}-{partition} up to offset {reached}, but offset \
+                         {highest} was acknowledged",
                         first.group(),
                         self.topics[topic],
                     ));

@@ -1,4 +1,4 @@
-//! When producers and feeds send on their own.
+//! Schedules the automatic sends of producers and feeds.
 
 use seedlog_sim_cluster::cluster::{Process, Timer};
 use seedlog_sim_cluster::scenario::WorkloadSettings;
@@ -7,8 +7,8 @@ use seedlog_sim_world::World;
 use super::{Due, Workload};
 
 impl Workload {
-    /// Producers and feeds begin to send on their own, or send nothing new any more. In a replay
-    /// their timers run too, but only for what they have begun: all that is new was recorded.
+    /// Starts or stops the automatic sends. In a replay the timers still run, but only to finish
+    /// work that has begun, because all new sends come from the recording.
     pub fn set_sending(&mut self, on: bool, is_replay: bool, world: &mut World<Process>) {
         let begins = on && !self.sending;
         self.sending = on;
@@ -19,7 +19,7 @@ impl Workload {
         }
     }
 
-    /// Whether producers and feeds may begin something that nobody has told them to.
+    /// Returns whether producers and feeds may start new work by themselves.
     pub(crate) fn wants_new(&self) -> bool {
         self.sending && !self.is_replay
     }
@@ -34,7 +34,7 @@ impl Workload {
         Timer::Feed(feed).set(world, at);
     }
 
-    /// What a producer does now that its time has come; none: it has sent all that it has to.
+    /// Returns what a producer does when its timer fires, or `None` if it has finished sending.
     pub fn due(
         &mut self,
         producer: usize,

@@ -1,4 +1,4 @@
-//! Records that a member processes at the same time, and the offsets that it commits meanwhile.
+//! A worker pool that processes a member's records concurrently, and tracks the offsets to commit.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,30 +12,30 @@ use seedlog_sim_world::value::Span;
 /// A partition of a topic.
 type Partition = (TopicName, i32);
 
-/// What a member has taken and has not done.
+/// The records that a member has polled but not finished.
 #[derive(Clone, Debug)]
 pub struct Pool {
     workers: Workers,
     /// Records that no worker has taken yet.
     waiting: VecDeque<ConsumedRecord>,
-    /// Records in work, each with the time at which it is done.
+    /// The records in progress, each with its completion time.
     working: Vec<(Instant, ConsumedRecord)>,
     partitions: BTreeMap<Partition, PartitionProgress>,
-    /// When its member is woken next.
+    /// When the member's next timer fires.
     wakes_at: Option<Instant>,
 }
 
-/// How far a member has come in a partition that it holds.
+/// A member's progress in one assigned partition.
 #[derive(Clone, Debug, Default)]
 struct PartitionProgress {
-    /// Taken and not done.
+    /// The offsets that were polled but are not finished.
     open: BTreeSet<Offset>,
-    /// The offset after the last record that was taken.
+    /// The offset after the last polled record.
     taken: Offset,
-    /// The offset after the highest record that is done.
+    /// The offset after the highest finished record.
     done: Offset,
-    /// The last offset that was given out to be committed.
-    said: Offset,
+    /// The last offset that was returned for committing.
+    reported: Offset,
 }
 
 impl PartitionProgress {
@@ -59,13 +59,13 @@ impl Pool {
         }
     }
 
-    /// Takes what a poll gave.
+    /// Queues the records of a poll.
     pub fn take(&mut self, records: &[ConsumedRecord]) {
         for record in records {
             let partition = (record.topic.clone(), record.partition);
             let progress = self.partitions.entry(partition).or_insert_with(|| PartitionProgress {
                 done: record.offset,
-                said: record.offset,
+                reported: record.offset,
                 ..PartitionProgress::default()
             });
             progress.open.insert(record.offset);
@@ -74,7 +74,7 @@ impl Pool {
         }
     }
 
-    /// Gives records to free workers, and returns those that are done by now.
+    /// Assigns records to free workers, and returns the records that are finished by `now`.
     pub fn turn(&mut self, now: Instant, work: Span, rng: &mut Rng) -> Vec<ConsumedRecord> {
         let mut finished = Vec::new();
         loop {
@@ -91,7 +91,7 @@ impl Pool {
         finished.sort_by_key(|(until, _)| *until);
         for (_, record) in &finished {
             let progress = self.partitions.get_mut(&(record.topic.clone(), record.partition));
-            // The partition was given up meanwhile, so its records do not count.
+            // The partition was revoked in the meantime, so its records do not count.
             let Some(progress) = progress else { continue };
             if progress.open.remove(&record.offset) {
                 progress.done = progress.done.max(record.offset.next());
@@ -100,20 +100,20 @@ impl Pool {
         finished.into_iter().map(|(_, record)| record).collect()
     }
 
-    /// Offsets that have moved since the last call, to be committed.
+    /// Returns the offsets to commit that have advanced since the last call.
     pub fn news(&mut self) -> Vec<(Partition, Offset)> {
         let mut news = Vec::new();
         for (partition, progress) in &mut self.partitions {
             let position = progress.position(self.workers.position);
-            if position > progress.said {
-                progress.said = position;
+            if position > progress.reported {
+                progress.reported = position;
                 news.push((partition.clone(), position));
             }
         }
         news
     }
 
-    /// When to call [`Pool::turn`] next; none if that is planned already.
+    /// Returns when to call [`Pool::turn`] next, or `None` if no new timer is needed.
     pub fn wake(&mut self, now: Instant) -> Option<Instant> {
         let next = self.working.iter().map(|(until, _)| *until).min()?;
         if self.wakes_at.is_some_and(|at| now < at && at <= next) {
@@ -123,7 +123,7 @@ impl Pool {
         Some(next)
     }
 
-    /// Whether it wants no more records now.
+    /// Returns whether the queue is full.
     pub fn is_full(&self) -> bool {
         self.waiting.len() >= self.workers.count
     }
@@ -136,14 +136,14 @@ impl Pool {
         self.partitions.contains_key(&(topic.clone(), partition))
     }
 
-    /// These partitions are given up, with the records that no worker has taken yet.
+    /// Releases these partitions, and drops their queued records.
     pub fn give_up(&mut self, partitions: &[Partition]) {
         self.partitions.retain(|partition, _| !partitions.contains(partition));
         let Pool { waiting, partitions, .. } = self;
         waiting.retain(|record| partitions.contains_key(&(record.topic.clone(), record.partition)));
     }
 
-    /// All partitions are given up.
+    /// Releases all partitions.
     pub fn leave(&mut self) {
         self.partitions.clear();
         self.waiting.clear();
@@ -177,41 +177,45 @@ mod tests {
         Instant::ZERO + Duration::from_secs(seconds)
     }
 
-    /// What is said when of four records the first takes long, the second is done, and the third is
-    /// in work.
-    fn said(position: CommitPosition) -> Vec<i64> {
+    /// Returns the offsets to commit when the first of four records is slow, the second is
+    /// finished, and the third is in progress.
+    fn reported(position: CommitPosition) -> Vec<i64> {
         let (mut pool, mut rng) = (Pool::new(Workers { count: 2, position }), Rng::new([1; 32]));
-        let mut said = Vec::new();
-        let mut note = |pool: &mut Pool| said.extend(pool.news().iter().map(|(_, at)| at.0));
+        let mut reported = Vec::new();
+        let mut note = |pool: &mut Pool| reported.extend(pool.news().iter().map(|(_, at)| at.0));
         pool.take(&records(5..6));
         assert_eq!(pool.turn(at(0), seconds(60), &mut rng), []);
         pool.take(&records(6..9));
         assert_eq!(pool.turn(at(0), seconds(2), &mut rng), []);
-        assert!(pool.is_full(), "as many wait as there are workers");
+        assert!(pool.is_full(), "there is one queued record per worker");
         note(&mut pool);
         assert_eq!(pool.wake(at(0)), Some(at(2)));
-        assert_eq!(pool.wake(at(1)), None, "it is woken already");
+        assert_eq!(pool.wake(at(1)), None, "a timer is already set");
         assert_eq!(pool.turn(at(2), seconds(2), &mut rng), records(6..7));
         note(&mut pool);
         assert!(!pool.is_full() && !pool.is_idle());
-        said
+        reported
     }
 
     #[test]
-    fn what_is_said_of_a_record_that_takes_long_depends_on_the_bookkeeping() {
-        assert_eq!(said(CommitPosition::Taken), [9]);
-        assert_eq!(said(CommitPosition::Highest), [7], "5 is not done");
-        assert_eq!(said(CommitPosition::Done), [0; 0]);
+    fn the_commit_offset_behind_a_slow_record_depends_on_the_strategy() {
+        assert_eq!(reported(CommitPosition::Taken), [9]);
+        assert_eq!(reported(CommitPosition::Highest), [7], "5 is not finished");
+        assert_eq!(reported(CommitPosition::Done), [0; 0]);
     }
 
     #[test]
-    fn what_is_given_up_is_finished_and_says_nothing() {
+    fn a_released_partition_finishes_its_work_without_committing() {
         let workers = Workers { count: 1, position: CommitPosition::Highest };
         let (mut pool, mut rng) = (Pool::new(workers), Rng::new([1; 32]));
         pool.take(&records(5..8));
         pool.turn(at(0), seconds(2), &mut rng);
         pool.give_up(&[("orders".into(), 0)]);
-        assert_eq!(pool.turn(at(9), seconds(2), &mut rng), records(5..6), "6 and 7 are others'");
+        assert_eq!(
+            pool.turn(at(9), seconds(2), &mut rng),
+            records(5..6),
+            "6 and 7 belong to another member"
+        );
         assert_eq!(pool.news(), []);
         assert!(pool.is_idle());
     }

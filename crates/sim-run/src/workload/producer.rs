@@ -1,4 +1,4 @@
-//! An application that sends unique records.
+//! A producer application that sends unique records.
 
 use std::sync::Arc;
 
@@ -15,36 +15,37 @@ use seedlog_sim_world::value::{Range, Span};
 use seedlog_sim_world::{Draw as _, ProcessId, Seed, Subject, World};
 
 use super::event::{ClientEvent, Sent};
+use super::rare_calls::{RareCalls, RareSend};
 use super::transactor::{Due, TransactionTotals, Transactor};
-use super::whims::{SendWhim, Whims};
 
-/// One producer process and what it has sent.
+/// The state of one producer process.
 #[derive(Clone, Debug)]
 pub struct ProducerClient {
     pub process: ProcessId,
-    /// From 0.
+    /// The producer's index, from 0.
     number: u32,
-    /// How often the process has died: each life is a session of its own.
-    life: u32,
-    /// Records sent in this life.
+    /// How often the process has died. Each incarnation is a separate producer session.
+    incarnation: u32,
+    /// The number of records sent in this incarnation.
     sent: u64,
     pending: Vec<Pending>,
     keys: Arc<[Bytes]>,
     topics: Arc<[TopicName]>,
     every: Span,
     padding: Range,
-    /// Draws what is sent.
+    /// Draws keys and sizes.
     rng: Rng,
-    /// Draws when and where to. A stream of its own: a replay draws nothing from it.
+    /// Draws send times and topics. This is a separate stream, because a replay does not draw from
+    /// it.
     pace: Rng,
-    whims: Whims,
+    rare_calls: RareCalls,
     is_closing: bool,
     pub totals: Totals,
-    /// Of a producer that sends everything in transactions.
+    /// The transaction state, if the producer is transactional.
     pub transactor: Option<Transactor>,
 }
 
-/// Sends of all lives by how they ended.
+/// The number of sends by result, across all incarnations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     pub sent: u64,
@@ -60,19 +61,19 @@ struct Pending {
     since: Instant,
 }
 
-/// The session of a producer's life, as its records name it.
+/// Returns the session ID that the records of a producer's incarnation carry.
 #[must_use]
-pub fn source(producer: u32, life: u32) -> u32 {
-    producer * LIVES + life.min(LIVES - 1)
+pub fn source(producer: u32, incarnation: u32) -> u32 {
+    producer * LIVES + incarnation.min(LIVES - 1)
 }
 
-/// Calls of one life never mix with those of another.
-const LIFE: u64 = 1 << 40;
-/// A call that is no send.
+/// The range of call IDs per incarnation, so that incarnations never share an ID.
+const CALLS_PER_INCARNATION: u64 = 1 << 40;
+/// The call ID of a flush. Sends use lower IDs.
 const FLUSH: u64 = 1 << 39;
-/// The call to close. Those to flush follow it.
+/// The call ID of a close. Rare flush calls use the IDs above it.
 const CLOSE: u64 = FLUSH + 1;
-/// Calls about transactions.
+/// The first call ID of transactional calls.
 const CONTROL: u64 = 1 << 38;
 
 impl ProducerClient {
@@ -85,7 +86,7 @@ impl ProducerClient {
         ProducerClient {
             process,
             number,
-            life: 0,
+            incarnation: 0,
             sent: 0,
             pending: Vec::new(),
             keys: (0..workload.keys).map(key).collect(),
@@ -94,19 +95,19 @@ impl ProducerClient {
             padding: workload.padding,
             rng: seed.stream("producer", u64::from(number), 0),
             pace: seed.stream("producer pace", u64::from(number), 0),
-            whims: Whims::new(scenario, seed, process),
+            rare_calls: RareCalls::new(scenario, seed, process),
             is_closing: false,
             totals: Totals::default(),
             transactor: Transactor::new(scenario, seed, number),
         }
     }
 
-    /// When the next send is due, from now.
+    /// Draws the time until the next send.
     pub fn pause(&mut self) -> Duration {
         self.every.draw(&mut self.pace)
     }
 
-    /// A topic for the next record.
+    /// Draws the topic of the next record.
     pub fn topic(&mut self) -> TopicName {
         let index = if self.topics.len() == 1 { 0 } else { self.pace.index(self.topics.len()) };
         self.topics[index].clone()
@@ -117,13 +118,13 @@ impl ProducerClient {
         u64::try_from(self.pending.len()).expect("a length fits u64")
     }
 
-    /// Since when a send has no answer.
+    /// Returns the start time of the oldest pending send.
     #[must_use]
     pub fn waits_since(&self) -> Option<Instant> {
         self.pending.iter().map(|pending| pending.since).min()
     }
 
-    /// Sends one record: to that partition, or by a key of its own.
+    /// Sends one record to the given partition, or to the partition of a random key.
     pub fn send(
         &mut self,
         world: &mut World<Process>,
@@ -133,16 +134,16 @@ impl ProducerClient {
     ) -> RecordId {
         self.sent += 1;
         self.totals.sent += 1;
-        let record = RecordId { source: source(self.number, self.life), number: self.sent };
+        let record = RecordId { source: source(self.number, self.incarnation), number: self.sent };
         let mut dice = world.dice(Subject::Send(self.process), &mut self.rng);
         let key = (!self.keys.is_empty()).then(|| match partition {
             None => self.keys[dice.place(self.keys.len())].clone(),
-            // A key of its own: the others have their partitions.
+            // Use a separate key, because the normal keys map to fixed partitions.
             Some(partition) => Bytes::from(format!("p{}-to-{partition}", self.number + 1)),
         });
-        let size = usize::try_from(self.padding.draw(&mut dice)).expect("a small padding");
-        let whim = self.whims.of_producer(world.now());
-        let size = if let Some(SendWhim::Large(size)) = whim { size } else { size };
+        let size = usize::try_from(self.padding.draw(&mut dice)).expect("the padding fits usize");
+        let rare_call = self.rare_calls.of_producer(world.now());
+        let size = if let Some(RareSend::Large(size)) = rare_call { size } else { size };
         let op = Op::Send(SendRecord {
             topic: topic.clone(),
             partition,
@@ -151,54 +152,54 @@ impl ProducerClient {
             headers: Vec::new(),
             timestamp: None,
         });
-        // Nobody answers for a process that is down.
+        // A call to a process that is down never returns.
         if world.is_up(self.process) {
             let (number, topic) = (self.sent, topic.clone());
             self.pending.push(Pending { number, topic, since: world.now() });
         }
-        let call = CallId(u64::from(self.life) * LIFE + self.sent);
+        let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + self.sent);
         world.call(self.process, call, Arc::new(op));
         if let Some(transaction) = self.in_transaction() {
             events.push(ClientEvent::Joined(transaction, record));
         }
-        let first = u64::from(self.life) * LIFE + CLOSE;
-        match whim {
-            Some(SendWhim::Flush) => {
+        let first = u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE;
+        match rare_call {
+            Some(RareSend::Flush) => {
                 world.call(self.process, CallId(first + self.sent), Arc::new(Op::Flush));
             }
-            Some(SendWhim::Close) if !std::mem::replace(&mut self.is_closing, true) => {
+            Some(RareSend::Close) if !std::mem::replace(&mut self.is_closing, true) => {
                 world.call(self.process, CallId(first), Arc::new(Op::Close));
             }
-            Some(SendWhim::Close | SendWhim::Large(_)) | None => {}
+            Some(RareSend::Close | RareSend::Large(_)) | None => {}
         }
         record
     }
 
-    /// Whether that is the call with which its application has closed it.
+    /// Returns whether this is the call with which the application closed the client.
     #[must_use]
     pub fn is_closed_by(&self, call: CallId) -> bool {
-        call.0 == u64::from(self.life) * LIFE + CLOSE
+        call.0 == u64::from(self.incarnation) * CALLS_PER_INCARNATION + CLOSE
     }
 
-    /// Asks for everything buffered to be sent at once.
+    /// Requests that all buffered records are sent immediately.
     pub fn flush(&mut self, world: &mut World<Process>) {
-        let call = CallId(u64::from(self.life) * LIFE + FLUSH);
+        let call = CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + FLUSH);
         world.call(self.process, call, Arc::new(Op::Flush));
     }
 
-    /// The transaction that a record belongs to that is sent now; none if none is open.
+    /// Returns the open transaction, if there is one.
     fn in_transaction(&self) -> Option<TransactionRef> {
         let number = self.transactor.as_ref()?.open()?;
-        Some(TransactionRef { source: source(self.number, self.life), number })
+        Some(TransactionRef { source: source(self.number, self.incarnation), number })
     }
 
-    /// From 0.
+    /// The producer's index, from 0.
     #[must_use]
     pub fn number(&self) -> u32 {
         self.number
     }
 
-    /// What to do when its time has come.
+    /// Returns what to do when the producer's timer fires.
     pub fn due(&mut self, sending: bool) -> Due {
         match &mut self.transactor {
             Some(transactor) => transactor.due(sending),
@@ -206,49 +207,51 @@ impl ProducerClient {
         }
     }
 
-    /// Whether a transaction is begun and has not ended.
+    /// Returns whether a transaction has begun and not ended.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         self.transactor.as_ref().is_some_and(Transactor::is_busy)
     }
 
-    /// Its transactions of all lives.
+    /// Returns the transaction counts across all incarnations.
     #[must_use]
     pub fn transactions(&self) -> TransactionTotals {
         self.transactor.as_ref().map_or_else(TransactionTotals::default, |t| t.totals)
     }
 
-    /// Whether it can send a record of its own now.
+    /// Returns whether the producer can start a new send or transaction now.
     #[must_use]
     pub fn is_free(&self) -> bool {
         self.transactor.as_ref().is_none_or(Transactor::is_idle)
     }
 
-    /// The transactional calls of this life.
+    /// Returns the ID of a transactional call in this incarnation.
     pub(super) fn call(&self, number: u64) -> CallId {
-        CallId(u64::from(self.life) * LIFE + CONTROL + number)
+        CallId(u64::from(self.incarnation) * CALLS_PER_INCARNATION + CONTROL + number)
     }
 
-    /// The session of this life.
+    /// Returns the session ID of this incarnation.
     pub(super) fn source(&self) -> u32 {
-        source(self.number, self.life)
+        source(self.number, self.incarnation)
     }
 
-    /// The process died: sends without an answer never get one. Returns how many those are.
+    /// Handles the death of the process. Returns the number of pending sends, whose results stay
+    /// unknown.
     pub fn gone(&mut self, events: &mut Vec<ClientEvent>) -> u64 {
         self.transactor_gone(events);
         let lost = self.pending();
         self.totals.unknown += lost;
         self.pending.clear();
-        self.life += 1;
+        self.incarnation += 1;
         self.sent = 0;
         self.is_closing = false;
         lost
     }
 
-    /// The end of a send, if the answered call was one of this life.
+    /// Handles the result of a call. Returns the completed send if the call was a send of this
+    /// incarnation.
     pub fn returned(&mut self, call: CallId, outcome: &Outcome) -> Option<Sent> {
-        let number = call.0.checked_sub(u64::from(self.life) * LIFE)?;
+        let number = call.0.checked_sub(u64::from(self.incarnation) * CALLS_PER_INCARNATION)?;
         let index = self.pending.iter().position(|pending| pending.number == number)?;
         let Pending { topic, since, .. } = self.pending.swap_remove(index);
         match outcome {
@@ -262,7 +265,7 @@ impl ProducerClient {
                 self.totals.unknown += 1;
             }
         }
-        let record = RecordId { source: source(self.number, self.life), number };
+        let record = RecordId { source: source(self.number, self.incarnation), number };
         Some(Sent { record, topic, outcome: outcome.clone(), since })
     }
 }

@@ -1,5 +1,5 @@
-//! An application that sends transactions: it begins, commits and aborts them, and opens a new
-//! client when another one has taken over its transactional id.
+//! The transactional part of a producer application. It begins, commits and aborts transactions,
+//! and creates a new client after it is fenced.
 
 use std::sync::Arc;
 
@@ -15,37 +15,37 @@ use seedlog_sim_world::{Seed, World};
 
 use super::{ClientEvent, ProducerClient, Sent};
 
-/// A producer's transactions.
+/// The transaction state of one producer.
 #[derive(Clone, Debug)]
 pub struct Transactor {
     size: Range,
     aborts: Ratio,
-    /// Draws how large transactions are and which are aborted.
+    /// Draws the size of each transaction and whether it aborts.
     rng: Rng,
     stage: TransactionStage,
-    /// Transactions begun in this life.
+    /// The number of transactions begun in this incarnation.
     begun: u64,
     calls: u64,
     /// The call that the stage waits for.
     awaited: Option<CallId>,
-    /// Calls that carry a consumer's positions.
+    /// The calls that add a consumer's offsets to the transaction.
     offsets: Vec<CallId>,
-    /// Where records of the open transaction were put.
+    /// The topic, partition and offset of each acknowledged record in the open transaction.
     placed: Vec<(TopicName, i32, i64)>,
-    /// Whether this client has been told that another one has fenced it.
+    /// Whether this client has received a fencing error.
     fenced: bool,
     pub totals: TransactionTotals,
 }
 
-/// Transactions of all lives, as the application knows them.
+/// The number of transactions by result as the application saw it, across all incarnations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionTotals {
     pub begun: u64,
     pub committed: u64,
     pub aborted: u64,
-    /// Transactions of which nobody knows how they ended.
+    /// Transactions whose result is unknown.
     pub unknown: u64,
-    /// Lives that ended because another one had the transactional id.
+    /// Incarnations that were fenced by another producer with the same transactional ID.
     pub fenced: u64,
 }
 
@@ -53,22 +53,22 @@ pub struct TransactionTotals {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum TransactionStage {
     New,
-    Initialising,
+    Initializing,
     Idle,
     Open {
-        /// Records to send until it ends.
+        /// The number of records still to send.
         left: u64,
-        /// Whether its application aborts it then.
+        /// Whether the application will abort it.
         aborts: bool,
-        /// Something failed: it can only be aborted.
+        /// Whether a call failed, so that it can only be aborted.
         doomed: bool,
     },
     Ending(Decision),
-    /// This client cannot go on: its application has to open a new one.
+    /// The client is unusable, and the application must create a new one.
     Over,
 }
 
-/// What a producer does when its time comes.
+/// What a producer does when its timer fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Due {
     Nothing,
@@ -77,7 +77,7 @@ pub enum Due {
     End(Decision),
 }
 
-/// What has to follow an answer.
+/// What the application must do after a call returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
     Nothing,
@@ -86,7 +86,7 @@ pub enum Next {
 }
 
 impl Transactor {
-    /// None for a producer without transactions.
+    /// Returns `None` if the producer is not transactional.
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed, number: u32) -> Option<Self> {
         let transactions = scenario.transactions.as_ref()?;
@@ -105,35 +105,35 @@ impl Transactor {
         })
     }
 
-    /// The number of the transaction that records belong to now.
+    /// Returns the number of the open transaction, if there is one.
     #[must_use]
     pub fn open(&self) -> Option<u64> {
         matches!(self.stage, TransactionStage::Open { .. }).then_some(self.begun)
     }
 
-    /// Whether it can begin a transaction.
+    /// Returns whether the producer can begin a transaction.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.stage == TransactionStage::Idle
     }
 
-    /// Whether it can go on only with a new client.
+    /// Returns whether the producer needs a new client to continue.
     #[must_use]
     pub fn is_over(&self) -> bool {
         self.stage == TransactionStage::Over
     }
 
-    /// Whether something is begun and has not ended.
+    /// Returns whether a transaction has begun and not ended.
     #[must_use]
     pub fn is_busy(&self) -> bool {
         matches!(self.stage, TransactionStage::Open { .. } | TransactionStage::Ending(_))
     }
 
-    /// What to do now; `sending` is false when nothing new is to begin.
+    /// Returns what to do next. If `sending` is false, no new transaction begins.
     pub fn due(&mut self, sending: bool) -> Due {
         match &mut self.stage {
             TransactionStage::New
-            | TransactionStage::Initialising
+            | TransactionStage::Initializing
             | TransactionStage::Ending(_)
             | TransactionStage::Over => Due::Nothing,
             TransactionStage::Idle if sending => Due::Begin,
@@ -150,7 +150,7 @@ impl Transactor {
     }
 }
 
-/// Whether an error says that another producer has taken over, or that this one cannot go on.
+/// Returns whether an error makes the client unusable.
 fn is_fatal(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -162,9 +162,9 @@ fn is_fatal(error: ErrorCode) -> bool {
     )
 }
 
-/// Whether an error says that another producer has taken over the transactional id. After the last
-/// epoch of a producer id the transactional id gets a new one, and the old producer is told that
-/// its producer id does not belong to the transactional id any more.
+/// Returns whether an error means that another producer has taken over the transactional ID. When a
+/// producer ID runs out of epochs, the transactional ID gets a new one, and the old producer
+/// receives `INVALID_PRODUCER_ID_MAPPING`.
 fn is_fencing(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -174,7 +174,7 @@ fn is_fencing(error: ErrorCode) -> bool {
     )
 }
 
-/// The transactional part of a producer's life.
+/// Transactional calls.
 impl ProducerClient {
     fn control(&mut self, world: &mut World<Process>, op: Op) -> Option<CallId> {
         let transactor = self.transactor.as_mut()?;
@@ -185,16 +185,16 @@ impl ProducerClient {
         Some(call)
     }
 
-    /// Asks for the transactional id's producer id. False if it sends without transactions.
+    /// Initializes transactions. Returns false if the producer is not transactional.
     pub fn init(&mut self, world: &mut World<Process>) -> bool {
         let call = self.control(world, Op::InitTransactions);
         let Some(transactor) = &mut self.transactor else { return false };
-        transactor.stage = TransactionStage::Initialising;
+        transactor.stage = TransactionStage::Initializing;
         transactor.awaited = call;
         true
     }
 
-    /// Begins a transaction: what is sent from now on belongs to it.
+    /// Begins a transaction, which includes all following sends.
     pub fn begin(&mut self, world: &mut World<Process>) -> bool {
         if self.control(world, Op::BeginTransaction).is_none() {
             return false;
@@ -209,7 +209,7 @@ impl ProducerClient {
         true
     }
 
-    /// Ends the open transaction, one way or the other.
+    /// Commits or aborts the open transaction.
     pub fn end(
         &mut self,
         world: &mut World<Process>,
@@ -250,7 +250,7 @@ impl ProducerClient {
         true
     }
 
-    /// A send of the open transaction has its answer.
+    /// Handles the result of a send in the open transaction.
     pub(super) fn sent_in_transaction(&mut self, sent: &Sent) -> Next {
         let Some(transactor) = &mut self.transactor else { return Next::Nothing };
         match &sent.outcome {
@@ -267,7 +267,7 @@ impl ProducerClient {
         }
     }
 
-    /// A call about transactions has its answer. None if it was no such call.
+    /// Handles the result of a transactional call. Returns `None` for any other call.
     pub(super) fn controlled(
         &mut self,
         call: CallId,
@@ -290,13 +290,13 @@ impl ProducerClient {
             | Outcome::Answered(_) => None,
         };
         if transactor.awaited != Some(call) {
-            // The answer to a begin, or to offsets: after an error the transaction can only be
-            // aborted.
+            // This is the result of a begin or of sending offsets. After an error, the transaction
+            // can only be aborted.
             return Some(error.map_or(Next::Nothing, |error| transactor.failed(error)));
         }
         transactor.awaited = None;
         let decision = match transactor.stage {
-            TransactionStage::Initialising => {
+            TransactionStage::Initializing => {
                 let done = error.is_none();
                 transactor.stage =
                     if done { TransactionStage::Idle } else { TransactionStage::Over };
@@ -313,7 +313,7 @@ impl ProducerClient {
         Some(transactor.ended(decision, outcome))
     }
 
-    /// The process died: nobody knows how its open transaction ends.
+    /// Handles the death of the process. The result of its open transaction is unknown.
     pub(super) fn transactor_gone(&mut self, events: &mut Vec<ClientEvent>) {
         let source = self.source();
         let Some(transactor) = &mut self.transactor else { return };
@@ -321,7 +321,7 @@ impl ProducerClient {
             TransactionStage::Open { .. } => Some(Decision::Abort),
             TransactionStage::Ending(decision) => Some(decision),
             TransactionStage::New
-            | TransactionStage::Initialising
+            | TransactionStage::Initializing
             | TransactionStage::Idle
             | TransactionStage::Over => None,
         };
@@ -348,13 +348,13 @@ impl Transactor {
         }
     }
 
-    /// A call within a transaction failed.
+    /// Handles a failed call within a transaction.
     fn failed(&mut self, error: ErrorCode) -> Next {
         self.note_fencing(error);
         if let TransactionStage::Open { doomed, .. } = &mut self.stage {
             *doomed = true;
         }
-        // If a transaction is ending, the answer to that says how to go on.
+        // If the transaction is ending, the result of that call decides how to continue.
         if is_fatal(error)
             && !matches!(self.stage, TransactionStage::Ending(_) | TransactionStage::Over)
         {
@@ -397,7 +397,7 @@ impl Transactor {
         }
     }
 
-    /// Where the records of the transaction are that was just committed.
+    /// Removes and returns the positions of the records in the transaction that just committed.
     pub(super) fn take_placed(&mut self) -> Vec<(TopicName, i32, i64)> {
         std::mem::take(&mut self.placed)
     }
@@ -431,12 +431,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_begun_is_ended_whether_or_not_more_is_to_begin() {
+    fn an_open_transaction_ends_even_after_sending_stops() {
         let (commit, abort) = (Due::End(Decision::Commit), Due::End(Decision::Abort));
         let table = [
-            // stage, what is due while producers send, and after that
+            // The stage, what is due while producers send, and what is due after they stop.
             (TransactionStage::New, Due::Nothing, Due::Nothing),
-            (TransactionStage::Initialising, Due::Nothing, Due::Nothing),
+            (TransactionStage::Initializing, Due::Nothing, Due::Nothing),
             (TransactionStage::Idle, Due::Begin, Due::Nothing),
             (open(2, false, false), Due::Send, commit),
             (open(0, false, false), commit, commit),
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_given_up_and_what_nobody_knows_ends_a_life() {
+    fn a_failed_commit_aborts_and_an_unknown_result_replaces_the_client() {
         let (commit, abort) = (Decision::Commit, Decision::Abort);
         let doomed = open(0, true, true);
         let (abortable, fenced) = (ErrorCode::TransactionAbortable, ErrorCode::ProducerFenced);
@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_send_dooms_its_transaction_and_a_fenced_life_ends_once() {
+    fn a_failed_send_forces_an_abort_and_fencing_counts_once() {
         let mut transactor = at(open(3, false, false));
         assert_eq!(transactor.failed(ErrorCode::RequestTimedOut), Next::Nothing);
         assert_eq!(transactor.stage, open(3, false, true));
@@ -487,6 +487,10 @@ mod tests {
         assert_eq!(transactor.failed(ErrorCode::InvalidProducerEpoch), Next::NewLife);
         assert_eq!(transactor.totals.fenced, 1);
         let mut ending = at(TransactionStage::Ending(Decision::Commit));
-        assert_eq!(ending.failed(ErrorCode::ProducerFenced), Next::Nothing, "its end will say so");
+        assert_eq!(
+            ending.failed(ErrorCode::ProducerFenced),
+            Next::Nothing,
+            "the result of the commit decides"
+        );
     }
 }

@@ -1,43 +1,44 @@
-//! `sim explain`: why a promise is broken, in words and on a page.
+//! `sim explain`: explains a failure as text and as an HTML page.
 //!
-//! - `future`: from when on it could no longer go well;
-//! - `cure`: the setting that would have prevented it;
-//! - `page`: all of that as a file for a browser, and `shown`: every event of one run there.
+//! - `branches` finds the point at which the failure became inevitable.
+//! - `mitigation` finds settings that prevent it.
+//! - `page` writes the HTML page, and `shown` collects the events of one run for it.
 
-mod cure;
-mod future;
+mod branches;
+mod mitigation;
 mod page;
 mod shown;
 
 use std::fmt::Write as _;
 
-use self::cure::cures;
-use self::future::{Curve, FUTURES};
+use self::branches::{BRANCHES, Curve};
+use self::mitigation::mitigations;
 use super::cli::ExplainArgs;
+use super::print::unwrapped_row as row;
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::shrink::{self, Effort, replay, word};
 use super::{execute, print};
 use crate::check::rule;
 use crate::run::{Finding, Line, Recording, Report, Run, Spare, shell_word};
 
-/// How many lines are printed at most.
+/// The maximum number of lines printed.
 const LINES: usize = 25;
-/// So many faults are tried without: the last before a broken promise; of a run that holds the
-/// first, those of processes before others.
+/// The maximum number of faults to test by omitting them. A failed run uses the last ones. A run
+/// that holds uses the first ones, and prefers process faults.
 const FAULTS: usize = 12;
 
-/// What is told of a run.
+/// The explanation of a run.
 struct Explained {
-    /// At its beginning.
+    /// The run before its first event.
     run: Run,
     report: Report,
-    /// Which run was asked for, and what is left of it.
+    /// Names the requested run, and how much of it remains after shrinking.
     heading: String,
     story: Vec<Line>,
     faults: Vec<Fault>,
     curve: Option<Curve>,
     rule: Option<&'static str>,
-    cures: Vec<String>,
+    mitigations: Vec<String>,
 }
 
 /// A fault, and how the run ends without it.
@@ -48,17 +49,17 @@ struct Fault {
     is_needed: bool,
 }
 
-/// Tells why a run fails, or what happened in one that holds.
+/// Explains why a run fails, or what happened in a run that holds.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &ExplainArgs) -> Result<u8, String> {
     let whole = shrink::whole(&args.which)?;
     args.html.as_deref().map(execute::may_write).transpose()?;
     let place = |path: &std::path::PathBuf| path.canonicalize().ok();
     if args.html.as_ref().and_then(place).is_some_and(|it| place(&args.which.scenario) == Some(it))
     {
-        return Err("--html: that is the scenario itself; name another file".into());
+        return Err("--html: would overwrite the scenario; choose a different file".into());
     }
     catch_ctrl_c();
     let explained = explain(&whole, args)?;
@@ -71,12 +72,12 @@ pub fn command(args: &ExplainArgs) -> Result<u8, String> {
     Ok(if is_interrupted() { INTERRUPTED } else { explained.report.verdict.exit_code() })
 }
 
-/// The command that tells the same again.
+/// Returns the command that reproduces this explanation.
 fn command_of(args: &ExplainArgs) -> String {
     let mut line = format!("sim explain {}", word(&args.which.scenario));
     line.extend(args.which.seed.map(|seed| format!(" --seed {seed}")));
     line.extend(args.which.set.iter().map(|set| format!(" --set {}", shell_word(set))));
-    line + if args.as_it_is { " --as-it-is" } else { "" }
+    line + if args.no_shrink { " --no-shrink" } else { "" }
 }
 
 fn explain(whole: &Recording, args: &ExplainArgs) -> Result<Explained, String> {
@@ -84,37 +85,37 @@ fn explain(whole: &Recording, args: &ExplainArgs) -> Result<Explained, String> {
     let mut heading =
         format!("{} seed {}: {}", report.scenario, report.seed, report.verdict.name());
     let (effort, mut recording) = (Effort::new(args.jobs, args.budget), whole.clone());
-    if let Some(finding) = report.findings.first().filter(|_| !args.as_it_is) {
+    if let Some(finding) = report.findings.first().filter(|_| !args.no_shrink) {
         let small = shrink::smallest(whole, finding, &effort)?;
         let left = shrink::left(shrink::measure(&small.recording).1, size);
-        let _ = write!(heading, "; told of a run with {left}");
-        heading.extend(small.cut_short.map(|why| format!(" ({why} ended the search)")));
+        let _ = write!(heading, "; shrunk to {left}");
+        heading.extend(small.cut_short.map(|why| format!(" ({why} stopped the search)")));
         (report, recording) = (small.report, small.recording);
     }
     let (run, finding) = (replay(recording.clone()), report.findings.first());
     let ended = execute::narrated(run.clone());
-    let is_asked = (finding.is_some() || args.html.is_some()) && !is_interrupted();
-    let faults = if is_asked { faults(&run, &ended, finding) } else { Vec::new() };
+    let needs_faults = (finding.is_some() || args.html.is_some()) && !is_interrupted();
+    let faults = if needs_faults { faults(&run, &ended, finding) } else { Vec::new() };
     let rule = finding.and(run.scenario.defects.iter().next()).map(rule);
-    let cures = finding
+    let mitigations = finding
         .filter(|_| !is_interrupted())
-        .map(|it| cures(&recording, whole, &it.code))
+        .map(|it| mitigations(&recording, whole, &it.code))
         .unwrap_or_default();
     let (story, curve) = (Vec::new(), None);
-    let mut told = Explained { run, report, heading, story, faults, curve, rule, cures };
-    let finding = told.report.findings.first();
-    // One more says from when on it could not go well.
-    let room = LINES.saturating_sub(told.print().lines().count() + 1);
-    let needed = told.faults.iter().filter(|fault| fault.is_needed).map(|fault| fault.number);
-    told.story = ended.story(finding, &needed.collect::<Vec<usize>>(), room);
-    let bar = bar(0, "{bar:40} {pos} of {len} futures");
-    told.curve =
-        finding.map(|it| Curve::of(told.run.clone(), it, &told.story, effort.threads, &bar));
+    let mut explained = Explained { run, report, heading, story, faults, curve, rule, mitigations };
+    let finding = explained.report.findings.first();
+    // Reserve one line for the point at which the failure became inevitable.
+    let available = LINES.saturating_sub(explained.print().lines().count() + 1);
+    let needed = explained.faults.iter().filter(|fault| fault.is_needed).map(|fault| fault.number);
+    explained.story = ended.story(finding, &needed.collect::<Vec<usize>>(), available);
+    let bar = bar(0, "{bar:40} {pos} of {len} branches");
+    explained.curve = finding
+        .map(|it| Curve::of(explained.run.clone(), it, &explained.story, effort.threads, &bar));
     bar.finish_and_clear();
-    Ok(told)
+    Ok(explained)
 }
 
-/// The faults of a run, each with what happens without it.
+/// Returns the faults of a run, each with the result of the run without it.
 fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
     let all = ended.watch.chronicle.as_ref().map_or(&[][..], |chronicle| chronicle.faults());
     let mut tried: Vec<(usize, &Line)> = all.iter().enumerate().collect();
@@ -129,10 +130,10 @@ fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
         let other = report.findings.first();
         let is_same = other.zip(finding).is_some_and(|(other, finding)| other.is_like(finding));
         let without = match other {
-            _ if is_same => "broken all the same".into(),
-            Some(other) => format!("breaks {} {}", other.code, other.name),
+            _ if is_same => "still violated".into(),
+            Some(other) => format!("different violation ({} {})", other.code, other.name),
             None if report.why.is_empty() => "held".into(),
-            None => "nothing breaks".into(),
+            None => "no violation".into(),
         };
         Fault { number, line: line.clone(), without, is_needed: finding.is_some() && !is_same }
     });
@@ -141,44 +142,47 @@ fn faults(run: &Run, ended: &Run, finding: Option<&Finding>) -> Vec<Fault> {
 
 impl Explained {
     fn print(&self) -> String {
-        let Explained { report, heading, story, faults, rule, cures, .. } = self;
+        let Explained { report, heading, story, faults, rule, mitigations, .. } = self;
         let mut text = format!("{heading}\n");
-        if let Some(Finding { code, name, claim, detail, .. }) = report.findings.first() {
-            let _ = writeln!(text, "promise    {claim} ({code} {name})\nseen       {detail}");
+        if let Some(finding) = report.findings.first() {
+            text += &row("violated", &print::property(finding));
+            text += &row("observed", &finding.detail);
         } else {
-            text.extend((!report.why.is_empty()).then(|| format!("why        {}\n", report.why)));
-            text.push_str(&print::happened(report));
+            text.extend((!report.why.is_empty()).then(|| row("reason", &report.why)));
+            text.push_str(&print::delivery_report(report));
         }
         for line in story {
             let fault = faults.iter().find(|it| Some(it.number) == line.fault && report.is_red());
             let without = fault.map(|fault| format!("  <- without this: {}", fault.without));
             let _ = writeln!(text, "{}{}", line.print(), without.unwrap_or_default());
         }
-        text.extend(self.no_return().map(|turn| format!("no return  {turn}\n")));
-        text.extend(rule.map(|rule| format!("the rule   {rule}\n")));
-        if !cures.is_empty() {
-            let _ = writeln!(text, "prevented  by {}", cures.join(", or by "));
+        text.extend(self.inevitable_from().map(|turn| row("inevitable", &turn)));
+        text.extend(rule.map(|rule| row("rule", rule)));
+        if !mitigations.is_empty() {
+            text += &row("mitigation", &mitigations.join(", or "));
         }
         text
     }
 
-    /// From when on it fails, whatever the delays and with no more faults.
-    fn no_return(&self) -> Option<String> {
+    /// Describes the point from which the run fails with almost any delays and no further faults.
+    fn inevitable_from(&self) -> Option<String> {
         let curve = self.curve.as_ref().filter(|_| !is_interrupted())?;
         let Some(turn) = curve.turn() else {
             return Some(
-                "none: to the last of these, other delays could still have saved it".into(),
+                "at no point of this timeline: different delays could still have avoided the \
+                 failure"
+                    .into(),
             );
         };
         let (at, held) = curve.points[turn];
-        let fail = format!("{} of {FUTURES} futures fail", FUTURES - held);
+        let fail = format!("{} of {BRANCHES} branches fail", BRANCHES - held);
         let Some((_, before)) = turn.checked_sub(1).map(|before| curve.points[before]) else {
-            return Some(format!("the start: without any fault, {fail}"));
+            return Some(format!("from the start: {fail} without any fault"));
         };
         let lines = self.story.iter().filter(|line| line.at == at);
         let what = lines.max_by_key(|line| line.fault)?.sentence();
         let what = what.split([';', ':', '(']).next()?.trim_end();
-        let (at, before) = (print::seconds(at.ms()), FUTURES - before);
-        Some(format!("{at}, {what}: with no more faults {fail} from there, {before} before"))
+        let (at, before) = (print::seconds(at.ms()), BRANCHES - before);
+        Some(format!("from {at} ({what}): {fail} with no further faults, up from {before}"))
     }
 }

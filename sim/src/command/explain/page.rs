@@ -1,9 +1,8 @@
-//! The page: one file that needs nothing else. What is on it is told by scripts of its own, beside
-//! this file's data.
+//! Writes the HTML page: a self-contained file with the run's data and the scripts that render it.
 
 use serde::Serialize;
 
-use super::future::FUTURES;
+use super::branches::BRANCHES;
 use super::shown::Shown;
 use super::{Explained, Fault};
 use crate::command::print;
@@ -21,8 +20,8 @@ const SCRIPT: [&str; 7] = [
     include_str!("../../page/page.js"),
 ];
 
-/// The data of the run take so many bytes at most, and so do those of all runs without a fault
-/// together: the page stays below 5 MB.
+/// The maximum size of the run's data, and of the data of all runs with one fault omitted. It keeps
+/// the page below 5 MB.
 const BYTES: usize = 2_400_000;
 
 #[derive(Serialize)]
@@ -34,7 +33,7 @@ struct Page<'a> {
     rule: Option<&'a str>,
     prevent: &'a [String],
     faults: Vec<Switch<'a>>,
-    futures: Option<Futures>,
+    branches: Option<Branches>,
     runs: Vec<Shown>,
 }
 
@@ -46,7 +45,7 @@ struct Switch<'a> {
 }
 
 #[derive(Serialize)]
-struct Futures {
+struct Branches {
     of: u64,
     points: Vec<Point>,
     turn: Option<usize>,
@@ -54,23 +53,23 @@ struct Futures {
 
 #[derive(Serialize)]
 struct Point {
-    /// Its row.
+    /// The row of the event in the diagram.
     event: usize,
     ms: i64,
     held: u64,
 }
 
-/// The whole file. `command` makes it again.
-pub fn page(told: &Explained, command: &str) -> String {
-    let Explained { run, report, heading, story, faults, curve, rule, cures } = told;
+/// Returns the complete HTML file. `command` is the command that regenerates it.
+pub fn page(explained: &Explained, command: &str) -> String {
+    let Explained { run, report, heading, story, faults, curve, rule, mitigations } = explained;
     let finding = report.findings.first();
     let mut own = Shown::of(run.clone(), Some(story), finding);
     own.fit(BYTES);
-    let futures = curve.as_ref().map(|curve| {
+    let branches = curve.as_ref().map(|curve| {
         let points = curve.points.iter();
         let points =
             points.map(|(at, held)| Point { event: own.row(*at), ms: at.ms(), held: *held });
-        Futures { of: FUTURES, points: points.collect(), turn: curve.turn() }
+        Branches { of: BRANCHES, points: points.collect(), turn: curve.turn() }
     });
     let others = faults.iter().map(|fault| {
         let mut other = Shown::of(run.clone().spared(Spare::One(fault.number)), None, finding);
@@ -81,27 +80,27 @@ pub fn page(told: &Explained, command: &str) -> String {
         let what = format!("{}, at {}", line.sentence(), print::seconds(line.at.ms()));
         Switch { run, what, without }
     });
-    together(&json(&Page {
+    fill_template(&json(&Page {
         scenario: &report.scenario,
         heading,
-        // The rule says it already.
+        // Omit a claim that only repeats the rule.
         claim: if *rule == Some(&report.claim) { "" } else { &report.claim },
         command,
         rule: *rule,
-        prevent: cures,
+        prevent: mitigations,
         faults: switches.collect(),
-        futures,
+        branches,
         runs: std::iter::once(own).chain(others).collect(),
     }))
 }
 
-/// Data as they stand in the page: no text may end the element that they stand in.
+/// Serializes data for a `<script>` element. Escapes `<`, so that no string can close the element.
 pub fn json(data: &impl Serialize) -> String {
-    serde_json::to_string(data).expect("it is plain data").replace('<', "\\u003c")
+    serde_json::to_string(data).expect("the data is serializable").replace('<', "\\u003c")
 }
 
-/// Puts the parts into the page, in one go: a user's text may look like the place of another.
-fn together(data: &str) -> String {
+/// Fills the template's placeholders in one pass, because user text may look like a placeholder.
+fn fill_template(data: &str) -> String {
     let mut page = String::new();
     let mut rest = HTML;
     while let Some(at) = rest.find("/*") {
@@ -124,8 +123,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_user_wrote_ends_no_element_and_takes_no_place() {
-        let page = together(&json(&"</script>/*STYLE*/"));
+    fn user_text_cannot_close_an_element_or_act_as_a_placeholder() {
+        let page = fill_template(&json(&"</script>/*STYLE*/"));
         assert!(page.contains("\\u003c/script>/*STYLE*/"));
         assert_eq!(page.matches("</script>").count(), HTML.matches("</script>").count());
     }

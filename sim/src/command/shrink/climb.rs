@@ -1,7 +1,8 @@
-//! Changes a script, one thing at a time, until it is small and breaks its promise with most seeds.
+//! Hill climbing: changes a script one edit at a time, until it is small and fails with most seeds.
 //!
-//! A simpler draft is kept if it is no less sure, and any other only if it is surer. Work is
-//! counted in events and not in seconds, so that the result is the same on every machine.
+//! A simpler draft is kept if it fails as reliably. Any other draft is kept only if it fails more
+//! reliably. Work is measured in events instead of seconds, so the result is the same on every
+//! machine.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -10,62 +11,64 @@ use seedlog::record::crc32c;
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-use super::draft::{Draft, stray_ends};
+use super::draft::{Draft, unmatched_ends};
 use super::search::halves;
 use super::seen::{Seen, watch};
 use super::trial::{Goal, Score, Trial};
-use super::{cast, simpler, surer};
+use super::{reliable, roles, simpler};
 use crate::command::parallel::until;
 
-/// With so many seeds a draft is tried in the end, and so often with others again.
+/// The number of seeds in a final round. Up to `ROUNDS` rounds run, each with new seeds.
 const SEEDS: usize = 24;
 const ROUNDS: usize = 4;
 
-/// How a search goes, and after how many events its parts end.
+/// A search strategy, with the event limits of its stages.
 struct Plan {
-    /// The search has its own seeds: those of the proof say nothing if a script is fitted to them.
+    /// The search uses its own seeds, so that a script cannot overfit to the validation seeds.
     first_seed: u64,
-    /// With so many it begins.
+    /// The number of seeds at the start.
     seeds: usize,
-    /// The first simplification; from its own start.
+    /// The event budget of the first simplification, counted from its start.
     simpler: u64,
-    /// Surer drafts that are no larger, then any.
+    /// The event limit for edits that improve reliability without adding size. `reliable` is the
+    /// limit for larger edits, and `all` for the final polish.
     small_steps: u64,
-    surer: u64,
+    reliable: u64,
     all: u64,
 }
 
-/// Few trials while runs are long, and more when they are short.
+/// Uses few trials while runs are long, and more once they are short.
 const BOLD: Plan = Plan {
     first_seed: 1_000,
     seeds: 3,
     simpler: 2_400_000,
     small_steps: 4_500_000,
-    surer: 7_500_000,
+    reliable: 7_500_000,
     all: 8_500_000,
 };
-/// What was left out on the word of few trials may have been what made a script sure.
+/// Uses more trials from the start, because few trials can remove what made a script reliable.
 const CAREFUL: Plan = Plan {
     first_seed: 50_000,
     seeds: 12,
     simpler: 1_500_000,
     small_steps: 3_000_000,
-    surer: 5_000_000,
+    reliable: 5_000_000,
     all: 6_000_000,
 };
-/// So many events are spent on finding a first trial that breaks it, as many on first drafts,
-/// and on round times.
+/// The event budget for each of: finding a first failing trial, the first drafts, and rounding
+/// times.
 const BEGINNING: u64 = 700_000;
-/// A promise that is broken this much later than before is not waited for.
+/// How much later than before a violation may occur before the trial is abandoned.
 const LATER: Duration = Duration::from_secs(5);
-/// A draft is given up if it does not help with so many of the seeds that are to be won.
+/// A draft is abandoned if it still passes with this many of the seeds that passed before.
 const CHANCES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Aim {
-    /// With which at least so many trials still break it, if that many did.
+    /// Accept a simpler draft if at least this many trials fail, or as many as before if that is
+    /// fewer.
     Simpler(usize),
-    Surer,
+    MoreReliable,
 }
 
 struct Climb<'a> {
@@ -74,16 +77,17 @@ struct Climb<'a> {
     draft: Draft,
     score: Score,
     seen: OnceCell<Seen>,
-    /// Whether it has come to hold without the planted bug: that has to stay so.
+    /// Whether the draft holds without the injected bug. Once true, every later draft must hold
+    /// too.
     is_held_without: bool,
-    /// Drafts that were tried with the present trials.
+    /// The drafts already tested with the current trials.
     tried: BTreeSet<String>,
     events: u64,
     limit: u64,
     first_seed: u64,
 }
 
-/// The best draft that is found from a first one. None: that breaks the promise with no seed.
+/// Returns the best draft reachable from `first`, or `None` if `first` fails with no seed.
 pub fn best(goal: &Goal<'_>, first: &Draft) -> Option<Draft> {
     let mut climb = Climb::begin(goal, first, &BOLD)?;
     climb.run();
@@ -103,11 +107,11 @@ impl<'a> Climb<'a> {
         let others =
             (plan.first_seed..).take(SEEDS).flat_map(|it| [Trial::Delays(it), Trial::Seed(it)]);
         let trials: Vec<Trial> = std::iter::once(Trial::Recorded).chain(others).collect();
-        let has_hope = |score: &Score| score.broken.is_empty() && score.events < BEGINNING;
+        let can_succeed = |score: &Score| score.broken.is_empty() && score.events < BEGINNING;
         let mut drafts =
-            std::iter::once(first.clone()).chain(surer::busy(first).into_iter().take(1));
+            std::iter::once(first.clone()).chain(reliable::busy(first).into_iter().take(1));
         drafts.find_map(|draft| {
-            let score = goal.score(&draft, &trials, Duration::MAX, has_hope);
+            let score = goal.score(&draft, &trials, Duration::MAX, can_succeed);
             let witness = *score.broken.first()?;
             let is_held_without = goal.has_defect() && goal.is_held_without(&draft, witness);
             let (seen, tried, events) = (OnceCell::new(), BTreeSet::new(), score.events);
@@ -128,36 +132,36 @@ impl<'a> Climb<'a> {
 
     fn run(&mut self) {
         self.widen(1, self.plan.seeds);
-        self.pass(Aim::Surer, |it| cast::placed(&it.draft, it.seen()));
-        self.pass(Aim::Surer, |it| surer::endings(&it.draft, it.seen()));
+        self.pass(Aim::MoreReliable, |it| roles::placed(&it.draft, it.seen()));
+        self.pass(Aim::MoreReliable, |it| reliable::endings(&it.draft, it.seen()));
         self.limit = self.events + self.plan.simpler;
         self.simplify(self.score.broken.len().min(self.trials() - 1));
         self.limit = self.plan.small_steps;
         self.widen(4, 10);
-        self.make_sure();
-        // Of many drafts some win by luck. Only seeds that have chosen none can tell.
+        self.make_reliable();
+        // Some drafts win by luck. Only new seeds can detect that.
         for round in 0..ROUNDS {
             self.first_seed += 1_000;
             self.widen(0, SEEDS);
-            if round > 0 && self.is_sure() {
+            if round > 0 && self.is_reliable() {
                 break;
             }
-            self.limit = self.plan.surer;
+            self.limit = self.plan.reliable;
             if self.events >= self.plan.small_steps {
                 self.enlarge();
             }
-            self.make_sure();
+            self.make_reliable();
             if self.score.broken.len() * 2 < self.trials() {
                 break;
             }
             self.polish();
-            if self.events >= self.plan.surer {
+            if self.events >= self.plan.reliable {
                 break;
             }
         }
     }
 
-    /// Of the trials that break it.
+    /// Returns the percentage of trials that reproduce the violation.
     fn percent(&self) -> usize {
         self.score.broken.len() * 100 / self.trials()
     }
@@ -166,7 +170,8 @@ impl<'a> Climb<'a> {
         self.score.broken.len() + self.score.unbroken.len()
     }
 
-    /// Goes on with so many trials of each kind, and one that is known to break it.
+    /// Switches to a new set of trials: the given number of each kind, and one that is known to
+    /// fail.
     fn widen(&mut self, delays: usize, seeds: usize) {
         let seeds = (self.first_seed..).take(seeds).map(Trial::Seed);
         let mut trials: Vec<Trial> =
@@ -181,15 +186,15 @@ impl<'a> Climb<'a> {
         }
     }
 
-    /// What was to be seen in a run that broke it.
+    /// Returns the observations from a failing run of the current draft.
     fn seen(&self) -> &Seen {
         self.seen.get_or_init(|| {
-            let scenario = self.goal.scenario(&self.draft, &[]).expect("it has run");
+            let scenario = self.goal.scenario(&self.draft, &[]).expect("the draft has run before");
             watch(self.goal.begin(&scenario, self.score.broken[0]))
         })
     }
 
-    /// What makes runs short comes first. False if nothing could go.
+    /// Simplifies the draft, starting with edits that shorten runs. Returns whether it changed.
     fn simplify(&mut self, enough: usize) -> bool {
         let (aim, first) = (Aim::Simpler(enough), self.draft.clone());
         loop {
@@ -197,7 +202,7 @@ impl<'a> Climb<'a> {
             self.pass(aim, |it| simpler::quiet(&it.draft, it.seen()));
             self.pass(aim, |it| simpler::shorter_waits(&it.draft, Duration::from_secs(2)));
             self.pass(aim, |it| simpler::shorter_end(&it.draft, it.goal.is_in_script));
-            self.pass(aim, |it| cast::all(&it.draft, it.seen()));
+            self.pass(aim, |it| roles::all(&it.draft, it.seen()));
             self.pass(aim, |it| simpler::one_partition(&it.draft, it.seen()));
             self.pass(aim, |it| simpler::first_clients(&it.draft));
             self.pass(aim, |it| simpler::fewer_tables(&it.draft));
@@ -214,11 +219,11 @@ impl<'a> Climb<'a> {
         }
     }
 
-    fn is_sure(&self) -> bool {
+    fn is_reliable(&self) -> bool {
         self.score.unbroken.len() <= self.trials() / 12
     }
 
-    /// Makes a draft read well, and no less sure.
+    /// Makes the draft more readable without making it less reliable.
     fn polish(&mut self) {
         let aim = Aim::Simpler(self.trials());
         self.limit = self.plan.all;
@@ -230,45 +235,46 @@ impl<'a> Climb<'a> {
         });
     }
 
-    /// Makes a draft surer by more of something. False if nothing does.
+    /// Adds records, delays or repetitions to make the draft more reliable. Returns whether any
+    /// helped.
     fn enlarge(&mut self) -> bool {
-        self.pass(Aim::Surer, |it| surer::more_records(&it.draft, it.seen()))
-            || self.pass(Aim::Surer, |it| surer::slower(&it.draft, it.seen()))
-            || self.pass(Aim::Surer, |it| surer::again(&it.draft))
-            || self.pass(Aim::Surer, |it| surer::busy(&it.draft))
+        self.pass(Aim::MoreReliable, |it| reliable::more_records(&it.draft, it.seen()))
+            || self.pass(Aim::MoreReliable, |it| reliable::slower(&it.draft, it.seen()))
+            || self.pass(Aim::MoreReliable, |it| reliable::again(&it.draft))
+            || self.pass(Aim::MoreReliable, |it| reliable::busy(&it.draft))
     }
 
-    /// What makes a script larger is tried only when nothing else helps.
-    fn make_sure(&mut self) {
-        while !self.is_sure() && self.events < self.limit && !self.goal.effort.is_spent() {
+    /// Makes the draft more reliable. Edits that enlarge the script are tried last.
+    fn make_reliable(&mut self) {
+        while !self.is_reliable() && self.events < self.limit && !self.goal.effort.is_spent() {
             let before = self.events;
             let gains = [
-                self.pass(Aim::Surer, |it| cast::placed(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| cast::each(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| cast::others(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| surer::all_by_state(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| surer::each_by_state(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| surer::less_chance(&it.draft, it.seen())),
-                self.pass(Aim::Surer, |it| surer::other_times(&it.draft)),
+                self.pass(Aim::MoreReliable, |it| roles::placed(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| roles::each(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| roles::others(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| reliable::all_by_state(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| reliable::each_by_state(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| reliable::less_chance(&it.draft, it.seen())),
+                self.pass(Aim::MoreReliable, |it| reliable::other_times(&it.draft)),
             ];
             let goes_on = gains.contains(&true)
                 || self.simplify(usize::MAX)
                 || self.enlarge()
-                || self.pass(Aim::Surer, |it| surer::pairs(&it.draft, it.seen(), before));
+                || self.pass(Aim::MoreReliable, |it| reliable::pairs(&it.draft, it.seen(), before));
             if !goes_on && self.events == before {
                 return;
             }
         }
     }
 
-    /// Tries the drafts of one kind in turn, and goes on from each that serves the aim. False if
-    /// none does.
+    /// Tests the drafts of one kind in order, and continues from each that meets the aim. Returns
+    /// whether any did.
     fn pass(&mut self, aim: Aim, drafts: impl Fn(&Self) -> Vec<Draft>) -> bool {
-        /// So many are tried between two looks at the limit.
+        /// The number of drafts tested between two checks of the limit.
         const AT_ONCE: usize = 16;
         let (goal, mut from, mut has_changed) = (self.goal, 0, false);
         while self.events < self.limit
-            && !(aim == Aim::Surer && self.is_sure())
+            && !(aim == Aim::MoreReliable && self.is_reliable())
             && !goal.effort.is_spent()
         {
             let mut texts = BTreeSet::from([self.draft.print()]);
@@ -302,12 +308,12 @@ impl<'a> Climb<'a> {
         (self.draft, self.score, self.seen) = (draft, score, OnceCell::new());
         let (acts, broken) = (self.draft.acts().count(), self.score.broken.len());
         goal.effort
-            .tell(format!("{acts} actions break it with {broken} of {} seeds", self.trials()));
+            .set_status(format!("{acts} actions fail with {broken} of {} seeds", self.trials()));
     }
 }
 
-/// Whether a draft serves an aim, beside the one before with its score. The trials that are most
-/// likely to speak against it come first.
+/// Returns whether a draft meets the aim compared with the previous draft, and its score. The
+/// trials most likely to reject it run first.
 fn judge(
     goal: &Goal<'_>,
     draft: &Draft,
@@ -315,30 +321,30 @@ fn judge(
     (before, old): (&Draft, &Score),
     must_hold: bool,
 ) -> (bool, Score) {
-    if stray_ends(draft.acts()) > stray_ends(before.acts()) {
+    if unmatched_ends(draft.acts()) > unmatched_ends(before.acts()) {
         return (false, Score::default());
     }
     let (trials, needed, chances) = match aim {
         Aim::Simpler(enough) => ([&old.broken[..], &old.unbroken], old.broken.len().min(enough), 3),
-        Aim::Surer => (
+        Aim::MoreReliable => (
             [&old.unbroken[..], &old.broken],
             old.broken.len() + 1,
             CHANCES.min(old.unbroken.len()),
         ),
     };
     let mut trials = trials.concat();
-    if aim == Aim::Surer {
-        // Some seeds cannot be won: they must not be the first for every draft.
-        let mut dice = Rng::from_number(crc32c(draft.print().as_bytes()).into());
-        trials[..old.unbroken.len()].sort_by_cached_key(|_| dice.next_u64());
+    if aim == Aim::MoreReliable {
+        // Some seeds never fail. Shuffle, so that they do not come first for every draft.
+        let mut rng = Rng::from_number(crc32c(draft.print().as_bytes()).into());
+        trials[..old.unbroken.len()].sort_by_cached_key(|_| rng.next_u64());
     }
-    let has_hope = |score: &Score| {
+    let can_succeed = |score: &Score| {
         let is_vain = score.broken.is_empty() && score.unbroken.len() >= chances;
         !is_vain && score.unbroken.len() + needed <= trials.len()
     };
     let waits = |draft: &Draft| draft.steps.iter().map(|step| step.after).sum::<Duration>();
     let time = old.latest + waits(draft).saturating_sub(waits(before)) + LATER;
-    let score = goal.score(draft, &trials, time, has_hope);
+    let score = goal.score(draft, &trials, time, can_succeed);
     let serves = score.broken.len() >= needed
         && !goal.effort.is_spent()
         && (!must_hold || goal.is_held_without(draft, score.broken[0]));

@@ -1,4 +1,4 @@
-//! A directed scenario that is being written: tables and steps that can be changed, and their text.
+//! An editable scripted scenario: its tables and steps, and their TOML text.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -11,7 +11,7 @@ use crate::value::{parse_duration, print_duration};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Draft {
-    /// The first has no name: what stands above all tables.
+    /// The first table has no name, and holds the top-level keys.
     pub tables: Vec<Table>,
     pub steps: Vec<Step>,
 }
@@ -20,7 +20,7 @@ pub struct Draft {
 pub struct Table {
     pub name: String,
     pub is_one_of_many: bool,
-    /// Dotted names, and values as TOML.
+    /// Dotted key names with their values as TOML text.
     pub keys: Vec<(String, String)>,
 }
 
@@ -36,17 +36,17 @@ pub struct Step {
     pub acts: Vec<String>,
 }
 
-/// What each file says anew.
+/// The top-level keys that are not part of a draft, because each output file sets them itself.
 const HEADING: [&str; 3] = ["seed", "defects", "violates"];
 const MOST_COLUMNS: usize = 100;
 
 impl Draft {
-    /// A scenario with its overrides.
+    /// Parses a scenario and applies its overrides.
     ///
     /// # Errors
-    /// If the text cannot be read.
+    /// Fails if the text cannot be parsed.
     pub fn parse(file: &str, text: &str, overrides: &[String]) -> Result<Draft, Error> {
-        let text = Text::parse(file, text, overrides)?;
+        let text = Text::parse_scenario(file, text, overrides)?;
         let mut draft = Draft { tables: vec![Table::default()], steps: Vec::new() };
         for (name, value) in entries(&text.root) {
             let tables = items(value).iter().filter(|it| matches!(it.kind, Kind::Table(_)));
@@ -66,7 +66,7 @@ impl Draft {
         Ok(draft)
     }
 
-    /// A changed copy.
+    /// Returns a modified copy.
     #[must_use]
     pub fn with(&self, change: impl FnOnce(&mut Draft)) -> Draft {
         let mut other = self.clone();
@@ -79,7 +79,7 @@ impl Draft {
         self.tables.iter().find(|it| it.name == table)?.get(key)
     }
 
-    /// Sets a key of the table of that name, which is made if there is none.
+    /// Sets a key in the named table, and creates the table if needed.
     pub fn set(&mut self, table: &str, key: &str, value: &str) {
         if !self.tables.iter().any(|it| it.name == table) {
             self.tables.push(Table { name: table.into(), ..Table::default() });
@@ -87,7 +87,7 @@ impl Draft {
         self.tables.iter_mut().filter(|it| it.name == table).for_each(|it| it.set(key, value));
     }
 
-    /// The table of a topic, if it has one.
+    /// Returns the table of a topic, if there is one.
     pub fn topic(&mut self, name: &str) -> impl Iterator<Item = &mut Table> {
         let name = quoted(name);
         self.tables
@@ -99,12 +99,12 @@ impl Draft {
         self.steps.iter().flat_map(|step| &step.acts)
     }
 
-    /// Puts a word in the place of another in all steps.
+    /// Replaces a word in all steps.
     pub fn rename(&mut self, old: &str, new: &str) {
         self.steps.iter_mut().flat_map(Step::lines_mut).for_each(|line| rename(line, old, new));
     }
 
-    /// Drops names that nobody uses, and makes one step of two where that changes nothing.
+    /// Removes unused bindings, and merges steps where that does not change behavior.
     fn tidy(&mut self) {
         let lines = self.steps.iter_mut().flat_map(Step::lines_mut);
         let text: String = lines.map(|line| format!("{line}\n")).collect();
@@ -127,7 +127,7 @@ impl Draft {
         }
     }
 
-    /// The text, without a heading.
+    /// Returns the TOML text, without the heading keys.
     pub fn print(&self) -> String {
         let mut text = String::new();
         for Table { name, is_one_of_many, keys } in &self.tables {
@@ -223,22 +223,22 @@ impl Step {
     }
 }
 
-/// How often actions end a transaction that they have not begun: that breaks promises by itself.
-pub fn stray_ends<'a>(acts: impl IntoIterator<Item = &'a String>) -> usize {
+/// Counts the commits and aborts without a matching `begin`. These cause violations by themselves.
+pub fn unmatched_ends<'a>(acts: impl IntoIterator<Item = &'a String>) -> usize {
     let mut open = BTreeSet::new();
-    let stray = acts.into_iter().filter_map(|act| act.split_once(' ')).filter(|(verb, who)| {
+    let unmatched = acts.into_iter().filter_map(|act| act.split_once(' ')).filter(|(verb, who)| {
         open.extend((*verb == "begin").then_some(*who));
         ["commit", "abort"].contains(verb) && who.starts_with('p') && !open.remove(who)
     });
-    stray.count()
+    unmatched.count()
 }
 
-/// The first word of a line.
+/// Returns the first word of a line.
 pub fn verb(line: &str) -> &str {
     line.split([' ', '=']).next().unwrap_or_default()
 }
 
-/// Puts a word in the place of another in one line of a script.
+/// Replaces a whole word in one line of a script.
 pub fn rename(line: &mut String, old: &str, new: &str) {
     let ends = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '_' | '-' | '.' | '$');
     let words = line.split_inclusive(ends).flat_map(|piece| {
@@ -248,7 +248,7 @@ pub fn rename(line: &mut String, old: &str, new: &str) {
     *line = words.collect();
 }
 
-/// A text as TOML writes it.
+/// Quotes a string as TOML.
 pub fn quoted(text: &str) -> String {
     toml::Value::from(text).to_string()
 }
@@ -258,7 +258,7 @@ fn entries(table: &Value) -> impl Iterator<Item = (&String, &Value)> {
     all.into_iter().flatten()
 }
 
-/// Those of a list; anything else is a list of one.
+/// Returns the items of an array, or any other value as a single item.
 fn items(value: &Value) -> &[Value] {
     if let Kind::Array(items) = &value.kind { items } else { std::slice::from_ref(value) }
 }
@@ -302,14 +302,14 @@ mod tests {
                         [[step]]\nafter = \"2s\"\n";
 
     #[test]
-    fn what_is_read_is_printed_as_people_write_it() {
+    fn a_draft_round_trips() {
         let text = format!("# A claim.\nseed = 7\n{TEXT}");
         let draft = Draft::parse("s.toml", &text, &["topic.min.insync.replicas=1".into()]).unwrap();
         assert_eq!(draft.print().replace("= \"1\"", "= 1"), TEXT.replace("= 2\n", "= 1\n"));
     }
 
     #[test]
-    fn a_step_that_does_nothing_leaves_its_wait_and_takes_its_names_along() {
+    fn an_empty_step_keeps_its_wait_and_unused_bindings_are_removed() {
         let draft = Draft::parse("s.toml", TEXT, &[]).unwrap();
         let less = draft.with(|draft| draft.steps[1].acts.clear());
         assert_eq!(less.steps[1..], [Step::waiting(Duration::from_secs(3))]);
@@ -317,9 +317,9 @@ mod tests {
     }
 
     #[test]
-    fn a_second_commit_is_stray_and_that_of_a_consumer_is_not() {
+    fn a_second_commit_is_unmatched_but_a_consumer_commit_is_not() {
         let acts = ["begin p1", "commit p1", "commit p1", "commit k1"].map(String::from);
-        assert_eq!(stray_ends(&acts), 1);
+        assert_eq!(unmatched_ends(&acts), 1);
     }
 
     #[test]

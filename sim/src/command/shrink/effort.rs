@@ -1,4 +1,4 @@
-//! What a search may take, and how far it is.
+//! The thread count, time budget and progress bar of a search.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -33,26 +33,26 @@ impl Effort {
         is_spent
     }
 
-    pub fn tell(&self, progress: String) {
+    pub fn set_status(&self, progress: String) {
         self.bar.set_message(progress);
     }
 
-    /// Ends the search, and says what has cut it short.
+    /// Ends the search. Returns what stopped it early, if anything did.
     pub fn end(&self) -> Option<&'static str> {
         self.bar.finish_and_clear();
         let why = if is_interrupted() { "Ctrl-C" } else { "--budget" };
         self.was_cut_short.load(Ordering::Relaxed).then_some(why)
     }
 
-    /// Whether that promise is the first that a run breaks, while `may_yet` has hope and there is
-    /// time.
+    /// Continues a run while `may_yet` returns true and the budget lasts. Returns whether its first
+    /// violation matches `finding`.
     pub fn breaks(&self, run: &mut Run, finding: &Finding, may_yet: impl Fn(&Run) -> bool) -> bool {
         self.bar.inc(1);
         let report = execute::advance(run, |run| {
             let is_late = run.world.events().is_multiple_of(1_024) && self.is_spent();
             !is_late && (finding.is_of_claims() || may_yet(run))
         });
-        // Claims are about how a run ends.
+        // Claims can only be evaluated at the end of a run.
         let is_judged = run.is_over() || !finding.is_of_claims();
         is_judged && report.findings.first().is_some_and(|first| first.is_like(finding))
     }

@@ -1,24 +1,24 @@
-//! `sim shrink`: the smallest run that still breaks the same promise.
+//! `sim shrink`: finds the smallest run that still violates the same invariant.
 //!
-//! 1. `recorded` leaves decisions out of the recorded run, in the `parts` that it is made of.
-//! 2. `direct` writes what is left as the `draft` of a script, which knows only times and names.
-//! 3. `climb` changes that draft for as long as it gets `simpler` or `surer`, which a `trial` with
-//!    several seeds decides. What was `seen` in a failing run, in the `terms` of scripts, takes the
-//!    place of times, and the `cast` that of names.
+//! 1. `recorded` removes decisions from the recorded run. `parts` defines what can be removed.
+//! 2. `script` converts the rest to a `draft` script that uses only times and process names.
+//! 3. `climb` edits the draft while it gets `simpler` or more `reliable`, as measured by a `trial`
+//!    with several seeds. Conditions (`terms`) that were `seen` in a failing run replace times, and
+//!    `roles` replace process names.
 //!
-//! `search` is delta debugging, and `effort` ends it all in time.
+//! `search` implements delta debugging, and `effort` enforces the time budget.
 
-mod cast;
 mod climb;
-mod direct;
 mod draft;
 mod effort;
 mod parts;
 mod recorded;
+mod reliable;
+mod roles;
+mod script;
 mod search;
 mod seen;
 mod simpler;
-mod surer;
 mod terms;
 mod trial;
 
@@ -38,26 +38,26 @@ use crate::run::{Finding, Recording, Report, Size, shell_word};
 use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 
-/// How many decisions are printed.
+/// The maximum number of decisions printed.
 const LINES: usize = 60;
-/// The seeds with which a script is proved. No search has seen them.
+/// The seeds that validate a script. The search never uses them.
 pub const PROOF: Range<u64> = 100..120;
-/// With so many of them it has to break the promise to be worth keeping.
+/// How many of the validation seeds must reproduce the violation for a script to be kept.
 pub const ENOUGH: usize = 15;
 
 /// The smallest run that was found.
 pub struct Smallest {
-    /// Its text is the script, if there is one.
+    /// If a script was found, it is the text of this recording.
     pub recording: Recording,
     pub report: Report,
-    /// With how many seeds of the proof the best script breaks the promise.
+    /// The number of validation seeds with which the best script reproduces the violation.
     breaks: usize,
-    /// What has ended the search before its time.
+    /// What stopped the search early, if anything did.
     pub cut_short: Option<&'static str>,
 }
 
 impl Smallest {
-    /// A whole file, if the run has a form that breaks the promise with other seeds too.
+    /// Returns the scenario file, if a script was found that also fails with other seeds.
     fn script(&self) -> Option<&str> {
         (self.breaks >= ENOUGH).then_some(&self.recording.text)
     }
@@ -66,7 +66,7 @@ impl Smallest {
 /// Shrinks one run.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     let whole = whole(&args.which)?;
     args.record.iter().chain(&args.script).try_for_each(|path| execute::may_write(path))?;
@@ -74,18 +74,21 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     let Some(finding) = report.findings.first() else {
         let verdict = report.verdict.name();
         print::out(&format!(
-            "{} seed {}: {verdict}: there is nothing to shrink; `sim sweep` finds a seed that \
-             breaks a promise\n",
+            "{} seed {}: {verdict}: there is nothing to shrink; use `sim sweep` to find a \
+             failing seed\n",
             report.scenario, report.seed
         ));
         return Ok(report.verdict.exit_code());
     };
     catch_ctrl_c();
     let small = smallest(&whole, finding, &Effort::new(args.jobs, args.budget))?;
-    let Finding { code, name, claim, .. } = finding;
-    let mut text =
-        format!("{} seed {}: {code} {name} is broken: {claim}\n", report.scenario, report.seed);
-    text.push_str(&tell(&small, size));
+    let mut text = format!(
+        "{} seed {}: violated: {}\n",
+        report.scenario,
+        report.seed,
+        print::property(finding)
+    );
+    text.push_str(&describe(&small, size));
     let recording = small.recording.print();
     let script = small.script().map_or((&*recording, "replay"), |script| (script, "run"));
     for (path, (content, verb)) in [(&args.record, (&*recording, "replay")), (&args.script, script)]
@@ -103,18 +106,18 @@ pub fn command(args: &ShrinkArgs) -> Result<u8, String> {
     Ok(if is_interrupted() { INTERRUPTED } else { small.report.verdict.exit_code() })
 }
 
-/// A path as a word of a command.
+/// Quotes a path for a shell command.
 pub fn word(path: &Path) -> String {
     shell_word(&path.display().to_string())
 }
 
-/// How a recorded run ends, and how much is done in it.
+/// Replays a recording, and returns its report and its size.
 pub fn measure(recording: &Recording) -> (Report, Size) {
     let mut run = replay(recording.clone());
     (execute::advance(&mut run, |_| true), run.size())
 }
 
-/// `2 of 63 faults and 5 of 1411 client operations`
+/// Formats two sizes as `2 of 63 faults and 5 of 1411 client operations`.
 pub fn left(small: Size, whole: Size) -> String {
     format!(
         "{} of {} faults and {} of {} client operations",
@@ -122,10 +125,10 @@ pub fn left(small: Size, whole: Size) -> String {
     )
 }
 
-fn tell(small: &Smallest, whole: Size) -> String {
-    let mut text = format!("{} are left\n", left(measure(&small.recording).1, whole));
+fn describe(small: &Smallest, whole: Size) -> String {
+    let mut text = format!("shrunk to {}\n", left(measure(&small.recording).1, whole));
     if let Some(why) = small.cut_short {
-        let _ = writeln!(text, "{why} ended the search: there may be a smaller run");
+        let _ = writeln!(text, "{why} stopped the search; a smaller run may exist");
     }
     if let Some(script) = small.script() {
         text.push('\n');
@@ -134,26 +137,26 @@ fn tell(small: &Smallest, whole: Size) -> String {
         let (most, of) = (small.breaks, PROOF.count());
         let _ = writeln!(
             text,
-            "no scenario was found that does the same with most seeds (at best {most} of {of}), so \
-             this is a recording:"
+            "no script reproduces this with most seeds (best: {most} of {of}), so the result is \
+             a recording:"
         );
         let lines = small.recording.lines();
         text.extend(lines.iter().take(LINES).map(|line| format!("  {line}\n")));
         if lines.len() > LINES {
-            let _ = writeln!(text, "  .. and {} more", lines.len() - LINES);
+            let _ = writeln!(text, "  ... and {} more", lines.len() - LINES);
         }
     }
-    text.push_str("\nwhat happens then:\n");
+    text.push_str("\nFailure timeline:\n");
     let story = execute::around(replay(small.recording.clone()), &small.report);
     let seen = small.report.findings.first().map(|finding| &finding.detail);
     text.extend(story.iter().chain(seen).map(|line| format!("  {line}\n")));
     text + "\n"
 }
 
-/// The run as a recording: the given one, or a new one.
+/// Loads a recording, or runs a scenario and records it.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn whole(which: &Which) -> Result<Recording, String> {
     let path = &which.scenario;
     let text = read_scenario(path).map_err(|error| error.to_string())?;
@@ -161,8 +164,7 @@ pub fn whole(which: &Which) -> Result<Recording, String> {
         if which.seed.is_some() || !which.set.is_empty() {
             let path = path.display();
             return Err(format!(
-                "{path}: is a recorded run, with its seed and its settings; leave out --seed and \
-                 --set"
+                "{path}: is a recording, which fixes the seed and settings; omit --seed and --set"
             ));
         }
         let recording = Recording::parse(&path.display().to_string(), &text);
@@ -173,27 +175,27 @@ pub fn whole(which: &Which) -> Result<Recording, String> {
     Ok(execute::record(&scenario, text, seed).1)
 }
 
-/// Looks for the smallest run that breaks what `finding` says.
+/// Searches for the smallest run that reproduces `finding`.
 ///
 /// # Errors
-/// If its scenario can no longer be read.
+/// Fails if the recorded scenario cannot be parsed.
 pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Result<Smallest, String> {
-    let told = |error: crate::scenario::Error| error.to_string();
-    let is_scripted = !whole.scenario().map_err(told)?.steps.is_empty();
+    let message = |error: crate::scenario::Error| error.to_string();
+    let is_scripted = !whole.scenario().map_err(message)?.steps.is_empty();
     let small =
         if is_scripted { whole.clone() } else { recorded::smallest(whole, finding, effort) };
-    let first = if is_scripted { direct::drawn(&small) } else { direct::directed(&small) };
-    let first = first.map_err(told)?;
+    let first = if is_scripted { script::drawn(&small) } else { script::scripted(&small) };
+    let first = first.map_err(message)?;
     let goal = Goal::new(&small, finding, effort);
-    // Leave out what leads up to an assertion, and it fails for that reason alone. Only a run
-    // without the bug could tell the difference.
+    // Removing the steps before a script assertion makes it fail for that reason alone. Only a run
+    // without the injected bug can distinguish the two cases.
     let may_change = finding.code != "S1" || goal.has_defect();
     let best = if may_change { climb::best(&goal, &first) } else { Some(first) };
     let cut_short = effort.end();
-    let (breaks, script) = best.map(|best| prove(&goal, &goal.ended(&best))).unwrap_or_default();
+    let (breaks, script) = best.map(|best| validate(&goal, &goal.ended(&best))).unwrap_or_default();
     let (report, recording) = match script {
         Some(text) => {
-            let scenario = Arc::new(Scenario::parse(&whole.file, &text, &[]).map_err(told)?);
+            let scenario = Arc::new(Scenario::parse(&whole.file, &text, &[]).map_err(message)?);
             execute::record(&scenario, text, scenario.seed)
         }
         None => execute::observe_again(small)?,
@@ -201,7 +203,7 @@ pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Result
     Ok(Smallest { recording, report, breaks, cut_short })
 }
 
-/// With how many seeds of the proof a scenario breaks that promise first.
+/// Counts the validation seeds with which a scenario's first violation matches `finding`.
 pub fn breaks(scenario: &Arc<Scenario>, finding: &Finding, threads: usize) -> usize {
     let seeds: Vec<u64> = PROOF.collect();
     let attempt = |at: usize| is_broken(scenario, seeds[at], finding);
@@ -212,9 +214,9 @@ fn is_broken(scenario: &Arc<Scenario>, seed: u64, finding: &Finding) -> bool {
     execute(scenario, seed).findings.first().is_some_and(|first| first.is_like(finding))
 }
 
-/// The same of a draft, with its file if that is enough. There is always time for this: without
-/// it, all was in vain.
-fn prove(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
+/// Counts the failing validation seeds of a draft, and returns its file if there are enough.
+/// Ignores the time budget, because an unvalidated draft is useless.
+fn validate(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     let Some(scenario) = goal.scenario(draft, &[]) else { return (0, None) };
     let breaks = breaks(&scenario, goal.finding, goal.effort.threads);
     if breaks < ENOUGH {
@@ -224,6 +226,6 @@ fn prove(goal: &Goal<'_>, draft: &Draft) -> (usize, Option<String>) {
     let is_held =
         |seed: &u64| !goal.has_defect() || goal.is_held_without(draft, Trial::Seed(*seed));
     let seed = own.clone().take(ENOUGH).find(is_held).or_else(|| own.clone().next());
-    let note = format!("With {breaks} of {} other seeds it breaks the same.", PROOF.count());
+    let note = format!("The same violation occurs with {breaks} of {} other seeds.", PROOF.count());
     (breaks, seed.map(|seed| goal.text(draft, seed, &note)))
 }

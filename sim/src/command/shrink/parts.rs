@@ -1,23 +1,23 @@
-//! What a recorded run is made of, as far as it can be left out.
+//! The removable parts of a recorded run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::Cluster;
 use crate::run::Recording;
-use crate::scenario::script::{Action, Doing, NodeExpr, Role, Who};
+use crate::scenario::script::{Action, ActionClass, NodeExpr, Role, Who};
 use crate::world::{Chance, Occasion, Subject};
 
-/// One thing that was decided.
+/// One recorded decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Part {
-    /// The fault or the client's operation of that place.
+    /// The fault or client operation at this index.
     Decision(usize),
-    /// What happened to a single message.
+    /// The fault of a single message.
     Message(Occasion),
 }
 
-/// What kind of thing it is: those that explain most are left out first.
+/// The kind of a part, in the order in which the search tries to remove them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Fault,
@@ -29,7 +29,7 @@ impl Kind {
     pub const ALL: [Kind; 3] = [Kind::Fault, Kind::Message, Kind::Operation];
 }
 
-/// All parts of a recording.
+/// Returns all parts of a recording.
 pub fn parts(recording: &Recording) -> Vec<Part> {
     let messages = recording.chances.keys().filter(|occasion| occasion.subject.is_of_messages());
     let decisions = (0..recording.decisions.len()).map(Part::Decision);
@@ -41,13 +41,14 @@ impl Part {
         match self {
             Part::Message(_) => Kind::Message,
             Part::Decision(at) => match recording.decisions[at].1.doing() {
-                Doing::Operation => Kind::Operation,
-                Doing::Fault | Doing::Repair => Kind::Fault,
+                ActionClass::Operation => Kind::Operation,
+                ActionClass::Fault | ActionClass::Repair => Kind::Fault,
             },
         }
     }
 
-    /// What belongs together at first sight: all crashes, all messages lost on one link.
+    /// Returns a key that groups similar parts, such as all crashes or all messages lost on one
+    /// link.
     pub fn family(self, recording: &Recording) -> String {
         match self {
             Part::Message(occasion) => format!("{:?}", occasion.subject),
@@ -59,7 +60,7 @@ impl Part {
     }
 }
 
-/// The recording with these parts only.
+/// Returns the recording with only these parts.
 pub fn only(recording: &Recording, cluster: &Cluster, kept: &[Part]) -> Recording {
     let kept: BTreeSet<Part> = kept.iter().copied().collect();
     let decisions = recording.decisions.iter().enumerate();
@@ -77,8 +78,8 @@ pub fn only(recording: &Recording, cluster: &Cluster, kept: &[Part]) -> Recordin
     }
 }
 
-/// A producer's records keep their keys, although fewer come before them: a run counts what it
-/// draws.
+/// Renumbers the random draws of sends, so that the remaining records keep their keys. Draws are
+/// indexed by the number of earlier sends.
 fn renumber(
     recording: &Recording,
     cluster: &Cluster,

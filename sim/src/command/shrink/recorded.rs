@@ -1,11 +1,10 @@
-//! Makes a recorded run smaller: leaves out what was decided in it, as long as it breaks the same
-//! promise.
+//! Shrinks a recorded run by removing decisions for as long as it violates the same invariant.
 
 use std::sync::Arc;
 
 use seedlog::time::{Duration, Instant};
 
-use super::draft::stray_ends;
+use super::draft::unmatched_ends;
 use super::effort::Effort;
 use super::parts::{Kind, Part, only, parts};
 use super::search::leave_out;
@@ -16,22 +15,22 @@ use crate::run::{Finding, Recording, Run};
 use crate::scenario::script::{Action, MessageHold, ProcessAct};
 use crate::world::{Chance, Occasion, Subject};
 
-/// How many seeds are tried for delays that stay as they are when something is left out, and how
-/// many events their runs may have together.
+/// The maximum number of delay seeds that `fix_delays` tries, and the maximum total of their
+/// events.
 const DELAYS: (u64, u64) = (200, 1_000_000);
-/// Parts are left out in no smaller groups than make about so many events in all runs that try it.
+/// The approximate event budget of one pass. It determines how many parts are removed at a time.
 const EVENTS_OF_A_PASS: u64 = 1_000_000;
-/// With so many single messages left, each is tried as an action.
+/// With at most this many message faults left, each is converted to a script action if possible.
 const FEW_MESSAGES: usize = 12;
 const NANOSECOND: Duration = Duration::from_nanos(1);
 
-/// The smallest part of a recorded run that was found to break the promise.
+/// Returns the smallest subset of a recorded run that was found to reproduce the violation.
 pub fn smallest(whole: &Recording, finding: &Finding, effort: &Effort) -> Recording {
     let mut shrinking =
         Shrinking { small: whole.clone(), cluster: whole.cluster(), finding, effort };
     shrinking.fix_delays();
     let mut before = usize::MAX;
-    // Fewer operations may need fewer faults, and the other way round.
+    // Removing operations can make faults unnecessary, and vice versa.
     while parts(&shrinking.small).len() < before - before / 10 && !effort.is_spent() {
         before = parts(&shrinking.small).len();
         for kind in Kind::ALL {
@@ -53,8 +52,8 @@ struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// Many failures are a matter of milliseconds. With usual delays, all that come later change
-    /// when one message is left out; so timed ones are looked for by which the run fails as well.
+    /// Searches for a seed of time-based delays with which the run also fails. Many failures depend
+    /// on milliseconds, and with normal delays, removing one message changes all later delays.
     fn fix_delays(&mut self) {
         if self.small.delays.is_some() {
             return;
@@ -72,7 +71,7 @@ impl Shrinking<'_> {
         let small = &self.small;
         let (mut own, others): (Vec<Part>, Vec<Part>) =
             parts(small).iter().partition(|part| part.kind(small) == kind);
-        self.effort.tell(format!("{} decisions are left", own.len() + others.len()));
+        self.effort.set_status(format!("{} decisions remain", own.len() + others.len()));
         let mut groups: Vec<Vec<Part>> = if by_family {
             own.sort_by_cached_key(|part| part.family(small));
             own.chunk_by(|a, b| a.family(small) == b.family(small)).map(<[_]>::to_vec).collect()
@@ -88,7 +87,7 @@ impl Shrinking<'_> {
         self.cut_tail();
     }
 
-    /// What would have come after the broken promise has broken nothing.
+    /// Removes the decisions after the violation.
     fn cut_tail(&mut self) {
         let mut run = replay(self.small.clone());
         if self.effort.breaks(&mut run, self.finding, |_| true) {
@@ -97,8 +96,9 @@ impl Shrinking<'_> {
         }
     }
 
-    /// Makes actions of what befell single messages. These go by their numbers, so that nothing
-    /// before them can be left out; an action goes by its time, and a script can say it.
+    /// Converts message faults to actions. A message fault is identified by the message's number,
+    /// so nothing before it can be removed. An action is identified by its time, and a script can
+    /// express it.
     fn hold_messages(&mut self) {
         let all = self.small.chances.keys().filter(|it| matches!(it.subject, Subject::Message(..)));
         let mut waiting: Vec<Occasion> = all.copied().collect();
@@ -111,7 +111,7 @@ impl Shrinking<'_> {
             met.extend(now.map(|occasion| (occasion, run.world.now())));
             !waiting.is_empty()
         });
-        // Backwards: a message that is held has no number any more.
+        // Go backwards, because a held message no longer has a number.
         for (occasion, at) in met.into_iter().rev() {
             if let Some(held) = self.held(occasion, at).filter(|held| self.breaks(held.clone())) {
                 self.small = held;
@@ -119,7 +119,8 @@ impl Shrinking<'_> {
         }
     }
 
-    /// The run with a hold for the message that was sent at that time. None: no hold does that.
+    /// Returns the recording with a message fault replaced by a hold at time `at`, or `None` if no
+    /// hold has the same effect.
     fn held(&self, occasion: Occasion, at: Instant) -> Option<Recording> {
         let mut held = self.small.clone();
         let chance = Arc::make_mut(&mut held.chances).remove(&occasion)?;
@@ -146,22 +147,24 @@ impl Shrinking<'_> {
     }
 
     fn breaks(&self, recording: Recording) -> bool {
-        let stray = |of: &Recording| {
+        let unmatched = |of: &Recording| {
             let acts = of.decisions.iter().filter(|(_, act)| matches!(act, Action::Transact(..)));
-            stray_ends(&acts.map(|(_, act)| act.to_string()).collect::<Vec<String>>())
+            unmatched_ends(&acts.map(|(_, act)| act.to_string()).collect::<Vec<String>>())
         };
-        if stray(&recording) > stray(&self.small) {
+        if unmatched(&recording) > unmatched(&self.small) {
             return false;
         }
-        // Whoever has not broken it by then has to prove something else.
+        // A violation much later than the original one would be a different failure.
         let found = Duration::from_millis(self.finding.at_ms.unsigned_abs());
         let end = Instant::ZERO + found + Duration::from_secs(5);
         self.effort.breaks(&mut replay(recording), self.finding, |run| run.world.now() < end)
     }
 }
 
+/// Creates a run that replays a recording.
+///
 /// # Panics
-/// If its scenario cannot be read, although it was before.
+/// Panics if the recorded scenario cannot be parsed.
 pub fn replay(recording: Recording) -> Run {
-    Run::replaying(recording, None).expect("its scenario was read before")
+    Run::replaying(recording, None).expect("the scenario was parsed before")
 }

@@ -1,14 +1,14 @@
-//! Leaves out what is not needed, many tries at a time.
+//! Parallel delta debugging.
 
 use crate::command::parallel::until;
 
-/// How many of so many things are left out at a time: all, half of them, and in the end one.
+/// Returns the chunk sizes to try: `count`, half of it, and so on down to one.
 pub fn halves(count: usize) -> impl Iterator<Item = usize> {
     let first = Some(count).filter(|count| *count > 0);
     std::iter::successors(first, |size| (*size > 1).then(|| size.div_ceil(2)))
 }
 
-/// Leaves parts out as long as what is left `suffices` (delta debugging).
+/// Removes parts for as long as `suffices` accepts the rest.
 pub fn leave_out<T: Clone + Sync>(
     threads: usize,
     parts: &mut Vec<Vec<T>>,

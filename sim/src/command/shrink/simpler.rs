@@ -1,14 +1,14 @@
-//! Ways to make a script simpler. Each gives drafts to try, and none undoes another.
+//! Edits that simplify a script. Each function returns drafts to test, and no edit undoes another.
 
 use seedlog::time::Duration;
 
 use super::draft::{Draft, Step, verb};
+use super::reliable::awaiting;
 use super::search::halves;
 use super::seen::Seen;
-use super::surer::awaiting;
 use crate::run::mentions;
 
-/// Keys that count something, of which less may do.
+/// Keys whose value is a count that can be lowered.
 const COUNTS: [&str; 8] = [
     "brokers",
     "controllers",
@@ -19,12 +19,12 @@ const COUNTS: [&str; 8] = [
     "partitions",
     "records",
 ];
-/// Without these, producers would send on and on.
+/// The keys and actions that stop producers from sending continuously. They are never removed.
 const QUIET: [&str; 3] = ["automatic", "records", "workload off"];
-/// So many conditions are tried in the place of a wait.
+/// The maximum number of conditions tried in place of a wait.
 const CONDITIONS: usize = 4;
 
-/// Without some of its actions: half of them at a time, and in the end one.
+/// Removes `size` consecutive actions.
 pub fn fewer_acts(draft: &Draft, size: usize) -> Vec<Draft> {
     let without = |from: usize| {
         draft.with(|draft| {
@@ -39,7 +39,8 @@ pub fn fewer_acts(draft: &Draft, size: usize) -> Vec<Draft> {
     (0..draft.acts().count()).step_by(size).map(without).collect()
 }
 
-/// Without a step, or two in a row, and what they wait for. The last one keeps the faults on.
+/// Removes one step or two consecutive steps, including their waits. Keeps the last step, which
+/// keeps the faults active.
 pub fn fewer_steps(draft: &Draft) -> Vec<Draft> {
     let count = draft.steps.len().saturating_sub(1);
     let spans = (0..count).flat_map(|at| [at..count.min(at + 2), at..at + 1]);
@@ -67,13 +68,13 @@ pub fn fewer_tables(draft: &Draft) -> Vec<Draft> {
     (1..draft.tables.len()).map(without).collect()
 }
 
-/// With a setting at its default, or with less of something.
+/// Resets a key to its default, or lowers a count.
 pub fn fewer_keys(draft: &Draft) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for (at, table) in draft.tables.iter().enumerate() {
         for (key, value) in &table.keys {
             let count = value.parse().ok().filter(|_| COUNTS.contains(&key.as_str()));
-            // The default of a count may be more.
+            // The default of a count can be higher than its current value.
             let is_least =
                 count.is_some_and(|count| count == 0 || (table.name == "cluster" && count < 3));
             if !QUIET.contains(&key.as_str()) && !is_least {
@@ -88,7 +89,7 @@ pub fn fewer_keys(draft: &Draft) -> Vec<Draft> {
     drafts
 }
 
-/// With the first clients in the place of later ones, which are then no longer needed.
+/// Replaces a higher-numbered client with one of the first two, so that fewer clients are needed.
 pub fn first_clients(draft: &Draft) -> Vec<Draft> {
     let pairs = ['p', 'k', 'x'].into_iter().flat_map(|role| {
         (2..=8).flat_map(move |old| {
@@ -98,7 +99,7 @@ pub fn first_clients(draft: &Draft) -> Vec<Draft> {
     pairs.map(|[old, new]| draft.with(|draft| draft.rename(&old, &new))).collect()
 }
 
-/// With all sends going to the partition concerned, and with no other in its topic.
+/// Directs all sends to the affected partition, and removes the topic's other partitions.
 pub fn one_partition(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let Some(part) = seen.parts.first() else { return Vec::new() };
     let aimed = draft.with(|draft| {
@@ -123,7 +124,7 @@ pub fn one_partition(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     vec![single(&aimed, None), single(&aimed, row), single(draft, None), aimed]
 }
 
-/// With a few records from the script in the place of producers that send all the time.
+/// Replaces continuous producers with a few scripted sends, or limits their record count.
 pub fn quiet(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let is_on = draft.acts().any(|act| act == "workload on");
     let is_quiet = draft.get("workload", "automatic") == Some("false")
@@ -146,15 +147,15 @@ pub fn quiet(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     std::iter::once(scripted).chain(limited).collect()
 }
 
-/// The steps that wait for a time, but for one at the end: how long that waits costs nothing, as
-/// the promise is broken before.
+/// Returns the steps that wait for a fixed time. Skips a final wait, which costs nothing because
+/// the violation occurs before it ends.
 fn waits(draft: &Draft) -> impl Iterator<Item = (usize, Duration)> {
     let steps = draft.steps.iter().enumerate();
     let steps = steps.filter(|(at, step)| at + 1 < draft.steps.len() || !step.only_waits());
     steps.map(|(at, step)| (at, step.after)).filter(|(_, after)| !after.is_zero())
 }
 
-/// With a wait of at least `least` cut short.
+/// Shortens one wait of at least `least`.
 pub fn shorter_waits(draft: &Draft, least: Duration) -> Vec<Draft> {
     let long = waits(draft).filter(|(_, after)| *after >= least);
     let shorter = long.flat_map(|(at, after)| {
@@ -166,7 +167,8 @@ pub fn shorter_waits(draft: &Draft, least: Duration) -> Vec<Draft> {
     shorter.collect()
 }
 
-/// With less time from the last action until all heals, unless the promise is broken before.
+/// Shortens the time between the last action and healing, unless the violation occurs before
+/// healing.
 pub fn shorter_end(draft: &Draft, is_broken_before: bool) -> Vec<Draft> {
     let Some((last, others)) = draft.steps.split_last() else { return Vec::new() };
     let times = [1, 10].map(Duration::from_secs).into_iter();
@@ -174,7 +176,7 @@ pub fn shorter_end(draft: &Draft, is_broken_before: bool) -> Vec<Draft> {
     times.map(|time| draft.with(|draft| draft.steps[others.len()].after = time)).collect()
 }
 
-/// With the state that a step needs in the place of its time.
+/// Replaces a step's fixed wait with a condition on the cluster state.
 pub fn states_for_waits(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let sights = waits(draft).filter_map(|(at, _)| Some((at, seen.steps.get(at)?)));
     let drafts = sights.flat_map(|(at, sight)| {
@@ -189,7 +191,7 @@ pub fn states_for_waits(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// With a condition less, or without a limit to the wait for it.
+/// Removes conditions, expectations, or the timeout of a condition.
 pub fn fewer_conditions(draft: &Draft) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for (at, step) in draft.steps.iter().enumerate() {
@@ -204,7 +206,7 @@ pub fn fewer_conditions(draft: &Draft) -> Vec<Draft> {
     drafts
 }
 
-/// With times that read well.
+/// Rounds the waits to readable values.
 pub fn round_waits(draft: &Draft) -> Vec<Draft> {
     let count = draft.steps.len();
     let spans = std::iter::once(0..count).chain((0..count).map(|at| at..at + 1));
@@ -220,7 +222,7 @@ pub fn round_waits(draft: &Draft) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// The next time of whole milliseconds that has so many digits before its zeros.
+/// Rounds up to whole milliseconds with `digits` significant digits.
 pub fn round(time: Duration, digits: u32) -> Duration {
     let ms = u64::try_from(time.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
     let unit = 10_u64.pow((ms.max(1).ilog10() + 1).saturating_sub(digits));

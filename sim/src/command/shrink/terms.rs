@@ -1,19 +1,19 @@
-//! What can be said of a cluster at a moment, in the language of scripts: to find out what was new
-//! when a step acted.
+//! Script expressions that describe the cluster state. They are used to find what had just changed
+//! when a step ran.
 
 use crate::run::{Evaluator, Run};
 use crate::scenario::script::condition::{self, Condition, Number};
 use crate::scenario::script::lex::Cursor;
 use crate::scenario::script::{Action, Part, Role};
 
-/// Something that may become true, or change.
+/// A number that can change, or a condition that can become true.
 pub enum Term {
     Number(String, Number),
     Fact(String, Condition),
 }
 
 impl Term {
-    /// None: it says nothing now.
+    /// Returns the current value, or `None` if it is undefined.
     pub fn value(&self, now: &Evaluator<'_>) -> Option<i64> {
         match self {
             Term::Number(_, number) => now.number(number),
@@ -21,7 +21,7 @@ impl Term {
         }
     }
 
-    /// The condition that has come true with that change of its value.
+    /// Returns the condition that became true when the value changed from `before` to `now`.
     pub fn news(&self, before: Option<i64>, now: i64) -> Option<String> {
         match self {
             Term::Number(text, _) if before < Some(now) => Some(format!("{text} >= {now}")),
@@ -33,8 +33,8 @@ impl Term {
     }
 }
 
-/// The terms that may matter to a promise with that code about these partitions. Of several that
-/// change at once, the earlier one reads better.
+/// Returns the terms relevant to a violation with this code in these partitions. If several change
+/// at once, the earlier one is more readable.
 pub fn terms(run: &Run, code: &str, parts: &[Part]) -> Vec<Term> {
     let all = |role| -> Vec<String> {
         run.cluster.all(role).map(|process| run.cluster.who(process).to_string()).collect()

@@ -1,4 +1,4 @@
-//! Runs a draft with several seeds, and says with which it breaks the promise.
+//! Runs a draft with several seeds, and reports which of them reproduce the violation.
 
 use std::sync::Arc;
 
@@ -14,40 +14,42 @@ use crate::world::Seed;
 
 const USUAL_PROCESSES: u64 = 9;
 
-/// One way to run a draft. From the first to the last, each has less in common with the recorded
-/// run, so that a search can climb from one to the next.
+/// One way to run a draft. Each variant has less in common with the recorded run than the previous
+/// one, so a search can generalize step by step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trial {
-    /// With the recorded seed, delays and chances.
+    /// Uses the recorded seed, delays and random outcomes.
     Recorded,
-    /// The same until the cluster serves, so that all have the same parts; then with these delays.
+    /// Follows the recording until the cluster has started, so that servers have the same roles.
+    /// Then uses delays from this seed.
     Delays(u64),
     Seed(u64),
 }
 
-/// What came of some trials.
+/// The result of a set of trials.
 #[derive(Clone, Debug, Default)]
 pub struct Score {
     pub broken: Vec<Trial>,
     pub unbroken: Vec<Trial>,
-    /// When the last of them broke it.
+    /// The latest simulated time at which a trial failed.
     pub latest: Duration,
-    /// What they cost, in events of the default cluster: those of a larger one take longer.
+    /// The cost of the trials, in events of the default cluster. Events of a larger cluster cost
+    /// more.
     pub events: u64,
 }
 
-/// What no search changes.
+/// The inputs that stay fixed during a search.
 pub struct Goal<'a> {
     pub recording: &'a Recording,
     pub finding: &'a Finding,
     pub effort: &'a Effort,
     claim: String,
-    /// The command of the run that is shrunk.
+    /// The command that reproduces the original run.
     origin: String,
-    /// As a line of TOML; empty if no bug is planted.
+    /// The `defects` line as TOML. Empty if no bug is injected.
     defects: String,
-    /// Whether the promise has to be broken before the script ends. What comes later, when all
-    /// heals, the script would not say.
+    /// Whether the violation must occur before the script ends. A script does not describe the
+    /// healing phase that follows it.
     pub is_in_script: bool,
 }
 
@@ -55,7 +57,7 @@ impl<'a> Goal<'a> {
     pub fn new(recording: &'a Recording, finding: &'a Finding, effort: &'a Effort) -> Self {
         let mut run = super::recorded::replay(recording.clone());
         let report = execute::advance(&mut run, |_| true);
-        // It has to stay one line of comment, whatever the file is called.
+        // The command must fit in a one-line comment, whatever the file name contains.
         let origin = report.repro.replace(char::is_control, " ");
         let scenario = &run.scenario;
         let claim = scenario.defects.iter().next().map_or(&*scenario.claim, |it| rule(it)).into();
@@ -75,10 +77,10 @@ impl<'a> Goal<'a> {
         }
     }
 
-    /// The whole file. `note` is its second line.
+    /// Returns the complete scenario file, with `note` as its second line.
     pub fn text(&self, draft: &Draft, seed: u64, note: &str) -> String {
         let Goal { claim, origin, defects, finding, .. } = self;
-        // A panic is no promise that a scenario could name.
+        // `violates` cannot name a panic.
         let violates = match Finding::PANICS.contains(&&*finding.name) {
             true => String::new(),
             false => format!("violates = [{}]\n", quoted(&finding.code)),
@@ -87,7 +89,7 @@ impl<'a> Goal<'a> {
         format!("{comments}\nseed = {seed}\n{defects}{violates}{}", draft.print())
     }
 
-    /// None: the draft makes no sense.
+    /// Parses a draft. Returns `None` if it is not a valid scenario.
     pub fn scenario(&self, draft: &Draft, overrides: &[String]) -> Option<Arc<Scenario>> {
         let text = self.text(draft, 0, "");
         Scenario::parse(&self.recording.file, &text, overrides).ok().map(Arc::new)
@@ -111,20 +113,20 @@ impl<'a> Goal<'a> {
         run
     }
 
-    /// Makes trials one after the other, each for `time` at most, while `has_hope` says so.
+    /// Runs trials in order, each for at most `time`, while `can_succeed` returns true.
     pub fn score(
         &self,
         draft: &Draft,
         trials: &[Trial],
         time: Duration,
-        has_hope: impl Fn(&Score) -> bool,
+        can_succeed: impl Fn(&Score) -> bool,
     ) -> Score {
         let mut score = Score::default();
         let Some(scenario) = self.scenario(draft, &[]) else { return score };
         let age = |run: &Run| run.world.now().since(Instant::ZERO);
         let may_yet = |run: &Run| age(run) < time && (is_in_script(run) || !self.is_in_script);
         for trial in trials {
-            if !has_hope(&score) {
+            if !can_succeed(&score) {
                 break;
             }
             let mut run = self.begin(&scenario, *trial);
@@ -141,8 +143,8 @@ impl<'a> Goal<'a> {
         score
     }
 
-    /// A script that breaks off where the promise is broken may leave a transaction open. Its
-    /// producer then makes no progress, also when the bug is mended: none is asked for.
+    /// Disables the liveness phase if the script may leave a transaction open. Its producer would
+    /// make no progress even with the bug fixed.
     pub fn ended(&self, draft: &Draft) -> Draft {
         let mut ended = draft.clone();
         if self.is_in_script && draft.acts().any(|act| verb(act) == "begin") {
@@ -155,7 +157,7 @@ impl<'a> Goal<'a> {
         !self.defects.is_empty()
     }
 
-    /// Whether a trial is held without the bug that is planted.
+    /// Returns whether a trial holds without the injected bug.
     pub fn is_held_without(&self, draft: &Draft, trial: Trial) -> bool {
         let scenario = self.scenario(&self.ended(draft), &["defects=none".to_owned()]);
         scenario.is_some_and(|it| execute::finish(self.begin(&it, trial)).verdict == Verdict::Held)

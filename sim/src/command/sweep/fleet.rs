@@ -1,8 +1,8 @@
-//! Which part of a sweep this machine has: schedulers and CI systems say it in the environment.
+//! Reads this machine's shard from the environment variables of schedulers and CI systems.
 
 use crate::command::cli::{Shard, ShardChoice};
 
-/// The variables in which a system gives a job its index and the number of jobs.
+/// The variables in which a system passes the job index and the number of jobs.
 struct System {
     index: &'static str,
     /// The index of the first job.
@@ -12,8 +12,8 @@ struct System {
 
 const SLURM: &str = "SLURM_ARRAY_TASK_ID";
 
-/// Schedulers come first: a job of theirs may have inherited the variables of the CI job that has
-/// submitted it.
+/// Schedulers come first, because their jobs can inherit the variables of the CI job that submitted
+/// them.
 const SYSTEMS: [System; 6] = [
     System { index: SLURM, first: 0, total: Some("SLURM_ARRAY_TASK_COUNT") },
     // Kubernetes, with `completionMode: Indexed`.
@@ -29,9 +29,14 @@ const SYSTEMS: [System; 6] = [
     System { index: "CI_NODE_INDEX", first: 1, total: Some("CI_NODE_TOTAL") },
 ];
 
+/// Resolves the value of `--shard`.
+///
 /// # Errors
-/// The line to show to the user.
-#[expect(clippy::disallowed_methods, reason = "it says which runs are made, and nothing to a run")]
+/// Returns a one-line message for the user.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the environment selects runs but does not affect them"
+)]
 pub fn shard(choice: ShardChoice) -> Result<Shard, String> {
     match choice {
         ShardChoice::Given(shard) => Ok(shard),
@@ -47,36 +52,45 @@ fn of_environment(
     let get = |name: &str| get(name).filter(|text| !text.is_empty());
     let number = |name: &str| {
         let parse = |text: String| {
-            text.trim().parse::<u64>().map_err(|_| format!("{name} is {text:?}, and no number"))
+            text.trim()
+                .parse::<u64>()
+                .map_err(|_| format!("{name} is {text:?}, which is not a number"))
         };
         get(name).map(parse).transpose()
     };
     let Some(system) = SYSTEMS.iter().find(|system| get(system.index).is_some()) else {
         let names = SYSTEMS.map(|system| system.index).join(", ");
-        return Err(format!("none of {names} is set; say which part this is: --shard 1/8"));
+        return Err(format!(
+            "none of {names} is set; pass the shard explicitly, such as --shard 1/8"
+        ));
     };
-    let (name, id) = (system.index, number(system.index)?.expect("it is set"));
+    let (name, id) = (system.index, number(system.index)?.expect("the variable is set"));
     let count = match (total, system.total.map(number).transpose()?.flatten()) {
-        (Some(total), Some(said)) if total != said => {
-            return Err(format!("there are {said} jobs, and not {total}; leave the number out"));
+        (Some(total), Some(reported)) if total != reported => {
+            return Err(format!(
+                "the environment reports {reported} jobs, not {total}; omit the number"
+            ));
         }
         (Some(count), _) | (_, Some(count)) => count,
         (None, None) => {
-            return Err(format!("{name} comes without the number of jobs; write auto/8"));
+            return Err(format!(
+                "{name} is set, but the number of jobs is unknown; write it like auto/8"
+            ));
         }
     };
     let (mut first, mut step) = (system.first, 1);
-    // An array of Slurm begins anywhere, and may go in steps: `--array=10-50:10`.
+    // A Slurm array can start at any index and have a step: `--array=10-50:10`.
     if name == SLURM {
         first = number("SLURM_ARRAY_TASK_MIN")?.unwrap_or(first);
         step = number("SLURM_ARRAY_TASK_STEP")?.unwrap_or(step).max(1);
         let last = number("SLURM_ARRAY_TASK_MAX")?;
         if last.is_some_and(|last| last.saturating_sub(first) / step >= count) {
-            return Err("the array has gaps; submit a range, or say --shard I/N".into());
+            return Err("the array has gaps; submit a range, or pass --shard I/N".into());
         }
     }
     let index = id.checked_sub(first).map(|id| id / step).filter(|index| *index < count);
-    let wrong = || format!("{name} is {id}, which is none of {count} jobs that count from {first}");
+    let wrong =
+        || format!("{name} is {id}, which is out of range for {count} jobs numbered from {first}");
     index.map(|index| Shard { index, count }).ok_or_else(wrong)
 }
 
@@ -85,19 +99,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_system_is_read_as_it_counts_and_what_cannot_be_a_part_is_refused() {
+    fn shards_are_read_from_each_system_and_invalid_ones_are_rejected() {
         let table = [
             ("@ID=1 @MIN=1 @MAX=4 @COUNT=4 CI_NODE_INDEX=2", None, "0 of 4"),
             ("@ID=30 @MIN=10 @MAX=50 @STEP=10 @COUNT=5", None, "2 of 5"),
             ("@ID=2 @MIN=1 @MAX=7 @STEP=1 @COUNT=3", None, "has gaps"),
             ("JOB_COMPLETION_INDEX=0", Some(8), "0 of 8"),
-            ("JOB_COMPLETION_INDEX=0", None, "write auto/8"),
-            ("AWS_BATCH_JOB_ARRAY_INDEX=8", Some(8), "none of 8 jobs"),
+            ("JOB_COMPLETION_INDEX=0", None, "write it like auto/8"),
+            ("AWS_BATCH_JOB_ARRAY_INDEX=8", Some(8), "out of range for 8 jobs"),
             ("CI_NODE_INDEX=3 CI_NODE_TOTAL=3", None, "2 of 3"),
-            ("CI_NODE_INDEX=0 CI_NODE_TOTAL=3", None, "count from 1"),
-            ("CIRCLE_NODE_INDEX=1 CIRCLE_NODE_TOTAL=2", Some(4), "there are 2 jobs"),
-            ("BUILDKITE_PARALLEL_JOB=x", None, "no number"),
-            ("CI_NODE_INDEX=", None, "say which part"),
+            ("CI_NODE_INDEX=0 CI_NODE_TOTAL=3", None, "numbered from 1"),
+            ("CIRCLE_NODE_INDEX=1 CIRCLE_NODE_TOTAL=2", Some(4), "reports 2 jobs"),
+            ("BUILDKITE_PARALLEL_JOB=x", None, "not a number"),
+            ("CI_NODE_INDEX=", None, "pass the shard explicitly"),
         ];
         for (variables, total, expected) in table {
             let variables = variables.replace('@', "SLURM_ARRAY_TASK_");
@@ -106,9 +120,9 @@ mod tests {
                     .split(' ')
                     .find_map(|it| Some(it.strip_prefix(name)?.strip_prefix('=')?.into()))
             };
-            let said = of_environment(total, get)
+            let reported = of_environment(total, get)
                 .map_or_else(|why| why, |it| format!("{} of {}", it.index, it.count));
-            assert!(said.contains(expected), "{variables}: {said}");
+            assert!(reported.contains(expected), "{variables}: {reported}");
         }
     }
 }

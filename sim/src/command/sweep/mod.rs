@@ -1,51 +1,52 @@
-//! `sim sweep`: scenarios over many seeds, on many threads.
+//! `sim sweep`: runs scenarios with many seeds in parallel.
 
 mod fleet;
 pub mod merge;
 mod outcome;
 mod plan;
+mod totals;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Mutex;
 
-use seedlog::event::Mark;
 use serde::Deserialize as _;
 
 use self::outcome::Outcome;
 use self::plan::Job;
+use self::totals::Totals;
 use super::cli::{Shard, SweepArgs};
 use super::progress::{INTERRUPTED, bar, catch_ctrl_c, is_interrupted};
 use super::{execute, parallel, print};
-use crate::run::{Report, Run, holes};
-use crate::scenario::claims::Harm;
+use crate::delivery::counted;
+use crate::run::{Report, Run, known_issues};
+use crate::scenario::claims::ClaimKind;
 
-/// Runs everything; the worst verdict is the exit code.
+/// Runs the sweep, and returns the exit code of the worst verdict.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &SweepArgs) -> Result<u8, String> {
     let shard = args.shard.map_or(Ok(Shard { index: 0, count: 1 }), fleet::shard)?;
     let jobs = plan::jobs(args, shard)?;
     if jobs.is_empty() {
-        eprintln!("sim: nothing to run in this part: the sweep has fewer runs than parts");
+        eprintln!("sim: nothing to run in this shard: the sweep has fewer runs than shards");
     }
     args.junit.as_deref().map(execute::may_write).transpose()?;
     let (mut reports, mut outcomes) = run_all(&jobs, args);
-    outcome::grant(args.leeway, &mut outcomes);
-    let gap =
-        is_interrupted().then(|| format!("ended after {} of {} runs", outcomes.len(), jobs.len()));
+    outcome::tolerate_undecided(args.tolerance, &mut outcomes);
+    let gap = is_interrupted()
+        .then(|| format!("interrupted after {} of {} runs", outcomes.len(), jobs.len()));
     if let Some(path) = &args.junit {
         execute::write(path, &outcome::junit(&outcomes, gap.as_deref()))?;
     }
     if !args.json {
-        let marks = marks(&reports);
-        // The zoo comes last, and what its scripts do to records is meant.
+        let totals = Totals::of(&reports);
+        // The zoo runs come last. Their scripts lose or duplicate records on purpose.
         reports.truncate(outcomes.partition_point(|outcome| !outcome.sweep.zoo));
         print::out(&outcome::summary(&outcomes));
-        print::out(&account(&reports));
-        print::out(&holes::of_sweep(&reports));
-        print::out(&marks);
+        print::out(&delivery_report(&reports));
+        print::out(&known_issues::of_sweep(&reports));
+        print::out(&totals.print(args.verbose));
     }
     if let Some(gap) = gap {
         eprintln!("sim: {gap}");
@@ -54,35 +55,35 @@ pub fn command(args: &SweepArgs) -> Result<u8, String> {
     Ok(outcome::worst(&outcomes).exit_code())
 }
 
-/// How many threads can run at a time.
-#[expect(clippy::disallowed_methods, reason = "how many threads run says nothing about a run")]
+/// Returns the number of threads that can run in parallel.
+#[expect(clippy::disallowed_methods, reason = "the thread count does not affect any run")]
 #[must_use]
 pub fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// All runs in the order of the jobs, whatever thread made them. Lines come out in that order, too,
-/// as soon as everything before them is there.
+/// Runs all jobs in parallel, and returns the results in job order. Prints the line of a job as
+/// soon as all earlier jobs have finished.
 fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
     let length = u64::try_from(jobs.len()).expect("a length fits u64");
     let bar = bar(length, "{bar:40} {pos}/{len} {per_sec} {eta} {msg}");
     catch_ctrl_c();
     let ends = |outcome: &Outcome| args.fail_fast && outcome.fails();
-    // The job whose line comes next, and the lines that wait for it.
-    let untold = Mutex::new((0, BTreeMap::new()));
+    // The index of the next job to print, and the lines of later jobs that have finished.
+    let pending = Mutex::new((0, BTreeMap::new()));
     let attempt = |index: usize| {
         let Job { scenario, seed, place } = &jobs[index];
         let report = execute::finish_while(Run::new(scenario, *seed, true), |_| !is_interrupted())?;
         let mut json = report.json();
         json["sweep"] = serde_json::json!(place);
-        let outcome = Outcome::deserialize(&json).expect("a report has these keys");
+        let outcome = Outcome::deserialize(&json).expect("the JSON report has these keys");
         let line = if args.json {
             Some(format!("{json}\n"))
         } else {
-            outcome.fails().then(|| outcome.red())
+            outcome.fails().then(|| outcome.describe_failure())
         };
         bar.inc(1);
-        let (next, lines) = &mut *untold.lock().expect("no thread panics while it holds the lock");
+        let (next, lines) = &mut *pending.lock().expect("the lock is not poisoned");
         lines.insert(index, (line, ends(&outcome)));
         while let Some((line, is_last)) = lines.remove(next) {
             line.iter().for_each(|line| bar.suspend(|| print::out(line)));
@@ -98,59 +99,39 @@ fn run_all(jobs: &[Job], args: &SweepArgs) -> (Vec<Report>, Vec<Outcome>) {
     done.into_iter().flatten().unzip()
 }
 
-/// What became of the records over all runs: a line for each kind of harm and scenario, with the
-/// run that had the most of it.
-fn account(reports: &[Report]) -> String {
-    let mut harms: BTreeMap<(&str, Harm), Vec<(u64, &Report)>> = BTreeMap::new();
+/// Sums the delivery reports: one line per scenario and harm, with the worst run.
+fn delivery_report(reports: &[Report]) -> String {
+    let mut harms: BTreeMap<(&str, ClaimKind), Vec<(u64, &Report)>> = BTreeMap::new();
     for report in reports {
-        let mut mine: BTreeMap<Harm, u64> = BTreeMap::new();
+        let mut counts: BTreeMap<ClaimKind, u64> = BTreeMap::new();
         for statement in &report.account {
-            let count = mine.entry(statement.harm).or_default();
+            let count = counts.entry(statement.harm).or_default();
             *count = statement.harm.total([*count, statement.count].into_iter());
         }
-        for (harm, count) in mine {
+        for (harm, count) in counts {
             harms.entry((&report.scenario, harm)).or_default().push((count, report));
         }
     }
     let mut text = String::new();
     for ((scenario, harm), runs) in harms {
         let total: u64 = runs.iter().map(|(count, _)| count).sum();
-        let (most, worst) = runs.iter().max_by_key(|(count, _)| count).expect("one at least");
+        let (most, worst) =
+            runs.iter().max_by_key(|(count, _)| count).expect("there is at least one run");
         let amount = match harm {
-            Harm::Blocked => {
+            ClaimKind::Blocked => {
                 format!("for up to {}", print::seconds(i64::try_from(*most).unwrap_or(i64::MAX)))
             }
-            Harm::Fenced => format!("{total} times"),
-            Harm::Lost
-            | Harm::Failed
-            | Harm::Skipped
-            | Harm::Repeated
-            | Harm::Doubled
-            | Harm::Reordered => {
-                format!("{total} records")
-            }
+            ClaimKind::Fenced => counted(total, "time"),
+            ClaimKind::Lost
+            | ClaimKind::Failed
+            | ClaimKind::Skipped
+            | ClaimKind::Repeated
+            | ClaimKind::Doubled
+            | ClaimKind::Reordered => counted(total, "record"),
         };
-        let (name, count) = (harm.name(), runs.len());
-        let _ =
-            writeln!(text, "{scenario}: {name} {amount} in {count} runs, most in: {}", worst.repro);
+        let runs = counted(runs.iter().map(|_| 1).sum(), "run");
+        let line = format!("{scenario}: {amount} in {runs}; worst: {}", worst.repro);
+        text += &print::unwrapped_row(harm.key(), &line);
     }
-    text
-}
-
-/// Which rare branches were reached, in how many runs, and which never.
-fn marks(reports: &[Report]) -> String {
-    let runs = |mark: &Mark| reports.iter().filter(|report| report.reached(*mark) > 0).count();
-    let (reached, never): (Vec<&Mark>, Vec<&Mark>) =
-        Mark::ALL.iter().partition(|mark| runs(mark) > 0);
-    let mut text = String::from(match reached.is_empty() {
-        true => "marks reached: none\n",
-        false => "marks reached, in so many runs:\n",
-    });
-    for mark in reached {
-        let _ = writeln!(text, "  {:<34} {:>6}", mark.name(), runs(mark));
-    }
-    let never: Vec<&str> = never.into_iter().map(|mark| mark.name()).collect();
-    let never = if never.is_empty() { "none".to_owned() } else { never.join(", ") };
-    let _ = writeln!(text, "marks never reached: {never}");
     text
 }

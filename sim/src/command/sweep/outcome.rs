@@ -1,15 +1,16 @@
-//! How the runs of a sweep have ended, for people and for CI systems. It is all told from their
-//! JSON, so that `sim merge` tells the same as one sweep would.
+//! Summarizes the results of a sweep as text and as JUnit XML. It uses only the JSON of each run,
+//! so that `sim merge` prints the same summary as an unsharded sweep.
 
 use std::fmt::Write as _;
 
 use serde::Deserialize;
 
-use super::plan::Place;
-use crate::command::cli::Leeway;
+use super::plan::SweepPosition;
+use crate::command::cli::Tolerance;
+use crate::delivery::counted;
 use crate::run::Verdict;
 
-/// What is needed of a run's JSON.
+/// The fields of a run's JSON object that the summary needs.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Outcome {
     pub scenario: String,
@@ -19,27 +20,29 @@ pub struct Outcome {
     digest: String,
     events: u64,
     acked: u64,
-    violations: Vec<Broken>,
+    violations: Vec<Violation>,
     repro: String,
-    pub sweep: Place,
-    /// Few enough runs of its scenario are undecided.
+    pub sweep: SweepPosition,
+    /// Whether the scenario's share of undecided runs is within `--undecided`.
     #[serde(skip)]
-    is_within_leeway: bool,
+    is_within_tolerance: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-struct Broken {
+struct Violation {
     code: String,
     name: String,
+    claim: String,
     detail: String,
 }
 
 impl Outcome {
-    /// What it means for the sweep. A script of the zoo need not come about with every seed.
+    /// Returns the verdict that counts for the sweep. Undecided zoo runs count as held, because a
+    /// zoo script does not reach its situation with every seed.
     pub fn counts_as(&self) -> Verdict {
         match self.verdict.as_str() {
             "held" => Verdict::Held,
-            "undecided" if self.sweep.zoo || self.is_within_leeway => Verdict::Held,
+            "undecided" if self.sweep.zoo || self.is_within_tolerance => Verdict::Held,
             "undecided" => Verdict::Undecided,
             _ if self.violations.first().is_some_and(|it| it.code == "panic") => Verdict::Panicked,
             _ => Verdict::Violated,
@@ -50,21 +53,23 @@ impl Outcome {
         self.counts_as() != Verdict::Held
     }
 
-    /// A run that is not held, in two lines. The second is the command that repeats it.
-    pub fn red(&self) -> String {
+    /// Describes a failed run in two lines. The second is the command that reproduces it.
+    pub fn describe_failure(&self) -> String {
         let Outcome { scenario, seed, verdict, repro, .. } = self;
-        let told = |Broken { code, name, detail }: &Broken| format!("{code} {name}: {detail}");
-        let what = self.violations.first().map_or_else(|| self.why.clone(), told);
+        let describe = |Violation { code, name, claim, detail }: &Violation| {
+            format!("{claim} ({code} {name}); observed: {detail}")
+        };
+        let what = self.violations.first().map_or_else(|| self.why.clone(), describe);
         format!("{scenario} seed {seed}: {verdict}: {what}\n{repro}\n")
     }
 }
 
-/// Lets the undecided runs of a scenario pass, if they are few enough.
-pub fn grant(leeway: Leeway, outcomes: &mut [Outcome]) {
-    for mine in outcomes.chunk_by_mut(|one, other| one.scenario == other.scenario) {
-        let undecided = mine.iter().filter(|it| it.counts_as() == Verdict::Undecided).count();
-        let are_few = 100 * undecided <= usize::from(leeway.undecided) * mine.len();
-        mine.iter_mut().for_each(|it| it.is_within_leeway = are_few);
+/// Marks the undecided runs of each scenario as tolerated if their share is within the limit.
+pub fn tolerate_undecided(tolerance: Tolerance, outcomes: &mut [Outcome]) {
+    for runs in outcomes.chunk_by_mut(|one, other| one.scenario == other.scenario) {
+        let undecided = runs.iter().filter(|it| it.counts_as() == Verdict::Undecided).count();
+        let are_few = 100 * undecided <= usize::from(tolerance.undecided) * runs.len();
+        runs.iter_mut().for_each(|it| it.is_within_tolerance = are_few);
     }
 }
 
@@ -72,21 +77,21 @@ pub fn worst(outcomes: &[Outcome]) -> Verdict {
     outcomes.iter().map(Outcome::counts_as).max().unwrap_or(Verdict::Held)
 }
 
-/// One line a scenario, and one for all of the zoo.
+/// Formats one line per scenario, and one for the whole zoo.
 pub fn summary(outcomes: &[Outcome]) -> String {
     fn name(outcome: &Outcome) -> &str {
-        if outcome.sweep.zoo { "the zoo without its bugs" } else { &outcome.scenario }
+        if outcome.sweep.zoo { "zoo (bugs disabled)" } else { &outcome.scenario }
     }
     let mut text = String::new();
-    for mine in outcomes.chunk_by(|one, other| name(one) == name(other)) {
-        let count = |verdict: &str| mine.iter().filter(|it| it.verdict == verdict).count();
-        let events: u64 = mine.iter().map(|outcome| outcome.events).sum();
-        let acked: u64 = mine.iter().map(|outcome| outcome.acked).sum();
+    for runs in outcomes.chunk_by(|one, other| name(one) == name(other)) {
+        let count = |verdict: &str| runs.iter().filter(|it| it.verdict == verdict).count();
+        let runs = counted(runs.iter().map(|_| 1).sum(), "run");
+        let events = counted(runs.iter().map(|outcome| outcome.events).sum(), "event");
+        let acked = counted(runs.iter().map(|outcome| outcome.acked).sum(), "record");
         let _ = writeln!(
             text,
-            "{}: {} runs, {} held, {} violated, {} undecided; {events} events, {acked} acknowledged",
-            name(&mine[0]),
-            mine.len(),
+            "{}: {runs}, {} held, {} violated, {} undecided; {events}, {acked} acknowledged",
+            name(&runs[0]),
             count("held"),
             count("violated"),
             count("undecided"),
@@ -95,8 +100,8 @@ pub fn summary(outcomes: &[Outcome]) -> String {
     text
 }
 
-/// A JUnit report: a suite for each scenario, and in it a case for each seed. `gap` says why there
-/// are fewer than there should be, and is a case that fails.
+/// Formats a JUnit report with a suite per scenario and a test case per seed. `gap` is the reason
+/// why runs are missing, and becomes a failed test case.
 pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
     let escape = |text: &str| {
         let legal = |c: &char| !c.is_control();
@@ -109,10 +114,10 @@ pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
     };
     let mut text = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
     let _ = writeln!(text, "<testsuites {}>", counts(outcomes, gap.iter().len()));
-    for mine in outcomes.chunk_by(|one, other| one.scenario == other.scenario) {
-        let name = escape(&mine[0].scenario);
-        let _ = writeln!(text, "  <testsuite name=\"{name}\" {}>", counts(mine, 0));
-        for outcome in mine {
+    for runs in outcomes.chunk_by(|one, other| one.scenario == other.scenario) {
+        let name = escape(&runs[0].scenario);
+        let _ = writeln!(text, "  <testsuite name=\"{name}\" {}>", counts(runs, 0));
+        for outcome in runs {
             let seed = outcome.seed;
             let _ = write!(text, "    <testcase classname=\"{name}\" name=\"seed {seed}\"");
             if !outcome.fails() {
@@ -120,7 +125,7 @@ pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
                 continue;
             }
             let kind = outcome.counts_as().name();
-            let message = escape(outcome.red().lines().next().unwrap_or_default());
+            let message = escape(outcome.describe_failure().lines().next().unwrap_or_default());
             let _ = writeln!(text, "><failure type=\"{kind}\" message=\"{message}\">");
             let _ = writeln!(text, "{}</failure></testcase>", escape(&outcome.repro));
         }
@@ -128,7 +133,7 @@ pub fn junit(outcomes: &[Outcome], gap: Option<&str>) -> String {
     }
     if let Some(message) = gap.map(escape) {
         let _ = writeln!(text, "  <testsuite name=\"sweep\" {}>", counts(&[], 1));
-        text.push_str("    <testcase classname=\"sweep\" name=\"all runs were made\">");
+        text.push_str("    <testcase classname=\"sweep\" name=\"all runs completed\">");
         let _ = writeln!(text, "<failure type=\"undecided\" message=\"{message}\"/></testcase>");
         text.push_str("  </testsuite>\n");
     }

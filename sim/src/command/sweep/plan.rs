@@ -1,4 +1,4 @@
-//! The runs of a sweep, in their order.
+//! Lists the runs of a sweep in order.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,36 +11,37 @@ use crate::scenario::Scenario;
 use crate::scenario::starter::read_scenario;
 use crate::world::Digest;
 
-/// One run to be made.
+/// One run of a sweep.
 pub struct Job {
     pub scenario: Arc<Scenario>,
     pub seed: u64,
-    pub place: Place,
+    pub place: SweepPosition,
 }
 
-/// Where a run stands in its sweep, whichever machine makes it: `sweep` in its JSON.
+/// The position of a run in its sweep, independent of sharding. This is `sweep` in the run's JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct SweepPosition {
     /// A hash of the sweep's scenarios, overrides and seeds.
     pub id: u64,
-    /// From 0.
+    /// The index of the run, from 0.
     pub run: u64,
     pub runs: u64,
-    /// Whether `--zoo` has brought it.
+    /// Whether `--zoo` added the run.
     pub zoo: bool,
 }
 
-/// The runs of one part of a sweep.
+/// Returns the runs of one shard.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     let mut scenarios = execute::load_all(&args.scenarios, &args.set)?;
     let own = scenarios.len();
     if let Some(folder) = &args.zoo {
-        // Other overrides might undo what a script rests on.
-        let conduct = args.set.iter().filter(|set| set.starts_with("conduct")).cloned();
-        let set: Vec<String> = conduct.chain(["defects=none".into()]).collect();
+        // Other overrides could break the assumptions of a script.
+        let keys = ["conformance", "conduct"];
+        let conformance = args.set.iter().filter(|set| keys.iter().any(|key| set.starts_with(key)));
+        let set: Vec<String> = conformance.cloned().chain(["defects=none".into()]).collect();
         scenarios.extend(execute::load_all(&files(folder)?, &set)?);
     }
     let first =
@@ -50,8 +51,8 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     let id = hash(&format!("{texts} {} {first} {seeds}", args.set.join(" ")));
     let runs = u64::try_from(scenarios.len()).expect("a count fits").saturating_mul(seeds);
     let job = |run: u64| {
-        let index = usize::try_from(run / seeds).expect("the place of a scenario");
-        let place = Place { id, run, runs, zoo: index >= own };
+        let index = usize::try_from(run / seeds).expect("a scenario index fits usize");
+        let place = SweepPosition { id, run, runs, zoo: index >= own };
         Job {
             scenario: Arc::clone(&scenarios[index]),
             seed: first.wrapping_add(run % seeds),
@@ -62,7 +63,7 @@ pub fn jobs(args: &SweepArgs, shard: Shard) -> Result<Vec<Job>, String> {
     Ok((shard.index..runs).step_by(step).map(job).collect())
 }
 
-/// Its name and its lines: the same on every machine that has the same scenario.
+/// Returns the scenario's name and text with normalized line endings, for the sweep ID.
 fn text_of(scenario: &Scenario) -> String {
     // A pipe cannot be read again.
     let file = Some(Path::new(&*scenario.file)).filter(|file| file.is_file());
@@ -70,7 +71,7 @@ fn text_of(scenario: &Scenario) -> String {
     std::iter::once(&*scenario.name).chain(text.lines()).flat_map(|line| [line, "\n"]).collect()
 }
 
-/// 48 bits: tools that read JSON numbers as floating point keep them exact.
+/// Returns a 48-bit hash, which stays exact in tools that read JSON numbers as floating point.
 fn hash(text: &str) -> u64 {
     let mut digest = Digest::default();
     digest.absorb(&text);
@@ -83,7 +84,10 @@ fn files(folder: &Path) -> Result<Vec<PathBuf>, String> {
     files.retain(|file| file.extension().is_some_and(|ending| ending == "toml"));
     files.sort();
     if files.is_empty() {
-        return Err(format!("--zoo {}: no scenarios there; name their folder", folder.display()));
+        return Err(format!(
+            "--zoo {}: no scenario files found; pass the directory that contains them",
+            folder.display()
+        ));
     }
     Ok(files)
 }

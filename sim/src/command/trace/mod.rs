@@ -1,4 +1,4 @@
-//! `sim trace`
+//! `sim trace`: prints the events of a run.
 
 mod perfetto;
 
@@ -6,10 +6,10 @@ use super::cli::{TraceArgs, TraceFormat};
 use super::{execute, print};
 use crate::run::{Format, Run, Trace};
 
-/// Prints lines as the run makes them.
+/// Prints the trace while the run executes.
 ///
 /// # Errors
-/// The line to show to the user.
+/// Returns a one-line message for the user.
 pub fn command(args: &TraceArgs) -> Result<u8, String> {
     let (scenario, seed) = execute::load(&args.which)?;
     if args.from > args.to {
@@ -19,7 +19,7 @@ pub fn command(args: &TraceArgs) -> Result<u8, String> {
     if let Some(unknown) = args.only.iter().find(|name| run.world.find(name).is_none()) {
         let known: Vec<String> =
             run.cluster.everybody().map(|process| run.cluster.who(process).to_string()).collect();
-        return Err(format!("--only: there is no {unknown:?}; one of: {}", known.join(", ")));
+        return Err(format!("--only: unknown process {unknown:?}; one of: {}", known.join(", ")));
     }
     let format = match args.format {
         TraceFormat::Text => Format::Text,

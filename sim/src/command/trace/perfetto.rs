@@ -1,4 +1,4 @@
-//! A run in the trace event format of Chrome, which ui.perfetto.dev opens.
+//! Exports a run in the Chrome trace event format, for ui.perfetto.dev.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use super::{TraceArgs, execute, print};
 use crate::run::diagram::Kind;
 use crate::run::{Diagram, Run};
 
-/// How wide an event is drawn, in microseconds: it takes no simulated time.
+/// The drawn duration of an event, in microseconds. Events take no simulated time.
 const WIDTH: u64 = 50;
-/// The track of what befalls the cluster.
+/// The track for faults.
 const FAULTS: u32 = 0;
 
 /// Prints a run as one JSON object.

@@ -1,4 +1,4 @@
-//! Processors of a user's own, in each delivery mode.
+//! Tests custom processors in each delivery mode.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,13 +13,14 @@ use crate::Simulation;
 use crate::app::keyed;
 use crate::run::Verdict;
 
-/// A scenario with one application `mine` that has these lines.
+/// Returns a simulation with one application `mine`, configured by these lines.
 fn mine(name: &str, lines: &str) -> Simulation {
     scenario(name, ["processed >= 20", "true", "2"], lines)
 }
 
-/// With what it requires, whether records come by themselves, and for how many partitions.
-#[expect(clippy::disallowed_methods, reason = "a test needs a place for its files")]
+/// Like `mine`, but also sets the requirement, whether the feed is automatic, and the partition
+/// count.
+#[expect(clippy::disallowed_methods, reason = "the test needs a temporary directory")]
 fn scenario(name: &str, [require, automatic, partitions]: [&str; 3], lines: &str) -> Simulation {
     let text = format!(
         "# Each is worked on.\nrequire = [\"{require}\"]\n\
@@ -33,7 +34,7 @@ fn scenario(name: &str, [require, automatic, partitions]: [&str; 3], lines: &str
     );
     let path: PathBuf =
         std::env::temp_dir().join(format!("own-{}-{name}.toml", std::process::id()));
-    std::fs::write(&path, text).expect("there is a place for temporary files");
+    std::fs::write(&path, text).expect("the temporary directory is writable");
     Simulation::of(path)
 }
 
@@ -43,7 +44,7 @@ fn copied(record: &ConsumedRecord) -> SendRecord {
     SendRecord { topic: "out".into(), ..copy }
 }
 
-/// Emits a record unless its state says that it has.
+/// Emits each record unless its state marks the record as already emitted.
 #[derive(Clone)]
 struct Remembering;
 
@@ -57,16 +58,16 @@ impl Processor for Remembering {
     }
 }
 
-/// A pause makes the coordinator abort. If the state kept what was aborted, the outputs that it
-/// takes for made would be lost.
+/// A pause makes the coordinator abort the transaction. If the state kept the aborted changes, the
+/// processor would not emit the aborted output again.
 #[test]
-fn an_abort_takes_back_what_a_state_without_a_changelog_remembers() {
+fn an_abort_rolls_back_state_without_a_changelog() {
     let lines = "delivery = \"exactly-once\"\ntransaction.timeout.ms = 1000\n\
                  [[fault]]\nkind = \"pause\"\ntarget = \"app\"\nevery = \"500ms..2s\"\n\
                  for = \"2s..4s\"\n";
     mine("remembering", lines)
         .processor("mine", |_| Remembering)
-        .promise("mine", |record| vec![copied(record)])
+        .expect_output("mine", |record| vec![copied(record)])
         .check(0..30);
 }
 
@@ -110,11 +111,11 @@ fn asking(delivery: &str, store: &str) -> Simulation {
     );
     mine(&format!("asking-{delivery}-{}", store.len()), &lines)
         .processor("mine", |_| Asking)
-        .promise("mine", |record| vec![copied(record)])
+        .expect_output("mine", |record| vec![copied(record)])
 }
 
 #[test]
-fn a_processor_that_calls_the_store_is_answered_in_each_mode() {
+fn a_store_call_gets_a_response_in_each_mode() {
     for mode in MODES {
         for seed in 0..4 {
             let report = asking(mode, "store = true\n").run(seed);
@@ -125,18 +126,18 @@ fn a_processor_that_calls_the_store_is_answered_in_each_mode() {
 }
 
 #[test]
-fn a_call_without_a_store_is_told_as_the_processors_mistake_with_its_cure() {
+fn a_store_call_without_a_store_is_reported_with_a_hint() {
     let report = asking("at-least-once", "").run(0);
     assert_eq!(report.verdict, Verdict::Panicked);
     let detail = &report.findings[0].detail;
-    let cure = "it calls an external store, and has none: say `store = true` in its [[app]]";
+    let hint = "it calls an external store, and has none: say `store = true` in its [[app]]";
     assert!(
-        detail.contains(", a process of the mine, at in-") && detail.contains(cure),
+        detail.contains(", a process of the mine, at in-") && detail.contains(hint),
         "{detail}"
     );
 }
 
-/// Puts each record off a few times, for no time at all.
+/// Defers each record a few times with a delay of zero.
 #[derive(Clone)]
 struct Hasty;
 
@@ -145,7 +146,7 @@ impl Processor for Hasty {
         if context.attempt() < 3 {
             return context.nack(Duration::ZERO);
         }
-        // Nobody has the first record done: time goes on all the same.
+        // The first record is never finished. Simulated time must still advance.
         if record.offset == Offset::ZERO {
             return context.nack(Duration::ZERO);
         }
@@ -154,7 +155,7 @@ impl Processor for Hasty {
 }
 
 #[test]
-fn time_goes_on_with_a_record_that_is_put_off_for_none() {
+fn time_advances_when_a_record_is_deferred_by_zero() {
     for mode in MODES {
         let lines = format!("delivery = \"{mode}\"\n");
         let report = mine(&format!("hasty-{mode}"), &lines).processor("mine", |_| Hasty).run(0);
@@ -162,10 +163,10 @@ fn time_goes_on_with_a_record_that_is_put_off_for_none() {
     }
 }
 
-/// The commit of a claim comes when a transaction has committed more (it was a plain one once,
-/// which no epoch fences: each seed did its record twice, A2).
+/// The offset commit that claims a partition arrives after a transaction has committed a later
+/// offset. It must be fenced, or the record is processed twice (A2).
 #[test]
-fn a_claim_that_comes_late_takes_the_group_back_over_nothing() {
+fn a_late_claim_does_not_rewind_the_group() {
     let holds = "hold plain OffsetCommit request x1 -> group_coordinator(mine) nth 1\", \
                  \"hold added TxnOffsetCommit request x1 -> group_coordinator(mine) nth 1";
     let lines = format!(
@@ -180,6 +181,6 @@ fn a_claim_that_comes_late_takes_the_group_back_over_nothing() {
     );
     scenario("late", ["processed >= 1", "false", "1"], &lines)
         .processor("mine", |_| Asking)
-        .promise("mine", |record| vec![copied(record)])
+        .expect_output("mine", |record| vec![copied(record)])
         .check(0..8);
 }

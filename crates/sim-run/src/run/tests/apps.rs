@@ -13,7 +13,7 @@ use seedlog_sim_world::Draw;
 use crate::execute::execute;
 use crate::run::{Report, Run, Verdict};
 
-/// An application that does nothing but count its steps.
+/// An application that only counts its steps.
 #[derive(Clone)]
 struct Idle {
     steps: u64,
@@ -32,7 +32,7 @@ impl Machine for Idle {
 
 impl Application for Idle {
     fn check(&self) {
-        assert!(self.steps <= self.limit, "it steps no more than its scenario allows");
+        assert!(self.steps <= self.limit, "the application exceeded its step limit");
     }
 }
 
@@ -60,7 +60,7 @@ impl AppKind for IdleKind {
     }
 }
 
-/// Numbers, each once.
+/// A feed of consecutive numbers.
 #[derive(Clone, Default)]
 struct Numbers {
     next: u64,
@@ -93,18 +93,18 @@ const APP: &str = "[workload]\nproducers = 0\nconsumers = 1\n\
 #[test]
 fn an_app_table_gives_processes_and_settings() {
     let text = format!("{APP}instances = 2\nsession.timeout.ms = 9000\nlimit = 7\n");
-    let scenario = read(&text).expect("it reads");
+    let scenario = read(&text).expect("the scenario is valid");
     assert_eq!((scenario.app_processes(), scenario.feed_processes()), (2, 1));
     let second = Who { role: Role::App, number: 2 };
     let (app, instance) = scenario.cast(second).expect("there are two");
     assert_eq!((&*app.name, &*app.group, instance), ("idle", "idle", 2));
     assert_eq!(app.consumer.get("session.timeout.ms").as_deref(), Some("9000"));
     assert_eq!(scenario.cast(Who { role: Role::App, number: 3 }).map(|(_, place)| place), None);
-    assert!(scenario.workload.topics.is_empty(), "feeds and applications write all there is");
+    assert!(scenario.workload.topics.is_empty(), "feeds and applications write all topics");
 }
 
 #[test]
-fn a_wrong_app_table_is_refused_with_its_place_and_a_cure() {
+fn an_invalid_app_table_is_rejected_with_location_and_hint() {
     let wrong = [
         ("limits = 3", "s.toml:19: app[0].limits: unknown key; did you mean \"limit\"?"),
         ("limit = \"x\"", "s.toml:19: app[0].limit: expected a whole number, found \"x\""),
@@ -139,7 +139,7 @@ fn a_wrong_app_table_is_refused_with_its_place_and_a_cure() {
 }
 
 #[test]
-fn what_an_application_does_not_know_is_refused_in_one_line_with_its_place_and_a_cure() {
+fn invalid_application_settings_are_rejected_with_location_and_hint() {
     let app = |lines: &str| format!("[[app]]\ninput = \"in\"\noutput = \"out\"\n{lines}");
     let designs = "check-then-act atomic-apply transactions";
     let modes = "at-most-once at-least-once exactly-once";
@@ -196,17 +196,17 @@ fn what_an_application_does_not_know_is_refused_in_one_line_with_its_place_and_a
             "11: app[0].output: it has no output; name a topic of the scenario".into(),
         ),
     ];
-    refused(&wrong);
+    assert_rejected(&wrong);
 }
 
 #[test]
-fn an_application_without_its_topics_or_a_name_is_refused_in_one_line() {
+fn invalid_application_topics_and_groups_are_rejected() {
     let app = |kind: &str, lines: &str| format!("[[app]]\nkind = \"{kind}\"\n{lines}");
     let retries: String = (1..=3).map(|n| format!(", \"in-retry-{n}\"")).collect();
     let topics: String =
         (1..=3).map(|n| format!("[[topics]]\nname = \"in-retry-{n}\"\n")).collect();
     let retry = app("retry", &format!("input = [\"in\"{retries}]\noutput = \"out\""));
-    refused(&[
+    assert_rejected(&[
         (
             format!("{topics}{retry}"),
             "15: app[0]: there is no topic \"in-dlt\", which it writes; add it as one of [[topics]]"
@@ -237,10 +237,11 @@ fn an_application_without_its_topics_or_a_name_is_refused_in_one_line() {
 }
 
 #[test]
-fn producers_without_a_topic_are_refused() {
+fn producers_without_a_topic_are_rejected() {
     let text = "# It works.\n[workload]\nkeys = 2\n[[topics]]\nname = \"in\"\n\
                 [[feed]]\nkind = \"numbers\"\ntopic = \"in\"\n";
-    let found = Scenario::parse_with("s.toml", text, &[], &registry()).expect_err("it is refused");
+    let found = Scenario::parse_with("s.toml", text, &[], &registry())
+        .expect_err("the scenario is rejected");
     assert_eq!(
         found.to_string(),
         "s.toml:2: workload.producers: nothing is left to write for producers: feeds and \
@@ -251,9 +252,9 @@ fn producers_without_a_topic_are_refused() {
 }
 
 #[test]
-fn what_a_feed_does_not_know_is_refused_in_one_line_with_its_place_and_a_cure() {
+fn invalid_feed_settings_are_rejected_with_location_and_hint() {
     let feed = |lines: &str| format!("[[feed]]\ntopic = \"in\"\n{lines}");
-    refused(&[
+    assert_rejected(&[
         (
             feed("kind = \"ticket\""),
             "11: feed[0].kind: unknown kind of feed \"ticket\"; did you mean \"tickets\"?".into(),
@@ -269,8 +270,8 @@ fn what_a_feed_does_not_know_is_refused_in_one_line_with_its_place_and_a_cure() 
     ]);
 }
 
-/// Each of these texts is refused with that message.
-fn refused(wrong: &[(String, String)]) {
+/// Asserts that each scenario text is rejected with its message.
+fn assert_rejected(wrong: &[(String, String)]) {
     for (lines, message) in wrong {
         let text = format!("{TOPICS}{lines}\n");
         let found = Scenario::parse_with("s.toml", &text, &[], &Registry::built_in());
@@ -282,7 +283,7 @@ fn refused(wrong: &[(String, String)]) {
 const TOPICS: &str = "# It works.\n[workload]\nproducers = 0\nconsumers = 0\n\
                       [[topics]]\nname = \"in\"\n[[topics]]\nname = \"out\"\n";
 
-/// A small scenario with a known application whose processes crash.
+/// Returns a small scenario with a built-in application whose processes crash.
 fn small(kind: &str, feed: &str, app: &str) -> Arc<Scenario> {
     let more = ["in-retry-1", "in-retry-2", "in-retry-3", "in-dlt", "state"];
     let more: String = more.map(|name| format!("[[topics]]\nname = \"{name}\"\n")).concat();
@@ -304,7 +305,9 @@ fn small(kind: &str, feed: &str, app: &str) -> Arc<Scenario> {
          transaction.timeout.ms = 4000\nrequest.timeout.ms = 2000\n\
          [[fault]]\nkind = \"crash\"\ntarget = \"app\"\nevery = \"1s\"\nfor = \"200ms\"\n"
     );
-    Arc::new(Scenario::parse_with("s.toml", &text, &[], &registry()).expect("it reads"))
+    Arc::new(
+        Scenario::parse_with("s.toml", &text, &[], &registry()).expect("the scenario is valid"),
+    )
 }
 
 fn report(kind: &str, feed: &str, app: &str) -> Report {
@@ -312,7 +315,7 @@ fn report(kind: &str, feed: &str, app: &str) -> Report {
 }
 
 #[test]
-fn an_application_keeps_its_promises_in_each_format() {
+fn applications_hold_in_each_format() {
     for kind in ["tickets", "retry", "ledger"] {
         let reports = ValueFormat::TYPED.iter().map(|format| {
             let name = format.name();
@@ -327,7 +330,7 @@ fn an_application_keeps_its_promises_in_each_format() {
 }
 
 #[test]
-fn a_feed_of_another_format_is_seen() {
+fn a_format_mismatch_is_detected() {
     for (feed, app, why) in [
         ("json", "avro", "malformed avro: it does not begin with C3 01"),
         ("avro", "json", "malformed json: expected value at line 1 column 1"),
@@ -341,7 +344,7 @@ fn a_feed_of_another_format_is_seen() {
                 "{detail}"
             );
         }
-        // What is no message is a dead letter.
+        // A malformed record goes to the dead letter topic.
         let report = report("retry", feed, app);
         assert_eq!(report.verdict, Verdict::Held, "{report:?}");
         let [letters, malformed] = ["deadletters", "malformed"].map(|name| report.count(name));
@@ -356,7 +359,7 @@ fn a_feed_repeats_until_it_is_acknowledged_and_an_idle_application_is_found() {
         format!("[[fault]]\nkind = \"crash\"\ntarget = \"{target}\"\n{often}\n")
     };
     let faults = crash("feed") + &crash("app");
-    let scenario = Arc::new(read(&format!("{APP}{faults}")).expect("it reads"));
+    let scenario = Arc::new(read(&format!("{APP}{faults}")).expect("the scenario is valid"));
     let mut run = Run::new(&scenario, 3, true);
     run.finish_all();
     let feeder = &run.workload.feeders[0];
@@ -366,7 +369,7 @@ fn a_feed_repeats_until_it_is_acknowledged_and_an_idle_application_is_found() {
     assert!(acked > 0);
     let report = run.report();
     assert!(report.consumed >= feeder.made);
-    // Whoever does nothing with what is acknowledged has made no progress.
+    // An application that ignores acknowledged records makes no progress.
     assert_eq!((report.verdict, report.broken()), (Verdict::Violated, vec!["L0".to_string()]));
     let idle = "group idle of the idle has come to in-0 offset 0 and no further: ";
     assert!(report.findings[0].detail.starts_with(idle), "{report:?}");

@@ -1,5 +1,6 @@
-//! Each rule can fail: by a bug of the zoo, or as it is told of other settings than the processes
-//! have. `reports/mutation.md` says how many mistakes each finds.
+//! Tests that each conformance check can fail, either with a zoo bug or when the reference model
+//! gets different settings than the processes. `reports/mutation.md` lists how many mutants each
+//! check kills.
 
 use std::sync::Arc;
 
@@ -10,7 +11,8 @@ use crate::run::Run;
 
 fn load(name: &str, set: &[&str]) -> Arc<Scenario> {
     let file = format!("{}/../../scenarios/{name}.toml", env!("CARGO_MANIFEST_DIR"));
-    let set: Vec<String> = set.iter().chain(&["conduct=true"]).map(ToString::to_string).collect();
+    let set: Vec<String> =
+        set.iter().chain(&["conformance=true"]).map(ToString::to_string).collect();
     Arc::new(Scenario::load(file.as_ref(), &set).unwrap_or_else(|error| panic!("{error}")))
 }
 
@@ -20,7 +22,7 @@ fn broken(mut run: Run) -> Option<String> {
 }
 
 #[test]
-fn a_bug_breaks_a_rule_of_conduct_before_it_does_harm() {
+fn a_bug_fails_a_conformance_check_before_it_does_harm() {
     for (bug, rule) in [
         ("lso-off-by-one", "D3"),
         ("isr-join-no-leso", "D4"),
@@ -35,7 +37,7 @@ fn a_bug_breaks_a_rule_of_conduct_before_it_does_harm() {
 }
 
 #[test]
-fn a_process_that_does_not_keep_to_a_setting_breaks_a_rule() {
+fn a_process_that_ignores_a_setting_fails_a_conformance_check() {
     type Change = fn(&mut Scenario);
     let table: [(&str, &[&str], Change); 5] = [
         ("D1", &["broker.offsets.commit.timeout.ms=9000"], |it| {
@@ -54,7 +56,7 @@ fn a_process_that_does_not_keep_to_a_setting_breaks_a_rule() {
         let scenario = load("swarm_groups", set);
         let first = (0..20).find_map(|seed| {
             let mut run = Run::new(&scenario, seed, true);
-            change(run.watch.conduct.as_mut()?.scenario_mut());
+            change(run.watch.conformance.as_mut()?.scenario_mut());
             broken(run)
         });
         assert_eq!(first.as_deref(), Some(rule));

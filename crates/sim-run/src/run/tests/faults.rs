@@ -1,4 +1,4 @@
-//! Sources do what their names say, and undo it.
+//! Tests that each fault source injects its fault and repairs it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use seedlog_sim_world::ProcessId;
 
 use crate::run::{Phase, Run};
 
-/// A run with one source of faults, in the step after its first fault began.
+/// Returns a run with one fault source, just after its first fault began.
 fn after_first_fault(source: &str) -> Run {
     after_first_fault_of(source, 1)
 }
@@ -22,7 +22,7 @@ fn after_first_fault_of(source: &str, seed: u64) -> Run {
         "# One source.\n[cluster]\nbrokers = 3\ncontrollers = 3\n\
          [[fault]]\n{source}\nevery = \"1s\"\nfor = \"2s\"\n"
     );
-    let scenario = Scenario::parse("one.toml", &text, &[]).expect("a sound scenario");
+    let scenario = Scenario::parse("one.toml", &text, &[]).expect("the scenario is valid");
     let mut run = Run::new(&Arc::new(scenario), seed, true);
     while run.faults.sources[0].begun == 0 {
         assert!(run.step(), "the source begins a fault before the run ends");
@@ -30,7 +30,7 @@ fn after_first_fault_of(source: &str, seed: u64) -> Run {
     run
 }
 
-/// Who of all processes does not hear whom.
+/// Returns all blocked links.
 fn blocked(run: &Run) -> BTreeSet<(ProcessId, ProcessId)> {
     let all: Vec<ProcessId> = run.world.processes().collect();
     let pairs = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
@@ -50,7 +50,7 @@ fn others(run: &Run, victim: ProcessId) -> Vec<ProcessId> {
 }
 
 #[test]
-fn who_is_isolated_neither_hears_nor_is_heard() {
+fn isolate_blocks_both_directions() {
     let run = after_first_fault("kind = \"isolate\"\ntarget = \"broker\"");
     let victim = run.faults.sources[0].away[0];
     let both =
@@ -60,7 +60,7 @@ fn who_is_isolated_neither_hears_nor_is_heard() {
 }
 
 #[test]
-fn who_is_deaf_is_heard_but_hears_nobody() {
+fn deafen_blocks_inbound_messages() {
     let run = after_first_fault("kind = \"deafen\"\ntarget = \"controller\"");
     let victim = run.faults.sources[0].away[0];
     let to_it = others(&run, victim).into_iter().map(|other| (other, victim));
@@ -69,7 +69,7 @@ fn who_is_deaf_is_heard_but_hears_nobody() {
 }
 
 #[test]
-fn who_is_mute_hears_but_is_heard_by_nobody() {
+fn mute_blocks_outbound_messages() {
     let run = after_first_fault("kind = \"mute\"\ntarget = \"server\"");
     let victim = run.faults.sources[0].away[0];
     let from_it = others(&run, victim).into_iter().map(|other| (victim, other));
@@ -78,7 +78,7 @@ fn who_is_mute_hears_but_is_heard_by_nobody() {
 }
 
 #[test]
-fn a_split_leaves_two_groups_that_hear_themselves_only() {
+fn split_partitions_the_network_in_two() {
     let run = after_first_fault("kind = \"split\"");
     let inside: BTreeSet<ProcessId> = run.faults.sources[0].away.iter().copied().collect();
     let all: Vec<ProcessId> = run.world.processes().collect();
@@ -90,7 +90,7 @@ fn a_split_leaves_two_groups_that_hear_themselves_only() {
 }
 
 #[test]
-fn a_link_that_is_struck_is_in_use() {
+fn cut_targets_a_link_in_use() {
     for seed in 0..20 {
         let run = after_first_fault_of("kind = \"cut\"\ntarget = \"client\"", seed);
         let blocked: Vec<(ProcessId, ProcessId)> = blocked(&run).into_iter().collect();
@@ -106,28 +106,29 @@ fn a_link_that_is_struck_is_in_use() {
 fn a_rolling_restart_takes_every_server_in_turn_and_one_at_a_time() {
     let mut run = after_first_fault("kind = \"roll\"");
     let servers: Vec<ProcessId> = run.cluster.servers().collect();
-    let mut lives: Vec<u32> = servers.iter().map(|server| run.world.incarnation(*server)).collect();
+    let mut incarnations: Vec<u32> =
+        servers.iter().map(|server| run.world.incarnation(*server)).collect();
     let mut restarted = Vec::new();
     while restarted.len() < servers.len() {
         let down = servers.iter().filter(|server| !run.world.is_up(**server)).count();
         assert!(down <= 1, "{down} are down at the same time");
-        for (server, life) in servers.iter().zip(&mut lives) {
-            if run.world.incarnation(*server) != *life {
-                *life = run.world.incarnation(*server);
+        for (server, incarnation) in servers.iter().zip(&mut incarnations) {
+            if run.world.incarnation(*server) != *incarnation {
+                *incarnation = run.world.incarnation(*server);
                 restarted.push(*server);
             }
         }
         assert!(run.step(), "only {restarted:?} of {servers:?} were restarted");
     }
-    assert_eq!(restarted, servers, "each once, in their order");
+    assert_eq!(restarted, servers, "each server restarts once, in order");
 }
 
-/// A run of three brokers and partitions on all of them, some seconds into the faults of which
-/// there are none.
-fn calm() -> Run {
+/// Returns a fault-free run with three brokers that host all partitions, a few seconds into the
+/// safety phase.
+fn stable_run() -> Run {
     let text = "# Calm.\n[cluster]\nbrokers = 3\ncontrollers = 3\n\
                 [controller]\nbroker.session.timeout.ms = 9000\n";
-    let scenario = Scenario::parse("calm.toml", text, &[]).expect("a sound scenario");
+    let scenario = Scenario::parse("calm.toml", text, &[]).expect("the scenario is valid");
     let mut run = Run::new(&Arc::new(scenario), 1, true);
     while !matches!(run.phase(), Phase::Safety { .. }) {
         assert!(run.step(), "the cluster boots");
@@ -139,7 +140,7 @@ fn calm() -> Run {
 fn advance(run: &mut Run, by: Duration) {
     let until = run.world.now() + by;
     while run.world.now() < until {
-        assert!(run.step(), "the run goes on");
+        assert!(run.step(), "the run continues");
     }
 }
 
@@ -148,9 +149,9 @@ fn brokers(run: &Run) -> [ProcessId; 3] {
     brokers.try_into().expect("there are three")
 }
 
-/// One restarts, so that its place in the ISR is void; can the last one be left out then, with
-/// nobody but the first to lead?
-fn rests_on_first(run: &mut Run) -> bool {
+/// Restarts the second broker, which invalidates its ISR membership. Returns whether the core can
+/// then omit the third broker and rely on the first alone.
+fn relies_on_first(run: &mut Run) -> bool {
     let [_, second, third] = brokers(run);
     let restart = Action::Process(ProcessAct::Restart, run.cluster.only(second));
     run.decided(&restart);
@@ -159,13 +160,13 @@ fn rests_on_first(run: &mut Run) -> bool {
 }
 
 #[test]
-fn a_core_rests_on_one_broker_that_is_well() {
-    assert!(rests_on_first(&mut calm()));
+fn a_core_can_rely_on_one_healthy_broker() {
+    assert!(relies_on_first(&mut stable_run()));
 }
 
 #[test]
-fn a_core_does_not_rest_on_one_broker_that_shuts_down() {
-    let mut run = calm();
+fn a_core_does_not_rely_on_a_broker_that_is_shutting_down() {
+    let mut run = stable_run();
     let [first, ..] = brokers(&run);
     let shutdown = Action::Process(ProcessAct::Shutdown, run.cluster.only(first));
     run.decided(&shutdown);
@@ -174,14 +175,14 @@ fn a_core_does_not_rest_on_one_broker_that_shuts_down() {
         broker.is_some_and(Broker::is_shutting_down)
     };
     while !shuts_down(&run) {
-        assert!(run.step(), "the run goes on");
+        assert!(run.step(), "the run continues");
     }
-    assert!(!rests_on_first(&mut run));
+    assert!(!relies_on_first(&mut run));
 }
 
 #[test]
-fn a_core_does_not_rest_on_one_broker_that_the_controller_does_not_hear() {
-    let mut run = calm();
+fn a_core_does_not_rely_on_a_broker_cut_off_from_the_controller() {
+    let mut run = stable_run();
     let [first, ..] = brokers(&run);
     let cut = Action::Link(LinkAct::Cut, run.cluster.only(first), ProcessSet::Everybody, true);
     run.decided(&cut);
@@ -189,12 +190,12 @@ fn a_core_does_not_rest_on_one_broker_that_the_controller_does_not_hear() {
     let node = run.cluster.node(first).expect("a broker is a node");
     run.refresh_metadata();
     assert!(run.view().image.is_active(node), "not fenced yet");
-    assert!(!rests_on_first(&mut run));
+    assert!(!relies_on_first(&mut run));
 }
 
 #[test]
-fn who_is_started_while_it_shuts_down_comes_back_when_it_is_down() {
-    let mut run = calm();
+fn a_start_during_shutdown_waits_for_the_shutdown() {
+    let mut run = stable_run();
     let [first, ..] = brokers(&run);
     for act in [ProcessAct::Shutdown, ProcessAct::Start] {
         let action = Action::Process(act, run.cluster.only(first));
@@ -222,23 +223,23 @@ fn clients_still_reach_a_server_that_is_stranded() {
 
 #[test]
 fn only_messages_of_the_named_api_are_held_or_lost() {
-    for (kind, api, is_spoken) in
+    for (kind, api, is_used) in
         [("hold", "Produce", true), ("lose", "Fetch", true), ("hold", "EndTxn", false)]
     {
         let mut run = after_first_fault(&format!("kind = {kind:?}\napis = [{api:?}]"));
         assert_eq!(matches!(run.faults.sources[0].undo[..], [Action::Drop(_)]), kind == "lose");
         while run.faults.sources[0].begun == 1 && run.step() {}
-        assert_eq!(run.report().count("fault.hold") > 0, is_spoken, "{kind} {api}");
+        assert_eq!(run.report().count("fault.hold") > 0, is_used, "{kind} {api}");
     }
 }
 
 #[test]
-fn a_fault_with_a_cue_strikes_the_server_that_gave_it() {
+fn a_triggered_fault_targets_the_triggering_server() {
     let other = "[[fault]]\nkind = \"crash\"\ntarget = \"active-controller\"";
     let source =
         format!("kind = \"clock-jump\"\nwhen = \"leads-quorum\"\nevery = \"1ms\"\n{other}");
     let mut run = after_first_fault(&source);
-    assert_eq!(run.watch.marks.controllers, 2, "it has waited for an election");
+    assert_eq!(run.watch.marks.controllers, 2, "the fault waited for an election");
     let true_time = run.world.clock(run.cluster.admin()).wall;
     let wrong = run.cluster.servers().find(|it| run.world.clock(*it).wall != true_time);
     while run.view().controller().is_none() && run.step() {}

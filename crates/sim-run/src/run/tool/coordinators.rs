@@ -1,4 +1,4 @@
-//! What a tool asks of the coordinators of groups and transactions.
+//! Admin tool requests to group and transaction coordinators.
 
 use std::sync::Arc;
 

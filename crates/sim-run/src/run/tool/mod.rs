@@ -1,5 +1,5 @@
-//! `tool N`: one of the many things that operators' tools ask, rightly or wrongly. The number draws
-//! which. It changes only topics and a group of its own, and reads everything.
+//! The `tool N` action: a valid or invalid request of the kind that admin tools send. `N` seeds the
+//! choice. It reads anything, but modifies only its own topics and group.
 
 mod coordinators;
 mod records;
@@ -31,7 +31,7 @@ pub fn request(number: u64, view: View<'_>) -> Request {
 }
 
 impl Tool<'_> {
-    /// Mostly one that is right.
+    /// Picks a value from `right`, or one time in eight from `wrong`.
     fn mostly<T: Clone>(&mut self, right: &[T], wrong: &[T]) -> T {
         let is_wrong = self.rng.chance(1, 8);
         self.rng.pick(if is_wrong { wrong } else { right })

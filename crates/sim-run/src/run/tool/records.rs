@@ -1,4 +1,4 @@
-//! What a tool asks of the leaders of partitions.
+//! Admin tool requests to partition leaders.
 
 use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicRef};
 use seedlog::message::fetch::Isolation;
@@ -36,7 +36,8 @@ impl Tool<'_> {
         Request::ListOffsets(offsets::ListOffsetsRequest { isolation, partitions })
     }
 
-    /// A record for each of its partitions, to any broker. Half of them are not as they have to be.
+    /// Builds a Produce request, for any broker, with a record for each of the tool's partitions.
+    /// Half of the batches are invalid.
     pub(super) fn produce(&mut self) -> Request {
         let now = self.view.world.clock(self.view.cluster.admin()).wall;
         let parts = TOPICS.map(|topic| self.view.partitions_of(&topic.into())).concat();

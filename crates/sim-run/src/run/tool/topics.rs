@@ -1,4 +1,4 @@
-//! What a tool asks of the controller.
+//! Admin tool requests to the controller.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ impl Tool<'_> {
         self.mostly(&TOPICS, &["tool_a", "", "tool?"]).into()
     }
 
-    /// Two or three, so that they survive a fault; or none, one twice, or one that there is not.
+    /// Picks two or three replicas, so that they survive a fault. Sometimes picks an invalid list:
+    /// empty, with a duplicate, or with an unknown broker.
     fn replicas(&mut self) -> Vec<NodeId> {
         let brokers: Vec<NodeId> = self.view.image.brokers.keys().copied().collect();
         let (first, count) = (self.rng.index(brokers.len().max(1)), self.rng.pick(&[3, 3, 3, 2]));
@@ -56,8 +57,8 @@ impl Tool<'_> {
         })
     }
 
-    /// Looks at the quorum and at reassignments, elects leaders, or sets a limit of all
-    /// brokers that no batch and no producer comes near.
+    /// Describes the quorum, lists reassignments, elects leaders, or sets a cluster-wide limit that
+    /// is too high to affect the workload.
     pub(super) fn oversee(&mut self) -> Request {
         let partitions = Some(vec![(self.own_topic(), 0)]);
         let (name, value) = self

@@ -1,4 +1,4 @@
-//! Which promises are checked, given the settings of the scenario.
+//! Selects the guarantees to check, based on the scenario's settings.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use seedlog_sim_cluster::cluster::Cluster;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_cluster::scenario::{CommitMode, GroupWork, Scenario, Topic};
 
-/// All checkers, with those that applications bring.
+/// Creates all checkers, including the invariants of applications.
 pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
     let mut checkers = Checkers::new(check_settings(scenario, cluster));
     if !scenario.violates.is_empty() {
@@ -30,8 +30,9 @@ pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
     checkers
 }
 
-/// What the scenario's group has to process: every topic, at least once. Only for a group that
-/// commits automatically, commits nothing that is not processed, and starts at the earliest offset.
+/// Returns an at-least-once requirement on every topic for the scenario's group. It applies only if
+/// the group commits automatically, commits only processed records, and starts at the earliest
+/// offset.
 fn readers(scenario: &Scenario) -> Vec<Pipeline> {
     let from_start = scenario.consumer.auto_offset_reset == OffsetReset::Earliest;
     let promises = |group: &&GroupWork| {
@@ -50,9 +51,9 @@ fn readers(scenario: &Scenario) -> Vec<Pipeline> {
     scenario.topics.iter().map(reader).collect()
 }
 
-/// The promise that an application can keep with these settings: without idempotence its input may
-/// have duplicates and be out of order, and without acks=all its output may be lost.
-fn kept(pipeline: Pipeline, inputs: &ProducerConfig, own: &ProducerConfig) -> Pipeline {
+/// Weakens an application's guarantee to what the settings can provide. Without idempotence its
+/// input may be duplicated or reordered, and without acks=all its output may be lost.
+fn achievable(pipeline: Pipeline, inputs: &ProducerConfig, own: &ProducerConfig) -> Pipeline {
     let (once, safe) = (inputs.is_idempotent(), own.acks == AcksSetting::All);
     let promise = match pipeline.promise {
         Promise::AtMostOnce if once => Promise::AtMostOnce,
@@ -65,8 +66,8 @@ fn kept(pipeline: Pipeline, inputs: &ProducerConfig, own: &ProducerConfig) -> Pi
     Pipeline { promise, ordered, ..pipeline }
 }
 
-/// How long a transaction may stay open: the longest transaction timeout of the scenario, and the
-/// interval at which coordinators look for transactions that have timed out.
+/// Returns how long a transaction may stay open: the scenario's longest transaction timeout plus
+/// the interval at which coordinators check for timeouts.
 fn transaction_limit(scenario: &Scenario) -> Duration {
     let apps = scenario.apps.iter().map(|app| app.producer.transaction_timeout);
     let longest = apps.fold(scenario.producer.transaction_timeout, Duration::max);
@@ -81,20 +82,20 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
     let voters = cluster.all(Role::Controller).filter_map(|process| cluster.node(process));
     let pipelines = scenario.apps.iter().flat_map(|app| {
         let promised = app.kind.pipelines(app).into_iter();
-        promised.map(|pipeline| kept(pipeline, &scenario.producer, &app.producer))
+        promised.map(|pipeline| achievable(pipeline, &scenario.producer, &app.producer))
     });
     let pipelines = pipelines.chain(readers(scenario));
     CheckSettings {
         voters: voters.collect(),
         promises: Promises {
-            // With any other setting, a batch that may be in the log already is sent again under a
-            // new sequence number.
+            // With any other setting, a batch that may already be in the log is resent with a new
+            // sequence number.
             no_duplicates: idempotent
                 && scenario.producer.sequence_restart == SequenceRestart::Partition,
             ordered: match scenario.producer.acks {
-                // Without acknowledgements there are no retries.
+                // Without acknowledgments there are no retries.
                 AcksSetting::None => true,
-                // A new leader may lack acknowledged records, and gives their offsets to others.
+                // A new leader may lack acknowledged records, and reuses their offsets.
                 AcksSetting::Leader => false,
                 AcksSetting::All => idempotent || in_order || scenario.producer.max_in_flight == 1,
             },

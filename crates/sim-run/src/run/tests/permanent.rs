@@ -1,4 +1,5 @@
-//! Who is away for ever stays away, and everybody else is held to what they can still do.
+//! Tests permanent faults (`for = "ever"`): the failed process stays down, and the others must make
+//! whatever progress is still possible.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::run::{Phase, Run, Verdict};
 
 const KINDS: [&str; 6] = ["crash", "power", "wipe", "shutdown", "pause", "isolate"];
 
-/// Three brokers with three replicas of everything, and one source.
+/// Returns a scenario with three brokers, replication factor 3, and one permanent fault source.
 fn text(kind: &str, target: &str, more: &str) -> String {
     format!(
         "# Nothing is lost.\n[topic]\nmin.insync.replicas = 2\n\
@@ -27,7 +28,7 @@ fn scenario(text: &str) -> Arc<Scenario> {
     Arc::new(Scenario::parse("ever.toml", text, &[]).unwrap_or_else(|error| panic!("{error}")))
 }
 
-/// The run at its end, which is held.
+/// Runs to the end, and asserts that the run holds.
 fn held(text: &str, seed: u64) -> Run {
     let mut run = Run::new(&scenario(text), seed, true);
     run.finish_all();
@@ -38,13 +39,13 @@ fn held(text: &str, seed: u64) -> Run {
 
 fn is_away(run: &Run, process: ProcessId) -> bool {
     let world = &run.world;
-    // Whoever is well does not reach that one either.
+    // A healthy process has one blocked link too: the one to the isolated process.
     let cut = world.processes().filter(|other| world.is_blocked(process, *other)).count() > 1;
     !world.is_up(process) || world.is_paused(process) || cut
 }
 
 #[test]
-fn a_broker_that_never_comes_back_is_missed_by_nobody() {
+fn the_cluster_survives_a_permanent_broker_failure() {
     for kind in KINDS {
         for seed in 0..3 {
             let run = held(&text(kind, "broker", "count = 1\n"), seed);
@@ -59,14 +60,14 @@ fn a_broker_that_never_comes_back_is_missed_by_nobody() {
 }
 
 #[test]
-fn with_too_few_replicas_nothing_is_acknowledged_and_nobody_is_blamed() {
+fn with_too_few_replicas_sends_fail_without_a_violation() {
     for seed in 0..4 {
-        let text = text("crash", "broker", "[atlas]\nbrokers = 2\n");
+        let text = text("crash", "broker", "[fault_budget]\nbrokers = 2\n");
         let mut run = Run::new(&scenario(&text), seed, true);
         while run.faults.gone.len() < 2 {
-            assert!(run.step(), "{seed}: two are away before the run ends");
+            assert!(run.step(), "{seed}: two brokers fail before the run ends");
         }
-        // Answers may be under way.
+        // Responses may still be in flight.
         let until = run.world.now() + crate::run::TICK;
         while run.world.now() < until {
             run.step();
@@ -80,23 +81,24 @@ fn with_too_few_replicas_nothing_is_acknowledged_and_nobody_is_blamed() {
         let after = count(&run);
         assert_eq!(run.report().verdict, Verdict::Held, "{seed}: {:#?}", run.report());
         assert_eq!(after.0, before.0, "{seed}");
-        assert!(after.1 > before.1, "{seed}: others are sent, and fail: {before:?} {after:?}");
+        assert!(after.1 > before.1, "{seed}: later sends fail: {before:?} {after:?}");
     }
 }
 
-/// Three seconds are too few for the rest to notice that a leader is gone.
+/// Three seconds are too short for the cluster to detect a failed leader.
 #[test]
-fn those_who_are_left_are_asked_for_what_they_can_do() {
+fn the_remaining_servers_must_make_progress() {
     let lasts = ["safety = \"20s\"", "safety = \"4s\"\nliveness = \"3s\""];
     let text = text("crash", "leader", "count = 1\n").replace(lasts[0], lasts[1]);
     let report = execute(&scenario(&text), 1);
     assert_eq!(report.broken(), ["L0"], "{report:#?}");
 }
 
-/// The positions of a transaction are committed, and its output has too few replicas for that.
+/// A transaction's offsets are committed, but its output topic has too few replicas to complete it.
 #[test]
-fn what_a_transaction_cannot_end_is_not_missed() {
-    let app = "when = \"PrepareCommit\"\n[atlas]\nbrokers = 2\nrequire = [\"processed >= 0\"]\n\
+fn output_of_a_transaction_that_cannot_end_is_not_required() {
+    let app = "when = \"PrepareCommit\"\n\
+               [fault_budget]\nbrokers = 2\nrequire = [\"processed >= 0\"]\n\
                [[topics]]\nname = \"copies\"\npartitions = 4\n\
                [[app]]\nkind = \"copy\"\ninput = \"orders\"\noutput = \"copies\"\n\
                delivery = \"exactly-once\"\nsession.timeout.ms = 6000\n";
@@ -107,7 +109,7 @@ fn what_a_transaction_cannot_end_is_not_missed() {
 }
 
 #[test]
-fn the_rest_of_a_group_takes_over_and_nobody_reads_for_one_that_is_gone() {
+fn remaining_members_take_over_and_failed_ones_need_not_read() {
     let group = "[workload]\nconsumers = 3\n[group]\n[consumer]\nsession.timeout.ms = 6000\n";
     for kind in KINDS.into_iter().filter(|kind| *kind != "wipe") {
         let all = held(&text(kind, "consumer", group), 1);
@@ -121,10 +123,10 @@ fn the_rest_of_a_group_takes_over_and_nobody_reads_for_one_that_is_gone() {
 }
 
 #[test]
-fn who_was_cut_off_for_good_stays_so_whatever_else_is_healed() {
+fn permanent_isolation_outlasts_other_repairs() {
     let others = "count = 1\n[[fault]]\nkind = \"split\"\nevery = \"1s..2s\"\nfor = \"1s..2s\"\n\
                   [[fault]]\nkind = \"cut\"\nevery = \"100ms..500ms\"\nfor = \"100ms..500ms\"\n\
-                  [atlas]\nbrokers = 2\n";
+                  [fault_budget]\nbrokers = 2\n";
     let run = held(&text("isolate", "broker", others), 1);
     let gone = run.faults.gone[0];
     let mut others = run.cluster.everybody().filter(|process| *process != gone);
@@ -136,7 +138,7 @@ fn who_was_cut_off_for_good_stays_so_whatever_else_is_healed() {
 }
 
 #[test]
-fn a_script_may_leave_somebody_where_they_are() {
+fn a_script_can_abandon_a_process() {
     let text = "# Nothing is lost.\n[topic]\nmin.insync.replicas = 2\n\
                 [[step]]\ndo = [\"crash b2\", \"abandon b2\"]\n[[step]]\nafter = \"5s\"\n";
     let run = held(text, 1);
@@ -146,16 +148,17 @@ fn a_script_may_leave_somebody_where_they_are() {
 }
 
 #[test]
-fn a_recorded_run_leaves_the_same_away() {
+fn a_replay_repeats_permanent_faults() {
     let text = text("crash", "broker", "count = 1\n");
     let (report, recording) = record(&scenario(&text), text, 2);
-    let again = replay(Run::replaying(recording.clone(), None).expect("it reads"), &recording);
+    let again =
+        replay(Run::replaying(recording.clone(), None).expect("the scenario is valid"), &recording);
     assert_eq!((again.parted, again.report.digest), (None, report.digest));
     assert_eq!(execute(&scenario(&recording.text), 2).events, report.events);
 }
 
 #[test]
-fn only_who_is_away_can_stay_away() {
+fn only_outages_can_be_permanent() {
     let text = |kind: &str, lasts: &str| {
         let text = format!("# A.\n[[fault]]\nkind = {kind:?}\nfor = {lasts:?}\n");
         Scenario::parse("s.toml", &text, &[]).map(|_| ()).map_err(|error| error.to_string())
@@ -163,9 +166,10 @@ fn only_who_is_away_can_stay_away() {
     for kind in KINDS {
         assert_eq!(text(kind, "ever"), Ok(()), "{kind}");
     }
-    let told = "s.toml:4: fault[0].for: \"lag\" takes nobody away, and does not last for ever; say \
-                for how long, or take one of these: crash, power, wipe, shutdown, pause, isolate";
-    assert_eq!(text("lag", "ever"), Err(told.into()));
-    let error = text("crash", "forever").expect_err("it is no duration");
+    let expected = "s.toml:4: fault[0].for: \"lag\" takes nobody away, and does not last for \
+                    ever; say for how long, or take one of these: crash, power, wipe, shutdown, \
+                    pause, isolate";
+    assert_eq!(text("lag", "ever"), Err(expected.into()));
+    let error = text("crash", "forever").expect_err("it is not a duration");
     assert!(error.ends_with("found \"forever\"; or \"ever\", for who never comes back"), "{error}");
 }

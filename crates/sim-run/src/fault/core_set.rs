@@ -1,5 +1,5 @@
-//! Chooses the core by seed: the processes that are healed after the faults, enough of them to make
-//! progress. The others are not started or resumed.
+//! Chooses the core: a random set of processes, large enough to make progress, that is healed after
+//! the faults. The other processes are not restarted or resumed.
 
 use seedlog::broker::Broker;
 use seedlog::ids::{NodeId, TopicId};
@@ -10,10 +10,11 @@ use seedlog_sim_cluster::scenario::script::{Action, Role};
 use seedlog_sim_world::{Draw as _, ProcessId, Subject, World};
 
 use super::Survivors;
-use super::able::candidates;
+use super::progress::candidates;
 use super::topics::MIN_ISR;
 
-/// Brokers, and controllers, each in an order that the seed draws: the first are left out first.
+/// Shuffles the brokers and the controllers. The first ones in each list are omitted from the core
+/// first.
 pub fn draw_order(world: &mut World<Process>, cluster: &Cluster) -> [Vec<ProcessId>; 2] {
     let mut rng = world.seed().stream("core", 0, 0);
     let mut dice = world.dice(Subject::Core, &mut rng);
@@ -27,28 +28,27 @@ pub fn draw_order(world: &mut World<Process>, cluster: &Cluster) -> [Vec<Process
 }
 
 impl Survivors<'_> {
-    /// The core: all clients, most brokers and most controllers, but none that is gone for good. As
-    /// many servers are left out as the atlas lets be away at a time, or fewer brokers if some
-    /// partition needs them.
+    /// Returns the core: all clients and most servers, except permanently failed ones. It omits as
+    /// many servers as the fault budget allows, or fewer brokers if a partition needs them.
     #[must_use]
     pub fn choose_core(&self, [mut brokers, controllers]: [Vec<ProcessId>; 2]) -> Vec<ProcessId> {
         let (faults, atlas) = (self.faults, &self.view.scenario.atlas);
-        // A cluster does not become calm while somebody is missed.
+        // The stabilization phase needs all servers.
         if !self.view.scenario.phases.calm.is_zero() {
             return self.view.cluster.everybody().filter(|one| !faults.is_gone(*one)).collect();
         }
-        // Brokers that are gone for good come first, as they are left out in any case.
+        // Permanently failed brokers come first, because they are omitted in any case.
         brokers.sort_by_key(|broker| !faults.is_gone(*broker));
         let lost = &faults.data_loss.lost_voters;
         let is_there = |voter: &ProcessId| !lost.contains(voter) && !faults.is_gone(*voter);
         let gone =
             faults.gone.iter().filter(|one| controllers.contains(one) && !lost.contains(one));
-        let spare = usize::try_from(atlas.controllers).expect("few controllers");
+        let spare = usize::try_from(atlas.controllers).expect("the controller count fits usize");
         let spare = spare.saturating_sub(lost.len() + gone.count());
         let dropped: Vec<ProcessId> =
             controllers.iter().copied().filter(is_there).take(spare).collect();
         let gone = brokers.iter().filter(|broker| faults.is_gone(**broker)).count();
-        let limit = usize::try_from(atlas.brokers).expect("few brokers");
+        let limit = usize::try_from(atlas.brokers).expect("the broker count fits usize");
         let limit = limit.min(brokers.len() - 1).max(gone);
         let left_out = (gone..=limit).rev().map(|count| &brokers[..count]);
         let left_out = left_out.into_iter().find(|out| self.can_do_without(out)).unwrap_or(&[]);
@@ -58,8 +58,8 @@ impl Survivors<'_> {
         self.view.cluster.everybody().filter(|process| !is_out(process)).collect()
     }
 
-    /// Whether every partition makes progress without these brokers: a candidate that keeps its log
-    /// can lead, and enough replicas are left for min.insync.replicas.
+    /// Returns whether every partition can make progress without these brokers: a candidate with an
+    /// intact log can lead, and enough replicas remain for `min.insync.replicas`.
     #[must_use]
     pub fn can_do_without(&self, out: &[ProcessId]) -> bool {
         let image = self.view.image;
@@ -71,7 +71,8 @@ impl Survivors<'_> {
                 true => partition.replicas.len(),
                 false => image.topic_config(id.topic).map_or(1, |c| partition.min_isr(c)),
             };
-            // The last known leader may be needed: others lose their place when they come back.
+            // The last known leader may be needed, because other replicas leave the ISR and ELR
+            // when they restart.
             let mut known = partition.isr.iter().chain(partition.elr.iter());
             let keeps = known.all(|node| !is_out(node))
                 && partition.last_known_elr.iter().all(|node| !is_out(node));
@@ -79,8 +80,8 @@ impl Survivors<'_> {
         })
     }
 
-    /// A broker outside the core without which a partition has no candidate for its leadership, or
-    /// fewer replicas than min.insync.replicas.
+    /// Returns a broker outside the core without which a partition has no leader candidate, or
+    /// fewer replicas than `min.insync.replicas`.
     pub(crate) fn missed_by_core(&self) -> Option<ProcessId> {
         let image = self.view.image;
         image.partitions().find_map(|(id, partition)| {
@@ -91,7 +92,8 @@ impl Survivors<'_> {
         })
     }
 
-    /// One of these brokers that can be healed, if the core has fewer of them than `needed`.
+    /// Returns one of these brokers that can be healed, if the core has fewer than `needed` of
+    /// them.
     fn missed_among(&self, nodes: Vec<&NodeId>, needed: usize) -> Option<ProcessId> {
         let processes = nodes.into_iter().filter_map(|node| self.view.process(*node));
         let (inside, outside): (Vec<ProcessId>, Vec<ProcessId>) =
@@ -100,7 +102,8 @@ impl Survivors<'_> {
         outside.into_iter().find(|process| is_missed && !self.faults.is_gone(*process))
     }
 
-    /// Whether a source has asked for another min.insync.replicas that is not in the metadata yet.
+    /// Returns whether a source has requested a change of `min.insync.replicas` that is not in the
+    /// metadata yet.
     fn may_need_all(&self, topic: TopicId) -> bool {
         let image = self.view.image;
         let Some(topic) = image.topics.get(&topic) else { return false };
@@ -113,8 +116,8 @@ impl Survivors<'_> {
         self.faults.sources.iter().any(|source| source.undo.iter().any(is_as_before))
     }
 
-    /// Whether a candidate inside the core can lead as it is, and will still be a candidate when
-    /// those outside are gone.
+    /// Returns whether a candidate in the core can lead now, and stays a candidate without the
+    /// omitted brokers.
     fn has_leader(&self, out: &[ProcessId], partition: &PartitionImage) -> bool {
         let mut candidates = partition.isr.iter().chain(partition.elr.iter());
         candidates.any(|node| {
@@ -123,19 +126,18 @@ impl Survivors<'_> {
         })
     }
 
-    /// Whether nothing is under way that takes this broker out of ISR and ELR. One that is down, or
-    /// not registered yet, leaves them: its new incarnation counts as unclean. So does one that
-    /// shuts down in a controlled way, and one that was cut off until now, which may be fenced
-    /// before it is heard again.
+    /// Returns whether a broker will stay in the ISR or ELR. It will not if it is down or
+    /// unregistered, because its next incarnation counts as unclean. Nor will it if it is in
+    /// controlled shutdown, or was isolated until now and may be fenced before its next heartbeat.
     fn is_settled(&self, node: NodeId) -> bool {
         let process = self.view.process(node).and_then(|process| self.view.world.node(process));
         let leaves = process.and_then(Process::broker).is_some_and(Broker::is_shutting_down);
-        self.view.is_registered(node) && !leaves && self.is_heard(node)
+        self.view.is_registered(node) && !leaves && self.has_recent_heartbeat(node)
     }
 
-    /// Whether at least half of a broker's session is left, so that its last heartbeat is recent. A
-    /// controller that becomes active begins a new session for every broker.
-    fn is_heard(&self, node: NodeId) -> bool {
+    /// Returns whether at least half of a broker's session remains, so that its last heartbeat is
+    /// recent. A newly active controller starts a new session for every broker.
+    fn has_recent_heartbeat(&self, node: NodeId) -> bool {
         let (world, scenario) = (self.view.world, self.view.scenario);
         let Some(active) = self.view.controller() else { return true };
         let controller = world.node(active).and_then(Process::controller);

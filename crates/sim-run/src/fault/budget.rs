@@ -1,7 +1,8 @@
-//! The atlas: what a cluster survives. Faults that go beyond it are not begun.
+//! The fault budget: the faults that a cluster must survive. Faults that exceed it are not
+//! injected.
 //!
-//! A cluster promises to keep what is committed as long as one member of ISR or ELR keeps its log.
-//! So a disk may lose data only if each of its partitions has another candidate for leadership.
+//! A cluster keeps committed records as long as one member of the ISR or ELR keeps its log. A disk
+//! may therefore lose data only if each of its partitions has another leader candidate.
 
 use std::collections::BTreeMap;
 
@@ -14,34 +15,34 @@ use seedlog_sim_world::{Crashed, ProcessId, Seed};
 
 use super::Survivors;
 
-/// Whether faults are limited to what the cluster survives. With the atlas off any fault may
-/// happen, and only safety is checked; a swarm turns it off for a quarter of its seeds.
+/// Returns whether the fault budget is enabled. Without it, any fault can happen and only safety is
+/// checked. A swarm disables it for a quarter of its seeds.
 #[must_use]
 pub fn atlas_on(scenario: &Scenario, seed: Seed) -> bool {
     let mut rng = seed.stream("atlas", 0, 0);
     scenario.atlas.on.unwrap_or_else(|| !scenario.swarm || !rng.chance(1, 4))
 }
 
-/// Servers whose disks have lost something that they have not got back from others.
+/// Tracks the servers whose disks lost data that has not been replicated back yet.
 #[derive(Clone, Debug, Default)]
 pub struct DataLoss {
-    /// The broker epoch when it happened. Once the broker has a later one, the controller knows of
-    /// its unclean restart.
+    /// The broker epoch at the time of the loss. A later epoch means that the controller has
+    /// registered the unclean restart.
     since: BTreeMap<NodeId, BrokerEpoch>,
-    /// Voters that were wiped: never voters again.
+    /// The voters whose disks were wiped. They never become voters again.
     pub lost_voters: Vec<ProcessId>,
 }
 
 impl DataLoss {
-    /// Notes that a disk has lost something.
+    /// Records that a disk has lost data.
     pub(super) fn add(&mut self, process: ProcessId, view: View<'_>) {
         let Some(node) = view.cluster.node(process) else { return };
         let registered = view.image.brokers.get(&node);
         self.since.insert(node, registered.map_or(BrokerEpoch::NONE, |broker| broker.epoch));
     }
 
-    /// Whether what this broker holds of a partition cannot be relied on: it has lost something,
-    /// and has not been admitted to the ISR since.
+    /// Returns whether a broker's copy of a partition is unreliable, because the broker lost data
+    /// and has not rejoined the ISR since.
     fn affects(&self, node: NodeId, partition: &PartitionImage, image: &Image) -> bool {
         let Some(epoch) = self.since.get(&node) else { return false };
         image.brokers.get(&node).is_none_or(|broker| broker.epoch <= *epoch)
@@ -50,7 +51,7 @@ impl DataLoss {
 }
 
 impl Survivors<'_> {
-    /// Whether one more process of its kind may be away.
+    /// Returns whether the budget allows one more process with this role to be unavailable.
     pub(super) fn may_be_away(&self, process: ProcessId) -> bool {
         if !self.faults.atlas_on {
             return true;
@@ -73,15 +74,15 @@ impl Survivors<'_> {
         u32::try_from(away.count()).is_ok_and(|away| away < limit)
     }
 
-    /// Whether this disk may lose its data: each of its partitions has another candidate for
-    /// leadership.
+    /// Returns whether this disk may lose its data, which requires another leader candidate for
+    /// each of its partitions.
     pub(super) fn may_lose(&self, process: ProcessId) -> bool {
         self.may_go(process, |_, others| others)
     }
 
-    /// Whether this process may crash, although its disk keeps everything. After the restart it
-    /// counts as unclean and leaves ISR and ELR (KIP-966). The controller may then elect the last
-    /// known leader, and that must not be a broker whose disk has lost data.
+    /// Returns whether this process may crash without losing disk data. Its restart counts as
+    /// unclean, so it leaves the ISR and ELR (KIP-966). The controller may then elect the last
+    /// known leader, which must not be a broker that has lost data.
     pub(super) fn may_die(&self, process: ProcessId) -> bool {
         self.may_go(process, |partition, others| {
             let has_lost = |node: &NodeId| self.has_lost(*node, partition);
@@ -89,7 +90,7 @@ impl Survivors<'_> {
         })
     }
 
-    /// Whether the cluster has to survive a crash that no source has planned.
+    /// Returns whether the cluster must survive a crash that no source planned.
     #[must_use]
     pub fn survive(&self, crashed: &Crashed) -> bool {
         self.may_die(crashed.process) && (!crashed.has_lost_power || self.may_lose(crashed.process))
@@ -99,8 +100,8 @@ impl Survivors<'_> {
         self.faults.data_loss.affects(node, partition, self.view.image)
     }
 
-    /// Whether `allows` accepts every partition of this broker. It is also told whether another
-    /// candidate for leadership is registered and has lost nothing.
+    /// Returns whether `allows` accepts every partition of this broker. Its second argument is
+    /// whether another leader candidate is registered and has lost no data.
     fn may_go(&self, process: ProcessId, allows: impl Fn(&PartitionImage, bool) -> bool) -> bool {
         if !self.faults.atlas_on {
             return true;

@@ -1,4 +1,4 @@
-//! From a recorded run to a first script, which does the same at the same nanoseconds.
+//! Converts a recorded run to an initial script that performs the same actions at the same times.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::scenario::Error;
 use crate::scenario::script::{Action, NodeExpr};
 use crate::world::{Chance, Occasion, Subject};
 
-/// With other seeds a promise is broken a little later.
+/// Extra time at the end of the script, because other seeds can fail slightly later.
 const LATER: Duration = Duration::from_secs(10);
 
-/// The scenario of a recorded run, with the settings that its seed has drawn.
+/// Returns the scenario of a recorded run, with the values that its seed drew written out.
 ///
 /// # Errors
-/// If it can no longer be read.
+/// Fails if the recorded scenario cannot be parsed.
 pub fn drawn(small: &Recording) -> Result<Draft, Error> {
     let apps = small.scenario()?.apps.len();
     let drawn = small.drawn.iter().flat_map(|(key, value)| match key.strip_prefix("app.") {
@@ -32,15 +32,15 @@ pub fn drawn(small: &Recording) -> Result<Draft, Error> {
     Ok(draft)
 }
 
-/// The scenario of a recorded run, with a script in the place of what happens at random.
+/// Returns the scenario of a recorded run, with its random actions replaced by a script.
 ///
 /// # Errors
-/// If it can no longer be read.
-pub fn directed(small: &Recording) -> Result<Draft, Error> {
+/// Fails if the recorded scenario cannot be parsed.
+pub fn scripted(small: &Recording) -> Result<Draft, Error> {
     let mut run = replay(small.clone());
     let _ = execute::advance(&mut run, |run| matches!(run.phase(), Phase::Boot { .. }));
     let mut draft = drawn(small)?;
-    calm(&mut draft, small, &run);
+    remove_randomness(&mut draft, small, &run);
     let (mut since, mut sends) = (run.world.now(), BTreeMap::new());
     let _ = execute::advance(&mut run, |run| matches!(run.phase(), Phase::Safety { .. }));
     let end = run.world.now();
@@ -49,14 +49,15 @@ pub fn directed(small: &Recording) -> Result<Draft, Error> {
         draft.steps.push(Step { acts, ..Step::waiting(at.since(since)) });
         since = *at;
     }
-    // A script that ends heals all: in time, if the promise is broken only then.
+    // The end of a script heals all faults. If the violation occurs only after healing, end on
+    // time.
     let more = if matches!(run.phase(), Phase::Liveness { .. }) { Duration::ZERO } else { LATER };
     Ok(draft.with(|draft| draft.steps.push(Step::waiting(end.since(since) + more))))
 }
 
-/// Takes out what happens at random, and what was required of it.
-fn calm(draft: &mut Draft, small: &Recording, run: &Run) {
-    draft.tables.retain(|table| table.name != "fault" && table.name != "atlas");
+/// Removes the random faults and workload, and the requirements that depend on them.
+fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
+    draft.tables.retain(|table| !["fault", "fault_budget"].contains(&&*table.name));
     draft.tables[0].remove(&["swarm", "require"]);
     let limits = run.scenario.limits.iter().map(|it| format!("{} <= {}", it.name, it.at_most));
     let limits: Vec<String> = limits.map(|limit| quoted(&limit)).collect();
@@ -64,12 +65,12 @@ fn calm(draft: &mut Draft, small: &Recording, run: &Run) {
         draft.tables[0].set("require", &format!("[{}]", limits.join(", ")));
     }
     if !small.atlas_on {
-        draft.set("atlas", "on", "false");
+        draft.set("fault_budget", "on", "false");
     }
     for network in draft.tables.iter_mut().filter(|table| table.name == "network") {
         network.keys.retain(|(key, _)| key == "delay");
     }
-    // What no action can do to a single message stays a matter of chance.
+    // Message faults that no script action can express stay random.
     for (_, chance) in small.chances.iter().filter(|(it, _)| it.subject.is_of_messages()) {
         let (key, ratio) = match chance {
             Chance::Numbers(_) => ("ghost", "1/1"),
@@ -81,13 +82,13 @@ fn calm(draft: &mut Draft, small: &Recording, run: &Run) {
         draft.set("network", key, &quoted(ratio));
     }
     match run.scenario.transactions {
-        // Only automatic producers get their ids, and new clients, by themselves.
+        // Only automatic producers initialize their IDs and restart their clients by themselves.
         Some(_) => draft.steps.push(Step { acts: vec!["workload off".into()], ..Step::default() }),
         None => draft.set("workload", "automatic", "false"),
     }
 }
 
-/// A send says which partition its key has led to.
+/// Adds to a send the partition that its key mapped to.
 fn placed(action: &Action, small: &Recording, run: &Run, sends: &mut BTreeMap<u32, u64>) -> Action {
     let Action::Send(NodeExpr::Who(who), topic, None, records) = action else {
         return action.clone();
@@ -102,7 +103,7 @@ fn placed(action: &Action, small: &Recording, run: &Run, sends: &mut BTreeMap<u3
     let partitions = run.scenario.topics.iter().find(|known| known.name == *topic);
     let partition = drawn.zip(partitions).filter(|_| run.scenario.workload.keys > 0);
     let partition = partition.map(|(key, topic)| {
-        let count = i32::try_from(topic.partitions).expect("few partitions");
+        let count = i32::try_from(topic.partitions).expect("the partition count fits i32");
         partition_of_key(format!("p{}-{key}", who.number).as_bytes(), count)
     });
     Action::Send(NodeExpr::Who(*who), topic.clone(), partition, *records)

@@ -1,4 +1,4 @@
-//! From when on a run could no longer go well.
+//! Finds the point of a run at which its failure became inevitable.
 
 use std::cmp::Reverse;
 
@@ -6,22 +6,24 @@ use indicatif::ProgressBar;
 
 use crate::command::cli::Seeds;
 use crate::command::execute;
-use crate::command::fork::futures;
+use crate::command::fork::run_branches;
 use crate::run::{Finding, Line, Moment, Run, Spare};
 
-/// How often a run goes on from each moment.
-pub const FUTURES: u64 = 16;
-/// About so many events are spent on all futures.
+/// The number of branches forked at each point.
+pub const BRANCHES: u64 = 16;
+/// The approximate number of events to spend on all branches.
 const EVENTS: u64 = 2_000_000;
 
-/// How many futures still held, from moment to moment. They have other delays and no more faults: a
-/// shrunk script is made to fail whatever the delays, and would do so from its start.
+/// The number of branches that avoid the failure at each fork point. Branches have different delays
+/// and no further faults: a shrunk script fails with any delays, so with its faults every branch
+/// would fail from the start.
 pub struct Curve {
     pub points: Vec<(Moment, u64)>,
 }
 
 impl Curve {
-    /// Goes on from the start of a run, and from each line of its story; of a long run, from some.
+    /// Forks the run at its start and at each line of its timeline. A long run is forked at fewer
+    /// points.
     pub fn of(
         mut run: Run,
         finding: &Finding,
@@ -32,21 +34,21 @@ impl Curve {
         let moments = std::iter::once(Moment::START).chain(story.iter().map(|line| line.at));
         let mut moments: Vec<Moment> = moments.collect();
         moments.dedup();
-        let most = usize::try_from(EVENTS / FUTURES / finding.event.max(1)).unwrap_or(0).max(3);
+        let most = usize::try_from(EVENTS / BRANCHES / finding.event.max(1)).unwrap_or(0).max(3);
         let strikes = |at: &Moment| story.iter().any(|line| line.at == *at && line.fault.is_some());
         moments.sort_by_key(|at| Reverse((*at == Moment::START, strikes(at), *at)));
         moments.truncate(most);
         moments.sort_unstable();
-        bar.set_length(FUTURES * u64::try_from(moments.len()).expect("few moments"));
+        bar.set_length(BRANCHES * u64::try_from(moments.len()).expect("the count fits u64"));
         let points = moments.into_iter().map_while(|at| {
             let reached = execute::caught(|| while Moment::of(&run.world) < at && run.step() {});
             if reached.is_err() {
                 return Some((at, 0));
             }
-            let which = Seeds { first: 0, end: FUTURES };
-            let reports = futures(&run.clone().spared(Spare::Rest), which, threads, bar);
-            // Ctrl-C leaves some out.
-            let is_whole = u64::try_from(reports.len()) == Ok(FUTURES);
+            let which = Seeds { first: 0, end: BRANCHES };
+            let reports = run_branches(&run.clone().spared(Spare::Rest), which, threads, bar);
+            // After Ctrl-C, some branches are missing.
+            let is_whole = u64::try_from(reports.len()) == Ok(BRANCHES);
             is_whole.then(|| {
                 (
                     at,
@@ -60,9 +62,9 @@ impl Curve {
         Curve { points: points.collect() }
     }
 
-    /// The first point from which on nearly all futures fail: one of eight may get away.
+    /// Returns the first point from which at least seven in eight branches always fail.
     pub fn turn(&self) -> Option<usize> {
-        let last_good = self.points.iter().rposition(|(_, held)| held * 8 > FUTURES);
+        let last_good = self.points.iter().rposition(|(_, held)| held * 8 > BRANCHES);
         Some(last_good.map_or(0, |at| at + 1)).filter(|turn| *turn < self.points.len())
     }
 }

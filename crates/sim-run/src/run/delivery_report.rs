@@ -1,12 +1,12 @@
-//! Collects what the account needs at the end of a run.
+//! Collects the end-of-run state for the delivery report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use seedlog::event::Mark;
+use seedlog::event::CoveragePoint;
 use seedlog::ids::PartitionId;
 use seedlog::time::Duration;
-use seedlog_sim_cluster::scenario::claims::Harm;
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_world::{Fault, ProcessId};
 
 use super::Judge;
@@ -24,11 +24,11 @@ const NETWORK: [Fault; 8] = [
     Fault::Reset,
 ];
 
-/// The clients that share a name, and how often one of them was fenced.
-type Bearers = (Vec<String>, u64);
+/// The clients that share an ID, and how often one of them was fenced.
+type SharingClients = (Vec<String>, u64);
 
 impl Judge<'_> {
-    /// The statements of the account: what became of the records. Empty without checkers.
+    /// Returns the statements of the delivery report. Empty if the run has no checkers.
     #[must_use]
     pub fn account(&self) -> Vec<Statement> {
         let (Some(account), Some(checkers)) = (&self.watch.account, &self.watch.checkers) else {
@@ -40,7 +40,7 @@ impl Judge<'_> {
             let nodes = partition.into_iter().flat_map(|partition| partition.replicas.iter());
             nodes.filter_map(|node| view.process(*node)).collect()
         };
-        let claims = view.scenario.claims.iter().filter(|claim| claim.harm == Harm::Blocked);
+        let claims = view.scenario.claims.iter().filter(|claim| claim.harm == ClaimKind::Blocked);
         let least = claims.map(|claim| Duration::from_millis(claim.most)).min();
         let producers = self.workload.producers.iter();
         let waiting = producers.filter_map(|producer| {
@@ -59,17 +59,21 @@ impl Judge<'_> {
             fenced: self.shared_names(),
             network: NETWORK.iter().any(|fault| view.world.delivered_faults().get(*fault) > 0),
             trimmed: view.world.delivered_faults().get(Fault::Trim) > 0,
-            unclean: self.watch.marks.reached().any(|(mark, _)| mark == Mark::UncleanElected),
+            unclean: self
+                .watch
+                .marks
+                .reached()
+                .any(|(mark, _)| mark == CoveragePoint::UncleanElected),
             least: least.unwrap_or(Duration::MAX),
         };
         account.statements(&end)
     }
 
-    /// Each transactional.id or group.instance.id that several clients share, if one of them was
-    /// fenced.
+    /// Returns each `transactional.id` or `group.instance.id` that several clients share, if one of
+    /// them was fenced.
     fn shared_names(&self) -> Vec<Shared> {
         let view = self.view;
-        let mut names: BTreeMap<(&'static str, Arc<str>), Bearers> = BTreeMap::new();
+        let mut names: BTreeMap<(&'static str, Arc<str>), SharingClients> = BTreeMap::new();
         let mut add = |setting, name: Option<Arc<str>>, process, fenced| {
             let Some(name) = name else { return };
             let (clients, times) = names.entry((setting, name)).or_default();

@@ -1,25 +1,25 @@
-//! Ways to make a script break its promise with more seeds. Each gives drafts to try.
+//! Edits that make a script fail with more seeds. Each function returns drafts to test.
 
 use seedlog::rng::Rng;
 use seedlog::time::Duration;
 
-use super::cast;
 use super::draft::{Draft, Step, quoted, verb};
+use super::roles;
 use super::seen::{Seen, Sight};
 use super::simpler::{fewer_steps, round};
 use crate::scenario::script::NodeExpr;
 
-/// So many of the conditions that were new are tried for each step.
+/// The maximum number of newly true conditions tried for each step.
 const CONDITIONS: usize = 5;
-/// A script of more steps than this is not made longer.
+/// A script with more steps than this is not made longer.
 const FEW_STEPS: usize = 16;
-/// What clients do.
+/// The actions that are client operations.
 const OPERATIONS: [&str; 5] = ["send", "feed", "begin", "commit", "abort"];
-/// What ends a fault.
+/// The actions that end a fault.
 const REPAIRS: [&str; 6] = ["start", "resume", "heal", "release", "drop", "workload"];
 const UNREPLICATED: &str = "hold late Fetch response brokers -> brokers";
 
-/// Lets a step wait for conditions, but not for ever: without the bug they may not come true.
+/// Makes a step wait for conditions, with a timeout: without the bug they may never become true.
 pub fn awaiting<'a>(step: &mut Step, news: impl IntoIterator<Item = &'a String>, sight: &Sight) {
     for condition in news {
         if !step.when.contains(condition) {
@@ -30,7 +30,8 @@ pub fn awaiting<'a>(step: &mut Step, news: impl IntoIterator<Item = &'a String>,
     step.or = Some("go on".into());
 }
 
-/// With every step waiting for what was new when it acted, after its time or in its place.
+/// Makes every step wait for the conditions that had just become true when it ran, in addition to
+/// its fixed wait or instead of it.
 pub fn all_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let ways = [(1, false), (1, true), (usize::MAX, true)].map(|(most, keeps_time)| {
         draft.with(|draft| {
@@ -45,7 +46,7 @@ pub fn all_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     ways.into()
 }
 
-/// With one step that comes as soon as something is true, or as long after that as it did.
+/// Triggers one step on a condition, either immediately or after the originally observed delay.
 pub fn each_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for (at, sight) in seen.steps.iter().enumerate() {
@@ -57,7 +58,7 @@ pub fn each_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
                 })
             };
             drafts.push(by_state(Duration::ZERO));
-            // What is true now and then, and not from some time on.
+            // These conditions are true only intermittently, so also try them after the fixed wait.
             if news.contains(" > ") || news.starts_with("transaction") {
                 drafts.push(by_state(draft.steps[at].after));
             }
@@ -72,7 +73,7 @@ pub fn each_by_state(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts
 }
 
-/// With one step that comes earlier or later, or before the one before it.
+/// Moves one step earlier or later, or swaps its actions with those of the previous step.
 pub fn other_times(draft: &Draft) -> Vec<Draft> {
     let mut drafts = Vec::new();
     for (at, Step { after, .. }) in draft.steps.iter().enumerate() {
@@ -90,7 +91,7 @@ pub fn other_times(draft: &Draft) -> Vec<Draft> {
     drafts
 }
 
-/// With less left to chance: in the network, on disks, and in who leads at first.
+/// Reduces randomness in the network, the disks, and the initial leaders.
 pub fn less_chance(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let mut drafts: Vec<Draft> =
         ["lost", "torn", "kept"].map(|fate| draft.with(|draft| draft.rename("some", fate))).into();
@@ -103,7 +104,7 @@ pub fn less_chance(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts.push(draft.with(|draft| draft.set("disk", "flush", "\"50ms\"")));
     drafts.push(draft.with(|draft| draft.set("disk", "save", "\"500ms\"")));
     drafts.push(draft.with(|draft| draft.set("producer", "linger.ms", "0")));
-    // Whom the end of a run heals is drawn.
+    // The end of a run heals a random subset of processes, so heal all of them explicitly.
     drafts.push(draft.with(heal));
     if draft.get("network", "duplicate").is_some() {
         drafts.push(draft.with(|draft| draft.set("network", "duplicate", "\"1/1\"")));
@@ -121,8 +122,8 @@ pub fn less_chance(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts
 }
 
-/// With a server that is slow or silent from some step on: a race that it lost by chance, it then
-/// always loses.
+/// Makes a server slow or unresponsive from some step on, so that it always loses a race that it
+/// lost by chance.
 pub fn slower(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let mut acts = vec![
         "hold late AlterPartition response controllers -> brokers".to_owned(),
@@ -146,12 +147,12 @@ pub fn slower(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// With two changes, drawn from many, of which neither may help alone.
+/// Applies random pairs of edits, which may help only in combination.
 pub fn pairs(draft: &Draft, seen: &Seen, round: u64) -> Vec<Draft> {
     const PAIRS: usize = 48;
-    let mut dice = Rng::from_number(round);
+    let mut rng = Rng::from_number(round);
     let mut change = |draft: &Draft| {
-        let mut drafts = match dice.index(9) {
+        let mut drafts = match rng.index(9) {
             0 | 1 => other_times(draft),
             2 | 3 => slower(draft, seen),
             4 => less_chance(draft, seen),
@@ -160,13 +161,13 @@ pub fn pairs(draft: &Draft, seen: &Seen, round: u64) -> Vec<Draft> {
             6 => again(draft),
             _ => fewer_steps(draft),
         };
-        (!drafts.is_empty()).then(|| drafts.swap_remove(dice.index(drafts.len())))
+        (!drafts.is_empty()).then(|| drafts.swap_remove(rng.index(drafts.len())))
     };
     (0..PAIRS).filter_map(|_| change(draft).and_then(|once| change(&once))).collect()
 }
 
-/// With clients that send all the time, so that a fault cannot miss them: from the first operation
-/// on, or from a later one.
+/// Makes clients send continuously, so that a fault cannot miss their traffic. They start at the
+/// first operation, the last operation, or the first step.
 pub fn busy(draft: &Draft) -> Vec<Draft> {
     let is_operation = |act: &String| OPERATIONS.contains(&verb(act));
     let steps = 0..draft.steps.len();
@@ -186,8 +187,8 @@ pub fn busy(draft: &Draft) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// With its last faults alone, and something that makes up for the earlier ones: often these have
-/// only brought about a rare coincidence.
+/// Keeps only the last faults, and replaces the earlier ones with traffic or stalled replication.
+/// Earlier faults often only set up a rare coincidence.
 pub fn endings(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let is_fault = |act: &String| !OPERATIONS.contains(&verb(act)) && !REPAIRS.contains(&verb(act));
     let faults = (0..seen.steps.len()).filter(|at| draft.steps[*at].acts.iter().any(is_fault));
@@ -197,7 +198,7 @@ pub fn endings(draft: &Draft, seen: &Seen) -> Vec<Draft> {
             step.acts.retain(|act| verb(act) == "workload");
             *step = Step { acts: step.acts.clone(), bind: step.bind.clone(), ..Step::default() };
         }
-        cast::all(&end, seen).pop()
+        roles::all(&end, seen).pop()
     });
     let drafts = ends.flat_map(|end| {
         let busy = busy(&end).swap_remove(0);
@@ -210,7 +211,7 @@ pub fn endings(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// With a record more after one of its steps.
+/// Inserts a step that sends more records.
 pub fn more_records(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let sends = || seen.sends.iter().cloned();
     let steps = (0..draft.steps.len()).rev().take(FEW_STEPS);
@@ -223,8 +224,8 @@ pub fn more_records(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     once.collect()
 }
 
-/// With its last steps done twice, and all healed between: what strikes at the wrong moment gets
-/// another chance.
+/// Repeats the last steps, with or without healing in between, so that a mistimed fault gets a
+/// second chance.
 pub fn again(draft: &Draft) -> Vec<Draft> {
     let count = draft.steps.len();
     let froms = (0..count.saturating_sub(1)).rev().filter(|_| count <= FEW_STEPS);
@@ -240,7 +241,7 @@ pub fn again(draft: &Draft) -> Vec<Draft> {
     drafts.collect()
 }
 
-/// Ends all faults after the last step, and gives the cluster some time.
+/// Appends steps that end all faults and let the cluster recover.
 fn heal(draft: &mut Draft) {
     let holds = draft.acts().filter_map(|act| Some(verb(act.strip_prefix("hold ")?)));
     let heals = ["heal everything", "disk servers ok", "resume all", "start all"].map(Into::into);

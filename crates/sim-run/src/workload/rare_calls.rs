@@ -1,4 +1,5 @@
-//! Calls that an application may make and seldom does. None of them changes what it must get done.
+//! Rare but valid client calls (`workload.rare_calls`). None of them changes the progress that a
+//! client must make.
 
 use seedlog::ids::{Offset, TopicName};
 use seedlog::op::{Op, SeekTo};
@@ -8,34 +9,34 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_world::value::Ratio;
 use seedlog_sim_world::{ProcessId, Seed};
 
-/// The bytes of a large value at most.
+/// The maximum padding of a large value, in bytes.
 const LARGE: usize = 1_500;
 
-/// The whims of one client's application.
+/// Generates the rare calls of one client.
 #[derive(Clone, Debug)]
-pub struct Whims {
+pub struct RareCalls {
     often: Ratio,
-    /// They end with the faults.
+    /// Rare calls stop when the faults stop.
     until: Instant,
     rng: Rng,
     /// The call that undoes the last one.
     undo: Option<Op>,
 }
 
-/// What a producer's application does beside a send.
+/// A rare call or variation that accompanies a send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SendWhim {
+pub enum RareSend {
     Flush,
-    /// It closes its client, and opens a new one.
+    /// The application closes its client and creates a new one.
     Close,
-    /// The value is padded with so many bytes.
+    /// The value is padded with this many bytes.
     Large(usize),
 }
 
-impl Whims {
+impl RareCalls {
     #[must_use]
     pub fn new(scenario: &Scenario, seed: Seed, process: ProcessId) -> Self {
-        Whims {
+        RareCalls {
             often: scenario.workload.whims,
             until: Instant::ZERO + scenario.phases.safety,
             rng: seed.stream("whims", u64::from(process.0), 0),
@@ -43,26 +44,26 @@ impl Whims {
         }
     }
 
-    fn strikes(&mut self, now: Instant) -> bool {
+    fn is_due(&mut self, now: Instant) -> bool {
         self.often != Ratio::NEVER && now < self.until && self.often.draw(&mut self.rng)
     }
 
-    /// The process died, and with it what was to be undone.
+    /// Drops the pending undo call, because the client was reset.
     pub fn forget(&mut self) {
         self.undo = None;
     }
 
-    pub fn of_producer(&mut self, now: Instant) -> Option<SendWhim> {
-        self.strikes(now).then(|| match self.rng.index(8) {
-            0 => SendWhim::Close,
-            1..=3 => SendWhim::Flush,
-            _ => SendWhim::Large(self.rng.index(LARGE)),
+    pub fn of_producer(&mut self, now: Instant) -> Option<RareSend> {
+        self.is_due(now).then(|| match self.rng.index(8) {
+            0 => RareSend::Close,
+            1..=3 => RareSend::Flush,
+            _ => RareSend::Large(self.rng.index(LARGE)),
         })
     }
 
-    /// A call of a consumer that reads by itself, while it polls these partitions.
+    /// Returns an optional extra call for a consumer without a group that polls these partitions.
     pub fn of_consumer(&mut self, now: Instant, all: &[(TopicName, i32)]) -> Option<Op> {
-        if !self.strikes(now) || self.undo.is_some() {
+        if !self.is_due(now) || self.undo.is_some() {
             return self.undo.take();
         }
         let (topic, partition) = self.rng.pick(all);
@@ -77,12 +78,13 @@ impl Whims {
         })
     }
 
-    /// A call of a member before it polls: for a while it wants only one of its topics.
+    /// Returns an optional extra call before a member's poll: it temporarily subscribes to only one
+    /// of its topics.
     pub fn of_member(&mut self, now: Instant, topics: &[TopicName]) -> Option<Op> {
         if now >= self.until {
             return self.undo.take();
         }
-        if !self.strikes(now) {
+        if !self.is_due(now) {
             return None;
         }
         self.undo.take().or_else(|| {

@@ -1,4 +1,5 @@
-//! Names servers by their parts: with another seed, another one leads.
+//! Replaces server names in a script with roles such as `leader(orders-0)`, because the leader
+//! differs from seed to seed.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +8,8 @@ use super::seen::{Played, Seen};
 use crate::run::mentions;
 use crate::scenario::script::NodeExpr;
 
-/// The script with all servers named by their parts, in several ways: as at its beginning or when
-/// each is first needed, and with replicas or coordinators before the others.
+/// Returns drafts in which all servers are named by role. The roles are bound at the start or at
+/// first use, and prefer either replicas or coordinators.
 pub fn all(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let ways = [(false, false), (true, true), (true, false)].map(|(is_late, coordinates)| {
         draft.with(|draft| {
@@ -17,7 +18,7 @@ pub fn all(draft: &Draft, seen: &Seen) -> Vec<Draft> {
                 roles.sort_by_key(|it| matches!(it.part, NodeExpr::Coordinator(..)) != coordinates);
                 for played in roles.into_iter().filter(|it| !it.word.starts_with('$')) {
                     if !is_late || first_use(draft, &played.word) == Some(at) {
-                        cast(draft, at, played);
+                        bind_role(draft, at, played);
                     }
                 }
             }
@@ -26,7 +27,8 @@ pub fn all(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     ways.into()
 }
 
-/// The same with replicas where they were, so that no broker that goes by its name is one of them.
+/// Like [`all`], but also pins the replica assignment, so that a broker that is still named
+/// directly cannot become a replica by chance.
 pub fn placed(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let Some(part) = seen.parts.first() else { return Vec::new() };
     let placed = draft.with(|draft| {
@@ -37,7 +39,7 @@ pub fn placed(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     all(&placed, seen).into_iter().chain([placed]).collect()
 }
 
-/// The script with one server named by a part that it has when something is done to it.
+/// Returns drafts in which one server is named by a role that it has when an action targets it.
 pub fn each(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let steps = draft.steps.iter().zip(&seen.steps).enumerate();
     let casts = steps.flat_map(|(at, (step, sight))| {
@@ -47,13 +49,13 @@ pub fn each(draft: &Draft, seen: &Seen) -> Vec<Draft> {
             step.acts.iter().any(is_struck) && !step.bind.iter().any(|bind| bind.ends_with(&part))
         };
         let roles = sight.roles.iter().filter(is_new);
-        roles.map(move |played| draft.with(|draft| cast(draft, at, played)))
+        roles.map(move |played| draft.with(|draft| bind_role(draft, at, played)))
     });
     casts.collect()
 }
 
-/// The script with a fault that strikes a server of another part: the one that it struck may have
-/// mattered for a part that no script can name.
+/// Returns drafts in which a fault targets a server with a different role. The original target may
+/// have mattered because of a role that scripts cannot express.
 pub fn others(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let is_server = |word: &&str| {
         word.starts_with('$') || word.strip_prefix('b').is_some_and(|it| it.parse::<u32>().is_ok())
@@ -64,7 +66,7 @@ pub fn others(draft: &Draft, seen: &Seen) -> Vec<Draft> {
     let casts = uses.flat_map(|(word, at)| {
         seen.roles.iter().map(move |(name, part)| {
             let played = Played { word: word.into(), name, part: part.clone() };
-            draft.with(|draft| cast(draft, at, &played))
+            draft.with(|draft| bind_role(draft, at, &played))
         })
     });
     casts.collect()
@@ -74,14 +76,14 @@ fn first_use(draft: &Draft, word: &str) -> Option<usize> {
     draft.steps.iter().position(|step| step.acts.iter().any(|act| mentions(act, word)))
 }
 
-/// From that step on, a server goes by the part that it has then.
-fn cast(draft: &mut Draft, at: usize, Played { word, name, part }: &Played) {
+/// Names a server by its role from step `at` on.
+fn bind_role(draft: &mut Draft, at: usize, Played { word, name, part }: &Played) {
     let binds = || draft.steps.iter().flat_map(|step| &step.bind);
     let names = std::iter::once((*name).to_owned()).chain((2..).map(|n| format!("{name}{n}")));
     let name = names.into_iter().find(|name| binds().all(|bind| verb(bind) != name));
-    let name = name.expect("numbers have no end");
+    let name = name.expect("the sequence of names is infinite");
     let before = draft.steps.clone();
-    // A step binds its names after it has waited.
+    // A step binds its names after its conditions are met, so the conditions cannot use them.
     let mut when = std::mem::take(&mut draft.steps[at].when);
     when.iter_mut().for_each(|line| rename(line, word, &part.to_string()));
     let later = draft.steps[at..].iter_mut().flat_map(|step| step.lines_mut());

@@ -1,9 +1,9 @@
-//! What the remaining processes can still do, and so have to do, once others are gone for good.
+//! Determines what progress is still possible, and therefore required, after permanent failures.
 //!
-//! A partition with fewer replicas than min.insync.replicas takes no records, and one whose last
-//! candidate for leadership is gone has no leader. Whoever needs such a partition makes no
-//! progress: a group that commits to it, an application that writes to it, a transaction that
-//! includes it. Everybody else has to.
+//! A partition with fewer replicas than `min.insync.replicas` accepts no records, and one that has
+//! lost its last leader candidate has no leader. Anything that depends on such a partition cannot
+//! make progress: a group that commits to it, an application that writes to it, or a transaction
+//! that includes it. Everything else must.
 
 use seedlog::config::AcksSetting;
 use seedlog::coordinator::shard_of;
@@ -17,13 +17,13 @@ use seedlog_sim_world::ProcessId;
 use super::Survivors;
 
 impl Survivors<'_> {
-    /// Whether a server is gone for good.
+    /// Returns whether a server has failed permanently.
     #[must_use]
     pub fn is_lost(&self, node: NodeId) -> bool {
         self.view.process(node).is_some_and(|process| self.faults.is_gone(process))
     }
 
-    /// Whether enough controllers are left to decide anything.
+    /// Returns whether a majority of the controllers remains.
     #[must_use]
     pub fn have_quorum(&self) -> bool {
         let faults = self.faults;
@@ -36,15 +36,15 @@ impl Survivors<'_> {
         faults.gone.is_empty() || 2 * left > all
     }
 
-    /// Whether a partition can get a leader: a candidate is left, or the metadata has none and an
-    /// operator has to elect one uncleanly.
+    /// Returns whether a partition can get a leader: either a candidate remains, or the metadata
+    /// lists none and an operator will trigger an unclean election.
     #[must_use]
     pub fn can_lead(&self, partition: &PartitionImage) -> bool {
         let candidates = candidates(partition);
         candidates.is_empty() || candidates.into_iter().any(|node| !self.is_lost(*node))
     }
 
-    /// Whether a partition has replicas enough for acks=all.
+    /// Returns whether a partition has enough replicas for acks=all.
     fn takes_records(&self, id: PartitionId) -> bool {
         let image = self.view.image;
         let Some(partition) = image.partition(id) else { return true };
@@ -53,7 +53,7 @@ impl Survivors<'_> {
         self.faults.gone.is_empty() || (left >= needed.max(1) && self.can_lead(partition))
     }
 
-    /// Whether a partition can acknowledge records, with the scenario's acks.
+    /// Returns whether a partition can acknowledge records with the scenario's `acks`.
     #[must_use]
     pub fn acknowledge(&self, part: &Part) -> bool {
         let view = self.view;
@@ -65,17 +65,17 @@ impl Survivors<'_> {
         }
     }
 
-    /// Whether all partitions of a topic have replicas enough for acks=all.
+    /// Returns whether all partitions of a topic have enough replicas for acks=all.
     #[must_use]
     pub fn topic_takes_records(&self, topic: &str) -> bool {
         let image = self.view.image;
         let Some(id) = image.names.get(topic) else { return true };
         let partitions = image.topics.get(id).map_or(0, |topic| topic.partitions.len());
-        let mut partitions = 0..i32::try_from(partitions).expect("few partitions");
+        let mut partitions = 0..i32::try_from(partitions).expect("the partition count fits i32");
         partitions.all(|partition| self.takes_records(PartitionId { topic: *id, partition }))
     }
 
-    /// Whether every transaction can end. One may have written to any topic.
+    /// Returns whether every transaction can end. A transaction may have written to any topic.
     #[must_use]
     pub fn can_end_transactions(&self) -> bool {
         let internal = [CoordinatorKind::Transaction, CoordinatorKind::Group];
@@ -85,15 +85,15 @@ impl Survivors<'_> {
                 && internal.iter().all(|kind| self.topic_takes_records(kind.topic())))
     }
 
-    /// Whether the coordinator of a group can commit.
+    /// Returns whether a group's coordinator can commit offsets.
     #[must_use]
     pub fn can_coordinate(&self, group: &str) -> bool {
         let shard = shard_of(self.view.image, CoordinatorKind::Group, group);
         shard.is_none_or(|shard| self.takes_records(shard))
     }
 
-    /// Whether an application can work: one of its processes is left, and so are its store, its
-    /// coordinator and the topics that it writes to.
+    /// Returns whether an application can make progress. It needs one of its processes, its store,
+    /// its coordinator and its output topics.
     #[must_use]
     pub fn can_run(&self, app: &AppTable) -> bool {
         if self.faults.gone.is_empty() {
@@ -115,7 +115,7 @@ impl Survivors<'_> {
             && written.all(|topic| self.topic_takes_records(&topic))
     }
 
-    /// Whether all remaining processes can make progress.
+    /// Returns whether all remaining processes can make progress.
     #[must_use]
     pub fn can_do_everything(&self) -> bool {
         let mut apps = self.view.scenario.apps.iter();
@@ -123,7 +123,8 @@ impl Survivors<'_> {
     }
 }
 
-/// Who may be elected: ISR and ELR, and where both are empty the last known leader (KIP-966).
+/// Returns the leader candidates: the ISR and ELR or, if both are empty, the last known leader
+/// (KIP-966).
 pub(super) fn candidates(partition: &PartitionImage) -> Vec<&NodeId> {
     let mut candidates: Vec<&NodeId> = partition.isr.iter().chain(partition.elr.iter()).collect();
     if candidates.is_empty() {

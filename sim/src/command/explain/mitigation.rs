@@ -1,4 +1,4 @@
-//! Settings that would have prevented a failure.
+//! Finds settings that prevent a failure.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use crate::command::execute;
 use crate::run::{Recording, Run, Verdict};
 use crate::scenario::Scenario;
 
-/// What an operator or a developer may set, with the letters of the promises that it is there for.
-/// To others it would at most hide a failure, by changing when things happen.
+/// Candidate settings, each with the first letters of the check codes that it addresses. For other
+/// checks, a setting could only hide the failure by changing the timing.
 const SETTINGS: [(&[&str], &str); 12] = [
     (&["producer.acks=all"], "S"),
     (&["topic.min.insync.replicas=2"], "SR"),
@@ -22,11 +22,12 @@ const SETTINGS: [(&[&str], &str); 12] = [
     (&["consumer.auto.offset.reset=earliest"], "S"),
     (&["broker.offsets.topic.replication.factor=3"], "S"),
 ];
-/// With how many other delays a setting has to hold: a failure may stay away by chance.
+/// The number of other timings with which a setting must also hold, to rule out chance.
 const DELAYS: u64 = 6;
 
-/// The settings, as flags, with which the small run breaks nothing and the whole one is held.
-pub fn cures(small: &Recording, whole: &Recording, code: &str) -> Vec<String> {
+/// Returns the settings, as `--set` flags, with which the shrunk run has no violation and the
+/// original run holds.
+pub fn mitigations(small: &Recording, whole: &Recording, code: &str) -> Vec<String> {
     let mut found: Vec<&[&str]> = Vec::new();
     for (set, _) in SETTINGS.iter().filter(|(_, letters)| code.starts_with(|c| letters.contains(c)))
     {
@@ -36,12 +37,12 @@ pub fn cures(small: &Recording, whole: &Recording, code: &str) -> Vec<String> {
         };
         let holds = |run: Result<Run, _>| run.is_ok_and(|run| !execute::finish(run).is_red());
         let Recording { file, text, overrides, seed, .. } = with(whole);
-        let anew = Scenario::parse(&file, &text, &overrides);
+        let fresh = Scenario::parse(&file, &text, &overrides);
         let mut delays = std::iter::once(None).chain((0..DELAYS).map(Some));
         let is_known = found.iter().any(|less| less.iter().all(|one| set.contains(one)));
         if !is_known
             && delays.all(|delays| holds(Run::replaying(with(small), delays)))
-            && anew.is_ok_and(|it| execute(&Arc::new(it), seed).verdict == Verdict::Held)
+            && fresh.is_ok_and(|it| execute(&Arc::new(it), seed).verdict == Verdict::Held)
         {
             found.push(set);
         }
