@@ -1,5 +1,4 @@
-//! A node or a service of `seedlog up` as a process of its own, which is started again when it
-//! dies.
+//! Runs a node or service of `seedlog up` as a child process, and restarts it if it dies.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -17,136 +16,143 @@ use crate::http::is_healthy;
 use crate::log::{self, warn};
 use crate::settings::PREFIX;
 
-/// Before a process that has died is started again: doubled each time, unless it ran for long.
-const REST: Duration = Duration::from_millis(100);
-const LONGEST_REST: Duration = Duration::from_secs(5);
+/// The initial delay before a restart. It doubles each time, and resets after a long run.
+const RESTART_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_RESTART_BACKOFF: Duration = Duration::from_secs(5);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
-/// For the end of a process that was told to end. It has its own patience, which is shorter.
+/// How long to wait for a child to exit after a shutdown request. Longer than the child's own
+/// shutdown timeout.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often a process is asked whether it lives, and how long it may give no answer.
-const BEAT: Duration = Duration::from_secs(1);
-const SILENCE: Duration = Duration::from_secs(10);
+/// The interval between health checks. A child that fails them for `HEALTH_TIMEOUT` is killed.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What its keeper is asked.
-enum Ask {
+/// A request to the supervisor task.
+enum Request {
     Status(oneshot::Sender<(bool, String)>),
-    /// End in order.
+    /// Shut down gracefully.
     Quit,
 }
 
-/// What a process is, and how it is started.
+/// Describes how to start a child process.
 #[derive(Clone)]
 pub struct Program {
     pub name: String,
-    /// Of its command.
+    /// The arguments to `seedlog`.
     pub args: Vec<OsString>,
-    /// Its settings, by the names of variables: some are passwords, and everybody sees arguments.
+    /// Settings, as environment variables. They can contain passwords, and arguments are visible to
+    /// all users.
     pub settings: Vec<(String, String)>,
-    /// Where it says that it lives; if it does not, it is started again.
+    /// The address of `/healthz`. The child is restarted if it stops responding there.
     pub health: Option<Endpoint>,
 }
 
-/// A program, running or not.
+/// A supervised child process, which may be stopped.
 pub struct Child {
     program: Program,
-    keeper: Option<Keeper>,
+    supervisor: Option<Supervisor>,
 }
 
-struct Keeper {
-    asks: mpsc::UnboundedSender<Ask>,
-    /// Comes once the process has said that it is there.
-    there: Option<oneshot::Receiver<()>>,
+struct Supervisor {
+    requests: mpsc::UnboundedSender<Request>,
+    /// Completes when the child prints its first line, which means that it is ready.
+    started: Option<oneshot::Receiver<()>>,
     task: JoinHandle<()>,
 }
 
 impl Child {
     pub fn new(program: Program) -> Self {
-        Child { program, keeper: None }
+        Child { program, supervisor: None }
     }
 
     pub fn runs(&self) -> bool {
-        self.keeper.as_ref().is_some_and(|keeper| !keeper.task.is_finished())
+        self.supervisor.as_ref().is_some_and(|supervisor| !supervisor.task.is_finished())
     }
 
-    /// Starts it; what is said `once` is left out when it is started again.
+    /// Starts the child. The arguments in `once` are omitted on restarts.
     pub fn start(&mut self, once: &'static [&'static str]) {
-        let (asks, taken) = mpsc::unbounded_channel();
-        let (started, there) = oneshot::channel();
-        let task = tokio::spawn(keep(self.program.clone(), once, started, taken));
-        self.keeper = Some(Keeper { asks, there: Some(there), task });
+        let (requests, taken) = mpsc::unbounded_channel();
+        let (on_ready, started) = oneshot::channel();
+        let task = tokio::spawn(supervise(self.program.clone(), once, on_ready, taken));
+        self.supervisor = Some(Supervisor { requests, started: Some(started), task });
     }
 
-    /// Waits until it is there: a controller and a service listen, a broker serves.
+    /// Waits until the child is ready: a controller or service is listening, or a broker is
+    /// serving.
     ///
     /// # Errors
-    /// It cannot start, and has said why.
-    pub async fn there(&mut self) -> Result<(), String> {
-        let there = self.keeper.as_mut().and_then(|keeper| keeper.there.take());
-        let Some(there) = there else { return Ok(()) };
-        there.await.map_err(|_| format!("{} cannot start", self.program.name))
+    /// Returns an error if the child failed to start. The child has logged the reason.
+    pub async fn started(&mut self) -> Result<(), String> {
+        let started = self.supervisor.as_mut().and_then(|supervisor| supervisor.started.take());
+        let Some(started) = started else { return Ok(()) };
+        started.await.map_err(|_| format!("{} failed to start", self.program.name))
     }
 
-    /// Whether it serves, and what it does, in words.
+    /// Returns whether the child is serving, and its status line.
     pub async fn status(&self) -> (bool, String) {
-        let Some(keeper) = &self.keeper else { return (false, "stopped".to_owned()) };
-        let (ask, answer) = oneshot::channel();
-        let _ = keeper.asks.send(Ask::Status(ask));
-        match tokio::time::timeout(STATUS_TIMEOUT, answer).await {
-            Ok(answer) => answer.unwrap_or((false, "failed".to_owned())),
-            // Somebody has paused it, or the machine is busy.
+        let Some(supervisor) = &self.supervisor else { return (false, "stopped".to_owned()) };
+        let (request, reply) = oneshot::channel();
+        let _ = supervisor.requests.send(Request::Status(request));
+        match tokio::time::timeout(STATUS_TIMEOUT, reply).await {
+            Ok(reply) => reply.unwrap_or((false, "failed".to_owned())),
+            // The process is suspended, or the machine is overloaded.
             Err(_) => (false, "does not answer".to_owned()),
         }
     }
 
-    /// Ends it in order, or at once.
-    pub async fn stop(&mut self, in_order: bool) {
-        let Some(Keeper { asks, task, .. }) = self.keeper.take() else { return };
-        if in_order {
-            let _ = asks.send(Ask::Quit);
+    /// Stops the child, gracefully or by killing it.
+    pub async fn stop(&mut self, graceful: bool) {
+        let Some(Supervisor { requests, task, .. }) = self.supervisor.take() else { return };
+        if graceful {
+            let _ = requests.send(Request::Quit);
         }
-        drop(asks);
+        drop(requests);
         let _ = task.await;
     }
 }
 
-/// How a process has ended.
+/// Why a child process exited.
 enum End {
     Requested,
-    Died { status: ExitStatus, was_there: bool },
+    Died { status: ExitStatus, was_ready: bool },
 }
 
-/// Keeps a program running until it is told to end, or nobody is left who could tell.
-async fn keep(
+/// Keeps a program running until it receives `Quit` or the channel closes.
+async fn supervise(
     program: Program,
     once: &[&str],
-    there: oneshot::Sender<()>,
-    mut asks: mpsc::UnboundedReceiver<Ask>,
+    started: oneshot::Sender<()>,
+    mut requests: mpsc::UnboundedReceiver<Request>,
 ) {
-    let (mut there, mut rest) = (Some(there), REST);
+    let (mut started, mut backoff) = (Some(started), RESTART_BACKOFF);
     let name = &program.name;
     loop {
-        let started = Instant::now();
-        let once = if there.is_some() { once } else { &[] };
+        let spawned = Instant::now();
+        let once = if started.is_some() { once } else { &[] };
         let process = match spawn(&program, once) {
             Ok(process) => process,
             Err(error) => return warn(format_args!("{name}: {error}")),
         };
-        let end = attend(&program, process, &mut there, &mut asks).await;
-        let End::Died { status, was_there } = end else { return };
-        // What its directory or its port has against it does not pass.
-        if !was_there && there.is_some() && status.code().is_some() {
+        let end = relay(&program, process, &mut started, &mut requests).await;
+        let End::Died { status, was_ready } = end else { return };
+        // A startup error, such as a bad directory or a port in use, would only repeat.
+        if !was_ready && started.is_some() && status.code().is_some() {
             return;
         }
-        warn(format_args!("{name} has died ({status}), and is started again"));
-        rest = if started.elapsed() > LONGEST_REST { REST } else { (rest * 2).min(LONGEST_REST) };
-        let over = tokio::time::sleep(rest);
+        warn(format_args!("{name} died ({status}); restarting it"));
+        backoff = if spawned.elapsed() > MAX_RESTART_BACKOFF {
+            RESTART_BACKOFF
+        } else {
+            (backoff * 2).min(MAX_RESTART_BACKOFF)
+        };
+        let over = tokio::time::sleep(backoff);
         tokio::pin!(over);
         loop {
             tokio::select! {
                 () = &mut over => break,
-                ask = asks.recv() => match ask {
-                    Some(Ask::Status(answer)) => drop(answer.send(starting())),
-                    Some(Ask::Quit) | None => return,
+                request = requests.recv() => match request {
+                    Some(Request::Status(reply)) => drop(reply.send(starting())),
+                    Some(Request::Quit) | None => return,
                 }
             }
         }
@@ -157,71 +163,72 @@ fn starting() -> (bool, String) {
     (false, "starting".to_owned())
 }
 
-/// Its input is a pipe that breaks when this process ends, however that ends: then it ends too.
+/// Spawns the child. Its stdin is a pipe that closes when this process exits for any reason, which
+/// makes the child exit too.
 fn spawn(program: &Program, once: &[&str]) -> std::io::Result<Process> {
-    // The program that runs, even if its file was replaced since.
+    // Use the running executable, even if its file has been replaced.
     let own = PathBuf::from("/proc/self/exe");
     let mut command = Command::new(if own.exists() { own } else { std::env::current_exe()? });
     command.arg0("seedlog").args(&program.args).args(once);
     command.env(log::VARIABLE, log::opened().to_string());
-    // What this process was set to by its own variables is among the settings, if it is for nodes.
+    // `program.settings` already includes the inherited settings that apply to the child.
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with(PREFIX) {
             command.env_remove(name);
         }
     }
     command.envs(program.settings.iter().map(|(name, value)| (name, value)));
-    // Ctrl-C is for this process, which tells the others.
+    // Use a new process group, so that Ctrl-C reaches only this process, which stops the children.
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
 }
 
-/// Passes questions on to a process, and its answers back, until it ends.
-async fn attend(
+/// Forwards requests to the child and returns its replies, until it exits.
+async fn relay(
     program: &Program,
     mut process: Process,
-    there: &mut Option<oneshot::Sender<()>>,
-    asks: &mut mpsc::UnboundedReceiver<Ask>,
+    started: &mut Option<oneshot::Sender<()>>,
+    requests: &mut mpsc::UnboundedReceiver<Request>,
 ) -> End {
-    let mut input = process.stdin.take().expect("it is piped");
-    let output = process.stdout.take().expect("it is piped");
+    let mut input = process.stdin.take().expect("the stream should be piped");
+    let output = process.stdout.take().expect("the stream should be piped");
     let (mut lines, mut open) = (BufReader::new(output).lines(), true);
-    let (mut was_there, mut asked) = (false, VecDeque::new());
-    let (silence, mut is_silent) = (silence(program.health.as_ref()), false);
-    tokio::pin!(silence);
+    let (mut was_ready, mut pending) = (false, VecDeque::new());
+    let (unresponsive, mut is_unresponsive) = (unresponsive(program.health.as_ref()), false);
+    tokio::pin!(unresponsive);
     loop {
         tokio::select! {
             line = lines.next_line(), if open => match line {
-                // First it says that it is there, and then only what it is asked.
-                Ok(Some(_)) if !was_there => {
-                    was_there = true;
-                    if let Some(there) = there.take() {
-                        let _ = there.send(());
+                // The first line signals readiness. Every later line is the reply to a request.
+                Ok(Some(_)) if !was_ready => {
+                    was_ready = true;
+                    if let Some(started) = started.take() {
+                        let _ = started.send(());
                     }
                 }
                 Ok(Some(line)) => {
-                    let answer: Option<oneshot::Sender<_>> = asked.pop_front();
-                    let told = (line.starts_with("serving"), line);
-                    answer.into_iter().for_each(|answer| drop(answer.send(told.clone())));
+                    let reply: Option<oneshot::Sender<_>> = pending.pop_front();
+                    let status = (line.starts_with("serving"), line);
+                    reply.into_iter().for_each(|reply| drop(reply.send(status.clone())));
                 }
                 Ok(None) | Err(_) => open = false,
             },
             status = process.wait(), if !open => {
-                let status = status.expect("it is a child of this process");
-                return End::Died { status, was_there };
+                let status = status.expect("waiting for a child should succeed");
+                return End::Died { status, was_ready };
             }
-            () = &mut silence, if was_there && !is_silent => {
-                is_silent = true;
-                let (name, waited) = (&program.name, SILENCE.as_secs());
-                warn(format_args!("{name} has not answered for {waited} s, and is killed"));
+            () = &mut unresponsive, if was_ready && !is_unresponsive => {
+                is_unresponsive = true;
+                let (name, waited) = (&program.name, HEALTH_TIMEOUT.as_secs());
+                warn(format_args!("{name} has not responded for {waited} s; killing it"));
                 let _ = process.start_kill();
             }
-            ask = asks.recv() => match ask {
-                Some(Ask::Status(answer)) if !was_there => drop(answer.send(starting())),
-                Some(Ask::Status(answer)) => {
+            request = requests.recv() => match request {
+                Some(Request::Status(reply)) if !was_ready => drop(reply.send(starting())),
+                Some(Request::Status(reply)) => {
                     let _ = input.write_all(b"status\n").await;
-                    asked.push_back(answer);
+                    pending.push_back(reply);
                 }
-                Some(Ask::Quit) => {
+                Some(Request::Quit) => {
                     let _ = input.write_all(b"quit\n").await;
                     let _ = tokio::time::timeout(EXIT_TIMEOUT, process.wait()).await;
                     break;
@@ -234,16 +241,16 @@ async fn attend(
     End::Requested
 }
 
-/// Ends once a process has given no sign of life for too long.
-async fn silence(health: Option<&Endpoint>) {
+/// Returns once the health check has been failing for `HEALTH_TIMEOUT`.
+async fn unresponsive(health: Option<&Endpoint>) {
     let Some(health) = health else { return std::future::pending().await };
-    let mut heard = Instant::now();
+    let mut last_healthy = Instant::now();
     loop {
         if is_healthy(health).await {
-            heard = Instant::now();
-        } else if heard.elapsed() > SILENCE {
+            last_healthy = Instant::now();
+        } else if last_healthy.elapsed() > HEALTH_TIMEOUT {
             return;
         }
-        tokio::time::sleep(BEAT).await;
+        tokio::time::sleep(HEALTH_INTERVAL).await;
     }
 }

@@ -1,5 +1,5 @@
-//! A whole cluster: in one process, where controllers and brokers talk in memory and only brokers
-//! have sockets, or with a process for each of them.
+//! A complete local cluster. Its nodes run either in this process, where they communicate in memory
+//! and only brokers have sockets, or in one child process each.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -30,7 +30,7 @@ use crate::services::{SERVICES, Services};
 use crate::settings::{PER_NODE_SETTINGS, Settings, variable};
 use crate::socket::{self, bind};
 
-/// Controllers count from the next: brokers and controllers share one number space.
+/// Controller IDs start after this number, because brokers and controllers share one ID space.
 const BEFORE_CONTROLLERS: i32 = 1_000_000;
 
 /// Where the nodes of a cluster run.
@@ -38,25 +38,25 @@ const BEFORE_CONTROLLERS: i32 = 1_000_000;
 pub enum Home {
     /// In this process.
     Shared,
-    /// In a process of its own each. Whatever is `temporary` goes with them.
+    /// In one child process each. If `temporary` is set, the data directory is removed on exit.
     Own { temporary: bool, with_services: bool },
 }
 
-/// Where the first broker is found; the others are behind it.
+/// The ports of the first broker. The other brokers use the following ports.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports {
     pub first: u16,
-    /// Of its pages.
+    /// The port of the HTTP endpoints.
     pub http: Option<u16>,
 }
 
 impl Ports {
     fn of(first: u16, number: usize) -> Endpoint {
-        let offset = u16::try_from(number - 1).expect("brokers are few");
+        let offset = u16::try_from(number - 1).expect("the broker number should fit");
         Endpoint { host: LOOPBACK.into(), port: first + offset }
     }
 
-    fn pages(self, number: usize) -> Option<Endpoint> {
+    fn http_address(self, number: usize) -> Option<Endpoint> {
         self.http.map(|first| Ports::of(first, number))
     }
 }
@@ -70,13 +70,13 @@ pub struct Cluster {
     voters: Arc<[Voter]>,
     config: BrokerConfig,
     settings: Settings,
-    /// What each broker's listener is called, and what is spoken there.
+    /// The name and security protocol of each broker's listener.
     listener: (String, Protocol),
-    /// Where every node has a directory; none: in memory.
+    /// The parent of the nodes' data directories, or `None` to keep data in memory.
     data: Option<PathBuf>,
-    /// Where every node has a file with what it is given and does.
+    /// The directory for the nodes' recordings.
     record: Option<PathBuf>,
-    /// Those with a process of their own.
+    /// The controllers that run as child processes.
     controllers: Vec<Child>,
     brokers: Vec<Slot>,
     pub services: Services,
@@ -85,22 +85,22 @@ pub struct Cluster {
 enum Slot {
     Up {
         broker: Running,
-        /// Ended with this.
+        /// The accept loops, which are aborted on drop.
         listeners: JoinSet<()>,
     },
     Down {
-        /// None: what is in files is opened anew.
+        /// The disk to restart with. If `None`, it is opened at the next start.
         disk: Option<Disk>,
-        /// What has ended it, if nobody did.
+        /// The reason, if the broker stopped on its own.
         why: Option<&'static str>,
     },
-    /// Up or down.
-    Apart(Child),
+    /// A child process, which may be running or stopped.
+    Process(Child),
 }
 
-/// What the brokers of such a cluster are set to unless a user says otherwise.
+/// Returns the default broker settings for a cluster of this size.
 pub fn defaults(brokers: u16) -> BrokerConfig {
-    let replicas = i16::try_from(brokers.min(3)).expect("at most three");
+    let replicas = i16::try_from(brokers.min(3)).expect("the value is at most 3");
     BrokerConfig {
         default_replication_factor: replicas,
         offsets_topic_replication_factor: replicas,
@@ -110,19 +110,18 @@ pub fn defaults(brokers: u16) -> BrokerConfig {
     }
 }
 
-/// The listener of one broker.
+/// Builds the listener of one broker.
 fn listener((name, protocol): &(String, Protocol), at: Endpoint) -> Listener {
     Listener { name: name.as_str().into(), protocol: *protocol, found: at.clone(), at }
 }
 
-/// The way in there.
+/// Builds the acceptor for a broker's listener.
 fn acceptor(settings: &Settings, listener: &Listener) -> Result<Acceptor, String> {
     let limits = Arc::new(Limits::read(settings)?);
     Acceptor::new(settings, listener, Role::Broker, &limits, false)
 }
 
-/// Refuses what would keep every broker's listener closed, to clients or to the other processes of
-/// the cluster.
+/// Rejects listener settings that would prevent clients, services or other nodes from connecting.
 pub fn check_listener(
     settings: &Settings,
     (processes, services): (bool, bool),
@@ -132,7 +131,9 @@ pub fn check_listener(
     acceptor(settings, &listener)?;
     if services && listener.protocol != Protocol::Plaintext {
         let protocol = listener.protocol.name();
-        return Err(format!("--services come to brokers by PLAINTEXT only, and not by {protocol}"));
+        return Err(format!(
+            "--services requires a PLAINTEXT listener, but the brokers use {protocol}"
+        ));
     }
     if processes {
         Connectors::of_node(settings, Some(&listener), Vec::new())?;
@@ -141,7 +142,7 @@ pub fn check_listener(
 }
 
 impl Cluster {
-    /// Starts everything; the brokers serve once [`Self::ready`] says so.
+    /// Starts all nodes. Call [`Self::ready`] to wait until the brokers are serving.
     pub async fn start(
         brokers: u16,
         controllers: u16,
@@ -187,12 +188,12 @@ impl Cluster {
             cluster.start_controller(index)?;
         }
         for controller in &mut cluster.controllers {
-            controller.there().await?;
+            controller.started().await?;
         }
         for number in 1..=brokers {
             let slot = match home {
                 Home::Shared => Slot::Down { disk: None, why: None },
-                Home::Own { .. } => Slot::Apart(cluster.broker_apart(number.into())),
+                Home::Own { .. } => Slot::Process(cluster.broker_process(number.into())),
             };
             cluster.brokers.push(slot);
         }
@@ -214,7 +215,7 @@ impl Cluster {
         matches!(self.home, Home::Own { with_services: true, .. })
     }
 
-    /// The file that keeps what a node is given and does.
+    /// Returns the path of a node's recording.
     fn recording(&self, node: &str) -> Option<PathBuf> {
         self.record.as_ref().map(|dir| dir.join(format!("{node}.rec")))
     }
@@ -235,35 +236,35 @@ impl Cluster {
         Ok(files.map_or_else(Disk::default, |files| Disk::Files(Box::new(files))))
     }
 
-    /// A node as a process of its own, as a user would start it.
-    fn apart(
+    /// Builds a child process for a node, with the same command line that a user would use.
+    fn child_process(
         &self,
         kind: &str,
         number: usize,
         id: NodeId,
         listen: &Endpoint,
-        pages: Option<Endpoint>,
+        http_address: Option<Endpoint>,
     ) -> Child {
         let name = format!("{kind} {number}");
         let voters =
             self.voters.iter().map(|voter| format!("{}@{}", voter.key.node, voter.endpoint));
         let voters = voters.collect::<Vec<_>>().join(",");
-        let room = self.data.as_ref().expect("processes need a directory");
+        let dir = self.data.as_ref().expect("child processes should have a data directory");
         let node = format!("{kind}-{number}");
-        let data = room.join(&node);
+        let data = dir.join(&node);
         let texts = [kind, "--id", &id.to_string(), "--listen", &listen.to_string()];
         let mut args: Vec<OsString> = texts.map(Into::into).into();
         args.extend(["--voters".into(), voters.into(), "--data".into(), data.into()]);
         if let Some(file) = self.recording(&node) {
             args.extend(["--record".into(), file.into()]);
         }
-        args.push("--told".into());
+        args.push("--no-setting-warnings".into());
         if self.is_temporary() {
-            args.extend(["--temporary".into(), room.into()]);
+            args.extend(["--temporary".into(), dir.into()]);
         }
-        args.extend(pages.as_ref().map(|at| format!("--http={at}").into()));
+        args.extend(http_address.as_ref().map(|at| format!("--http={at}").into()));
         let default = server::defaults();
-        // What says who a node is, or where it is found, cannot be the same for all.
+        // Per-node settings, such as IDs and addresses, cannot be shared.
         let of_all =
             BrokerConfig::all_names().into_iter().filter(|name| !PER_NODE_SETTINGS.contains(name));
         let set = of_all.filter_map(|name| {
@@ -281,21 +282,27 @@ impl Cluster {
         let of_brokers = of_brokers.into_iter().filter(|_| is_broker);
         let of_brokers = of_brokers.map(|(name, value)| (variable(name), value));
         let settings = set.chain(own).chain(of_brokers).collect();
-        // Without services, a broker that somebody has paused stays so.
-        let health = pages.filter(|_| self.has_services());
+        // Health checks run only with services. Otherwise, a suspended broker is left alone.
+        let health = http_address.filter(|_| self.has_services());
         Child::new(Program { name, args, settings, health })
     }
 
-    fn broker_apart(&self, number: usize) -> Child {
-        let id = NodeId(i32::try_from(number).expect("brokers are few"));
-        self.apart("broker", number, id, &self.endpoint(number), self.at.pages(number))
+    fn broker_process(&self, number: usize) -> Child {
+        let id = NodeId(i32::try_from(number).expect("the broker number should fit"));
+        self.child_process(
+            "broker",
+            number,
+            id,
+            &self.endpoint(number),
+            self.at.http_address(number),
+        )
     }
 
     fn start_controller(&mut self, index: usize) -> Result<(), String> {
         let own = &self.voters[index];
         if let Home::Own { .. } = self.home {
             let mut controller =
-                self.apart("controller", index + 1, own.key.node, &own.endpoint, None);
+                self.child_process("controller", index + 1, own.key.node, &own.endpoint, None);
             controller.start(&["--with-brokers"]);
             self.controllers.push(controller);
             return Ok(());
@@ -305,12 +312,9 @@ impl Cluster {
         let Running { handle, node } = self.context(&node).controller(own, disk, true)?;
         tokio::spawn(async move {
             let why = why(node.await.ok().as_ref());
-            warn(format_args!(
-                "controller {} has stopped: {why}; end this cluster and start it again",
-                index + 1
-            ));
+            warn(format_args!("controller {} stopped: {why}; restart the cluster", index + 1));
         });
-        self.nodes.lock().expect("no panic").insert(own.endpoint.clone(), handle);
+        self.nodes.lock().expect("no thread should panic").insert(own.endpoint.clone(), handle);
         Ok(())
     }
 
@@ -318,11 +322,11 @@ impl Cluster {
         Ports::of(self.at.first, number)
     }
 
-    /// Starts a broker over what its last incarnation left.
+    /// Starts a broker with the data of its previous incarnation.
     pub async fn start_broker(&mut self, number: usize) -> Result<(), String> {
         match &mut self.brokers[number - 1] {
             Slot::Up { .. } => return Ok(()),
-            Slot::Apart(broker) => {
+            Slot::Process(broker) => {
                 broker.start(&[]);
                 return Ok(());
             }
@@ -331,40 +335,40 @@ impl Cluster {
         let endpoint = self.endpoint(number);
         let acceptor = acceptor(&self.settings, &listener(&self.listener, endpoint.clone()))?;
         let listener = bind(&endpoint).await?;
-        let pages = http::bind(self.at.pages(number).as_ref()).await?;
+        let http_listener = http::bind(self.at.http_address(number).as_ref()).await?;
         let mut disk = match &mut self.brokers[number - 1] {
             Slot::Down { disk, .. } => disk.take(),
-            Slot::Up { .. } | Slot::Apart(_) => None,
+            Slot::Up { .. } | Slot::Process(_) => None,
         }
         .map_or_else(|| self.disk(&format!("broker-{number}")), Ok)?;
-        let id = NodeId(i32::try_from(number).expect("brokers are few"));
+        let id = NodeId(i32::try_from(number).expect("the broker number should fit"));
         let context = self.context(&format!("broker-{number}"));
         let found = (endpoint.clone(), Listeners::default());
         let broker = match context.broker(id, found, &mut disk) {
             Ok(broker) => broker,
             Err(error) => {
-                // What is in memory is there for the next try.
+                // Keep the in-memory data for the next attempt.
                 self.brokers[number - 1] = Slot::Down { disk: Some(disk), why: None };
                 return Err(error);
             }
         };
-        self.nodes.lock().expect("no panic").insert(endpoint, broker.handle.clone());
+        self.nodes.lock().expect("no thread should panic").insert(endpoint, broker.handle.clone());
         let mut listeners = JoinSet::new();
         listeners.spawn(socket::accept(listener, broker.handle.clone(), acceptor));
-        if let Some(pages) = pages {
-            listeners.spawn(http::serve(pages, broker.handle.clone()));
+        if let Some(http_listener) = http_listener {
+            listeners.spawn(http::serve(http_listener, broker.handle.clone()));
         }
         self.brokers[number - 1] = Slot::Up { broker, listeners };
         Ok(())
     }
 
-    /// Shuts a broker down in order: it hands over what it leads, then stops.
+    /// Stops a broker with a controlled shutdown, which moves its leaderships first.
     pub async fn stop_broker(&mut self, number: usize) {
         let slot = &mut self.brokers[number - 1];
-        if let Slot::Apart(broker) = slot {
+        if let Slot::Process(broker) = slot {
             return broker.stop(true).await;
         }
-        // Its disk stays where it is.
+        // Already stopped: leave its disk in place.
         if matches!(slot, Slot::Down { .. }) {
             return;
         }
@@ -374,11 +378,11 @@ impl Cluster {
         let disk = broker.stopped().await;
         listeners.shutdown().await;
         let endpoint = self.endpoint(number);
-        self.nodes.lock().expect("no panic").remove(&endpoint);
+        self.nodes.lock().expect("no thread should panic").remove(&endpoint);
         self.brokers[number - 1] = Slot::Down { disk, why: None };
     }
 
-    /// Waits until a broker of this process has stopped by itself, and says so.
+    /// Waits until a broker in this process stops on its own, and logs the reason.
     pub async fn watch(&mut self) {
         let (number, ended) = poll_fn(|context| {
             let ended = (1..).zip(&mut self.brokers).find_map(|(number, slot)| match slot {
@@ -386,27 +390,28 @@ impl Cluster {
                     Poll::Ready(ended) => Some((number, ended.ok())),
                     Poll::Pending => None,
                 },
-                Slot::Down { .. } | Slot::Apart(_) => None,
+                Slot::Down { .. } | Slot::Process(_) => None,
             });
             ended.map_or(Poll::Pending, Poll::Ready)
         })
         .await;
         let (why, disk) = (why(ended.as_ref()), ended.map(|ended| ended.disk));
-        warn(format_args!("broker {number} has stopped: {why}; {}", cure(number)));
-        self.nodes.lock().expect("no panic").remove(&self.endpoint(number));
+        warn(format_args!("broker {number} has stopped: {why}; {}", restart_hint(number)));
+        self.nodes.lock().expect("no thread should panic").remove(&self.endpoint(number));
         self.brokers[number - 1] = Slot::Down { disk, why: Some(why) };
     }
 
-    /// Ends all nodes: `in_order` if something is kept, which the next start then need not look at.
-    pub async fn end(mut self, in_order: bool) {
-        let in_order = in_order && self.data.is_some() && !self.is_temporary();
-        self.services.end(in_order).await;
+    /// Stops all nodes. If `graceful` is set and the data is persistent, the shutdown is clean, so
+    /// the next start skips log recovery.
+    pub async fn end(mut self, graceful: bool) {
+        let graceful = graceful && self.data.is_some() && !self.is_temporary();
+        self.services.end(graceful).await;
         let mut ending = JoinSet::new();
         for slot in std::mem::take(&mut self.brokers) {
             match slot {
                 Slot::Up { broker, listeners } => {
                     drop(listeners);
-                    if in_order {
+                    if graceful {
                         broker.close()
                     } else {
                         broker.stop()
@@ -414,14 +419,14 @@ impl Cluster {
                     ending.spawn(async { drop(broker.stopped().await) });
                 }
                 Slot::Down { .. } => {}
-                Slot::Apart(mut broker) => {
-                    ending.spawn(async move { broker.stop(in_order).await });
+                Slot::Process(mut broker) => {
+                    ending.spawn(async move { broker.stop(graceful).await });
                 }
             }
         }
         ending.join_all().await;
         for mut controller in std::mem::take(&mut self.controllers) {
-            controller.stop(in_order).await;
+            controller.stop(graceful).await;
         }
     }
 
@@ -429,26 +434,26 @@ impl Cluster {
         match &self.brokers[number - 1] {
             Slot::Up { .. } => true,
             Slot::Down { .. } => false,
-            Slot::Apart(broker) => broker.runs(),
+            Slot::Process(broker) => broker.runs(),
         }
     }
 
-    /// How many brokers there are, running or not.
+    /// Returns the number of brokers, including stopped ones.
     pub fn len(&self) -> usize {
         self.brokers.len()
     }
 
-    /// A line for each broker, and whether all of them serve.
+    /// Returns whether all brokers are serving, and a status line for each.
     pub async fn status(&self) -> (bool, String) {
         let (mut all, mut lines) = (true, String::new());
         for (number, slot) in (1..).zip(&self.brokers) {
             let (serves, text) = match slot {
                 Slot::Down { why: None, .. } => (false, "stopped".to_owned()),
                 Slot::Down { why: Some(why), .. } => {
-                    (false, format!("stopped: {why}; {}", cure(number)))
+                    (false, format!("stopped: {why}; {}", restart_hint(number)))
                 }
                 Slot::Up { broker, .. } => broker.status().await,
-                Slot::Apart(broker) => broker.status().await,
+                Slot::Process(broker) => broker.status().await,
             };
             all &= serves;
             lines += &format!("broker {number} {}: {text}\n", self.endpoint(number));
@@ -456,11 +461,11 @@ impl Cluster {
         (all, lines)
     }
 
-    /// Waits until every broker serves, and starts the services.
+    /// Waits until every broker is serving, then starts the services.
     pub async fn ready(&mut self) -> Result<(), String> {
         for slot in &mut self.brokers {
-            if let Slot::Apart(broker) = slot {
-                broker.there().await?;
+            if let Slot::Process(broker) = slot {
+                broker.started().await?;
             }
         }
         while !self.status().await.0 {
@@ -478,23 +483,27 @@ impl Cluster {
     }
 }
 
-/// What helps a broker that has stopped by itself.
-fn cure(number: usize) -> String {
+/// Returns the hint for restarting a broker that stopped on its own.
+fn restart_hint(number: usize) -> String {
     format!("`broker start {number}` starts it again")
 }
 
-/// Ports for controllers, which are nobody else's business. They are below those that the system
-/// gives to clients: one that dials a controller that is down must not end up on its port.
+/// Finds free ports for the controllers, which only the nodes use. They are below the ephemeral
+/// range, so that a connection to a stopped controller cannot take the port as its source port.
 fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     const PORTS: std::ops::Range<u16> = 10_000..32_000;
     let offset = u16::try_from(std::process::id() % 2_000).expect("below 2000") * 11;
     let ports = PORTS.cycle().skip(offset.into()).take(PORTS.len());
     let free = |port: &u16| std::net::TcpListener::bind((LOOPBACK, *port)).is_ok();
     let found: Vec<u16> = ports.filter(free).take(count.into()).collect();
-    if found.len() == usize::from(count) { Ok(found) } else { Err("no port is free".to_owned()) }
+    if found.len() == usize::from(count) {
+        Ok(found)
+    } else {
+        Err("cannot find free ports for the controllers".to_owned())
+    }
 }
 
-/// Whether brokers keep partitions there.
+/// Returns whether any broker has partitions in this directory.
 fn has_records(data: &Path) -> bool {
     let brokers = (1..).map(|number| data.join(format!("broker-{number}")));
     brokers.map_while(|broker| std::fs::read_dir(broker).ok()).flatten().flatten().any(|entry| {
@@ -503,8 +512,8 @@ fn has_records(data: &Path) -> bool {
     })
 }
 
-/// A quorum keeps its number of voters: others might elect one that knows nothing. Brokers would
-/// remove all records of which that knows nothing.
+/// Checks that the number of controllers is unchanged, and that a majority still have their data.
+/// Otherwise an empty controller could be elected, and the brokers would delete all their logs.
 fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
     let (path, shown) = (data.join("controllers"), data.display());
     let failed = |error| format!("{}: {error}", path.display());
@@ -513,8 +522,8 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
         Ok(found) => {
             let found = found.trim();
             return Err(format!(
-                "{shown} was made with --controllers {found}: start it with that, or name another \
-                 directory"
+                "{shown} was created with --controllers {found}; use the same value, or another \
+                 --data directory"
             ));
         }
         Err(error) if error.kind() == ErrorKind::NotFound => false,
@@ -524,9 +533,9 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
     let there = (1..=controllers).filter(|number| log(*number).exists()).count();
     if has_records(data) && there <= usize::from(controllers / 2) {
         return Err(format!(
-            "{shown}: the brokers there have records, and {there} of {controllers} controllers \
-             their directories (controller-1, ..), without which the records would be removed: put \
-             these back, or name another directory"
+            "{shown}: the brokers have records, but only {there} of {controllers} controller \
+             directories (controller-1, ..) exist, so starting would delete the records; restore \
+             those directories, or use another --data directory"
         ));
     }
     if !is_known {
@@ -536,15 +545,15 @@ fn check_controllers(data: &Path, controllers: u16) -> Result<(), String> {
     Ok(())
 }
 
-/// Partitions may have their records on any broker that there was.
+/// Checks that no existing broker is left out, because any of them may hold replicas.
 fn check_brokers(data: &Path, brokers: u16) -> Result<(), String> {
     let there = (1..).take_while(|number| data.join(format!("broker-{number}")).exists()).count();
     if there <= usize::from(brokers) {
         return Ok(());
     }
     Err(format!(
-        "{} has the records of {there} brokers: start it with --brokers {there} or more, or name \
-         another directory",
+        "{} contains the data of {there} brokers; start it with --brokers {there} or more, or \
+         use another --data directory",
         data.display()
     ))
 }

@@ -1,5 +1,5 @@
-//! What an application is set to, under Kafka's names: by its code, by a file and by the
-//! environment. The later of these wins.
+//! Application settings under Kafka's names. They come from code, a file and the environment, and
+//! later sources take precedence.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use crate::address::endpoints;
 use crate::security::{CLIENT_SECURITY_SETTINGS, Connector};
 use crate::settings::{Settings, environment_variables, lines};
 
-/// Before a setting's name in the environment.
+/// The prefix of environment variables that hold settings.
 const PREFIX: &str = "KAFKA_";
-/// Names a file of settings.
+/// The environment variable that names a settings file.
 const FILE: &str = "KAFKA_CONFIG";
 
-/// What the environment calls otherwise than Kafka does.
-const WORDS: [(&str, &str); 4] = [
+/// Environment variables whose names differ from the settings that they set.
+const ALIASES: [(&str, &str); 4] = [
     ("BROKERS", "bootstrap.servers"),
     ("CONSUMER_GROUP_ID", "group.id"),
     ("CONSUMER_WORKERS", "workers"),
@@ -27,8 +27,8 @@ const WORDS: [(&str, &str); 4] = [
 
 const OWN: [&str; 4] = ["bootstrap.servers", "client.id", "group.id", "group.instance.id"];
 
-/// Settings of clients and applications: Kafka's names, with `producer.` or `consumer.` before
-/// those that shall hold for one of both only.
+/// Settings for clients and applications, under Kafka's names. Prefix a name with `producer.` or
+/// `consumer.` to apply it to that client only.
 ///
 /// ```
 /// # use seedlog_runtime::Config;
@@ -37,16 +37,16 @@ const OWN: [&str; 4] = ["bootstrap.servers", "client.id", "group.id", "group.ins
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Config {
-    /// Each with the place where it was said.
-    said: Vec<(String, String, String)>,
+    /// The name, value and source of each setting.
+    entries: Vec<(String, String, String)>,
 }
 
-/// What all of that comes to.
+/// The validated settings for each client.
 pub struct Resolved {
     pub bootstrap: Arc<[Endpoint]>,
     pub client_id: Option<Arc<str>>,
     pub group: Option<Arc<str>>,
-    /// Not two processes' (KIP-345).
+    /// The static member ID, which must be unique per process (KIP-345).
     pub instance: Option<Arc<str>>,
     pub producer: ProducerConfig,
     pub consumer: ConsumerConfig,
@@ -60,36 +60,37 @@ impl Config {
         Config::default()
     }
 
-    /// Says it in code. What is wrong with it shows when somebody starts with these settings.
+    /// Sets a value. It is validated when a client or service starts with these settings.
     #[must_use]
     pub fn set(mut self, name: &str, value: &str) -> Self {
-        self.said.push((name.to_owned(), value.to_owned(), "in the program".to_owned()));
+        self.entries.push((name.to_owned(), value.to_owned(), "in the program".to_owned()));
         self
     }
 
-    /// Adds a file as Kafka's clients take it (`client.properties`), or the same names in TOML.
+    /// Adds the settings in a Kafka `client.properties` file, or in TOML with the same names.
     ///
     /// # Errors
-    /// It cannot be read: where, and why.
+    /// Returns an error with the location if the file cannot be read or parsed.
     pub fn file(mut self, path: impl AsRef<Path>) -> Result<Self, String> {
-        self.said.extend(lines(path.as_ref())?);
+        self.entries.extend(lines(path.as_ref())?);
         Ok(self)
     }
 
-    /// Adds what the environment says: `KAFKA_BROKERS`, `KAFKA_PRODUCER_ACKS`,
-    /// `KAFKA_CONSUMER_FETCH_MIN_BYTES`, `KAFKA_SECURITY_PROTOCOL` and so on, and before them the
-    /// file that `KAFKA_CONFIG` names.
+    /// Adds the settings in the file that `KAFKA_CONFIG` names, and then those in variables such as
+    /// `KAFKA_BROKERS`, `KAFKA_PRODUCER_ACKS`, `KAFKA_CONSUMER_FETCH_MIN_BYTES` and
+    /// `KAFKA_SECURITY_PROTOCOL`. An unknown producer or consumer setting is rejected when a client
+    /// starts.
     ///
     /// # Errors
-    /// A variable for a producer or a consumer has no setting's name, or the file cannot be read.
+    /// Returns an error if the file cannot be read.
     pub fn environment(self) -> Result<Self, String> {
         self.environment_of(environment_variables())
     }
 
-    /// Adds what these variables say.
+    /// Like [`Self::environment`], but reads the given variables.
     ///
     /// # Errors
-    /// As [`Self::environment`].
+    /// See [`Self::environment`].
     pub fn environment_of(
         mut self,
         variables: impl IntoIterator<Item = (String, String)>,
@@ -101,24 +102,24 @@ impl Config {
         }
         for (variable, value) in variables {
             let Some(word) = variable.strip_prefix(PREFIX) else { continue };
-            let own = WORDS.iter().find(|(own, _)| *own == word);
+            let own = ALIASES.iter().find(|(own, _)| *own == word);
             let plain = || word.replace('_', ".").to_lowercase();
             let name = own.map_or_else(plain, |(_, name)| (*name).to_owned());
-            // Kafka's own scripts have variables that are no settings, such as KAFKA_OPTS.
+            // Ignore the variables of Kafka's scripts that are not settings, such as KAFKA_OPTS.
             let is_ours = ["producer.", "consumer."].iter().any(|of| name.starts_with(of));
             if is_ours || is_known(&name) {
-                self.said.push((name, value, format!("environment variable {variable}")));
+                self.entries.push((name, value, format!("environment variable {variable}")));
             }
         }
         Ok(self)
     }
 
-    /// Whether somebody has said that.
+    /// Returns whether the setting was given explicitly.
     pub(crate) fn names(&self, name: &str) -> bool {
-        self.said.iter().any(|(said, ..)| said == name)
+        self.entries.iter().any(|(entries, ..)| entries == name)
     }
 
-    /// Puts all of it together.
+    /// Validates the settings and applies them to the defaults.
     pub(crate) fn resolve(&self) -> Result<Resolved, String> {
         let mut resolved = Resolved {
             bootstrap: endpoints("127.0.0.1:9092")?,
@@ -127,30 +128,30 @@ impl Config {
             instance: None,
             producer: ProducerConfig::default(),
             consumer: ConsumerConfig {
-                // Whoever comes new to a topic has all of it to do.
+                // A new group processes the topic from the beginning.
                 auto_offset_reset: OffsetReset::Earliest,
                 ..ConsumerConfig::default()
             },
             app: AppConfig::default(),
             connector: Connector::default(),
         };
-        resolved.rest();
-        let mut of_way = Settings::default();
-        for (name, value, place) in &self.said {
+        resolved.set_reconnect_backoff();
+        let mut security = Settings::default();
+        for (name, value, place) in &self.entries {
             if CLIENT_SECURITY_SETTINGS.contains(&&**name) {
-                of_way.put(name, value, place.clone());
+                security.put(name, value, place.clone());
             } else {
                 resolved.set(name, value).map_err(|why| format!("{place}: {why}"))?;
             }
         }
-        resolved.connector = Connector::of_client(&of_way)?;
+        resolved.connector = Connector::of_client(&security)?;
         resolved.producer.max_block =
             resolved.producer.max_block.min(resolved.producer.delivery_timeout);
         Ok(resolved)
     }
 }
 
-/// The names that need no word before them.
+/// Returns the setting names that need no prefix.
 fn known() -> impl Iterator<Item = &'static str> {
     let lists = [
         ProducerConfig::NAMES,
@@ -167,9 +168,8 @@ fn is_known(name: &str) -> bool {
 }
 
 impl Resolved {
-    /// A service outlives its brokers, and need not ask for them all the time: after a second, and
-    /// then ever more seldom.
-    fn rest(&mut self) {
+    /// Sets a reconnect backoff of 1 to 30 seconds, because a service must outlast long outages.
+    fn set_reconnect_backoff(&mut self) {
         let (base, max) = (Duration::from_secs(1), Duration::from_secs(30));
         (self.producer.reconnect_backoff, self.producer.reconnect_backoff_max) = (base, max);
         (self.consumer.reconnect_backoff, self.consumer.reconnect_backoff_max) = (base, max);
@@ -194,7 +194,7 @@ impl Resolved {
             (None, None) => (known().collect(), name),
         };
         if !names.contains(&bare) {
-            return Err(format!("{name}: unknown; {}", suggestion(bare, &names)));
+            return Err(format!("{name}: unknown setting; {}", suggestion(bare, &names)));
         }
         let is_for = |client: &str| name == bare || name.starts_with(client);
         if is_for("producer.") && ProducerConfig::NAMES.contains(&bare) {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_wins_over_code_and_says_it_in_its_own_words() {
+    fn environment_variables_override_code() {
         let resolved = of(&[
             ("KAFKA_BROKERS", "a:1,b:2"),
             ("KAFKA_CONSUMER_FETCH_MAX_BYTES", "1000"),
@@ -250,8 +250,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place() {
-        let wrong = |variables: &[(&str, &str)]| of(variables).err().expect("it is wrong");
+    fn errors_name_the_source_of_the_setting() {
+        let wrong = |variables: &[(&str, &str)]| of(variables).err().expect("the input is invalid");
         let why = wrong(&[("KAFKA_PRODUCER_AKCS", "1")]);
         assert!(why.starts_with("environment variable KAFKA_PRODUCER_AKCS: "), "{why}");
         assert!(why.ends_with("did you mean \"acks\"?"), "{why}");
@@ -260,7 +260,7 @@ mod tests {
             why.starts_with("environment variable KAFKA_WORKERS: workers = \"many\": "),
             "{why}"
         );
-        let why = Config::new().set("linger", "0").resolve().err().expect("it is wrong");
-        assert!(why.starts_with("in the program: linger: unknown; "), "{why}");
+        let why = Config::new().set("linger", "0").resolve().err().expect("the input is invalid");
+        assert!(why.starts_with("in the program: linger: unknown setting; "), "{why}");
     }
 }

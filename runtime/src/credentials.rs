@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use seedlog::access::ScramMechanism;
 
-/// A way to prove who one is, and that this project speaks.
+/// A supported SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
     Plain,
@@ -26,7 +26,7 @@ impl Mechanism {
         }
     }
 
-    /// The class that Kafka's settings name.
+    /// Returns the class name of the JAAS login module.
     pub fn module(self) -> &'static str {
         match self {
             Mechanism::Plain => "org.apache.kafka.common.security.plain.PlainLoginModule",
@@ -37,7 +37,7 @@ impl Mechanism {
     pub fn read(name: &str) -> Result<Mechanism, String> {
         let found = Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name.trim());
         let all = Mechanism::ALL.map(Mechanism::name).join(", ");
-        found.ok_or_else(|| format!("{name} is not spoken here: say one of {all}"))
+        found.ok_or_else(|| format!("SASL mechanism {name} is not supported; use one of {all}"))
     }
 }
 
@@ -45,16 +45,16 @@ impl Mechanism {
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Jaas(BTreeMap<String, String>);
 
-/// Before the name of a user that a listener knows: `user_ann="her password"`.
+/// The prefix of an option that defines a user: `user_ann="password"`.
 const USER: &str = "user_";
 
 impl Jaas {
-    /// Reads what is given for a mechanism. What is wrong with it is said without its values.
+    /// Parses the JAAS configuration of a mechanism. Errors never include option values.
     pub fn read(text: &str, mechanism: Mechanism) -> Result<Jaas, String> {
         let module = mechanism.module();
         let expected = || format!("expected {module} required username=\"..\" password=\"..\";");
-        let mut words = Words(text);
-        let (given, flag) = (words.next(), words.next());
+        let mut tokens = Tokens(text);
+        let (given, flag) = (tokens.next(), tokens.next());
         let flags = ["required", "requisite", "sufficient", "optional"];
         let is_flag = |flag: String| flags.contains(&&*flag.to_lowercase());
         if given.as_deref() != Some(module) || !flag.is_some_and(is_flag) {
@@ -62,24 +62,24 @@ impl Jaas {
         }
         let mut options = BTreeMap::new();
         loop {
-            match (words.next().as_deref(), words.next().as_deref()) {
+            match (tokens.next().as_deref(), tokens.next().as_deref()) {
                 (Some(";"), None) => return Ok(Jaas(options)),
                 (Some(name), Some("=")) => {
-                    let value = words.next().filter(|value| value != ";");
+                    let value = tokens.next().filter(|value| value != ";");
                     let value = value.ok_or_else(|| format!("{name} has no value"))?;
                     options.insert(name.to_owned(), value);
                 }
-                _ => return Err(format!("{}, with a semicolon at its end", expected())),
+                _ => return Err(format!("{}, ending with a semicolon", expected())),
             }
         }
     }
 
-    /// Who this process is elsewhere, and by which password.
+    /// Returns the user name and password with which this process authenticates.
     pub fn own(&self) -> Option<(&str, &str)> {
         Some((self.0.get("username")?, self.0.get("password")?))
     }
 
-    /// The password of a user who comes here.
+    /// Returns the password of a user who connects to this listener.
     pub fn password(&self, user: &str) -> Option<&str> {
         self.0.get(&format!("{USER}{user}")).map(String::as_str)
     }
@@ -89,10 +89,10 @@ impl Jaas {
     }
 }
 
-/// Words, signs, and what stands between quotes.
-struct Words<'a>(&'a str);
+/// Splits a JAAS configuration into words, punctuation and quoted strings.
+struct Tokens<'a>(&'a str);
 
-impl Iterator for Words<'_> {
+impl Iterator for Tokens<'_> {
     type Item = String;
 
     fn next(&mut self) -> Option<String> {
@@ -116,7 +116,7 @@ impl Iterator for Words<'_> {
                 _ => word.push(letter),
             }
         }
-        // Without its second quote it is no word, and nothing is behind it.
+        // An unterminated quote ends the input.
         self.0 = "";
         None
     }
@@ -129,7 +129,7 @@ mod tests {
     const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
     #[test]
-    fn names_and_passwords_are_read_as_kafka_reads_them() {
+    fn names_and_passwords_parse_as_in_kafka() {
         let text = format!(
             "{PLAIN} required\n  username=\"broker\" password='a \"b\"'\n user_ann = \"x\\\"=;\";"
         );
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_said_without_a_password() {
+    fn errors_do_not_contain_passwords() {
         for rest in [
             "",
             " required",
@@ -150,10 +150,10 @@ mod tests {
             " required \"secret\";",
         ] {
             let wrong = Jaas::read(&format!("{PLAIN}{rest}"), Mechanism::Plain);
-            let wrong = wrong.err().expect("it is wrong");
+            let wrong = wrong.err().expect("the input is invalid");
             assert!(!wrong.contains("secret"), "{wrong}");
         }
         let other = Jaas::read("a.ScramLoginModule required;", Mechanism::Plain);
-        assert!(other.err().expect("it is of another mechanism").contains(PLAIN));
+        assert!(other.err().expect("the module belongs to another mechanism").contains(PLAIN));
     }
 }

@@ -1,5 +1,4 @@
-//! Pages for programs that look after a node: whether it lives (`/healthz`), whether it serves
-//! (`/readyz`), and what it counts (`/metrics`).
+//! HTTP endpoints for monitoring: `/healthz` (liveness), `/readyz` (readiness) and `/metrics`.
 
 use std::future::IntoFuture;
 use std::time::Duration;
@@ -17,14 +16,14 @@ use crate::mailbox::{Handle, Mail};
 use crate::signal::shutdown_signal;
 use crate::socket;
 
-/// A node that is silent for longer is stuck.
+/// A node that takes longer than this to respond is considered stuck.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// For callers who wait for an answer when a server has to end.
+/// How long shutdown waits for requests in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
-/// OpenMetrics, which Prometheus reads.
-const KIND: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// The content type of OpenMetrics, which Prometheus reads.
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Opens the port of the pages, if there shall be any.
+/// Binds the HTTP address, if there is one.
 pub async fn bind(at: Option<&Endpoint>) -> Result<Option<TcpListener>, String> {
     match at {
         Some(at) => socket::bind(at).await.map(Some),
@@ -32,17 +31,16 @@ pub async fn bind(at: Option<&Endpoint>) -> Result<Option<TcpListener>, String> 
     }
 }
 
-/// Serves the pages of a node as long as this runs.
+/// Serves the endpoints of a node until the future is dropped.
 pub async fn serve(listener: TcpListener, node: Handle) {
-    // It goes on over whatever is wrong with a connection.
+    // The server handles connection errors itself.
     let _ = axum::serve(listener, pages(node)).await;
 }
 
-/// Serves pages there until the process is told to end (SIGTERM, Ctrl-C), and until whoever has
-/// asked has an answer.
+/// Serves `pages` on `at` until SIGTERM or Ctrl-C, then waits for the requests in progress.
 ///
 /// # Errors
-/// Nobody can listen there.
+/// Returns an error if the address cannot be bound.
 pub async fn serve_until_shutdown(at: &str, pages: Router) -> Result<(), String> {
     let wrong = |error: std::io::Error| format!("{at}: {error}");
     let listener = TcpListener::bind(at).await.map_err(wrong)?;
@@ -57,12 +55,12 @@ pub async fn serve_until_shutdown(at: &str, pages: Router) -> Result<(), String>
         signal = shutdown_signal() => signal?,
     }
     drop(stop);
-    // A caller who goes on listening does not keep the process.
+    // A long-lived request must not prevent the exit.
     let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, server).await;
     Ok(())
 }
 
-/// The pages of a node, or of whoever else answers such mail.
+/// Returns the monitoring routes for a node, or for any task that handles the same mail.
 pub fn pages(node: Handle) -> Router {
     Router::new()
         .route("/healthz", get(health))
@@ -71,31 +69,31 @@ pub fn pages(node: Handle) -> Router {
         .with_state(node)
 }
 
-/// Whether what serves pages there says that it lives.
+/// Returns whether `/healthz` at this address responds with 200.
 pub async fn is_healthy(at: &Endpoint) -> bool {
     const OK: &[u8] = b"HTTP/1.1 200 ";
     let ask = async {
         let mut stream = TcpStream::connect((&*at.host, at.port)).await?;
-        let question = format!("GET /healthz HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\n\r\n");
-        stream.write_all(question.as_bytes()).await?;
-        let mut answer = [0; OK.len()];
-        stream.read_exact(&mut answer).await?;
-        Ok::<bool, std::io::Error>(answer == OK)
+        let request = format!("GET /healthz HTTP/1.1\r\nHost: {at}\r\nConnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await?;
+        let mut response = [0; OK.len()];
+        stream.read_exact(&mut response).await?;
+        Ok::<bool, std::io::Error>(response == OK)
     };
-    // The page itself waits that long for an answer.
+    // The endpoint itself can wait `RESPONSE_TIMEOUT` for the node.
     matches!(tokio::time::timeout(RESPONSE_TIMEOUT * 2, ask).await, Ok(Ok(true)))
 }
 
-pub async fn ask<T>(node: &Handle, question: impl FnOnce(oneshot::Sender<T>) -> Mail) -> Option<T> {
-    let (ask, answer) = oneshot::channel();
-    node.mail.send(question(ask)).ok()?;
-    tokio::time::timeout(RESPONSE_TIMEOUT, answer).await.ok()?.ok()
+pub async fn ask<T>(node: &Handle, request: impl FnOnce(oneshot::Sender<T>) -> Mail) -> Option<T> {
+    let (ask, response) = oneshot::channel();
+    node.mail.send(request(ask)).ok()?;
+    tokio::time::timeout(RESPONSE_TIMEOUT, response).await.ok()?.ok()
 }
 
 async fn health(State(node): State<Handle>) -> (StatusCode, &'static str) {
     match ask(&node, Mail::Inspect).await {
         Some(_) => (StatusCode::OK, "ok\n"),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not answer\n"),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is not responding\n"),
     }
 }
 
@@ -103,7 +101,7 @@ async fn readiness(State(node): State<Handle>) -> (StatusCode, String) {
     match ask(&node, Mail::Inspect).await {
         Some((true, text)) => (StatusCode::OK, text + "\n"),
         Some((false, text)) => (StatusCode::SERVICE_UNAVAILABLE, text + "\n"),
-        None => (StatusCode::SERVICE_UNAVAILABLE, "the node does not answer\n".to_owned()),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is not responding\n".to_owned()),
     }
 }
 
@@ -111,5 +109,5 @@ async fn metrics(
     State(node): State<Handle>,
 ) -> Result<([(HeaderName, &'static str); 1], String), StatusCode> {
     let metrics = ask(&node, Mail::Measure).await.ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
-    Ok(([(header::CONTENT_TYPE, KIND)], metrics.page()))
+    Ok(([(header::CONTENT_TYPE, OPENMETRICS)], metrics.page()))
 }

@@ -1,4 +1,8 @@
-//! The core on real sockets and files.
+//! Runs the seedlog core on real sockets and files.
+//!
+//! - [`Service`] runs a processor against a Kafka cluster.
+//! - [`Producer`], [`Consumer`] and [`Topics`] are async clients, configured with a [`Config`].
+//! - [`Brokers`] starts an in-memory cluster for tests.
 //!
 //! # Features
 //!

@@ -1,4 +1,4 @@
-//! The log on stderr: what the process complains of, and what its nodes do if that is asked for.
+//! The log on stderr: warnings, and at higher levels, the events of the nodes.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug, Display};
@@ -13,10 +13,10 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// The environment's word for `--log`.
+/// The environment variable equivalent to `--log`.
 pub const VARIABLE: &str = "SEEDLOG_LOG";
 
-/// What is said, and how.
+/// The format and level of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Log {
     json: bool,
@@ -43,7 +43,8 @@ impl FromStr for Log {
                 "debug" => log.level = Level::DEBUG,
                 _ => {
                     return Err(format!(
-                        "{word:?}: expected text or json, and warn, info or debug behind a comma"
+                        "{word:?}: expected text or json, or a level (warn, info or debug), such \
+                         as json,info"
                     ));
                 }
             }
@@ -62,21 +63,21 @@ impl Display for Log {
 static OPENED: OnceLock<Log> = OnceLock::new();
 static NODE: OnceLock<String> = OnceLock::new();
 
-/// Takes complaints as long as a line is typed on the terminal that shows them.
-static ABOVE_THE_LINE: OnceLock<mpsc::Sender<String>> = OnceLock::new();
+/// Receives log lines while the interactive prompt is active.
+static PROMPT_PRINTER: OnceLock<mpsc::Sender<String>> = OnceLock::new();
 
-/// Says everything that way from now on: as the command line says, or else the environment.
+/// Initializes logging from `--log`, or else from the environment.
 pub fn open(given: Option<Log>) -> Result<(), String> {
     let is_first = open_as(given)?;
-    assert!(is_first, "a process opens its log once");
+    assert!(is_first, "logging should be initialized only once");
     Ok(())
 }
 
-/// Writes what this crate has to say on stderr, as `SEEDLOG_LOG` says (`json,info`), unless the
-/// program has a `tracing` subscriber already.
+/// Logs to stderr in the format and level of `SEEDLOG_LOG`, such as `json,info`. Does nothing if
+/// the program already has a `tracing` subscriber.
 ///
 /// # Errors
-/// `SEEDLOG_LOG` says nothing that is known.
+/// Returns an error if `SEEDLOG_LOG` is invalid.
 pub fn open_once() -> Result<(), String> {
     open_as(None).map(drop)
 }
@@ -97,13 +98,13 @@ fn open_as(given: Option<Log>) -> Result<bool, String> {
     Ok(opened.is_ok())
 }
 
-/// What was asked for, for processes that this one starts.
+/// Returns the active configuration, to pass to child processes.
 pub fn opened() -> Log {
     OPENED.get().copied().unwrap_or_default()
 }
 
-/// Says from now on that all is said by that node, which has the process to itself.
-pub fn speak_as(node: String) {
+/// Attributes all later warnings to this node. Only for a process that runs a single node.
+pub fn set_node_name(node: String) {
     let _ = NODE.set(node);
 }
 
@@ -111,38 +112,37 @@ pub fn warn(what: impl Display) {
     tracing::warn!(node = NODE.get().map(String::as_str), "{what}");
 }
 
-/// Writes a line, with its end, to stderr.
+/// Writes a line, including its newline, to stderr.
 fn write_line(line: &[u8]) {
-    let above = ABOVE_THE_LINE.get();
+    let above = PROMPT_PRINTER.get();
     let line = String::from_utf8_lossy(line);
     if above.is_none_or(|printer| printer.send(line.to_string()).is_err()) {
-        // Nobody reads what is wrong: there is nobody to tell.
+        // There is nowhere to report a failure to write to stderr.
         let _ = io::stderr().write_all(line.as_bytes());
     }
 }
 
-/// Gives complaints to `print` from now on, if they would go to a terminal. It may wait until the
-/// line is touched, and has a thread for that: nobody who complains may wait.
+/// Sends later log lines to `print` if stderr is a terminal. `print` runs on its own thread,
+/// because it can block until the next key press and logging must not block.
 pub fn warn_above_prompt(mut print: impl FnMut(String) -> bool + Send + 'static) {
     if !io::stderr().is_terminal() {
         return;
     }
     let (sender, lines) = mpsc::channel();
     std::thread::spawn(move || while lines.recv().is_ok_and(&mut print) {});
-    let _ = ABOVE_THE_LINE.set(sender);
+    let _ = PROMPT_PRINTER.set(sender);
 }
 
-/// Names a setting of Kafka's that is taken and does nothing here: once, and with the place where
-/// it was given if that helps.
+/// Warns once that a Kafka setting is accepted but ignored. `place` is where it was set.
 pub fn warn_no_effect(name: &str, place: Option<&str>) {
     static NAMED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if NAMED.lock().expect("no panic while held").insert(name.to_owned()) {
+    if NAMED.lock().expect("the lock should not be poisoned").insert(name.to_owned()) {
         let place = place.map(|place| format!("{place}: ")).unwrap_or_default();
-        warn(format_args!("{place}{name} is taken, and has no effect here"));
+        warn(format_args!("{place}{name} is accepted but has no effect in seedlog"));
     }
 }
 
-/// Says what a node has done. What happens with every record is for those who debug.
+/// Logs an event of a node. Rare events use the info level, and per-record events use debug.
 pub fn note(node: &str, event: &Event) {
     let is_rare = matches!(
         event,
@@ -172,7 +172,7 @@ pub fn note(node: &str, event: &Event) {
     }
 }
 
-/// Takes a line at a time.
+/// A writer that expects one complete line per call.
 struct Stderr;
 
 impl Write for Stderr {
@@ -186,7 +186,7 @@ impl Write for Stderr {
     }
 }
 
-/// Lines for people, who know which cluster they have started.
+/// The text format: the message, without a timestamp or level.
 struct Text;
 
 impl<S, N> FormatEvent<S, N> for Text
@@ -200,9 +200,9 @@ where
         mut writer: Writer<'_>,
         event: &tracing::Event<'_>,
     ) -> fmt::Result {
-        let mut said = Said::default();
-        event.record(&mut said);
-        let Said { node, message } = said;
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        let Fields { node, message } = fields;
         if *event.metadata().level() == Level::WARN {
             writeln!(writer, "seedlog: {message}")
         } else {
@@ -212,12 +212,12 @@ where
 }
 
 #[derive(Default)]
-struct Said {
+struct Fields {
     node: String,
     message: String,
 }
 
-impl Visit for Said {
+impl Visit for Fields {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() == "node" {
             value.clone_into(&mut self.node);
@@ -236,18 +236,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_is_passed_on_as_it_was_understood() {
+    fn log_options_round_trip() {
         for (text, log) in [
             ("json", "json,warn"),
             ("text", "text,warn"),
             ("debug", "text,debug"),
             ("json, info", "json,info"),
         ] {
-            let log_of = |text: &str| text.parse::<Log>().expect("it is right");
+            let log_of = |text: &str| text.parse::<Log>().expect("the input is valid");
             assert_eq!(log_of(text).to_string(), log);
             assert_eq!(log_of(log), log_of(text));
         }
-        let wrong = "jsn".parse::<Log>().expect_err("it is wrong");
+        let wrong = "jsn".parse::<Log>().expect_err("the input is invalid");
         assert!(wrong.starts_with("\"jsn\": expected text or json"), "{wrong}");
     }
 }

@@ -13,18 +13,18 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::metrics::Metrics;
 
-/// What arrives in a node's mailbox.
+/// A message to a node's driver.
 pub enum Mail {
     Input(Input),
-    /// A connection from outside, under a new inbound id.
+    /// A new inbound connection.
     Accepted(ConnId, Peer),
-    /// Asks for the line that `status` shows, and whether the node serves.
+    /// Requests whether the node is serving, and its status line.
     Inspect(oneshot::Sender<(bool, String)>),
-    /// Asks for what the node counts.
+    /// Requests the node's metrics.
     Measure(oneshot::Sender<Metrics>),
-    /// Asks what the node knows of a user's password.
+    /// Requests a user's SCRAM credential.
     Credential(String, ScramMechanism, oneshot::Sender<Option<ScramCredential>>),
-    /// Stops at once, as a crash would.
+    /// Stops the node immediately, like a crash.
     Stop,
 }
 
@@ -32,15 +32,15 @@ pub type Mailbox = mpsc::UnboundedSender<Mail>;
 
 /// The other end of a connection.
 pub enum Peer {
-    /// A node of this process, and the connection as it knows it.
+    /// A node in this process, and its ID for the connection.
     Node(Mailbox, ConnId),
-    /// Whoever asks on a socket: takes answers, and none where a request has none.
+    /// An inbound socket. It receives responses, or `None` for a request that has no response.
     Accepted(mpsc::UnboundedSender<(CorrelationId, Option<Arc<Response>>)>),
-    /// A node on a socket: takes requests.
+    /// An outbound socket. It receives requests.
     Dialled(mpsc::UnboundedSender<(CorrelationId, Arc<Request>)>),
 }
 
-/// How a node in this process is reached.
+/// A handle for sending mail to a node in this process.
 #[derive(Clone)]
 pub struct Handle {
     pub mail: Mailbox,
@@ -52,7 +52,7 @@ impl Handle {
         Handle { mail, conns: Arc::new(AtomicU64::new(0)) }
     }
 
-    /// A new inbound connection of that node.
+    /// Registers a new inbound connection with the node.
     pub fn accept(&self, peer: Peer) -> ConnId {
         let conn = ConnId::inbound(self.conns.fetch_add(1, Ordering::Relaxed));
         // A node that stopped meanwhile drops the peer, which closes it.
@@ -60,19 +60,19 @@ impl Handle {
         conn
     }
 
-    /// What that node knows of a user's password.
+    /// Looks up a user's SCRAM credential.
     pub async fn credential(
         &self,
         user: &str,
         mechanism: ScramMechanism,
     ) -> Option<ScramCredential> {
-        let (ask, answer) = oneshot::channel();
-        self.mail.send(Mail::Credential(user.to_owned(), mechanism, ask)).ok()?;
-        answer.await.ok()?
+        let (sender, reply) = oneshot::channel();
+        self.mail.send(Mail::Credential(user.to_owned(), mechanism, sender)).ok()?;
+        reply.await.ok()?
     }
 }
 
-/// Both clocks of this process.
+/// The monotonic clock and the wall clock of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock(std::time::Instant);
 
@@ -84,7 +84,7 @@ impl Clock {
     pub fn now(self) -> Now {
         let nanos = u64::try_from(self.0.elapsed().as_nanos()).expect("585 years");
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let wall = Timestamp(i64::try_from(wall.as_millis()).expect("far from now"));
+        let wall = Timestamp(i64::try_from(wall.as_millis()).expect("the time should fit in i64"));
         Now { mono: Instant::from_nanos(nanos), wall }
     }
 

@@ -1,4 +1,4 @@
-//! The command `seedlog`.
+//! The `seedlog` command.
 
 use std::process::ExitCode;
 

@@ -1,5 +1,4 @@
-//! What a node counts, in the text that Prometheus reads. The names are those that Kafka's own
-//! metrics have there.
+//! Metrics in the Prometheus text format. The names match those of Kafka's exported metrics.
 
 use std::collections::BTreeMap;
 
@@ -16,22 +15,20 @@ use seedlog::log::Log;
 
 type Labels = Vec<(&'static str, String)>;
 
-/// What is told of each log: name, meaning and number.
-type OfLog = (&'static str, &'static str, fn(&Log) -> i64);
+/// A per-log metric: its name, its help text, and a function that returns its value.
+type LogMetric = (&'static str, &'static str, fn(&Log) -> i64);
 
-const LOGS: [OfLog; 3] = [
-    ("kafka_log_log_logstartoffset", "The first offset of the partition", |log| {
+const LOGS: [LogMetric; 3] = [
+    ("kafka_log_log_logstartoffset", "Log start offset of the partition", |log| {
         log.start_offset().0
     }),
-    ("kafka_log_log_logendoffset", "The offset of the partition's next record", |log| {
-        log.end_offset().0
-    }),
-    ("kafka_log_log_size", "Bytes of the partition here", |log| {
+    ("kafka_log_log_logendoffset", "Log end offset of the partition", |log| log.end_offset().0),
+    ("kafka_log_log_size", "Size of the partition on this broker, in bytes", |log| {
         i64::try_from(log.size()).unwrap_or(i64::MAX)
     }),
 ];
 
-/// All numbers of one name.
+/// All samples of one metric.
 #[derive(Debug)]
 struct Family {
     name: &'static str,
@@ -40,25 +37,25 @@ struct Family {
     samples: Vec<(Labels, u64)>,
 }
 
-/// A topic's name, and a partition of it.
+/// A topic name and a partition index.
 type TopicPartition = (String, i32);
 
-/// The numbers of a node, family by family, and its histograms.
+/// A snapshot of a node's metric families and histograms.
 #[derive(Debug, Default)]
 pub struct Metrics(Vec<Family>, Vec<(&'static str, &'static str, Histogram)>);
 
 impl Metrics {
     fn gauge(&mut self, name: &'static str, help: &'static str, value: usize) {
-        let samples = vec![(Vec::new(), u64::try_from(value).expect("it fits"))];
+        let samples = vec![(Vec::new(), u64::try_from(value).expect("a count should fit in u64"))];
         self.0.push(Family { name, help, is_counter: false, samples });
     }
 
-    /// What has been counted since the start.
+    /// Adds a counter.
     pub fn count(&mut self, name: &'static str, help: &'static str, value: u64) {
         self.0.push(Family { name, help, is_counter: true, samples: vec![(Vec::new(), value)] });
     }
 
-    /// A number of each partition.
+    /// Adds a gauge with one sample per partition.
     pub fn of_partitions(
         &mut self,
         name: &'static str,
@@ -72,7 +69,7 @@ impl Metrics {
         self.0.push(Family { name, help, is_counter: false, samples });
     }
 
-    /// Adds what another node counts: the sum of what both have.
+    /// Merges another node's metrics, summing the samples that both have.
     pub fn absorb(&mut self, other: Metrics) {
         for family in other.0 {
             let Some(own) = self.0.iter_mut().find(|own| own.name == family.name) else {
@@ -88,23 +85,22 @@ impl Metrics {
         }
     }
 
-    /// Adds a histogram, which counts by itself.
+    /// Adds a histogram.
     pub fn observe(&mut self, name: &'static str, help: &'static str, times: Histogram) {
         self.1.push((name, help, times));
     }
 
-    /// What the node's connections have seen: how many there are, and how many requests of each API
-    /// came over them.
+    /// Adds the number of connections, and the number of requests by API.
     pub fn add_traffic(&mut self, connections: usize, requests: &BTreeMap<&'static str, u64>) {
         self.gauge(
             "kafka_server_socketservermetrics_connection_count",
-            "Connections that are open",
+            "Open connections",
             connections,
         );
         let count = |(api, count): (&&str, &u64)| (vec![("request", (*api).to_owned())], *count);
         self.0.push(Family {
             name: "kafka_network_requestmetrics_requests",
-            help: "Requests since the start",
+            help: "Requests received",
             is_counter: true,
             samples: requests.iter().map(count).collect(),
         });
@@ -127,7 +123,7 @@ impl Metrics {
         );
         metrics.gauge(
             "kafka_server_replicamanager_underreplicatedpartitions",
-            "Partitions led here with a replica that is not in sync",
+            "Partitions led by this broker that are under-replicated",
             behind.count(),
         );
         for (name, help, number) in LOGS {
@@ -148,19 +144,15 @@ impl Metrics {
         for (name, help, value) in [
             (
                 "kafka_controller_kafkacontroller_activecontrollercount",
-                "1 on the controller that decides",
+                "1 if this is the active controller",
                 usize::from(controller.is_active()),
             ),
             (
                 "kafka_controller_kafkacontroller_activebrokercount",
-                "Brokers that serve",
+                "Unfenced brokers",
                 image.brokers.len() - fenced,
             ),
-            (
-                "kafka_controller_kafkacontroller_fencedbrokercount",
-                "Brokers that are registered and do not serve",
-                fenced,
-            ),
+            ("kafka_controller_kafkacontroller_fencedbrokercount", "Fenced brokers", fenced),
             ("kafka_controller_kafkacontroller_globaltopiccount", "Topics", image.topics.len()),
             (
                 "kafka_controller_kafkacontroller_globalpartitioncount",
@@ -178,7 +170,7 @@ impl Metrics {
         metrics
     }
 
-    /// The page that Prometheus asks for.
+    /// Renders the body of `/metrics`.
     pub fn page(mut self) -> String {
         let mut registry = Registry::default();
         for (name, help, times) in std::mem::take(&mut self.1) {
@@ -186,7 +178,7 @@ impl Metrics {
         }
         registry.register_collector(Box::new(self));
         let mut page = String::new();
-        text::encode(&mut page, &registry).expect("text grows");
+        text::encode(&mut page, &registry).expect("writing to a String cannot fail");
         page
     }
 }

@@ -1,4 +1,4 @@
-//! Drives one machine: a mailbox, a timer, and the effects of each step carried out in their order.
+//! Drives one state machine: feeds it mail and timer events, and executes its effects in order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -20,39 +20,39 @@ use crate::recorder::Recorder;
 use crate::socket::{self, ConnectionContext};
 use crate::store;
 
-/// Where a node's connections lead.
+/// The transport for a node's outbound connections.
 #[derive(Clone)]
 pub enum Network {
-    /// To the nodes of this process, by where they listen.
+    /// In-memory channels to the nodes of this process, by address.
     Process(Arc<Mutex<BTreeMap<Endpoint, Handle>>>),
-    /// To sockets.
+    /// TCP sockets.
     Sockets(Arc<ConnectionContext>),
 }
 
-/// What others may see of a machine.
+/// Functions that inspect a state machine.
 pub struct View<M> {
-    /// As the log calls it.
+    /// The node's name in the log.
     pub name: String,
-    /// Whether it serves, and what `status` shows.
+    /// Returns whether the node is serving, and its status line.
     pub status: fn(&M) -> (bool, String),
     pub metrics: fn(&M) -> Metrics,
     pub credential: fn(&M, &str, ScramMechanism) -> Option<ScramCredential>,
 }
 
-/// Everything around a machine.
+/// The driver of a state machine, with its disk, network and clock.
 pub struct Node<M> {
     pub mail: Mailbox,
     pub disk: Disk,
     pub network: Network,
     pub clock: Clock,
     pub view: View<M>,
-    /// Takes the outcomes of calls.
+    /// Receives the outcomes of calls.
     pub returns: mpsc::UnboundedSender<(CallId, Outcome)>,
     pub recorder: Recorder,
     peers: BTreeMap<ConnId, Peer>,
     local: VecDeque<Input>,
     halted: bool,
-    /// How many came, by API.
+    /// The number of requests received, by API.
     requests: BTreeMap<&'static str, u64>,
 }
 
@@ -80,7 +80,7 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// Runs until the machine halts or the node is stopped; gives both disk and machine back.
+    /// Runs until the machine halts or the node is stopped. Returns the disk and the machine.
     pub async fn run(
         mut self,
         start: impl FnOnce(Now, &mut Effects) -> M,
@@ -111,24 +111,24 @@ impl<M: Machine> Node<M> {
             let wake = tokio::time::sleep_until(self.clock.at(deadline.unwrap_or(Instant::FAR)));
             tokio::select! {
                 mail = inbox.recv() => match mail {
-                    // What was sent on a connection before its end was known is not taken.
+                    // Drop input from a connection that has already been closed.
                     Some(Mail::Input(Input::Request { from, .. } | Input::Identified { from, .. }))
                         if !self.peers.contains_key(&from) => {}
                     Some(Mail::Input(input)) => self.local.push_back(input),
-                    Some(Mail::Accepted(_, peer)) if !machine.listens() => hang_up(peer),
+                    Some(Mail::Accepted(_, peer)) if !machine.listens() => disconnect(peer),
                     Some(Mail::Accepted(conn, peer)) => {
                         self.peers.insert(conn, peer);
                     }
-                    Some(Mail::Inspect(answer)) => {
-                        let _ = answer.send((self.view.status)(&machine));
+                    Some(Mail::Inspect(reply)) => {
+                        let _ = reply.send((self.view.status)(&machine));
                     }
-                    Some(Mail::Measure(answer)) => {
+                    Some(Mail::Measure(reply)) => {
                         let mut metrics = (self.view.metrics)(&machine);
                         metrics.add_traffic(self.peers.len(), &self.requests);
-                        let _ = answer.send(metrics);
+                        let _ = reply.send(metrics);
                     }
-                    Some(Mail::Credential(user, mechanism, answer)) => {
-                        let _ = answer.send((self.view.credential)(&machine, &user, mechanism));
+                    Some(Mail::Credential(user, mechanism, reply)) => {
+                        let _ = reply.send((self.view.credential)(&machine, &user, mechanism));
                     }
                     Some(Mail::Stop) | None => break,
                 },
@@ -136,7 +136,7 @@ impl<M: Machine> Node<M> {
             }
         }
         for (_, peer) in std::mem::take(&mut self.peers) {
-            hang_up(peer);
+            disconnect(peer);
         }
         (self.disk, machine)
     }
@@ -150,13 +150,13 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the disk took all others")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the disk handles all other effects")]
     fn carry_out_elsewhere(&mut self, effect: Effect) {
         match effect {
             Effect::Connect { conn, to } => self.connect(conn, to),
             Effect::Close { conn } => {
                 if let Some(peer) = self.peers.remove(&conn) {
-                    hang_up(peer);
+                    disconnect(peer);
                 }
             }
             Effect::Send { conn, correlation, request } => {
@@ -176,8 +176,8 @@ impl<M: Machine> Node<M> {
                 self.respond(to, correlation, response)
             }
             Effect::Served { to, correlation } => {
-                if let Some(Peer::Accepted(answers)) = self.peers.get(&to) {
-                    let _ = answers.send((correlation, None));
+                if let Some(Peer::Accepted(responses)) = self.peers.get(&to) {
+                    let _ = responses.send((correlation, None));
                 }
             }
             Effect::Return { call, outcome } => {
@@ -185,20 +185,21 @@ impl<M: Machine> Node<M> {
             }
             Effect::Note(Event::SettingWithoutEffect { name }) => log::warn_no_effect(&name, None),
             Effect::Note(Event::Damaged { what }) => warn(format_args!(
-                "{}: its {what} is damaged, and others may rely on what it held: put its directory \
-                 back from a copy, or begin with a new one for the whole cluster",
+                "{}: the {what} is corrupt, and other nodes may depend on its contents; restore \
+                 this node's data directory from a backup, or recreate the whole cluster",
                 self.view.name
             )),
             Effect::Note(event) => log::note(&self.view.name, &event),
             Effect::Halt => self.halted = true,
-            other => panic!("the disk has carried out {other:?}"),
+            other => panic!("the disk should have handled {other:?}"),
         }
     }
 
     fn connect(&mut self, conn: ConnId, to: Endpoint) {
         match &self.network {
             Network::Process(nodes) => {
-                let target = nodes.lock().expect("no panic while held").get(&to).cloned();
+                let target =
+                    nodes.lock().expect("the lock should not be poisoned").get(&to).cloned();
                 let Some(target) = target else {
                     self.local.push_back(Input::Closed { conn });
                     return;
@@ -230,14 +231,14 @@ impl<M: Machine> Node<M> {
                 let input = Input::Response { conn: *conn, correlation, response };
                 let _ = mail.send(Mail::Input(input));
             }
-            Some(Peer::Accepted(answers)) => {
-                let _ = answers.send((correlation, Some(response)));
+            Some(Peer::Accepted(responses)) => {
+                let _ = responses.send((correlation, Some(response)));
             }
             Some(Peer::Dialled(_)) | None => {}
         }
     }
 
-    /// Puts stored batches in the place of their names.
+    /// Replaces references to stored batches in a fetch response with their bytes.
     fn resolve(&self, mut response: Arc<Response>) -> Arc<Response> {
         let stored = |records: &Records| matches!(records, Records::Stored(_));
         let Response::Fetch(fetch) = &*response else { return response };
@@ -254,8 +255,9 @@ impl<M: Machine> Node<M> {
     }
 }
 
-/// Tells the other end; sockets learn it when their channel is dropped.
-fn hang_up(peer: Peer) {
+/// Closes a connection. An in-process peer gets a message, and a socket task sees its channel
+/// close.
+fn disconnect(peer: Peer) {
     if let Peer::Node(mail, conn) = peer {
         let _ = mail.send(Mail::Input(Input::Closed { conn }));
     }

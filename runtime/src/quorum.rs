@@ -1,9 +1,9 @@
-//! Whether the controllers are those that know what a broker keeps.
+//! Protects a broker's data from controllers that have lost theirs.
 //!
-//! A broker removes the logs of which its controllers know nothing. If one is started over another
-//! directory than before, that would be all of them. So each controller's directory has an id, and
-//! a broker remembers them. Of several controllers, one may lose its directory: the others tell it
-//! what it has missed.
+//! A broker deletes the logs that are not in the cluster metadata. If a controller starts with an
+//! empty or wrong directory, that would be all logs. So each controller directory has an ID, and
+//! brokers remember these IDs. A minority of controllers may lose their directories, because they
+//! catch up from the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -16,21 +16,21 @@ use seedlog::ids::{Endpoint, NodeId};
 use crate::disk::save;
 use crate::entropy::random_bytes;
 
-/// What the controllers' directories were when a broker last spoke with them.
-pub struct Known {
+/// The controller directory IDs that a broker has seen.
+pub struct ControllerDirectories {
     voters: Vec<(Endpoint, NodeId)>,
     file: PathBuf,
-    met: Mutex<Met>,
+    seen: Mutex<Seen>,
 }
 
 #[derive(Default)]
-struct Met {
+struct Seen {
     directories: BTreeMap<NodeId, String>,
-    /// The controllers that had theirs still, since this process has started.
+    /// The controllers whose directory ID has been confirmed since this process started.
     same: BTreeSet<NodeId>,
 }
 
-/// The id of a controller's directory, which has one from its first start on.
+/// Returns the ID of a controller's directory, creating it on the first start.
 pub fn directory_id(data: &Path) -> Result<String, String> {
     let file = data.join("directory-id");
     let failed = |error| format!("{}: {error}", file.display());
@@ -45,9 +45,9 @@ pub fn directory_id(data: &Path) -> Result<String, String> {
     }
 }
 
-impl Known {
-    /// What a broker remembers in its own directory.
-    pub fn open(voters: &[Voter], data: &Path) -> Result<Known, String> {
+impl ControllerDirectories {
+    /// Loads the IDs stored in a broker's data directory.
+    pub fn open(voters: &[Voter], data: &Path) -> Result<ControllerDirectories, String> {
         let file = data.join("controllers");
         let text = match std::fs::read_to_string(&file) {
             Ok(text) => text,
@@ -58,45 +58,45 @@ impl Known {
             let (node, id) = line.split_once(' ')?;
             Some((NodeId(node.parse().ok()?), id.to_owned()))
         };
-        let met = Met { directories: text.lines().filter_map(line).collect(), ..Met::default() };
+        let seen = Seen { directories: text.lines().filter_map(line).collect(), ..Seen::default() };
         let voters = voters.iter().map(|voter| (voter.endpoint.clone(), voter.key.node));
-        Ok(Known { voters: voters.collect(), file, met: Mutex::new(met) })
+        Ok(ControllerDirectories { voters: voters.collect(), file, seen: Mutex::new(seen) })
     }
 
-    /// Whether a controller is there.
+    /// Returns whether this is the address of a controller.
     pub fn has(&self, at: &Endpoint) -> bool {
         self.voters.iter().any(|(voter, _)| voter == at)
     }
 
-    /// Takes notice of the directory that a controller has.
+    /// Checks and stores the directory ID that a controller reported.
     ///
     /// # Errors
-    /// It is another one than before: what it says must not be followed.
-    pub fn meet(&self, at: &Endpoint, id: &str) -> Result<(), String> {
+    /// Returns an error if the ID has changed and the controller cannot be trusted.
+    pub fn verify(&self, at: &Endpoint, id: &str) -> Result<(), String> {
         let Some((_, node)) = self.voters.iter().find(|(voter, _)| voter == at) else {
             return Ok(());
         };
-        let mut met = self.met.lock().expect("no panic while held");
-        let Met { directories, same } = &mut *met;
+        let mut seen = self.seen.lock().expect("the lock should not be poisoned");
+        let Seen { directories, same } = &mut *seen;
         let known = directories.get(node);
         if known.is_some_and(|known| known == id) {
             same.insert(*node);
             return Ok(());
         }
         same.remove(node);
-        let is_told = match known {
+        let is_trusted = match known {
             Some(_) => same.len() > self.voters.len() / 2,
             None => {
                 let is_known = |(_, voter): &(Endpoint, NodeId)| directories.contains_key(voter);
                 directories.is_empty() || self.voters.iter().any(is_known)
             }
         };
-        if !is_told {
+        if !is_trusted {
             let file = self.file.display();
             return Err(format!(
-                "controller {node} has another directory than before, and knows nothing of the \
-                 records that this broker keeps: start it over the directory that it had. If that \
-                 is lost, and the records may be removed, remove {file}"
+                "controller {node} has a different data directory than before, so it has no \
+                 metadata for this broker's records; restart it with its original directory. If \
+                 that is lost and the records may be deleted, remove {file}"
             ));
         }
         if known.is_none() {
@@ -119,24 +119,24 @@ mod tests {
         Endpoint { host: "here".into(), port }
     }
 
-    /// What becomes of the directories that are met one after the other, each start on a new line.
-    fn meets(name: &str, voters: u16, starts: &[&[(u16, &str)]]) -> Vec<bool> {
+    /// Returns whether each reported directory is accepted. Each slice is one run of the broker.
+    fn accepted(name: &str, voters: u16, starts: &[&[(u16, &str)]]) -> Vec<bool> {
         let data = std::env::temp_dir().join(format!("seedlog-{name}-{}", std::process::id()));
-        std::fs::create_dir(&data).expect("it is new");
+        std::fs::create_dir(&data).expect("the directory should be created");
         let voters: Vec<Voter> =
             (1..=voters).map(|port| voter(NodeId(port.into()), at(port))).collect();
         let mut taken = Vec::new();
         for start in starts {
-            let known = Known::open(&voters, &data).expect("it reads");
-            taken.extend(start.iter().map(|(port, id)| known.meet(&at(*port), id).is_ok()));
+            let known = ControllerDirectories::open(&voters, &data).expect("I/O should succeed");
+            taken.extend(start.iter().map(|(port, id)| known.verify(&at(*port), id).is_ok()));
         }
-        std::fs::remove_dir_all(&data).expect("it is there");
+        std::fs::remove_dir_all(&data).expect("it should exist");
         taken
     }
 
     #[test]
-    fn a_controller_over_another_directory_is_not_followed() {
-        let taken = meets("one", 1, &[&[(1, "a"), (1, "a"), (1, "b")], &[(1, "b"), (1, "a")]]);
+    fn a_controller_with_a_different_directory_is_rejected() {
+        let taken = accepted("one", 1, &[&[(1, "a"), (1, "a"), (1, "b")], &[(1, "b"), (1, "a")]]);
         assert_eq!(taken, [true, true, false, false, true]);
     }
 
@@ -144,9 +144,9 @@ mod tests {
     fn of_three_controllers_one_may_lose_its_directory() {
         let first = &[(1, "a"), (2, "b"), (3, "c")][..];
         let taken =
-            meets("three", 3, &[first, &[(1, "x"), (2, "b"), (1, "x"), (3, "c"), (1, "x")]]);
+            accepted("three", 3, &[first, &[(1, "x"), (2, "b"), (1, "x"), (3, "c"), (1, "x")]]);
         assert_eq!(taken, [true, true, true, false, true, false, true, true]);
-        let taken = meets("all", 3, &[first, &[(1, "x"), (2, "y"), (3, "z")]]);
+        let taken = accepted("all", 3, &[first, &[(1, "x"), (2, "y"), (3, "z")]]);
         assert_eq!(taken, [true, true, true, false, false, false]);
     }
 }

@@ -1,4 +1,4 @@
-//! Writes down what a machine is given and what it does (`--record`), on a thread of its own.
+//! Records the inputs and effects of a state machine (`--record`), on a separate thread.
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom, Write};
@@ -16,46 +16,45 @@ use seedlog_recording::{HEAD, Start, Writer, end_of};
 use crate::disk::hold;
 use crate::log::warn;
 
-/// So many bytes may wait to be written. Then the machine waits, too: its disk is as slow.
-const MOST_WAITING: usize = 32 << 20;
+/// The maximum number of queued bytes. Beyond it, the machine blocks until the writer catches up.
+const MAX_QUEUED_BYTES: usize = 32 << 20;
 const PAUSE: Duration = Duration::from_millis(1);
-/// What a step takes besides its records.
+/// The estimated size of a step, excluding its records.
 const STEP: usize = 256;
 
-/// Steps are written so much later, together: to wake the thread for each would take the machine
-/// longer than the step.
+/// How long the writer collects steps. Waking it for each step would cost more than the step.
 const LINGER: Duration = Duration::from_millis(5);
 const BLOCK: usize = 64 << 10;
 
-/// Takes the steps of one machine; the default one leaves them.
+/// Records the steps of one machine. The default value records nothing.
 #[derive(Default)]
 pub struct Recorder {
-    /// None if nothing is recorded, or no longer.
-    steps: Option<Sender<Taken>>,
-    /// Their bytes.
+    /// `None` if recording is disabled or has failed.
+    steps: Option<Sender<QueuedStep>>,
+    /// The number of queued bytes.
     waiting: Arc<AtomicUsize>,
-    /// What the machine works on.
+    /// The time and input of the step in progress.
     given: Option<(Now, Option<Input>)>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Taken {
+struct QueuedStep {
     now: Now,
     input: Option<Input>,
-    /// None: the machine has panicked.
+    /// `None` if the machine panicked.
     effects: Option<Vec<Effect>>,
     size: usize,
 }
 
 impl Recorder {
-    /// Goes on in a file, or makes it.
+    /// Opens a recording for appending, or creates it.
     ///
     /// # Errors
-    /// It cannot be written, or is something else.
+    /// Returns an error if the file cannot be written or is not a recording.
     pub fn open(path: &Path, start: Start) -> Result<Recorder, String> {
         let at = |error| {
             let place = path.display();
-            format!("{place}: cannot be written: {error}; name a file in a folder of yours")
+            format!("cannot write to {place}: {error}; pass a writable path to --record")
         };
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path);
         let mut file = file.map_err(at)?;
@@ -63,9 +62,11 @@ impl Recorder {
         let end = end_of(&file).map_err(at)?;
         if end.is_none() && file.metadata().map_err(at)?.len() > 0 {
             let place = path.display();
-            return Err(format!("{place}: is there, and is no recording: name another file"));
+            return Err(format!(
+                "{place} exists and is not a recording; pass another path to --record"
+            ));
         }
-        // What was cut off is of no use.
+        // Drop an incomplete last block.
         file.set_len(end.unwrap_or(0)).map_err(at)?;
         file.seek(SeekFrom::End(0)).map_err(at)?;
         if end.is_none() {
@@ -80,22 +81,22 @@ impl Recorder {
         let write = move || {
             if let Err(error) = write(file, start, &taken, &left) {
                 let place = path.display();
-                warn(format_args!("{place}: {error}: the recording ends here"));
+                warn(format_args!("{place}: {error}; recording has stopped"));
             }
         };
         let thread = std::thread::Builder::new().name("recorder".into()).spawn(write);
-        let thread = Some(thread.expect("the system gives a thread"));
+        let thread = Some(thread.expect("spawning a thread should succeed"));
         Recorder { steps: Some(steps), waiting, given: None, thread }
     }
 
-    /// The machine is about to take an input, or to start.
+    /// Records the input of the next step, or `None` for the start.
     pub fn given(&mut self, now: Now, input: Option<&Input>) {
         if self.steps.is_some() {
             self.given = Some((now, input.cloned()));
         }
     }
 
-    /// That is what came of it.
+    /// Records the effects of the current step.
     pub fn did(&mut self, effects: &Effects) {
         if self.given.is_some() {
             let notes = |effect: &&Effect| !matches!(effect, Effect::Note(_));
@@ -111,19 +112,18 @@ impl Recorder {
             .map(|effect| if let Effect::Append { batch, .. } = effect { batch.len() } else { 0 });
         let size = STEP + appended.sum::<usize>();
         let is_over = || self.thread.as_ref().is_none_or(JoinHandle::is_finished);
-        while self.waiting.load(Ordering::Relaxed) > MOST_WAITING && !is_over() {
+        while self.waiting.load(Ordering::Relaxed) > MAX_QUEUED_BYTES && !is_over() {
             sleep(PAUSE);
         }
         self.waiting.fetch_add(size, Ordering::Relaxed);
-        if steps.send(Taken { now, input, effects, size }).is_err() {
+        if steps.send(QueuedStep { now, input, effects, size }).is_err() {
             self.steps = None;
         }
     }
 }
 
 impl Drop for Recorder {
-    /// Everything is in the file when the node has ended. If the machine has panicked, that ends
-    /// with what it was given last.
+    /// Writes all queued steps. After a panic, the last entry is the input that caused it.
     fn drop(&mut self) {
         self.pass(None);
         self.steps = None;
@@ -131,11 +131,11 @@ impl Drop for Recorder {
     }
 }
 
-/// Writes until nobody is left who could send a step.
+/// Writes steps until the channel closes.
 fn write(
     mut file: impl Write,
     start: Start,
-    steps: &Receiver<Taken>,
+    steps: &Receiver<QueuedStep>,
     waiting: &AtomicUsize,
 ) -> io::Result<()> {
     let mut writer = Writer::default();
@@ -143,7 +143,7 @@ fn write(
     drop(start);
     let mut next = None;
     loop {
-        while let Some(Taken { now, input, effects, size }) = next {
+        while let Some(QueuedStep { now, input, effects, size }) = next {
             writer.step(now, &input, effects.as_deref());
             waiting.fetch_sub(size, Ordering::Relaxed);
             next = if writer.size() < BLOCK { steps.try_recv().ok() } else { None };
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn a_full_disk_ends_the_recording_and_not_the_machine() {
         let mut recorder = Recorder::to(Path::new("full.rec"), Full, start());
-        for _ in 0..=MOST_WAITING / STEP + 1 {
+        for _ in 0..=MAX_QUEUED_BYTES / STEP + 1 {
             recorder.given(Now::default(), Some(&Input::Wake));
             recorder.did(&Effects::new());
         }
@@ -208,12 +208,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_recording_stays_as_it_is() {
+    fn a_file_that_is_not_a_recording_is_left_unchanged() {
         let path = std::env::temp_dir().join(format!("seedlog-{}.rec", std::process::id()));
-        std::fs::write(&path, "mine").expect("it is written");
-        let error = Recorder::open(&path, start()).err().expect("it is refused");
-        assert!(error.ends_with("is there, and is no recording: name another file"), "{error}");
-        assert_eq!(std::fs::read(&path).expect("it is there"), b"mine");
-        std::fs::remove_file(&path).expect("it is removed");
+        std::fs::write(&path, "mine").expect("the write should succeed");
+        let error = Recorder::open(&path, start()).err().expect("it should be rejected");
+        assert!(error.ends_with("is not a recording; pass another path to --record"), "{error}");
+        assert_eq!(std::fs::read(&path).expect("it should exist"), b"mine");
+        std::fs::remove_file(&path).expect("the file should be removed");
     }
 }

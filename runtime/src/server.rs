@@ -1,4 +1,4 @@
-//! A controller or a broker at work on its disk, whatever carries its messages.
+//! Starts a controller or a broker on a disk, with either transport.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 use crate::recorder::Recorder;
 
-/// All clusters have this id: what keeps them apart is where their controllers are.
+/// The ID of every cluster. Clusters are distinguished only by their controllers' addresses.
 const CLUSTER_ID: &str = "seedlog";
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a server is set to unless a user says otherwise. By Kafka's heartbeat interval a broker
-/// would often serve two seconds later: its first heartbeat comes before it knows the metadata.
+/// Returns the default server settings. The heartbeat interval is shorter than Kafka's, which would
+/// often delay startup by two seconds: the first heartbeat is sent before the broker has caught up
+/// with the metadata.
 pub fn defaults() -> BrokerConfig {
     BrokerConfig {
         auto_create_topics: true,
@@ -38,71 +39,76 @@ pub fn defaults() -> BrokerConfig {
     }
 }
 
-/// A controller, as all nodes of its cluster know it. Nobody tells them the ids of each other's
-/// directories, so these follow from the nodes' own.
+/// Builds the voter entry of a controller. Nodes are not configured with each other's directory
+/// IDs, so the ID is derived from the node ID.
 pub fn voter(node: NodeId, endpoint: Endpoint) -> Voter {
     let number = node.0.wrapping_sub(1_000_000).cast_unsigned();
     Voter { key: ReplicaKey { node, directory: Uuid([0x5eed, 0, 0, number]) }, endpoint }
 }
 
-/// What a node has around it.
+/// The inputs that a node needs to start.
 pub struct NodeContext {
     pub voters: Arc<[Voter]>,
-    /// Controllers go by what their brokers are set to.
+    /// The broker settings. Controllers derive their settings from these.
     pub config: BrokerConfig,
     pub network: Network,
     pub clock: Clock,
-    /// The file that keeps what the node is given and does.
+    /// The file in which to record the node's inputs and effects.
     pub record: Option<PathBuf>,
 }
 
-/// A node that runs, until it has stopped and gives its disk back.
+/// A running node. Its task returns the disk when it stops.
 pub struct Running {
     pub handle: Handle,
     pub node: JoinHandle<Ended>,
 }
 
-/// What is left of a node that has stopped without a panic.
+/// The result of a node that stopped without panicking.
 pub struct Ended {
     pub disk: Disk,
     /// See [`Broker::is_replaced`].
     pub is_replaced: bool,
 }
 
-/// What has ended a node, if nobody did.
+/// Returns why a node stopped on its own.
 pub fn why(ended: Option<&Ended>) -> &'static str {
     match ended {
         Some(Ended { is_replaced: true, .. }) => "another process has registered with its node.id",
         Some(_) => "its disk has failed",
-        None => "this is a bug",
+        None => "it panicked, which is a bug in seedlog",
     }
 }
 
-/// Refuses the directory of another node, which would remove what that keeps.
+/// Rejects the data directory of another node, whose records this node would delete.
 fn check_owner(survived: &Survived, node: NodeId) -> Result<(), String> {
     let Some(file) = survived.file(FileKey::MetaProperties) else { return Ok(()) };
     match MetaProperties::decode(file) {
         Some(found) if found.node == node => Ok(()),
         Some(found) => Err(format!(
-            "the directory belongs to node {} (meta.properties), and this is node {node}: name \
-             the directory or the number that it has",
+            "the data directory belongs to node {} (meta.properties), but this is node {node}; \
+             correct --data or --id",
             found.node
         )),
-        None => Err("meta.properties in its directory is damaged: nobody can tell whose records \
-                     are there"
-            .to_owned()),
+        None => {
+            Err("meta.properties in the data directory is corrupt, so the owner of its records is \
+             unknown; restore the file from a backup"
+                .to_owned())
+        }
     }
 }
 
 impl NodeContext {
-    /// Nodes that come over sockets must prove that they are some before there can be any rule.
+    /// Checks that an authorizer has super users. Nodes that connect over sockets need to be
+    /// authorized before any ACL can exist.
     fn check_access(&self) -> Result<(), String> {
         let alone =
             matches!(self.network, Network::Sockets(_)) && self.config.authorizer().is_some();
         if alone && self.config.super_users.0.is_empty() {
-            return Err("authorizer.class.name needs super.users too: the nodes themselves, \
-                        as User:NAME, or as User:ANONYMOUS if they need no password"
-                .to_owned());
+            return Err(
+                "authorizer.class.name requires super.users; list the nodes' own principals as \
+                 User:NAME, or User:ANONYMOUS if they do not authenticate"
+                    .to_owned(),
+            );
         }
         Ok(())
     }
@@ -133,8 +139,8 @@ impl NodeContext {
         Recorder::open(path, Start { release, setup, seed, survived })
     }
 
-    /// Starts a controller. With `with_brokers` all brokers start with it: those that had
-    /// registered before are gone.
+    /// Starts a controller. `with_brokers` means that all brokers are restarting too, so their old
+    /// registrations are stale.
     pub fn controller(
         self,
         own: &Voter,
@@ -149,7 +155,8 @@ impl NodeContext {
         if survived.file(FileKey::MetaProperties).is_none() {
             let properties = MetaProperties { cluster_id: CLUSTER_ID.into(), node, directory };
             let (file, value) = (FileKey::MetaProperties, properties.encode());
-            disk.carry_out(Effect::Save { file, value: value.clone() }).expect("it keeps files");
+            disk.carry_out(Effect::Save { file, value: value.clone() })
+                .expect("saving a file is a disk effect");
             survived.files.insert(0, (file, value));
         }
         let mut controller = ControllerConfig {
@@ -169,7 +176,7 @@ impl NodeContext {
         let handle = Handle::new(mail.clone());
         let view = View {
             name: format!("controller {node}"),
-            status: tell_controller,
+            status: controller_status,
             metrics: Metrics::of_controller,
             credential: |_, _, _| None,
         };
@@ -180,8 +187,8 @@ impl NodeContext {
         Ok(Running { handle, node: tokio::spawn(ended) })
     }
 
-    /// Starts a broker over what its last incarnation left on the disk, and takes that if it can.
-    /// Others find it where its listeners are: the first is that of the brokers.
+    /// Starts a broker with the data on `disk`, and takes the disk on success. `endpoint` is the
+    /// advertised inter-broker address, and `listeners` has the other advertised addresses.
     pub fn broker(
         self,
         node: NodeId,
@@ -201,7 +208,7 @@ impl NodeContext {
         let handle = Handle::new(mail.clone());
         let view = View {
             name: format!("broker {node}"),
-            status: tell_broker,
+            status: broker_status,
             metrics: Metrics::of_broker,
             credential: |broker, user, mechanism| broker.scram_credential(user, mechanism).cloned(),
         };
@@ -219,26 +226,26 @@ impl NodeContext {
 }
 
 impl Running {
-    /// Whether the node serves, and what it does, in words.
+    /// Returns whether the node is serving, and its status line.
     pub async fn status(&self) -> (bool, String) {
-        let (ask, answer) = oneshot::channel();
-        let _ = self.handle.mail.send(Mail::Inspect(ask));
-        answer.await.unwrap_or((false, "failed".to_owned()))
+        let (sender, reply) = oneshot::channel();
+        let _ = self.handle.mail.send(Mail::Inspect(sender));
+        reply.await.unwrap_or((false, "failed".to_owned()))
     }
 
-    /// Asks a broker to hand over what it leads, and then to stop.
+    /// Starts a broker's controlled shutdown.
     pub fn close(&self) {
         let close = Input::Call { call: CallId(0), op: Arc::new(Op::Close) };
         let _ = self.handle.mail.send(Mail::Input(close));
     }
 
-    /// Stops at once, as a crash would.
+    /// Stops the node immediately, like a crash.
     pub fn stop(&self) {
         let _ = self.handle.mail.send(Mail::Stop);
     }
 
-    /// Waits until the node has stopped, and stops it if that takes too long. Gives its disk back
-    /// if it did not fail.
+    /// Waits for the node to stop, and forces it after a timeout. Returns its disk unless it
+    /// panicked.
     pub async fn stopped(mut self) -> Option<Disk> {
         let ended = match tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut self.node).await {
             Ok(ended) => ended,
@@ -251,7 +258,7 @@ impl Running {
     }
 }
 
-fn tell_controller(controller: &Controller) -> (bool, String) {
+fn controller_status(controller: &Controller) -> (bool, String) {
     let raft = controller.raft();
     match raft.leader() {
         Some(leader) if leader == raft.key().node => (true, "leads the quorum".to_owned()),
@@ -260,9 +267,9 @@ fn tell_controller(controller: &Controller) -> (bool, String) {
     }
 }
 
-fn tell_broker(broker: &Broker) -> (bool, String) {
+fn broker_status(broker: &Broker) -> (bool, String) {
     let (image, own) = (broker.image(), broker.setup().server.node);
-    // What it had registered as before it was started again does not count.
+    // Ignore the registration of a previous incarnation.
     let known = image.brokers.get(&own);
     let known = known.is_some_and(|known| !known.fenced && known.epoch == broker.epoch());
     let led = image.topics.values().flat_map(|topic| {

@@ -1,5 +1,4 @@
-//! The services beside the brokers of `seedlog up --services`: a producer and a consumer, each a
-//! process of its own.
+//! The producer and consumer services of `seedlog up --services`, each in a child process.
 
 use std::ffi::OsString;
 
@@ -15,12 +14,12 @@ struct Service {
     child: Child,
 }
 
-/// Both, or none.
+/// Both services, or none.
 #[derive(Default)]
 pub struct Services(Vec<Service>);
 
 impl Services {
-    /// Those that will listen there, and use these brokers.
+    /// Creates the services with these listen addresses and bootstrap brokers.
     pub fn new(listen: impl Iterator<Item = Endpoint>, bootstrap: &str) -> Self {
         let service = |(name, listen): (&'static str, Endpoint)| {
             let at = listen.to_string();
@@ -49,28 +48,28 @@ impl Services {
         self.0.iter().any(|service| service.name == name && service.child.runs())
     }
 
-    /// Starts one, if there are any, and waits until it listens.
+    /// Starts a service, if it exists, and waits until it is listening.
     pub async fn start(&mut self, name: &str) -> Result<(), String> {
         let Some(child) = self.child(name) else { return Ok(()) };
         child.start(&[]);
-        child.there().await
+        child.started().await
     }
 
-    /// Ends one, once it has answered those who wait for it.
+    /// Stops a service after it has completed its requests in progress.
     pub async fn stop(&mut self, name: &str) {
         if let Some(child) = self.child(name) {
             child.stop(true).await;
         }
     }
 
-    /// Ends all of them, which need the brokers for an end in order.
-    pub async fn end(&mut self, in_order: bool) {
+    /// Stops all services. A graceful stop needs the brokers to be running.
+    pub async fn end(&mut self, graceful: bool) {
         for service in &mut self.0 {
-            service.child.stop(in_order).await;
+            service.child.stop(graceful).await;
         }
     }
 
-    /// A line for each.
+    /// Returns a status line for each service.
     pub async fn status(&self) -> String {
         let mut lines = String::new();
         for Service { name, listen, child } in &self.0 {
@@ -79,7 +78,7 @@ impl Services {
         lines
     }
 
-    /// Where each is found, a line for each.
+    /// Returns a line with the URL of each service.
     pub fn addresses(&self) -> String {
         let line = |service: &Service| format!("{}: http://{}\n", service.name, service.listen);
         self.0.iter().map(line).collect()

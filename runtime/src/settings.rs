@@ -1,5 +1,5 @@
-//! What a server is set to: by a file, the environment and the command line. The later of these
-//! wins, and each setting has Kafka's name.
+//! Server settings under Kafka's names. They come from a file, the environment and the command
+//! line, and later sources take precedence.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,14 +13,14 @@ use toml::de::{DeTable, DeValue};
 
 use crate::credentials::{Jaas, Mechanism};
 
-/// Before a setting's name in the environment. There it is in capitals, `_` stands for a dot, and
-/// `__` for an underscore.
+/// The prefix of environment variables that hold settings. The name follows in upper case, with `_`
+/// for a dot and `__` for an underscore.
 pub const PREFIX: &str = "SEEDLOG_SET_";
 
 /// The setting that lists the controllers.
 pub const VOTERS: &str = "controller.quorum.voters";
 
-/// The settings that say something of one node.
+/// The settings that are specific to one node.
 pub const PER_NODE_SETTINGS: [&str; 10] = [
     "node.id",
     "broker.id",
@@ -41,19 +41,19 @@ pub fn environment_variables() -> impl Iterator<Item = (String, String)> {
     })
 }
 
-/// The variable of a setting.
+/// Returns the environment variable for a setting.
 pub fn variable(name: &str) -> String {
     let words: Vec<String> = name.split('_').map(|word| word.replace('.', "_")).collect();
     format!("{PREFIX}{}", words.join("__").to_uppercase())
 }
 
-/// Before a setting that holds for one listener: `listener.name.NAME.SETTING`, or
+/// The prefix of a per-listener setting: `listener.name.NAME.SETTING` or
 /// `listener.name.NAME.MECHANISM.SETTING`.
-const OF_A_LISTENER: &str = "listener.name.";
+const LISTENER_PREFIX: &str = "listener.name.";
 
-/// The setting of brokers that is behind a name.
+/// Returns a setting name without its listener and mechanism prefix.
 fn bare(name: &str) -> &str {
-    let Some(rest) = name.strip_prefix(OF_A_LISTENER) else { return name };
+    let Some(rest) = name.strip_prefix(LISTENER_PREFIX) else { return name };
     let rest = rest.split_once('.').map_or("", |(_, setting)| setting);
     let behind = |mechanism: Mechanism| {
         rest.strip_prefix(&mechanism.name().to_lowercase()).and_then(|rest| rest.strip_prefix('.'))
@@ -61,16 +61,16 @@ fn bare(name: &str) -> &str {
     Mechanism::ALL.into_iter().find_map(behind).unwrap_or(rest)
 }
 
-/// Reads `name=value` of a server, or of one of its listeners.
+/// Parses `name=value` for a server or one of its listeners.
 fn pair(text: &str) -> Result<Pair, String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     let name = name.trim();
     if bare(name).is_empty() {
-        return Err(format!("expected {OF_A_LISTENER}NAME.SETTING"));
+        return Err(format!("expected {LISTENER_PREFIX}NAME.SETTING"));
     }
     let (_, value) = BrokerConfig::pair(&format!("{}={value}", bare(name)))?;
-    // Kafka writes the names of listeners small there.
-    let own = if name.starts_with(OF_A_LISTENER) { name.to_lowercase() } else { name.to_owned() };
+    // Kafka uses lower-case listener names in these prefixes.
+    let own = if name.starts_with(LISTENER_PREFIX) { name.to_lowercase() } else { name.to_owned() };
     Ok((own, value))
 }
 
@@ -78,8 +78,8 @@ fn is_secret(name: &str) -> bool {
     known::of_broker(bare(name)).is_some_and(Known::is_secret)
 }
 
-/// Reads an argument. What is wrong with one that may hold a password is said later, by its name:
-/// here all of it would be printed.
+/// Parses a `--set` argument. If it may contain a password, an error is deferred, because clap
+/// would print the whole argument.
 pub fn argument(text: &str) -> Result<Pair, String> {
     pair(text).or_else(|why| match text.split_once('=') {
         Some((name, value)) if text.contains("password") => Ok((name.into(), value.into())),
@@ -87,7 +87,7 @@ pub fn argument(text: &str) -> Result<Pair, String> {
     })
 }
 
-/// A value, and where it was given.
+/// A setting's value and its source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Given {
     pub value: String,
@@ -99,13 +99,13 @@ impl Given {
         read(&self.value).map_err(|why| self.wrong(why))
     }
 
-    /// What is wrong with it, and where it stands.
+    /// Formats an error about this value, prefixed with its source.
     pub fn wrong(&self, why: impl std::fmt::Display) -> String {
         format!("{}: {why}", self.place)
     }
 }
 
-/// Settings as they hold for one listener; for a client, whose listener has no name.
+/// The settings as they apply to one listener. For a client, the listener name is empty.
 #[derive(Clone, Copy)]
 pub struct Scope<'a> {
     pub settings: &'a Settings,
@@ -113,19 +113,19 @@ pub struct Scope<'a> {
 }
 
 impl<'a> Scope<'a> {
-    /// What is said of this listener alone.
+    /// Returns the listener-specific value of a setting.
     pub fn own(self, name: &str) -> Option<&'a Given> {
         let listener = self.listener.to_lowercase();
-        self.settings.get(&format!("{OF_A_LISTENER}{listener}.{name}"))
+        self.settings.get(&format!("{LISTENER_PREFIX}{listener}.{name}"))
     }
 
-    /// What is said of the listener wins over what is said of all.
+    /// Returns the listener-specific value, or else the general one.
     pub fn get(self, name: &str) -> Option<&'a Given> {
         self.own(name).or_else(|| self.settings.get(name))
     }
 
     pub fn number<T: FromStr>(self, name: &str, default: T) -> Result<T, String> {
-        let read = |text: &str| text.trim().parse().map_err(|_| format!("{name} is a number"));
+        let read = |text: &str| text.trim().parse().map_err(|_| format!("{name} must be a number"));
         self.get(name).map_or(Ok(default), |given| given.parse(read))
     }
 
@@ -133,13 +133,13 @@ impl<'a> Scope<'a> {
         self.number(name, default).map(Duration::from_millis)
     }
 
-    /// Where names and passwords for a mechanism stand.
+    /// Returns the name of the JAAS setting for a mechanism.
     pub fn jaas_name(self, mechanism: Mechanism) -> String {
         if self.listener.is_empty() {
             return JAAS.to_owned();
         }
         let own = format!("{}.{}", self.listener, mechanism.name()).to_lowercase();
-        format!("{OF_A_LISTENER}{own}.{JAAS}")
+        format!("{LISTENER_PREFIX}{own}.{JAAS}")
     }
 
     pub fn jaas(self, mechanism: Mechanism) -> Result<Option<Jaas>, String> {
@@ -150,7 +150,7 @@ impl<'a> Scope<'a> {
 
 const JAAS: &str = "sasl.jaas.config";
 
-/// Settings by their names.
+/// Settings by name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Settings(BTreeMap<String, Given>);
 
@@ -167,7 +167,7 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Takes a setting away from the others: it says something of one node.
+    /// Removes and returns a setting.
     pub fn take(&mut self, name: &str) -> Option<Given> {
         self.0.remove(name)
     }
@@ -176,27 +176,27 @@ impl Settings {
         self.0.get(name)
     }
 
-    /// All of them as they hold for one listener.
+    /// Returns the settings as they apply to one listener.
     pub fn of<'a>(&'a self, listener: &'a str) -> Scope<'a> {
         Scope { settings: self, listener }
     }
 
-    /// Takes a setting whose value somebody else has checked.
+    /// Inserts a setting without validating it.
     pub fn put(&mut self, name: &str, value: &str, place: String) {
         self.0.insert(name.to_owned(), Given { value: value.trim().to_owned(), place });
     }
 
-    /// Sets what the core knows. What holds for one listener is none of its business.
+    /// Applies the settings to the core's configuration, except for per-listener ones.
     pub fn apply(&self, config: &mut BrokerConfig) -> Result<(), String> {
-        let mut of_all = self.0.iter().filter(|(name, _)| !name.starts_with(OF_A_LISTENER));
+        let mut of_all = self.0.iter().filter(|(name, _)| !name.starts_with(LISTENER_PREFIX));
         of_all.try_for_each(|(name, given)| {
             config.set(name, &given.value).map_err(|why| given.wrong(why))
         })
     }
 
-    /// What holds for single listeners.
+    /// Returns the per-listener settings.
     pub fn of_listeners(&self) -> impl Iterator<Item = (&str, &str)> {
-        let all = self.0.iter().filter(|(name, _)| name.starts_with(OF_A_LISTENER));
+        let all = self.0.iter().filter(|(name, _)| name.starts_with(LISTENER_PREFIX));
         all.map(|(name, given)| (&**name, &*given.value))
     }
 
@@ -230,12 +230,12 @@ fn read(path: &Path) -> Result<Settings, String> {
     Ok(settings)
 }
 
-/// The names and values of a file, each with its place.
+/// Reads a settings file. Returns the name, value and `file:line` of each setting.
 pub fn lines(path: &Path) -> Result<Vec<(String, String, String)>, String> {
     let shown = path.display();
     let bytes = std::fs::read(path).map_err(|error| format!("{shown}: {error}"))?;
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(format!("{shown}: it is in UTF-16: save it as UTF-8"));
+        return Err(format!("{shown}: the file is UTF-16; save it as UTF-8"));
     }
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
     let is_toml = path.extension().is_some_and(|kind| kind.eq_ignore_ascii_case("toml"));
@@ -245,10 +245,10 @@ pub fn lines(path: &Path) -> Result<Vec<(String, String, String)>, String> {
     Ok(items.into_iter().map(placed).collect())
 }
 
-/// Lines from 1, each with a name and its value; or the first line that is wrong.
+/// The line number, name and value of each setting, or the first error with its line number.
 type Items = Result<Vec<(usize, String, String)>, (usize, String)>;
 
-/// Kafka's `server.properties`. Java reads it as Latin-1, people write it as UTF-8.
+/// Parses a `.properties` file as UTF-8 if it is valid, and otherwise as Latin-1, like Java.
 fn from_properties(bytes: &[u8]) -> Items {
     let is_utf8 = std::str::from_utf8(bytes).is_ok();
     let encoding = if is_utf8 { encoding_rs::UTF_8 } else { encoding_rs::WINDOWS_1252 };
@@ -263,11 +263,12 @@ fn from_properties(bytes: &[u8]) -> Items {
     Ok(items)
 }
 
-/// The same names in TOML: `log.retention.ms = 1000`, or `retention.ms = 1000` below `[log]`.
+/// Parses TOML with Kafka's names: `log.retention.ms = 1000`, or `retention.ms = 1000` in `[log]`.
 fn from_toml(bytes: &[u8]) -> Items {
     let line_at = |at: usize| 1 + bytes[..at].iter().filter(|byte| **byte == b'\n').count();
-    let text = std::str::from_utf8(bytes)
-        .map_err(|error| (line_at(error.valid_up_to()), "it is not UTF-8".to_owned()))?;
+    let text = std::str::from_utf8(bytes).map_err(|error| {
+        (line_at(error.valid_up_to()), "the file is not valid UTF-8".to_owned())
+    })?;
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span: Range<usize>| span.start);
         (line_at(at), error.message().to_owned())
@@ -297,7 +298,7 @@ fn flatten(
     Ok(())
 }
 
-/// A value as Kafka's own file would have it.
+/// Formats a TOML value as it would appear in a `.properties` file.
 fn scalar(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
@@ -318,10 +319,12 @@ mod tests {
 
     fn file(name: &str, text: &[u8]) -> Result<Settings, String> {
         let path = std::env::temp_dir().join(format!("seedlog-{}-{name}", std::process::id()));
-        std::fs::write(&path, text).expect("it is written");
+        std::fs::write(&path, text).expect("the write should succeed");
         let settings = read(&path);
-        std::fs::remove_file(&path).expect("it is removed");
-        settings.map_err(|error| error.split_once(name).expect("the file is named").1.to_owned())
+        std::fs::remove_file(&path).expect("the file should be removed");
+        settings.map_err(|error| {
+            error.split_once(name).expect("the error should name the file").1.to_owned()
+        })
     }
 
     fn retention(settings: &Settings) -> &str {
@@ -329,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_the_same_however_it_was_saved() {
+    fn all_file_formats_yield_the_same_settings() {
         let texts = [
             ("plain.properties", "# mine\nlog.retention.ms=60000\n"),
             ("windows.properties", "\u{feff}log.retention.ms=60000\r\n\r\n"),
@@ -345,14 +348,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_its_place() {
+    fn errors_name_the_file_and_line() {
         let wrong: [(&str, &[u8], &str); 6] = [
             ("a.properties", b"\nlog.retention.ms=soon\n", ":2: log.retention.ms = \"soon\": exp"),
             ("b.properties", b"log.retentoin.ms=1", ":1: log.retentoin.ms: unknown setting; did"),
             ("c.toml", b"a = 1\nlog.retention.ms =\n", ":2: "),
             ("d.toml", b"\n\nlog.retention.ms = 1979-05-27", ":3: log.retention.ms: expected"),
-            ("e.toml", b"x = \"\xff\"", ":1: it is not UTF-8"),
-            ("f.properties", b"\xff\xfea\0", ": it is in UTF-16: save it as UTF-8"),
+            ("e.toml", b"x = \"\xff\"", ":1: the file is not valid UTF-8"),
+            ("f.properties", b"\xff\xfea\0", ": the file is UTF-16; save it as UTF-8"),
         ];
         for (name, text, expected) in wrong {
             let error = file(name, text).expect_err(name);
@@ -363,13 +366,13 @@ mod tests {
     #[test]
     fn the_environment_wins_over_a_file() {
         let text = b"log.retention.ms=1\nnum.partitions=3";
-        let mut settings = file("own.properties", text).expect("it is right");
+        let mut settings = file("own.properties", text).expect("the input is valid");
         let of = |name: &str| (name.to_owned(), "5".to_owned());
         let variables = [of("SEEDLOG_SET_LOG_RETENTION_MS"), of("LOG_RETENTION_MS")];
-        settings.add_variables(variables.into_iter()).expect("it is right");
+        settings.add_variables(variables.into_iter()).expect("the input is valid");
         assert_eq!((settings.0.len(), retention(&settings)), (2, "5"));
         let error = settings.add_variables([of("SEEDLOG_SET_LOG_RETENTOIN_MS")].into_iter());
         let place = "environment variable SEEDLOG_SET_LOG_RETENTOIN_MS: ";
-        assert!(error.expect_err("it is misspelt").starts_with(place));
+        assert!(error.expect_err("the name is misspelled").starts_with(place));
     }
 }

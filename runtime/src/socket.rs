@@ -1,4 +1,4 @@
-//! Sockets: whoever was accepted, and a node that was dialled.
+//! Inbound and outbound TCP connections.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -22,23 +22,23 @@ use crate::disk::RELEASE_TIMEOUT;
 use crate::entropy::random_bytes;
 use crate::log::warn;
 use crate::mailbox::{Handle, Mail, Mailbox, Peer};
-use crate::quorum::Known;
+use crate::quorum::ControllerDirectories;
 use crate::security::{
     Acceptor, AuthenticatedConnection, CLIENT_ID, ConnectionPermit, Connectors, Failure, Frames,
     Writer,
 };
 use crate::store::Store;
 
-/// Kafka's `socket.connection.setup.timeout.ms`: a machine that is gone refuses nothing.
-const SETUP: Duration = Duration::from_secs(10);
-/// After a port could not be had, or a connection not be accepted.
-const REST: Duration = Duration::from_millis(50);
+/// Kafka's `socket.connection.setup.timeout.ms`. A host that is down does not refuse connections.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delay after a failed bind or accept.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Serves all who come to a listener of a node.
+/// Accepts and serves connections on a node's listener.
 pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
     let acceptor = Arc::new(acceptor);
     loop {
-        let free = if acceptor.of_nodes { None } else { Some(acceptor.limits.free().await) };
+        let free = if acceptor.inter_node { None } else { Some(acceptor.limits.free().await) };
         match from.accept().await {
             Ok((stream, address)) => {
                 let address = address.ip().to_canonical();
@@ -51,88 +51,91 @@ pub async fn accept(from: TcpListener, node: Handle, acceptor: Acceptor) {
                             permit,
                         )));
                     }
-                    None => acceptor.warn(address, "it has too many connections already"),
+                    None => acceptor.warn(
+                        address,
+                        "too many connections from this address (max.connections.per.ip)",
+                    ),
                 }
             }
-            // Too many files are open, or the client has gone already.
-            Err(_) => tokio::time::sleep(REST).await,
+            // Too many files are open, or the client has already disconnected.
+            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
 }
 
-/// Listens there, once whoever is about to end has let go of the port.
+/// Binds an address. Retries briefly if it is in use, in case its owner is about to exit.
 pub async fn bind(at: &Endpoint) -> Result<TcpListener, String> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
         match TcpListener::bind((&*at.host, at.port)).await {
             Err(error) if error.kind() == ErrorKind::AddrInUse && Instant::now() < deadline => {
-                tokio::time::sleep(REST).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
             listener => return listener.map_err(|error| format!("{at}: {error}")),
         }
     }
 }
 
-type Answers = mpsc::UnboundedReceiver<(CorrelationId, Option<Arc<Response>>)>;
+type Responses = mpsc::UnboundedReceiver<(CorrelationId, Option<Arc<Response>>)>;
 
-/// Serves one client until either end hangs up.
+/// Serves one client until either side closes the connection.
 async fn serve(stream: TcpStream, node: Handle, acceptor: Arc<Acceptor>, permit: ConnectionPermit) {
     let _ = stream.set_nodelay(true);
     let Some(authenticated) = acceptor.accept(stream, &permit, &node).await else { return };
-    let (sender, answers) = mpsc::unbounded_channel();
+    let (sender, responses) = mpsc::unbounded_channel();
     let conn = node.accept(Peer::Accepted(sender));
     let who = Arc::clone(&authenticated.who);
     let _ = node.mail.send(Mail::Input(Input::Identified { from: conn, who }));
-    if let Err(why) = converse(authenticated, answers, conn, &node, &acceptor).await {
-        acceptor.warn(permit.from, &format!("{why}: connection closed"));
+    if let Err(why) = handle_requests(authenticated, responses, conn, &node, &acceptor).await {
+        acceptor.warn(permit.from, &format!("{why}; closing the connection"));
     }
     let _ = node.mail.send(Mail::Input(Input::Closed { conn }));
 }
 
-/// Takes requests, and answers them in their order. An error is what the other end has got wrong.
-async fn converse(
+/// Reads requests and writes their responses in order. Returns an error on a protocol violation.
+async fn handle_requests(
     client: AuthenticatedConnection,
-    mut answers: Answers,
+    mut responses: Responses,
     conn: ConnId,
     node: &Handle,
     acceptor: &Acceptor,
 ) -> Result<(), String> {
     let AuthenticatedConnection { mut frames, mut write, who, mut login } = client;
-    // As Java writes an address without a name.
+    // This is how Java formats an address without a host name.
     let host: Arc<str> = format!("/{}", who.host).into();
     let (mut pending, idle) = (Pending::default(), acceptor.limits.idle);
-    let (mut heard, silence) = (Instant::now(), tokio::time::sleep(idle));
-    tokio::pin!(silence);
+    let (mut last_activity, idle_timer) = (Instant::now(), tokio::time::sleep(idle));
+    tokio::pin!(idle_timer);
     loop {
         tokio::select! {
             frame = frames.next(), if pending.has_room() => {
-                let Some(frame) = frame else { return frames.wrong().map_or(Ok(()), Err) };
+                let Some(frame) = frame else { return frames.error().map_or(Ok(()), Err) };
                 let size = frame.len();
                 let incoming = match login.as_mut().filter(|login| login.wants(&frame)) {
-                    Some(login) => acceptor.renew(login, frame, node, &mut write).await?,
+                    Some(login) => acceptor.reauthenticate(login, frame, node, &mut write).await?,
                     None => wire::decode_request(frame, &acceptor.server, &host, random_bytes)
                         .map_err(|error| error.to_string())?,
                 };
                 pending.push(incoming, size, frames.memory.take());
             }
-            answer = answers.recv() => {
-                let Some((correlation, response)) = answer else { return Ok(()) };
-                let Some((head, answer)) = pending.response_slot(correlation) else { continue };
+            received = responses.recv() => {
+                let Some((correlation, response)) = received else { return Ok(()) };
+                let Some((head, slot)) = pending.response_slot(correlation) else { continue };
                 let bytes = response.map(|response| wire::encode_response(head, &response));
                 let bytes = bytes.unwrap_or_else(|| Ok(Bytes::new()));
-                *answer = Some(bytes.map_err(|error| format!("an answer: {error}"))?);
+                *slot = Some(bytes.map_err(|error| format!("cannot encode a response: {error}"))?);
             }
-            () = &mut silence => {
-                if heard.elapsed() >= idle {
+            () = &mut idle_timer => {
+                if last_activity.elapsed() >= idle {
                     return Ok(());
                 }
-                silence.as_mut().reset(heard + idle);
+                idle_timer.as_mut().reset(last_activity + idle);
                 continue;
             }
         }
-        heard = Instant::now();
-        while let Some(answer) = pending.next_response() {
-            if send(&mut write, answer, idle).await.is_none() {
+        last_activity = Instant::now();
+        while let Some(encoded) = pending.next_response() {
+            if send(&mut write, encoded, idle).await.is_none() {
                 return Ok(());
             }
         }
@@ -145,48 +148,48 @@ async fn converse(
     }
 }
 
-/// Writes an answer as long as the other end goes on reading it.
-async fn send(write: &mut Writer, mut answer: Bytes, timeout: Duration) -> Option<()> {
-    while !answer.is_empty() {
-        let written = tokio::time::timeout(timeout, write.write(&answer)).await.ok()?.ok()?;
-        answer.advance(written);
+/// Writes a response. Gives up if the client reads nothing for `timeout`.
+async fn send(write: &mut Writer, mut encoded: Bytes, timeout: Duration) -> Option<()> {
+    while !encoded.is_empty() {
+        let written = tokio::time::timeout(timeout, write.write(&encoded)).await.ok()?.ok()?;
+        encoded.advance(written);
     }
     tokio::time::timeout(timeout, write.flush()).await.ok()?.ok()
 }
 
-/// A machine's side of its connections.
+/// The configuration and shared state of a machine's outbound connections.
 #[derive(Default)]
 pub struct ConnectionContext {
     pub connectors: Connectors,
-    /// Of a broker: the controllers that know what it keeps.
-    pub controllers: Option<Known>,
-    /// Of the batches that a client sends. None: a node, which passes on batches as they are.
+    /// On a broker, the controller directory IDs that it trusts.
+    pub controllers: Option<ControllerDirectories>,
+    /// The compression of a client's batches. `None` on a node, which forwards batches unchanged.
     pub compression: Option<Compression>,
-    /// The first batch that it has fetched and cannot open.
+    /// The first fetched batch that could not be decompressed.
     pub unreadable: OnceLock<Unreadable>,
-    /// Of an application: the store that its processor asks.
+    /// The external store of an application.
     pub store: Option<Arc<dyn Store>>,
-    /// How it names itself; [`CLIENT_ID`] if nobody has said so.
+    /// The `client.id`. Defaults to [`CLIENT_ID`].
     pub client_id: Option<Arc<str>>,
-    /// Whether somebody waits for it, and should hear at once what is wrong.
+    /// Whether a user is waiting, so that connection errors are reported immediately.
     pub is_awaited: bool,
-    /// What was last wrong with each node, and how often: that is said once.
-    pub complaints: Mutex<BTreeMap<Endpoint, (String, u32)>>,
+    /// The last error for each address and its count, so that it is logged only once.
+    pub last_errors: Mutex<BTreeMap<Endpoint, (String, u32)>>,
 }
 
-/// How often a node must fail before another one says so: all may start together.
+/// How many failures it takes to log a warning. Nodes that start together fail a few times.
 const FAILURES_BEFORE_WARNING: u32 = 5;
 
-/// A node that is starting does so too, so that it is said as late.
-const HANGS_UP: &str = "it hangs up at the first request: does it want TLS, a password or a \
-                        certificate (security.protocol)?";
+/// A starting node also closes connections, so this error is never reported immediately.
+const CLOSED_AT_FIRST_REQUEST: &str = "the connection was closed at the first request; check that \
+    security.protocol and the client's credentials match the listener";
 
 impl ConnectionContext {
     fn warn(&self, of: Endpoint, error: String) {
-        let at_once = self.is_awaited && error != HANGS_UP;
+        let at_once = self.is_awaited && error != CLOSED_AT_FIRST_REQUEST;
         let threshold = if at_once { 1 } else { FAILURES_BEFORE_WARNING };
-        let mut complaints = self.complaints.lock().expect("no panic while held");
-        let (last, times) = complaints.entry(of.clone()).or_default();
+        let mut last_errors = self.last_errors.lock().expect("the lock should not be poisoned");
+        let (last, times) = last_errors.entry(of.clone()).or_default();
         if *last != error {
             (*last, *times) = (error, 0);
         }
@@ -197,7 +200,7 @@ impl ConnectionContext {
     }
 }
 
-/// Dials a node and carries requests to it until either end hangs up.
+/// Connects to a node and forwards requests to it until either side closes the connection.
 pub async fn dial(
     to: Endpoint,
     conn: ConnId,
@@ -205,24 +208,27 @@ pub async fn dial(
     requests: mpsc::UnboundedReceiver<(CorrelationId, Arc<Request>)>,
     mail: Mailbox,
 ) {
-    if let Err(error) = carry(&to, conn, &context, requests, &mail).await {
+    if let Err(error) = forward_requests(&to, conn, &context, requests, &mail).await {
         context.warn(to, error.to_string());
     }
     let _ = mail.send(Mail::Input(Input::Closed { conn }));
 }
 
-/// A new connection.
-struct Greeted {
+/// A connection that has completed authentication and ApiVersions.
+struct Established {
     frames: Frames,
     write: Writer,
-    /// What the other end speaks.
+    /// The API versions that the server supports.
     versions: Versions,
-    /// When to log in again.
+    /// When to re-authenticate.
     again: Option<Instant>,
 }
 
-/// Connects; none if the other end hangs up.
-async fn greet(to: &Endpoint, context: &ConnectionContext) -> Result<Option<Greeted>, Failure> {
+/// Connects and negotiates versions. Returns `None` if the server closes the connection.
+async fn establish(
+    to: &Endpoint,
+    context: &ConnectionContext,
+) -> Result<Option<Established>, Failure> {
     let controllers = context.controllers.as_ref().filter(|known| known.has(to));
     let (mut frames, mut write, again) = context.connectors.to(to).open(to).await?;
     write.write_all(&wire::encode_versions_request(controllers.is_some())?).await?;
@@ -230,12 +236,12 @@ async fn greet(to: &Endpoint, context: &ConnectionContext) -> Result<Option<Gree
     let Some(frame) = frames.next().await else { return Ok(None) };
     let versions = wire::decode_versions_response(frame, controllers.is_some())?;
     if let (Some(known), Some(directory)) = (controllers, &versions.directory) {
-        known.meet(to, directory)?;
+        known.verify(to, directory)?;
     }
-    Ok(Some(Greeted { frames, write, versions, again }))
+    Ok(Some(Established { frames, write, versions, again }))
 }
 
-/// Ends at that time.
+/// Sleeps until `at`, or forever if it is `None`.
 async fn until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,
@@ -243,7 +249,7 @@ async fn until(at: Option<Instant>) {
     }
 }
 
-async fn carry(
+async fn forward_requests(
     to: &Endpoint,
     conn: ConnId,
     context: &ConnectionContext,
@@ -251,17 +257,21 @@ async fn carry(
     mail: &Mailbox,
 ) -> Result<(), Failure> {
     let connector = context.connectors.to(to);
-    let greeted = tokio::time::timeout(SETUP, greet(to, context)).await;
-    let greeted = greeted.map_err(|_| "no answer")??;
-    let Some(Greeted { mut frames, mut write, versions, mut again }) = greeted else {
-        // Nodes come and go, and know how they speak with each other.
-        return if context.compression.is_some() { Err(HANGS_UP.into()) } else { Ok(()) };
+    let established = tokio::time::timeout(SETUP_TIMEOUT, establish(to, context)).await;
+    let established = established.map_err(|_| "timed out while connecting")??;
+    let Some(Established { mut frames, mut write, versions, mut again }) = established else {
+        // Between nodes, this is normal during a restart and is not reported.
+        return if context.compression.is_some() {
+            Err(CLOSED_AT_FIRST_REQUEST.into())
+        } else {
+            Ok(())
+        };
     };
     let _ = mail.send(Mail::Input(Input::Opened { conn }));
     let mut in_flight: BTreeMap<i32, (CorrelationId, Arc<Request>, i16)> = BTreeMap::new();
     let mut next: i32 = 0;
     loop {
-        // Nothing else may be on its way then.
+        // Re-authentication must wait until no request is in flight.
         let is_due = again.is_some_and(|again| again <= Instant::now());
         if is_due && in_flight.is_empty() {
             again = connector.log_in(&mut frames, &mut write).await?;
@@ -286,8 +296,8 @@ async fn carry(
             }
             frame = frames.next() => {
                 let Some(frame) = frame else { return Ok(()) };
-                let asked = in_flight.remove(&wire::correlation_id(&frame)?);
-                let Some((correlation, request, version)) = asked else { continue };
+                let sent = in_flight.remove(&wire::correlation_id(&frame)?);
+                let Some((correlation, request, version)) = sent else { continue };
                 let mut response = Arc::new(wire::decode_response(&request, version, frame)?);
                 if context.compression.is_some()
                     && let Some(unreadable) = open_fetched(&mut response, CODECS)

@@ -1,4 +1,4 @@
-//! External stores, which a processor asks by
+//! External stores, which a processor uses through
 //! [`Context::call`](seedlog::client::app::Context::call).
 
 use std::future::Future;
@@ -15,21 +15,20 @@ use tokio::sync::mpsc;
 use crate::log::warn;
 use crate::mailbox::{Clock, Mail, Mailbox};
 
-/// The answer to one request. An error says that nobody knows whether the store has done it.
+/// The future response to a request. After an error, the request may or may not have been applied.
 pub type Answer<'a> = Pin<Box<dyn Future<Output = Result<StoreResponse, String>> + Send + 'a>>;
 
-/// Numbers that are checked and changed in one step.
+/// A store of numbers with atomic conditional updates.
 ///
-/// What the simulator's store does is the contract: each request is done whole or not at all, in
-/// some order, and an id that a request names
-/// ([`Apply::once`](seedlog::message::store::Apply::once)) is remembered with its effect. A request
-/// without an answer is sent again.
+/// An implementation must behave like the simulator's store. Requests are atomic and serializable.
+/// A request ID ([`Apply::once`](seedlog::message::store::Apply::once)) is stored atomically with
+/// the request's effect. A request that gets no response is retried.
 pub trait Store: Send + Sync + 'static {
     fn ask(&self, request: StoreRequest) -> Answer<'_>;
 }
 
-/// The store of the simulator, in this process's memory. Only this process sees it, and it is gone
-/// with it: for tests, and for trying things out.
+/// The simulator's store, in memory, for tests and experiments. It is private to this process and
+/// is lost on exit.
 #[derive(Debug)]
 pub struct Memory(Mutex<Machine>, Clock);
 
@@ -45,22 +44,22 @@ impl Store for Memory {
         let request = Arc::new(Request::Store(request));
         let mut out = Effects::new();
         let input = Input::Request { from, correlation, request };
-        self.0.lock().expect("no panic while held").step(self.1.now(), input, &mut out);
-        let answer = out.drain().find_map(|effect| {
+        self.0.lock().expect("the lock should not be poisoned").step(self.1.now(), input, &mut out);
+        let response = out.drain().find_map(|effect| {
             let Effect::Respond { response, .. } = effect else { return None };
             let Response::Store(response) = &*response else { return None };
             Some(response.clone())
         });
-        Box::pin(async { answer.ok_or_else(|| "the store does not answer".to_owned()) })
+        Box::pin(async { response.ok_or_else(|| "the store did not respond".to_owned()) })
     }
 }
 
-/// Where an application's machine finds its store: no other connection goes there.
+/// Returns the placeholder address to which an application connects to reach its store.
 pub fn endpoint() -> Endpoint {
     Endpoint { host: "store".into(), port: 0 }
 }
 
-/// Carries requests to the store until one of them has no answer.
+/// Forwards requests to the store. Closes the connection when one fails.
 pub async fn carry(
     store: Arc<dyn Store>,
     conn: ConnId,
@@ -68,23 +67,23 @@ pub async fn carry(
     mail: Mailbox,
 ) {
     let _ = mail.send(Mail::Input(Input::Opened { conn }));
-    let mut asked = tokio::task::JoinSet::new();
+    let mut in_flight = tokio::task::JoinSet::new();
     loop {
         tokio::select! {
             request = requests.recv() => {
                 let Some((correlation, request)) = request else { return };
                 let Request::Store(request) = &*request else { break };
                 let (store, request) = (Arc::clone(&store), request.clone());
-                asked.spawn(async move { (correlation, store.ask(request).await) });
+                in_flight.spawn(async move { (correlation, store.ask(request).await) });
             }
-            Some(answered) = asked.join_next() => match answered {
+            Some(completed) = in_flight.join_next() => match completed {
                 Ok((correlation, Ok(response))) => {
                     let response = Arc::new(Response::Store(response));
                     let input = Input::Response { conn, correlation, response };
                     let _ = mail.send(Mail::Input(input));
                 }
                 Ok((_, Err(why))) => {
-                    warn(format_args!("the store: {why}"));
+                    warn(format_args!("store request failed: {why}"));
                     break;
                 }
                 Err(_) => break,

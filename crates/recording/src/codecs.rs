@@ -1,4 +1,4 @@
-//! Kafka's codecs: how the records of batches are compressed and opened.
+//! Kafka's compression codecs for record batches.
 
 use std::io::{self, Read, Write};
 
@@ -6,18 +6,19 @@ use seedlog::record::{Codecs, Compression};
 
 pub const CODECS: Codecs = Codecs {
     compress: |compression, level, records| {
-        compress(compression, level, records).expect("memory takes what is written")
+        compress(compression, level, records).expect("compressing into memory should succeed")
     },
     open: |compression, packed, limit| {
         open(compression, packed, limit).map_err(|error| error.to_string())
     },
 };
 
-/// xerial's framing of snappy, which Java's clients write: magic, version 1, compatible with 1.
+/// The header of the xerial snappy framing, which Java clients write: magic, version 1, and minimum
+/// compatible version 1.
 const XERIAL: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 const XERIAL_BLOCK: usize = 32 << 10;
 
-/// At a level where the codec has any.
+/// Compresses records. Codecs without levels ignore `level`.
 fn compress(compression: Compression, level: Option<i32>, records: &[u8]) -> io::Result<Vec<u8>> {
     match compression {
         Compression::None => Ok(records.to_vec()),
@@ -32,7 +33,8 @@ fn compress(compression: Compression, level: Option<i32>, records: &[u8]) -> io:
             let mut out = XERIAL.to_vec();
             for block in records.chunks(XERIAL_BLOCK) {
                 let packed = snap::raw::Encoder::new().compress_vec(block)?;
-                let length = u32::try_from(packed.len()).expect("a block is small");
+                let length =
+                    u32::try_from(packed.len()).expect("a block should be smaller than 4 GiB");
                 out.extend_from_slice(&length.to_be_bytes());
                 out.extend_from_slice(&packed);
             }
@@ -50,14 +52,14 @@ fn compress(compression: Compression, level: Option<i32>, records: &[u8]) -> io:
     }
 }
 
-/// Nothing that opens to more than `limit` bytes.
+/// Decompresses records. Fails if the result would exceed `limit` bytes.
 fn open(compression: Compression, packed: &[u8], limit: usize) -> io::Result<Vec<u8>> {
     match compression {
         Compression::None => Ok(packed.to_vec()),
         Compression::Gzip => read_all(flate2::read::GzDecoder::new(packed), limit),
         Compression::Snappy => match packed.strip_prefix(XERIAL) {
             Some(blocks) => open_blocks(blocks, limit),
-            // librdkafka writes one bare block.
+            // librdkafka writes a single block without framing.
             None => open_block(packed, limit),
         },
         Compression::Lz4 => read_all(lz4_flex::frame::FrameDecoder::new(packed), limit),
@@ -67,12 +69,12 @@ fn open(compression: Compression, packed: &[u8], limit: usize) -> io::Result<Vec
 }
 
 fn too_large(limit: usize) -> io::Error {
-    io::Error::other(format!("opens to more than {} MiB", limit >> 20))
+    io::Error::other(format!("decompresses to more than {} MiB", limit >> 20))
 }
 
 fn read_all(packed: impl Read, limit: usize) -> io::Result<Vec<u8>> {
     let mut out = Vec::new();
-    let bytes = u64::try_from(limit).expect("64 bits fit");
+    let bytes = u64::try_from(limit).expect("the limit should fit in u64");
     packed.take(bytes + 1).read_to_end(&mut out)?;
     if out.len() > limit { Err(too_large(limit)) } else { Ok(out) }
 }
@@ -82,7 +84,7 @@ fn open_blocks(mut blocks: &[u8], limit: usize) -> io::Result<Vec<u8>> {
     while !blocks.is_empty() {
         let cut = || io::Error::from(io::ErrorKind::UnexpectedEof);
         let (length, rest) = blocks.split_first_chunk().ok_or_else(cut)?;
-        let length = usize::try_from(u32::from_be_bytes(*length)).expect("32 bits fit");
+        let length = usize::try_from(u32::from_be_bytes(*length)).expect("u32 should fit in usize");
         let (block, rest) = rest.split_at_checked(length).ok_or_else(cut)?;
         out.extend(open_block(block, limit - out.len())?);
         blocks = rest;
@@ -91,7 +93,7 @@ fn open_blocks(mut blocks: &[u8], limit: usize) -> io::Result<Vec<u8>> {
 }
 
 fn open_block(block: &[u8], limit: usize) -> io::Result<Vec<u8>> {
-    // It begins with its size: nothing may be reserved before that is looked at.
+    // Check the declared size before allocating.
     if snap::raw::decompress_len(block)? > limit {
         return Err(too_large(limit));
     }
@@ -144,7 +146,7 @@ mod tests {
             partitions: vec![partition],
         });
         let request = compress_produced(Arc::new(request), compression, CODECS);
-        let Request::Produce(produce) = &*request else { panic!("as it was") };
+        let Request::Produce(produce) = &*request else { panic!("the API should be unchanged") };
         produce.partitions[0].records.chunks()[0].clone()
     }
 
@@ -163,13 +165,13 @@ mod tests {
         };
         let fetch = FetchResponse { error: ErrorCode::None, partitions: vec![partition] };
         let mut response = Arc::new(Response::Fetch(fetch));
-        let trouble = open_fetched(&mut response, CODECS).map(|unreadable| unreadable.to_string());
-        let Response::Fetch(fetch) = &*response else { panic!("as it was") };
-        (fetch.partitions[0].records.chunks().to_vec(), trouble)
+        let error = open_fetched(&mut response, CODECS).map(|unreadable| unreadable.to_string());
+        let Response::Fetch(fetch) = &*response else { panic!("the API should be unchanged") };
+        (fetch.partitions[0].records.chunks().to_vec(), error)
     }
 
     #[test]
-    fn what_is_compressed_opens_to_the_same_batch() {
+    fn compression_round_trips() {
         let plain = batch(&[&[1; 50_000], b"x", &[3; 90_000]]);
         for compression in ALL {
             let name = compression.name();
@@ -178,16 +180,16 @@ mod tests {
             assert_eq!(header.compression(), compression, "{name}");
             let small = compression == Compression::None || packed.len() < plain.len() / 10;
             assert!(small, "{name}: {} bytes", packed.len());
-            // Two batches, and the cut beginning of a third.
+            // Two batches and the truncated start of a third.
             let chunk = [&packed[..], &packed, &packed[..70]].concat().into();
-            let (opened, trouble) = fetched(chunk);
-            assert_eq!(trouble, None, "{name}");
+            let (opened, error) = fetched(chunk);
+            assert_eq!(error, None, "{name}");
             assert_eq!(opened.concat(), [&plain[..], &plain, &packed[..70]].concat(), "{name}");
         }
     }
 
     #[test]
-    fn a_bare_block_of_snappy_opens_too() {
+    fn unframed_snappy_decompresses() {
         let plain = batch(&[b"from librdkafka"]);
         let header = record::verify(&plain).expect("whole");
         let block = snap::raw::Encoder::new().compress_vec(&plain[HEADER_BYTES..]);
@@ -196,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_opened_stays_with_all_behind_it_and_is_named() {
+    fn decompression_stops_at_an_invalid_batch_and_reports_it() {
         let plain = batch(&[b"a", b"b"]);
         let header = record::verify(&plain).expect("whole");
         for compression in &ALL[1..] {
@@ -204,15 +206,15 @@ mod tests {
             let broken =
                 record::repack(&header, *compression, b"\xff\xff\xff\xff\x0fno such thing");
             let chunk: Bytes = [&plain[..], &broken, &plain].concat().into();
-            let (opened, trouble) = fetched(chunk);
+            let (opened, error) = fetched(chunk);
             assert_eq!(opened, [plain.clone(), [&broken[..], &plain].concat().into()], "{name}");
-            let trouble = trouble.expect("a reason");
-            assert!(trouble.starts_with(&format!("partition 4, offset 0: {name}: ")), "{trouble}");
+            let error = error.expect("a reason");
+            assert!(error.starts_with(&format!("partition 4, offset 0: {name}: ")), "{error}");
         }
     }
 
     #[test]
-    fn a_batch_whose_bytes_were_flipped_keeps_the_crc_that_tells() {
+    fn a_corrupt_batch_is_left_unchanged_for_the_crc_check() {
         let packed = produced(&batch(&[&[1; 500]]), Compression::Gzip);
         let mut flipped = packed.to_vec();
         flipped[80] ^= 1;
@@ -221,19 +223,19 @@ mod tests {
     }
 
     #[test]
-    fn a_small_batch_cannot_open_to_all_of_memory() {
+    fn decompression_bombs_are_rejected() {
         let limit = 1 << 20;
         for compression in &ALL[1..] {
             let name = compression.name();
             let bomb = compress(*compression, None, &vec![0; limit + 1]).expect("memory");
             let error = open(*compression, &bomb, limit).expect_err(name).to_string();
-            assert!(error.contains("opens to more than"), "{name}: {error}");
+            assert!(error.contains("decompresses to more than"), "{name}: {error}");
             let whole = compress(*compression, None, &vec![0; limit]).expect("memory");
             assert!(open(*compression, &whole, limit).is_ok(), "{name}");
         }
-        let promise = [0xff, 0xff, 0xff, 0xff, 0x0f, 0];
-        let error = open(Compression::Snappy, &promise, limit).expect_err("4 GiB").to_string();
-        assert_eq!(error, "opens to more than 1 MiB");
+        let oversized = [0xff, 0xff, 0xff, 0xff, 0x0f, 0];
+        let error = open(Compression::Snappy, &oversized, limit).expect_err("4 GiB").to_string();
+        assert_eq!(error, "decompresses to more than 1 MiB");
     }
 
     proptest! {

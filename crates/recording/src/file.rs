@@ -1,9 +1,8 @@
-//! The file: a line that names it, then blocks.
+//! The file format: a header line followed by blocks.
 //!
-//! A block is the length of what it holds, the CRC-32C of that, and that: whole entries, each what
-//! a server was started with ([`Start`]) or one step of it ([`Step`]). Whoever writes may die at
-//! any byte, so a block that is cut off or damaged ends the file. A server that is started again
-//! goes on behind the last whole block.
+//! A block has the payload length, the payload's CRC-32C, and the payload. The payload consists of
+//! complete entries, each a [`Start`] or a [`Step`]. The writer can crash at any byte, so reading
+//! stops at a truncated or corrupt block. A restarted server appends after the last complete block.
 
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::sync::Arc;
@@ -17,19 +16,19 @@ use seedlog::machine::{Effect, Input, Survived};
 use seedlog::record::crc32c;
 use seedlog::time::{Instant, Now, Timestamp};
 
-use crate::did::Did;
-use crate::form::{Form, Result, Sink, Source, Unreadable, enums};
+use crate::effect::RecordedEffect;
+use crate::encoding::{Recordable, Result, Sink, Source, Unreadable, enums};
 
 /// The first line of the file.
 pub const HEAD: &[u8] = b"seedlog recording\n";
 
-/// The newest format. It is said with each start, since another release may go on in the file.
+/// The latest format. Each start records its format, because a later release may append to a file.
 pub const FORMAT: u32 = 1;
 
-/// A length and a sum.
+/// The size of a block's length and checksum.
 const BLOCK_HEAD: usize = 8;
 
-/// What makes a broker or a controller.
+/// The configuration of a broker or controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Setup {
     Broker(Arc<BrokerSetup>),
@@ -45,7 +44,7 @@ impl Setup {
         }
     }
 
-    /// As people call it: `broker 1`.
+    /// Returns a display name such as `broker 1`.
     #[must_use]
     pub fn name(&self) -> String {
         let NodeId(number) = self.server().node;
@@ -56,29 +55,29 @@ impl Setup {
     }
 }
 
-/// What a server is started with, besides the time.
+/// The initial state of a server, except for the time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Start {
-    /// The release of seedlog.
+    /// The seedlog version that wrote the recording.
     pub release: String,
     pub setup: Setup,
-    /// Of its random numbers.
+    /// The seed of the server's random number generator.
     pub seed: [u8; 32],
-    /// What it found on its disk.
+    /// The state that the server recovered from its disk.
     pub survived: Survived,
 }
 
-/// One step: what a server was given, and what it did.
+/// The input and effects of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     pub now: Now,
-    /// None: it was started.
+    /// The input, or `None` for the step that starts the server.
     pub input: Option<Input>,
-    /// None: it panicked.
-    pub did: Option<Vec<Did>>,
+    /// The effects, or `None` if the step panicked.
+    pub did: Option<Vec<RecordedEffect>>,
 }
 
-/// What a block holds.
+/// An entry in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Entry {
     Start(Box<Start>),
@@ -92,7 +91,7 @@ enums! {
 const START: u8 = 0;
 const STEP: u8 = 1;
 
-/// Makes the blocks of a file.
+/// Encodes entries into blocks.
 #[derive(Debug)]
 pub struct Writer {
     block: Sink,
@@ -119,41 +118,41 @@ impl Writer {
         self.last = Now::default();
     }
 
-    /// Adds a step; no effects: it panicked.
+    /// Adds a step. `effects` is `None` if the step panicked.
     pub fn step(&mut self, now: Now, input: &Option<Input>, effects: Option<&[Effect]>) {
         let to = &mut self.block;
         to.bytes.push(STEP);
         let (mono, wall) = (now.mono.as_nanos(), now.wall.0);
-        // A clock that goes on makes a small number.
+        // Times are stored as deltas, which are small.
         mono.wrapping_sub(self.last.mono.as_nanos()).write(to);
         wall.wrapping_sub(self.last.wall.0).write(to);
         input.write(to);
-        effects.map(|effects| Did::all(effects, to.format)).write(to);
+        effects.map(|effects| RecordedEffect::all(effects, to.format)).write(to);
         self.last = now;
     }
 
-    /// How large the block has become.
+    /// Returns the size of the current block.
     #[must_use]
     pub fn size(&self) -> usize {
         self.block.bytes.len()
     }
 
-    /// Ends the block, and gives it to `write`.
+    /// Finishes the current block and passes it to `write`.
     ///
     /// # Errors
-    /// Those of `write`, or the block has more than 4 GiB.
+    /// Returns an error if `write` fails or the block exceeds 4 GiB.
     pub fn end(&mut self, write: impl FnOnce(&[u8]) -> io::Result<()>) -> io::Result<()> {
-        let (head, held) = self.block.bytes.split_at_mut(BLOCK_HEAD);
-        let length = u32::try_from(held.len()).map_err(io::Error::other)?;
+        let (head, payload) = self.block.bytes.split_at_mut(BLOCK_HEAD);
+        let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         head[..4].copy_from_slice(&length.to_be_bytes());
-        head[4..].copy_from_slice(&crc32c(held).to_be_bytes());
+        head[4..].copy_from_slice(&crc32c(payload).to_be_bytes());
         write(&self.block.bytes)?;
         self.block.bytes.truncate(BLOCK_HEAD);
         Ok(())
     }
 }
 
-/// Reads a file from its beginning.
+/// Reads the entries of a recording in order.
 #[derive(Debug)]
 pub struct Reader<R> {
     from: R,
@@ -163,45 +162,47 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
+    /// Reads the header.
+    ///
     /// # Errors
-    /// It is no recording.
+    /// Returns an error if the input is not a recording.
     pub fn new(mut from: R) -> Result<Self> {
         let mut head = [0; HEAD.len()];
         let is_one = from.read_exact(&mut head).is_ok() && head == *HEAD;
         let block = Source::new(Bytes::new(), FORMAT);
         let reader = Reader { from, block, last: Now::default(), is_torn: false };
-        if is_one { Ok(reader) } else { Err(Unreadable::new("it is no recording of a node")) }
+        if is_one { Ok(reader) } else { Err(Unreadable::new("not a recording of a node")) }
     }
 
-    /// The format of what was read last.
+    /// Returns the format of the last entry read.
     #[must_use]
     pub fn format(&self) -> u32 {
         self.block.format
     }
 
-    /// Whether something stands behind the last whole block, which is then not read.
+    /// Returns whether reading stopped at a truncated or corrupt block.
     #[must_use]
     pub fn is_torn(&self) -> bool {
         self.is_torn
     }
 
-    /// The next entry; none at the end.
+    /// Returns the next entry, or `None` at the end.
     ///
     /// # Errors
-    /// The file cannot be read, or a newer release has written it.
+    /// Returns an error if the file cannot be read or has a newer format.
     pub fn entry(&mut self) -> Result<Option<Entry>> {
         while self.block.is_empty() {
-            let Some(held) = self.block()? else { return Ok(None) };
-            self.block = Source::new(held, self.block.format);
+            let Some(payload) = self.block()? else { return Ok(None) };
+            self.block = Source::new(payload, self.block.format);
         }
         match self.block.byte()? {
             START => self.start().map(|start| Some(Entry::Start(Box::new(start)))),
             STEP => self.step().map(|step| Some(Entry::Step(step))),
-            other => Err(Unreadable::new(format!("{other} is no entry"))),
+            other => Err(Unreadable::new(format!("unknown entry type {other}"))),
         }
     }
 
-    /// What the next block holds; none if there is no whole one.
+    /// Returns the payload of the next block, or `None` if there is no valid one.
     fn block(&mut self) -> Result<Option<Bytes>> {
         if self.is_torn {
             return Ok(None);
@@ -227,37 +228,37 @@ impl<R: Read> Reader<R> {
     fn start(&mut self) -> Result<Start> {
         let from = &mut self.block;
         let format = u32::read(from)?;
-        let release = Form::read(from)?;
+        let release = Recordable::read(from)?;
         if format > FORMAT {
             return Err(Unreadable::new(format!(
-                "it has format {format}, and this version reads up to {FORMAT}: seedlog {release} \
-                 wrote it"
+                "the recording has format {format}, but this version supports up to {FORMAT}; \
+                 use seedlog {release}"
             )));
         }
         from.format = format;
         self.last = Now::default();
         Ok(Start {
             release,
-            setup: Form::read(from)?,
-            seed: Form::read(from)?,
-            survived: Form::read(from)?,
+            setup: Recordable::read(from)?,
+            seed: Recordable::read(from)?,
+            survived: Recordable::read(from)?,
         })
     }
 
     fn step(&mut self) -> Result<Step> {
         let from = &mut self.block;
-        let (mono, wall): (u64, i64) = Form::read(from)?;
+        let (mono, wall): (u64, i64) = Recordable::read(from)?;
         let mono = Instant::from_nanos(self.last.mono.as_nanos().wrapping_add(mono));
         self.last = Now { mono, wall: Timestamp(self.last.wall.0.wrapping_add(wall)) };
-        Ok(Step { now: self.last, input: Form::read(from)?, did: Form::read(from)? })
+        Ok(Step { now: self.last, input: Recordable::read(from)?, did: Recordable::read(from)? })
     }
 }
 
-/// Where a recording ends, by the lengths of its blocks: whoever goes on in it begins there. None
-/// if the file is something else.
+/// Returns the position after the last complete block, where new blocks can be appended. Checks
+/// only block lengths. Returns `None` if the file is not a recording.
 ///
 /// # Errors
-/// It cannot be read.
+/// Returns an error if the file cannot be read.
 pub fn end_of(mut file: impl Read + Seek) -> io::Result<Option<u64>> {
     let size = file.seek(SeekFrom::End(0))?;
     file.rewind()?;

@@ -1,31 +1,34 @@
-//! What a node of seedlog was given, in a file, and the same machine over it again.
+//! Records the inputs of a seedlog node in a file, and replays them.
 //!
-//! A broker or a controller is a [`seedlog::machine::Machine`]: with the same start and the same
-//! inputs it does the same. `seedlog broker --record FILE` writes both down, and of each step what
-//! came of it in a few bytes an effect. [`Replay`] gives them to the machine once more: `sim
-//! replay` shows what it does, and [`replay()`] makes a test of it.
+//! A broker or controller is a [`seedlog::machine::Machine`]: the same initial state and inputs
+//! produce the same effects. `seedlog broker --record FILE` stores the initial state, every input,
+//! and a checksum of every effect. [`Replay`] feeds the inputs to a new machine. `sim replay` shows
+//! the result, and [`replay()`] turns a recording into a test.
 //!
 //! # The format
 //!
-//! People keep these files, so every later release reads them. They hold the core's own messages,
-//! field after field (`form` says how a field is added). Kafka's bytes would lose what the
-//! core knows besides: in which version a client asked, from where, in which order and in which
-//! chunks the partitions and records came. And the simulator would need the codec of the wire. No
-//! field has its name there, which keeps a request at some 50 bytes beside its records.
+//! Users keep these files, so every later release must read them. They contain the core's own
+//! messages, field by field; the `encoding` module explains how to add a field. Kafka's wire format
+//! would lose information, such as a client's address and the order and chunking of partitions and
+//! records. It would also make the simulator depend on the wire codec. Fields are stored without
+//! names, so a request takes about 50 bytes in addition to its records.
 //!
-//! The codecs of compressed batches are here too ([`CODECS`]): a machine is lent them, and does the
-//! same only with the same ones.
+//! This crate also has the compression codecs ([`CODECS`]), because a replay is exact only if the
+//! machine uses the same ones.
 
 mod codecs;
-mod did;
+mod effect;
+mod encoding;
 mod file;
-mod form;
 mod replay;
 #[cfg(test)]
 mod tests;
 
 pub use codecs::CODECS;
-pub use did::Did;
+pub use effect::RecordedEffect;
+/// Former name of [`RecordedEffect`].
+#[doc(hidden)]
+pub use effect::RecordedEffect as Did;
+pub use encoding::Unreadable;
 pub use file::{Entry, FORMAT, HEAD, Reader, Setup, Start, Step, Writer, end_of};
-pub use form::Unreadable;
 pub use replay::{Replay, Replayed, is_recording, replay};

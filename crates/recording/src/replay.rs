@@ -1,4 +1,4 @@
-//! The machine of a recorded server, over what that was given.
+//! Runs a server's state machine on its recorded inputs.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -10,11 +10,11 @@ use seedlog::machine::{Effect, Effects, Input, Machine};
 use seedlog::time::Now;
 
 use crate::codecs::CODECS;
-use crate::did::Did;
+use crate::effect::RecordedEffect;
+use crate::encoding::{Result, Unreadable};
 use crate::file::{Entry, Reader, Setup, Start, Step};
-use crate::form::{Result, Unreadable};
 
-/// A server that runs again. Boxed, as they are large.
+/// The replayed machine. Both variants are large, so they are boxed.
 enum Server {
     Broker(Box<Broker>),
     Controller(Box<Controller>),
@@ -35,7 +35,7 @@ impl Server {
         }
     }
 
-    /// Takes one input, and checks itself as in the simulator.
+    /// Handles one input, then runs the machine's self-checks as the simulator does.
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         match self {
             Server::Broker(broker) => {
@@ -50,25 +50,27 @@ impl Server {
     }
 }
 
-/// Goes through a recording: from start to start of the server, and from step to step.
+/// Iterates over the incarnations in a recording, and over the steps of each.
 pub struct Replay<R> {
     reader: Reader<R>,
     next: Option<Box<Start>>,
-    /// Made anew by the first step after a start.
+    /// The initial state, from which the next step creates the server.
     starts: Option<Box<Start>>,
     server: Option<Server>,
     out: Effects,
 }
 
-/// Whether a file begins as a recording does.
+/// Returns whether a file starts with the header of a recording.
 #[must_use]
 pub fn is_recording(file: &Path) -> bool {
     File::open(file).is_ok_and(|file| Reader::new(file).is_ok())
 }
 
 impl Replay<BufReader<File>> {
+    /// Opens a recording.
+    ///
     /// # Errors
-    /// The file cannot be read, or is no recording.
+    /// Returns an error if the file cannot be read or is not a recording.
     pub fn open(file: &Path) -> Result<Self> {
         let opened = File::open(file).map_err(|error| Unreadable::new(error.to_string()))?;
         Replay::new(BufReader::new(opened))
@@ -76,18 +78,20 @@ impl Replay<BufReader<File>> {
 }
 
 impl<R: Read> Replay<R> {
+    /// Reads a recording from `from`.
+    ///
     /// # Errors
-    /// It is no recording.
+    /// Returns an error if the input is not a recording.
     pub fn new(from: R) -> Result<Self> {
         let reader = Reader::new(from)?;
         Ok(Replay { reader, next: None, starts: None, server: None, out: Effects::new() })
     }
 
-    /// Goes on to the next start of the server, and leaves out what is left of the last one. None
-    /// at the end.
+    /// Advances to the next incarnation, skipping the rest of the current one. Returns `None` at
+    /// the end of the recording.
     ///
     /// # Errors
-    /// The file cannot be read on.
+    /// Returns an error if an entry cannot be read.
     pub fn start(&mut self) -> Result<Option<&Start>> {
         while self.next.is_none() && self.read()?.is_some() {}
         self.starts = self.next.take();
@@ -95,10 +99,10 @@ impl<R: Read> Replay<R> {
         Ok(self.starts.as_deref())
     }
 
-    /// What the server was given next. None at its end.
+    /// Returns the next step, or `None` at the end of the incarnation.
     ///
     /// # Errors
-    /// The file cannot be read on.
+    /// Returns an error if an entry cannot be read.
     pub fn read(&mut self) -> Result<Option<Step>> {
         if self.next.is_some() {
             return Ok(None);
@@ -113,56 +117,56 @@ impl<R: Read> Replay<R> {
         }
     }
 
-    /// Gives it that again. If not the same comes of it: the place of the first effect that is
-    /// another one, without the notes.
+    /// Replays a step. Returns the index of the first effect that differs from the recording, not
+    /// counting notes, or `None` if all match.
     ///
     /// # Panics
-    /// If the server does.
+    /// Panics if the server panics.
     pub fn take(&mut self, step: &Step) -> Option<usize> {
         self.out = Effects::new();
         match (&mut self.server, &step.input) {
             (Some(server), Some(input)) => server.step(step.now, input.clone(), &mut self.out),
             (server, _) => {
-                let start = self.starts.take().expect("a start comes first");
+                let start = self.starts.take().expect("`start` should be called first");
                 *server = Some(Server::start(*start, step.now, &mut self.out));
             }
         }
-        let did = Did::all(self.out.as_slice(), self.reader.format());
+        let did = RecordedEffect::all(self.out.as_slice(), self.reader.format());
         let Some(then) = &step.did else { return Some(0) };
         let same = then.iter().zip(&did).take_while(|(then, now)| then == now).count();
         (same < then.len().max(did.len())).then_some(same)
     }
 
-    /// What it did, and noted, in the last step.
+    /// Returns the effects of the last step, including notes.
     #[must_use]
     pub fn effects(&self) -> &[Effect] {
         self.out.as_slice()
     }
 
-    /// Whether the recording ends in the middle of something.
+    /// Returns whether the recording ends with a truncated or corrupt block.
     #[must_use]
     pub fn is_torn(&self) -> bool {
         self.reader.is_torn()
     }
 }
 
-/// How much a recording holds.
+/// The number of starts and steps that were replayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replayed {
     pub starts: u64,
     pub steps: u64,
 }
 
-/// Gives a server all that was recorded of it once more, in a `#[test]`.
+/// Replays a whole recording, for use in a `#[test]`.
 ///
 /// # Panics
-/// If the file cannot be read, if the server panics, or if it does anything else than recorded.
+/// Panics if the file cannot be read, the server panics, or an effect differs from the recording.
 pub fn replay(file: impl AsRef<Path>) -> Replayed {
     let name = file.as_ref().display();
-    again(file.as_ref()).unwrap_or_else(|error| panic!("{name}: {error}"))
+    replay_all(file.as_ref()).unwrap_or_else(|error| panic!("{name}: {error}"))
 }
 
-fn again(file: &Path) -> Result<Replayed> {
+fn replay_all(file: &Path) -> Result<Replayed> {
     let mut replay = Replay::open(file)?;
     let mut all = Replayed::default();
     while replay.start()?.is_some() {
@@ -171,7 +175,9 @@ fn again(file: &Path) -> Result<Replayed> {
             all.steps += 1;
             if replay.take(&step).is_some() {
                 let (at, name) = (all.steps, file.display());
-                let what = format!("step {at} does something else: `sim replay {name}` shows it");
+                let what = format!(
+                    "step {at} differs from the recording; run `sim replay {name}` for details"
+                );
                 return Err(Unreadable::new(what));
             }
         }

@@ -1,4 +1,4 @@
-//! What is written is read, whatever it is and wherever it was cut.
+//! Round-trip tests for all messages, and tests for truncated and corrupt files.
 
 use std::io::Cursor;
 use std::path::Path;
@@ -14,42 +14,42 @@ use seedlog::message::{Api, Request, Response};
 use seedlog::rng::Rng;
 use seedlog::time::{Instant, Now, Timestamp};
 
-use crate::form::{Form, Sink, Source, structs};
+use crate::encoding::{Recordable, Sink, Source, structs};
 use crate::{Entry, FORMAT, HEAD, Reader, Replay, Setup, Start, Step, Writer, end_of};
 
-fn written(value: &impl Form, format: u32) -> Bytes {
+fn written(value: &impl Recordable, format: u32) -> Bytes {
     let mut to = Sink { bytes: Vec::new(), format };
     value.write(&mut to);
     to.bytes.into()
 }
 
-/// A message of that number, made of small numbers and short lists.
-fn drawn<M: Form>(number: u8, rng: &mut Rng) -> Option<M> {
-    // An odd byte is a number below zero, which no length is.
+/// Generates a random message of the given variant, with small numbers and short lists.
+fn drawn<M: Recordable>(number: u8, rng: &mut Rng) -> Option<M> {
+    // An odd byte decodes to a negative number, which is not a valid length.
     const BYTES: [u8; 7] = [0, 0, 2, 2, 2, 4, 1];
     let drawn = (0..4_000).map(|_| BYTES[rng.index(BYTES.len())]);
     let bytes: Vec<u8> = [number].into_iter().chain(drawn).collect();
     M::read(&mut Source::new(bytes.into(), FORMAT)).ok()
 }
 
-fn survives<M: Form + PartialEq + std::fmt::Debug>(message: &M) {
+fn round_trips<M: Recordable + PartialEq + std::fmt::Debug>(message: &M) {
     let mut from = Source::new(written(message, FORMAT), FORMAT);
     assert_eq!(M::read(&mut from).as_ref(), Ok(message));
     assert!(from.is_empty(), "{message:?}");
 }
 
 #[test]
-fn every_message_survives_its_bytes() {
+fn every_message_round_trips() {
     let mut rng = Rng::from_number(1);
     let mut seen = (Vec::new(), Vec::new());
-    for number in 0..u8::try_from(Api::ALL.len()).expect("they are few") {
+    for number in 0..u8::try_from(Api::ALL.len()).expect("the count should fit in u8") {
         for _ in 0..200 {
             if let Some(request) = drawn::<Request>(number, &mut rng) {
-                survives(&request);
+                round_trips(&request);
                 seen.0.push(request.api());
             }
             if let Some(response) = drawn::<Response>(number, &mut rng) {
-                survives(&response);
+                round_trips(&response);
                 seen.1.push(response.api());
             }
         }
@@ -83,7 +83,7 @@ fn an_older_recording_is_read_without_what_came_later() {
 fn start() -> Start {
     let mut broker = BrokerConfig::default();
     for (name, value) in [("log.retention.ms", "5"), ("num.partitions", "3")] {
-        broker.set(name, value).expect("it is a setting");
+        broker.set(name, value).expect("the setting should be valid");
     }
     let server = ServerConfig {
         node: NodeId(1),
@@ -111,7 +111,7 @@ fn now(second: u64) -> Now {
     Now { mono, wall: Timestamp(1_800_000_000_000 - i64::try_from(second).expect("small")) }
 }
 
-/// A start and some steps, each block with one more.
+/// Returns a file with a start and some steps, one per block, and the end of each block.
 fn recorded(steps: u64) -> (Vec<u8>, Vec<usize>) {
     let (mut file, mut ends) = (HEAD.to_vec(), vec![HEAD.len()]);
     let mut writer = Writer::default();
@@ -120,7 +120,7 @@ fn recorded(steps: u64) -> (Vec<u8>, Vec<usize>) {
             file.extend_from_slice(block);
             Ok(())
         });
-        written.expect("a vector takes all");
+        written.expect("writing to a Vec cannot fail");
         ends.push(file.len());
     };
     writer.start(&start());
@@ -134,9 +134,9 @@ fn recorded(steps: u64) -> (Vec<u8>, Vec<usize>) {
 }
 
 fn read(file: &[u8]) -> (Vec<Entry>, bool) {
-    let mut reader = Reader::new(file).expect("it is one");
+    let mut reader = Reader::new(file).expect("the value should be valid");
     let mut entries = Vec::new();
-    while let Some(entry) = reader.entry().expect("it reads") {
+    while let Some(entry) = reader.entry().expect("I/O should succeed") {
         entries.push(entry);
     }
     (entries, reader.is_torn())
@@ -151,59 +151,64 @@ fn a_recording_is_read_up_to_its_last_whole_step_and_goes_on_there() {
     assert_eq!((*at, input), (now(2), &Some(Input::Wake)));
     assert_eq!(did.iter().map(|did| did.name()).collect::<Vec<_>>(), ["Flush", "Halt"]);
     for cut in HEAD.len()..=file.len() {
-        let whole = ends.iter().rposition(|end| *end <= cut).expect("the first line is whole");
+        let whole =
+            ends.iter().rposition(|end| *end <= cut).expect("the header should be complete");
         let (entries, is_torn) = read(&file[..cut]);
         assert_eq!(entries, all[..whole]);
         assert_eq!(is_torn, ends[whole] != cut);
-        let end = end_of(Cursor::new(&file[..cut])).expect("it reads");
+        let end = end_of(Cursor::new(&file[..cut])).expect("I/O should succeed");
         assert_eq!(end, u64::try_from(ends[whole]).ok());
     }
 }
 
 #[test]
-fn damage_ends_a_recording_and_anything_else_is_none() {
+fn reading_stops_at_corruption_and_other_files_are_rejected() {
     let (mut file, ends) = recorded(4);
     file[ends[2] + 9] ^= 1;
     let (entries, is_torn) = read(&file);
     assert_eq!((entries.len(), is_torn), (2, true));
-    let mut replay = Replay::new(&file[..]).expect("it is one");
-    while replay.start().expect("it reads").is_some() {}
-    assert!(replay.is_torn(), "what follows the damage does not hide it");
+    let mut replay = Replay::new(&file[..]).expect("the value should be valid");
+    while replay.start().expect("I/O should succeed").is_some() {}
+    assert!(replay.is_torn(), "later blocks must not hide the damage");
     for other in [&b""[..], b"seedlog", b"# A recorded run: `sim replay` carries it out again.\n"] {
         assert!(Reader::new(other).is_err());
-        assert_eq!(end_of(Cursor::new(other)).expect("it reads"), None);
+        assert_eq!(end_of(Cursor::new(other)).expect("I/O should succeed"), None);
     }
 }
 
 #[test]
-fn a_newer_format_is_refused_with_who_wrote_it() {
+fn a_newer_format_is_rejected_with_the_release_that_wrote_it() {
     let (mut file, ends) = recorded(0);
     let mut held = file.split_off(ends[0])[8..].to_vec();
-    // Behind the kind of the entry.
+    // The format follows the entry type.
     let newer = written(&(FORMAT + 1), FORMAT);
     held[1..=newer.len()].copy_from_slice(&newer);
-    let length = u32::try_from(held.len()).expect("it is small");
+    let length = u32::try_from(held.len()).expect("the block should be small");
     file.extend(length.to_be_bytes());
     file.extend(seedlog::record::crc32c(&held).to_be_bytes());
     file.extend(held);
-    let mut replay = Replay::new(&file[..]).expect("its first line is the same");
-    let said = replay.start().expect_err("it is refused").to_string();
-    assert_eq!(said, "it has format 2, and this version reads up to 1: seedlog 0.1.0 wrote it");
+    let mut replay = Replay::new(&file[..]).expect("the header should be valid");
+    let message = replay.start().expect_err("it should be rejected").to_string();
+    assert_eq!(
+        message,
+        "the recording has format 2, but this version supports up to 1; use seedlog 0.1.0"
+    );
 }
 
-/// `released/*-N.rec` was written when `N` was the newest format, and is never changed: whatever
-/// people have kept is read by every later release.
+/// `released/*-N.rec` was written when `N` was the latest format. These files never change, because
+/// every later release must read them.
 #[test]
-fn what_an_earlier_release_recorded_is_read_and_taken() {
+fn released_recordings_are_still_readable() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     for (file, recorded) in [("broker-1.rec", 259), ("controller-1.rec", 187)] {
-        let mut replay = Replay::open(&released.join(file)).expect("it is one");
+        let mut replay = Replay::open(&released.join(file)).expect("the value should be valid");
         let mut steps = 0;
-        while replay.start().expect("it reads").is_some() {
+        while replay.start().expect("I/O should succeed").is_some() {
             let mut is_as_recorded = true;
-            while let Some(step) = replay.read().expect("it reads") {
+            while let Some(step) = replay.read().expect("I/O should succeed") {
                 steps += 1;
-                // A later release may do something else, and what follows then does not fit it.
+                // A later release may behave differently, and then the remaining inputs no longer
+                // apply.
                 is_as_recorded = is_as_recorded && replay.take(&step).is_none();
             }
         }

@@ -1,5 +1,5 @@
-//! What these brokers do not have, refused as Kafka refuses it where it is not configured:
-//! delegation tokens, other directories, other levels of features.
+//! APIs that seedlog does not implement: delegation tokens, moves between log directories, and
+//! feature updates. They get the errors that Kafka returns when these are not configured.
 
 use bytes::Bytes;
 use kafka_protocol::messages as wire;
@@ -9,49 +9,49 @@ use seedlog::error::ErrorCode;
 use super::convert::string;
 use super::overview::LOG_DIR;
 use super::shape::{BYTES, I8, I16, I32, I32S, I64, Shape, TEXT, list, since, until};
-use super::{Head, Result, TRANSACTION_VERSION, answer, decode, walk};
+use super::{Head, Result, TRANSACTION_VERSION, decode, response_frame, walk};
 
-/// An API that a connection answers by itself.
+/// An API that the codec handles without the core.
 pub struct Absent {
     pub key: i16,
     pub from: i16,
     pub to: i16,
-    answer: fn(Head, Bytes) -> Result<Bytes>,
+    respond: fn(Head, Bytes) -> Result<Bytes>,
 }
 
-/// The API of that number, if it is one of these.
+/// Looks up an unimplemented API by key.
 pub fn by_key(key: i16) -> Option<&'static Absent> {
     ABSENT.iter().find(|absent| absent.key == key)
 }
 
 impl Absent {
-    pub fn answer(&self, head: Head, frame: Bytes) -> Result<Bytes> {
-        (self.answer)(head, frame)
+    pub fn respond(&self, head: Head, frame: Bytes) -> Result<Bytes> {
+        (self.respond)(head, frame)
     }
 }
 
-/// Reads a request, and answers it with what a function makes of it.
+/// Decodes a request, and encodes the response that `reject` builds for it.
 fn with<Q: Decodable + HeaderVersion, A: Encodable + HeaderVersion>(
     head: Head,
     mut frame: Bytes,
     shape: Shape,
-    refuse: impl FnOnce(Q) -> A,
+    reject: impl FnOnce(Q) -> A,
 ) -> Result<Bytes> {
     let header = Q::header_version(head.version);
     walk(&frame, head.version, header, shape)?;
     decode::<wire::RequestHeader>(&mut frame, header)?;
-    answer(head, &refuse(decode(&mut frame, head.version)?))
+    response_frame(head, &reject(decode(&mut frame, head.version)?))
 }
 
 macro_rules! absent {
-    ($($key:literal $from:literal..=$to:literal, $shape:expr, $refuse:path;)*) => {
+    ($($key:literal $from:literal..=$to:literal, $shape:expr, $reject:path;)*) => {
         pub const ABSENT: &[Absent] = &[$(Absent {
             key: $key,
             from: $from,
             to: $to,
-            answer: |head, frame| {
+            respond: |head, frame| {
                 const SHAPE: Shape = $shape;
-                with(head, frame, SHAPE, $refuse)
+                with(head, frame, SHAPE, $reject)
             },
         }),*];
     };
@@ -66,13 +66,13 @@ absent! {
     57 0..=2, &[I32, list(&[TEXT, I16, until(0, I8), since(1, I8)]), since(1, I8)], update_features;
 }
 
-/// There is one directory, and everything is there already.
-fn move_logs(asked: wire::AlterReplicaLogDirsRequest) -> wire::AlterReplicaLogDirsResponse {
+/// Succeeds only for the single log directory, which already holds every replica.
+fn move_logs(request: wire::AlterReplicaLogDirsRequest) -> wire::AlterReplicaLogDirsResponse {
     use wire::alter_replica_log_dirs_response::{
         AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
     };
     let mut results = Vec::new();
-    for directory in asked.dirs {
+    for directory in request.dirs {
         let known = &*directory.path == LOG_DIR;
         let error = if known { ErrorCode::None } else { ErrorCode::LogDirNotFound };
         results.extend(directory.topics.into_iter().map(|topic| {
@@ -87,7 +87,7 @@ fn move_logs(asked: wire::AlterReplicaLogDirsRequest) -> wire::AlterReplicaLogDi
     wire::AlterReplicaLogDirsResponse::default().with_results(results)
 }
 
-/// Who has not proved who he is gets no token.
+/// The error that Kafka returns to unauthenticated clients.
 const NO_TOKENS: i16 = ErrorCode::DelegationTokenRequestNotAllowed.code();
 
 fn create_token(_: wire::CreateDelegationTokenRequest) -> wire::CreateDelegationTokenResponse {
@@ -108,17 +108,17 @@ fn describe_tokens(
     wire::DescribeDelegationTokenResponse::default().with_error_code(NO_TOKENS)
 }
 
-/// There is one feature, and it stays at its level.
-fn update_features(asked: wire::UpdateFeaturesRequest) -> wire::UpdateFeaturesResponse {
+/// Accepts only an update that keeps `transaction.version` at its current level.
+fn update_features(request: wire::UpdateFeaturesRequest) -> wire::UpdateFeaturesResponse {
     let stays = |update: &wire::update_features_request::FeatureUpdateKey| {
         &*update.feature == "transaction.version" && update.max_version_level == TRANSACTION_VERSION
     };
     let out = wire::UpdateFeaturesResponse::default();
-    let Some(refused) = asked.feature_updates.iter().find(|update| !stays(update)) else {
+    let Some(rejected) = request.feature_updates.iter().find(|update| !stays(update)) else {
         return out;
     };
-    let level = refused.max_version_level;
-    let what = format!("{} cannot be set to {level} here", &*refused.feature);
+    let level = rejected.max_version_level;
+    let what = format!("{} cannot be set to {level} here", &*rejected.feature);
     out.with_error_code(ErrorCode::InvalidUpdateVersion.code())
         .with_error_message(Some(string(&what)))
 }

@@ -36,20 +36,20 @@ use seedlog::message::access::{
 use super::convert::{OWN_TAG, Wire, fields, tuple};
 use super::shape::{BYTES, I8, I32, Shape, TEXT, list};
 
-/// What filters have for any, and patterns for those that match.
+/// The wire codes of the `ANY` filter value and the `MATCH` pattern type.
 const ANY: i8 = 1;
 const MATCH: i8 = 2;
 
 /// Resource, pattern, principal, host, operation, permission.
 const FILTER: Shape = &[I8, TEXT, I8, TEXT, TEXT, I8, I8];
 
-/// Each message has its own type for a filter; one of them is a message itself.
+/// Implements the conversion for each wire type of an ACL filter.
 macro_rules! filters {
     ($($wire:ty),*) => {$(
         impl Wire<$wire> for Option<AclFilter> {
             fn out(&self, version: i16) -> $wire {
                 let mut out = <$wire>::default();
-                // What is no filter stays none: its numbers stay zero.
+                // An invalid filter keeps all its codes at zero, so that it stays invalid.
                 let Some(filter) = self else { return out };
                 out.resource_type_filter = filter.kind.map_or(ANY, ResourceType::code);
                 out.resource_name_filter = filter.name.out(version);
@@ -84,7 +84,7 @@ macro_rules! filters {
 }
 filters!(wire::DescribeAclsRequest, DeleteAclsFilter);
 
-/// None if the number says nothing; none inside if it says any.
+/// Returns `None` for an unknown code, and `Some(None)` for `ANY`.
 fn one_or_any<T>(code: i8, known: fn(i8) -> Option<T>) -> Option<Option<T>> {
     if code == ANY { Some(None) } else { known(code).map(Some) }
 }
@@ -101,7 +101,7 @@ impl Wire<wire::DescribeAclsRequest> for DescribeAclsRequest {
 fields!(DescribeAclsResponse = wire::DescribeAclsResponse {
     error = error_code, message = error_message, acls = resources,
 });
-/// The wire groups rules by their pattern.
+/// The wire format groups ACLs by resource pattern.
 impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
     fn out(&self, version: i16) -> Vec<DescribeAclsResource> {
         let alike = self.chunk_by(|one, other| one.pattern == other.pattern);
@@ -140,7 +140,7 @@ impl Wire<Vec<DescribeAclsResource>> for Vec<Acl> {
     }
 }
 
-/// A rule, if its numbers are Kafka's.
+/// Builds an ACL. Returns `None` if a code is unknown.
 fn read(
     (kind, how): (i8, i8),
     (operation, permission): (i8, i8),
@@ -156,7 +156,7 @@ fn read(
     })
 }
 
-/// Two types of the same form, but for the name of one field.
+/// Implements the conversion for two wire types that differ only in the name of one field.
 macro_rules! rules {
     ($($wire:ty: $how:ident),*) => {$(
         impl Wire<$wire> for Option<Acl> {
@@ -254,8 +254,8 @@ impl Wire<i8> for Option<ScramMechanism> {
         }
     }
 }
-/// A client sends the salted password, with which one could log in. What it proves is all that goes
-/// on to the controller, in a field of seedlog's own.
+/// A client sends the salted password, which would be enough to authenticate. The broker forwards
+/// only the derived keys to the controller, in a seedlog-specific tagged field.
 impl Wire<ScramCredentialUpsertion> for ScramUpsertion {
     fn out(&self, version: i16) -> ScramCredentialUpsertion {
         let ScramCredential { salt, stored_key, server_key, iterations } = &self.credential;
@@ -283,11 +283,11 @@ impl Wire<ScramCredentialUpsertion> for ScramUpsertion {
     }
 }
 
-/// StoredKey and ServerKey of RFC 5802.
+/// Derives the StoredKey and ServerKey of RFC 5802.
 fn keys(mechanism: Option<ScramMechanism>, salted_password: &[u8]) -> (Bytes, Bytes) {
     let (hash, mac) = match mechanism {
         Some(ScramMechanism::Sha512) => (&digest::SHA512, hmac::HMAC_SHA512),
-        // Whatever has no known mechanism is refused later.
+        // An unknown mechanism is rejected later.
         Some(ScramMechanism::Sha256) | None => (&digest::SHA256, hmac::HMAC_SHA256),
     };
     let key = hmac::Key::new(mac, salted_password);
@@ -303,11 +303,11 @@ mod tests {
 
     /// The example of RFC 7677: user "user", password "pencil".
     #[test]
-    fn keys_are_those_of_the_standard() {
+    fn keys_match_the_rfc_example() {
         let password =
             salted(b"pencil", b"\x5b\x6d\x99\x68\x9d\x12\x35\x8e\xec\xa0\x4b\x14\x12\x36\xfa\x81");
         let (stored_key, server_key) = keys(Some(ScramMechanism::Sha256), &password);
-        // The proof and the signature of its exchange, made with these keys.
+        // These keys must reproduce the proof and signature of the RFC's exchange.
         let exchange = b"n=user,r=rOprNGfwEbeRWgbNEkqO,\
             r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096,\
             c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
@@ -328,7 +328,7 @@ mod tests {
 
     fn salted(password: &[u8], salt: &[u8]) -> [u8; 32] {
         let mut out = [0; 32];
-        let rounds = std::num::NonZeroU32::new(4096).expect("it is more than none");
+        let rounds = std::num::NonZeroU32::new(4096).expect("4096 is not zero");
         ring::pbkdf2::derive(ring::pbkdf2::PBKDF2_HMAC_SHA256, rounds, salt, password, &mut out);
         out
     }

@@ -1,11 +1,10 @@
-//! What a broker and the active controller say to each other: AlterPartition (56),
-//! BrokerRegistration (62), BrokerHeartbeat (63) and AllocateProducerIds (67), in their newest
-//! versions.
+//! Requests from a broker to the active controller: AlterPartition (56), BrokerRegistration (62),
+//! BrokerHeartbeat (63) and AllocateProducerIds (67), in their latest versions.
 
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::broker_registration_request::Listener;
 use kafka_protocol::messages::{
-    alter_partition_request as asked, alter_partition_response as told,
+    alter_partition_request as requested, alter_partition_response as results,
 };
 use seedlog::ids::{BrokerEpoch, Endpoint, Listeners, NodeId, PartitionId, Uuid};
 use seedlog::message::cluster::{
@@ -30,7 +29,7 @@ pub const BROKER_REGISTRATION: Shape = &[
     UUIDS,
     I64,
 ];
-/// The first listener is the one that brokers use among themselves.
+/// The first listener is the inter-broker listener.
 impl Wire<wire::BrokerRegistrationRequest> for BrokerRegistrationRequest {
     fn out(&self, version: i16) -> wire::BrokerRegistrationRequest {
         let listener = |name: &str, at: &Endpoint| {
@@ -98,7 +97,7 @@ fields!(AlterPartitionResponse = wire::AlterPartitionResponse {
     error = error_code, partitions = topics,
 });
 tuple! {
-    (NodeId, BrokerEpoch) = asked::BrokerState { 0 = broker_id, 1 = broker_epoch };
+    (NodeId, BrokerEpoch) = requested::BrokerState { 0 = broker_id, 1 = broker_epoch };
 }
 impl Wire<i8> for LeaderRecovery {
     fn out(&self, _version: i16) -> i8 {
@@ -109,7 +108,7 @@ impl Wire<i8> for LeaderRecovery {
     }
 }
 
-/// Partitions by their ids, which the wire groups by topic.
+/// Converts lists of partitions with topic IDs. The wire format groups them by topic.
 macro_rules! partitions {
     ($($core:ident = $wire:ident { $($own:ident = $theirs:ident),* $(,)? };)*) => {$(
         impl Wire<Vec<$wire::TopicData>> for Vec<$core> {
@@ -140,11 +139,11 @@ macro_rules! partitions {
     )*};
 }
 partitions! {
-    AlterPartition = asked {
+    AlterPartition = requested {
         leader_epoch = leader_epoch, partition_epoch = partition_epoch,
         new_isr = new_isr_with_epochs, recovery = leader_recovery_state,
     };
-    AlteredPartition = told {
+    AlteredPartition = results {
         error = error_code, leader = leader_id, leader_epoch = leader_epoch,
         partition_epoch = partition_epoch, isr = isr, recovery = leader_recovery_state,
     };

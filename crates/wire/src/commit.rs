@@ -1,4 +1,4 @@
-//! A group's offsets: OffsetCommit (8), OffsetFetch (9), OffsetDelete (47), TxnOffsetCommit (28).
+//! Committed offsets: OffsetCommit (8), OffsetFetch (9), OffsetDelete (47), TxnOffsetCommit (28).
 
 use kafka_protocol::messages as wire;
 use seedlog::error::ErrorCode;
@@ -50,7 +50,7 @@ wire::offset_commit_request::OffsetCommitRequestTopic { name, partitions }
 fields!(OffsetCommitResponse = wire::OffsetCommitResponse {
     partitions = topics,
 } then |out, version| {
-    // KIP-848: older clients know a group that is gone by its generation.
+    // KIP-848: before version 9, an unknown group is reported as ILLEGAL_GENERATION.
     for partition in out.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
         let (error, old) = (&mut partition.error_code, ErrorCode::IllegalGeneration);
         older(error, version >= 9, ErrorCode::GroupIdNotFound, old);
@@ -116,7 +116,7 @@ fields!(TxnOffsetCommitResponse = wire::TxnOffsetCommitResponse {
     }
 });
 
-/// Since version 8 for many groups (KIP-709).
+/// Version 8 and later can request several groups (KIP-709).
 pub const OFFSET_FETCH: Shape = &[
     until(7, TEXT),
     until(7, list(&[TEXT, I32S])),
@@ -131,9 +131,9 @@ impl Wire<wire::OffsetFetchRequest> for OffsetFetchRequest {
         }
         if version >= 8 {
             out.groups = self.groups.out(version);
-        } else if let [alone] = &self.groups[..] {
-            out.group_id = alone.group.out(version);
-            out.topics = alone.partitions.out(version);
+        } else if let [only] = &self.groups[..] {
+            out.group_id = only.group.out(version);
+            out.topics = only.partitions.out(version);
         }
         out
     }
@@ -173,13 +173,13 @@ impl Wire<wire::OffsetFetchResponse> for OffsetFetchResponse {
         let mut out = wire::OffsetFetchResponse::default();
         if version >= 8 {
             out.groups = self.groups.out(version);
-        } else if let [alone] = &self.groups[..] {
-            // The oldest version knows errors of partitions only.
-            if version < 2 || alone.error.is_ok() {
-                out.topics = alone.partitions.out(version);
+        } else if let [only] = &self.groups[..] {
+            // Version 1 has only per-partition errors.
+            if version < 2 || only.error.is_ok() {
+                out.topics = only.partitions.out(version);
             }
             if version >= 2 {
-                out.error_code = alone.error.out(version);
+                out.error_code = only.error.out(version);
             }
         }
         out
@@ -188,7 +188,7 @@ impl Wire<wire::OffsetFetchResponse> for OffsetFetchResponse {
         if version >= 8 {
             return OffsetFetchResponse { groups: Wire::back(wire.groups, version) };
         }
-        // The group is not told: it is the one that was asked for.
+        // These versions omit the group ID, because the request has only one group.
         let (error, partitions) =
             (Wire::back(wire.error_code, version), Wire::back(wire.topics, version));
         OffsetFetchResponse { groups: vec![FetchedGroup { group: "".into(), error, partitions }] }

@@ -22,10 +22,10 @@ use seedlog::message::admin::{
     DescribedConfigs, replacing,
 };
 
-use super::convert::{Asks, OWN_TAG, Wire, fields, string};
+use super::convert::{Extras, OWN_TAG, Wire, fields, string};
 use super::shape::{I8, Shape, TEXT, TEXTS, list, since};
 
-/// Type and name of a resource.
+/// Returns the type code and name of a resource.
 pub fn place(resource: &ConfigResource) -> (i8, StrBytes) {
     let name = match resource {
         ConfigResource::Broker(None) => StrBytes::new(),
@@ -54,12 +54,12 @@ pub fn resource(kind: i8, name: &str) -> ConfigResource {
 pub const DESCRIBE_CONFIGS: Shape = &[list(&[I8, TEXT, TEXTS]), I8, since(3, I8)];
 fields!(DescribeConfigsRequest = wire::DescribeConfigsRequest {
     resources = resources,
-} asks |wire| {
+} extras |wire| {
     let (synonyms, documentation) = (wire.include_synonyms, wire.include_documentation);
-    Asks { synonyms, documentation, ..Asks::default() }
+    Extras { synonyms, documentation, ..Extras::default() }
 });
-type Asked = (ConfigResource, Option<Vec<Arc<str>>>);
-impl Wire<DescribeConfigsResource> for Asked {
+type RequestedConfigs = (ConfigResource, Option<Vec<Arc<str>>>);
+impl Wire<DescribeConfigsResource> for RequestedConfigs {
     fn out(&self, version: i16) -> DescribeConfigsResource {
         let (kind, name) = place(&self.0);
         let keys = |keys: &Vec<Arc<str>>| keys.iter().map(|key| key.out(version)).collect();
@@ -75,12 +75,12 @@ impl Wire<DescribeConfigsResource> for Asked {
 }
 fields!(DescribeConfigsResponse = wire::DescribeConfigsResponse {
     resources = results,
-} tells |out, asks| {
+} fills |out, extras| {
     for config in out.results.iter_mut().flat_map(|result| &mut result.configs) {
-        if !asks.synonyms {
+        if !extras.synonyms {
             config.synonyms.clear();
         }
-        config.documentation.take_if(|_| !asks.documentation);
+        config.documentation.take_if(|_| !extras.documentation);
     }
 });
 impl Wire<DescribeConfigsResult> for DescribedConfigs {
@@ -138,7 +138,7 @@ impl Wire<DescribeConfigsResourceResult> for ConfigEntry {
 }
 fields!(ConfigSynonym = DescribeConfigsSynonym { name = name, value = value, source = source });
 
-/// In the order of Kafka's numbers, which begin at 1.
+/// The config types, ordered by their Kafka codes, which start at 1.
 const KINDS: [Kind; 9] = [
     Kind::Boolean,
     Kind::String,
@@ -182,7 +182,7 @@ impl Wire<AlterableConfig> for AlterConfig {
             .with_name(self.name.out(version))
             .with_config_operation(operation)
             .with_value(value.map(|value| value.out(version)));
-        // What a broker has made of AlterConfigs, on its way to the controller.
+        // Marks an AlterConfigs request that a broker converted and forwards to the controller.
         if self.change == ConfigChange::DeleteOthers {
             out.unknown_tagged_fields.insert(OWN_TAG, Bytes::new());
         }
@@ -202,8 +202,8 @@ impl Wire<AlterableConfig> for AlterConfig {
         AlterConfig { name: Wire::back(wire.name, version), change }
     }
 }
-/// AlterConfigs: its number, newest version and shape. Its answers of versions 1 and 2 are those of
-/// IncrementalAlterConfigs of versions 0 and 1, byte for byte.
+/// The API key, highest version and shape of AlterConfigs. Its responses in versions 1 and 2 are
+/// byte-identical to those of IncrementalAlterConfigs in versions 0 and 1.
 pub const ALTER_CONFIGS: (i16, i16, Shape) = (33, 2, &[list(&[I8, TEXT, list(&[TEXT, TEXT])]), I8]);
 pub fn altered(wire: wire::AlterConfigsRequest, version: i16) -> AlterConfigsRequest {
     let resources = wire.resources.into_iter().map(|wire| {

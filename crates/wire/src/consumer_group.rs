@@ -11,7 +11,7 @@ use seedlog::message::consumer_group::{
 };
 use seedlog::time::Duration;
 
-use super::convert::{Asks, ON_GROUP, Wire, fields, tuple};
+use super::convert::{Extras, ON_GROUP, Wire, fields, tuple};
 use super::shape::{I8, I32, I32S, Shape, TEXT, TEXTS, UUID, list, since};
 
 pub const CONSUMER_GROUP_HEARTBEAT: Shape =
@@ -22,7 +22,7 @@ fields!(ConsumerGroupHeartbeatRequest = wire::ConsumerGroupHeartbeatRequest {
     subscribed_topics = subscribed_topic_names, subscribed_regex = subscribed_topic_regex [1],
     assignor = server_assignor, owned = topic_partitions,
 } core |_version| {
-    // The request's header has the one, the connection the other.
+    // Filled in later, from the request header and the connection.
     client_id: "".into(),
     client_host: "".into(),
 });
@@ -39,11 +39,11 @@ fields!(ConsumerGroupHeartbeatResponse = wire::ConsumerGroupHeartbeatResponse {
     heartbeat_interval = heartbeat_interval_ms, assignment = assignment,
 } then |out, _version| {
     let known = EXPLAINED.iter().find(|(error, _)| error.code() == out.error_code);
-    let told = known.map(|(_, told)| StrBytes::from_static_str(told));
-    out.error_message = out.error_message.take().or(told);
+    let text = known.map(|(_, text)| StrBytes::from_static_str(text));
+    out.error_message = out.error_message.take().or(text);
 });
 
-/// What clients show to people.
+/// The default error messages, which clients show to users.
 const EXPLAINED: [(ErrorCode, &str); 9] = [
     (ErrorCode::InvalidRequest, "The heartbeat lacks what it needs, or contradicts itself."),
     (ErrorCode::UnknownMemberId, "The group has no such member."),
@@ -59,13 +59,13 @@ const EXPLAINED: [(ErrorCode, &str); 9] = [
 pub const CONSUMER_GROUP_DESCRIBE: Shape = &[TEXTS, I8];
 fields!(ConsumerGroupDescribeRequest = wire::ConsumerGroupDescribeRequest {
     groups = group_ids,
-} asks |wire| {
-    Asks { cluster: false, each: wire.include_authorized_operations, ..Asks::default() }
+} extras |wire| {
+    Extras { cluster: false, each: wire.include_authorized_operations, ..Extras::default() }
 });
 fields!(ConsumerGroupDescribeResponse = wire::ConsumerGroupDescribeResponse {
     groups = groups,
-} tells |out, asks| {
-    for group in out.groups.iter_mut().filter(|group| asks.each && group.error_code == 0) {
+} fills |out, extras| {
+    for group in out.groups.iter_mut().filter(|group| extras.each && group.error_code == 0) {
         group.authorized_operations = ON_GROUP;
     }
 });
@@ -80,7 +80,7 @@ fields!(DescribedConsumerMember = wire::consumer_group_describe_response::Member
     target = target_assignment,
 });
 
-/// KIP-1099: a member's protocol, 0 for the classic one.
+/// KIP-1099: the member type, where 0 is the classic protocol.
 impl Wire<i8> for bool {
     fn out(&self, version: i16) -> i8 {
         if version >= 1 { i8::from(!*self) } else { -1 }

@@ -1,4 +1,4 @@
-//! The core's values and the wire's, both ways.
+//! Conversions between the core's types and the wire types.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use seedlog::message::fetch::Isolation;
 use seedlog::message::produce::Acks;
 use seedlog::time::{Duration, Timestamp};
 
-/// Replaces the error `new` by `old` for clients that do not know `new`.
-pub fn older(error: &mut i16, knows: bool, new: ErrorCode, old: ErrorCode) {
-    if !knows && *error == new.code() {
+/// Replaces the error `new` with `old` if the client's version does not support `new`.
+pub fn older(error: &mut i16, supported: bool, new: ErrorCode, old: ErrorCode) {
+    if !supported && *error == new.code() {
         *error = old.code();
     }
 }
 
-/// KIP-588: who speaks an older version knows a fenced producer by its epoch only.
-pub fn fence(error: &mut i16, knows: bool) {
-    older(error, knows, ErrorCode::ProducerFenced, ErrorCode::InvalidProducerEpoch);
+/// KIP-588: older versions report a fenced producer as INVALID_PRODUCER_EPOCH.
+pub fn fence(error: &mut i16, supported: bool) {
+    older(error, supported, ErrorCode::ProducerFenced, ErrorCode::InvalidProducerEpoch);
 }
 
 macro_rules! wire {
@@ -66,7 +66,7 @@ wire! {
     ProducerEpoch = i16: |own| own.0, |number| ProducerEpoch(number);
     ProducerId = wire::ProducerId: |own| own.0.into(), |id| ProducerId(id.0);
     NodeId = wire::BrokerId: |own| own.0.into(), |id| NodeId(id.0);
-    // Replicas that ask name themselves; a client is nobody.
+    // A replica sends its ID, and a client sends a negative one.
     Option<NodeId> = wire::BrokerId: |own| own.unwrap_or(NodeId::NONE).0.into(),
         |id| (id.0 >= 0).then_some(NodeId(id.0));
     Arc<[NodeId]> = Vec<wire::BrokerId>: |own| own.iter().map(|node| node.0.into()).collect(),
@@ -120,7 +120,7 @@ wire! {
     u64 = i64: |own| i64::try_from(*own).unwrap_or(i64::MAX), |n| u64::try_from(n).unwrap_or(0);
 }
 
-/// Null on the wire is none.
+/// Null on the wire is `None`.
 impl<T: Wire<W>, W> Wire<Option<W>> for Option<T> {
     fn out(&self, version: i16) -> Option<W> {
         self.as_ref().map(|own| own.out(version))
@@ -130,7 +130,7 @@ impl<T: Wire<W>, W> Wire<Option<W>> for Option<T> {
     }
 }
 
-/// Items correspond one to one.
+/// Lists are converted item by item.
 impl<T: Wire<W>, W> Wire<Vec<W>> for Vec<T> {
     fn out(&self, version: i16) -> Vec<W> {
         self.iter().map(|own| own.out(version)).collect()
@@ -140,7 +140,7 @@ impl<T: Wire<W>, W> Wire<Vec<W>> for Vec<T> {
     }
 }
 
-/// Two types of the same form, one for each API that names a leader (KIP-951).
+/// Converts the current leader (KIP-951), for which each API has its own wire type.
 macro_rules! leader {
     ($($wire:ty),*) => {$(
         impl Wire<$wire> for Option<(NodeId, LeaderEpoch)> {
@@ -160,7 +160,7 @@ macro_rules! leader {
 }
 leader!(wire::produce_response::LeaderIdAndEpoch, wire::fetch_response::LeaderIdAndEpoch);
 
-/// Points of a log, in a type for each message that names one. The offset -1 is none.
+/// Converts log positions, for which each message has its own wire type. Offset -1 is `None`.
 macro_rules! points {
     ($($wire:ty),* $(,)?) => {$(
         impl Wire<$wire> for LogPoint {
@@ -190,7 +190,7 @@ points!(
     wire::fetch_snapshot_response::SnapshotId,
 );
 
-/// Sets a field, in the versions that can say it.
+/// Sets a field if the version supports it.
 macro_rules! set_field {
     ($slot:expr, $value:expr, $version:expr) => {
         $slot = $crate::convert::Wire::out($value, $version)
@@ -203,16 +203,19 @@ macro_rules! set_field {
 }
 pub(super) use set_field;
 
-/// A struct whose fields correspond one to one, `own = theirs`; with `[since]` those that only
-/// newer versions can say. Then fields of the wire and of the core that the other side lacks, which
-/// may go by the version. Then what else an older version needs, and [`Asks`].
+/// Implements [`Wire`] for a struct whose fields map one to one, as `core = wire`. `[N]` marks a
+/// field that exists since version N. These optional sections can follow:
+///
+/// - `wire`, `core`: values for fields that exist on only one side;
+/// - `then`: adjustments for older versions;
+/// - `extras`, `fills`: read [`Extras`] from a request, and apply them to a response.
 macro_rules! fields {
     ($core:ident = $wire:path { $($own:ident = $theirs:ident $([$since:expr])?),* $(,)? }
         $(wire |$w:ident| { $($only:ident: $value:expr),* $(,)? })?
         $(core |$c:ident| { $($extra:ident: $none:expr),* $(,)? })?
         $(then |$out:ident, $t:ident| $last:block)?
-        $(asks |$a:ident| $asks:block)?
-        $(tells |$o:ident, $asked:ident| $tell:block)?
+        $(extras |$a:ident| $extras:block)?
+        $(fills |$o:ident, $wanted:ident| $fill:block)?
     ) => {
         impl $crate::convert::Wire<$wire> for $core {
             fn out(&self, version: i16) -> $wire {
@@ -237,14 +240,14 @@ macro_rules! fields {
                     $($($extra: $none,)*)?
                 }
             }
-            $(fn asks($a: &$wire) -> $crate::convert::Asks $asks)?
-            $(fn tell($o: &mut $wire, $asked: $crate::convert::Asks) $tell)?
+            $(fn extras($a: &$wire) -> $crate::convert::Extras $extras)?
+            $(fn fill($o: &mut $wire, $wanted: $crate::convert::Extras) $fill)?
         }
     };
 }
 pub(super) use fields;
 
-/// A tuple, whose parts correspond to fields one to one.
+/// Implements [`Wire`] for a tuple whose elements map one to one to fields.
 macro_rules! tuple {
     ($($core:ty = $wire:path { $($own:tt = $theirs:ident),* $(,)? };)*) => {$(
         impl $crate::convert::Wire<$wire> for $core {
@@ -261,8 +264,7 @@ macro_rules! tuple {
 }
 pub(super) use tuple;
 
-/// Partitions: the core lists them flat, the wire groups them by topic. The core's are structs with
-/// a field `topic`.
+/// Converts a flat list of structs with a `topic` field to the wire's list grouped by topic.
 macro_rules! topics {
     ($core:ident = $topic:path { $name:ident, $parts:ident $(, $id:ident)? } / $part:path {
         $($own:ident = $wire:ident $([$since:expr])?),* $(,)?
@@ -301,7 +303,7 @@ macro_rules! topics {
 }
 pub(super) use topics;
 
-/// [`topics`] where the core's are tuples that begin with a topic.
+/// Like [`topics`], for tuples whose first element is the topic.
 macro_rules! rows {
     ($($core:ty = $topic:path { $name:ident, $parts:ident $(, $id:ident)? } / $part:path {
         $($own:tt = $wire:ident),* $(,)?
@@ -338,7 +340,7 @@ macro_rules! rows {
 }
 pub(super) use rows;
 
-/// Pairs of topic and partition; the wire lists a topic's partitions as plain numbers.
+/// Like [`topics`], for topic-partition pairs that the wire lists as plain partition numbers.
 macro_rules! numbers {
     ($($core:ty = $topic:path { $name:ident, $parts:ident $(, $id:ident)? };)*) => {$(
         impl $crate::convert::Wire<Vec<$topic>> for Vec<$core> {
@@ -367,7 +369,7 @@ macro_rules! numbers {
 }
 pub(super) use numbers;
 
-/// Items grouped by topic, in the order in which the topics come.
+/// Groups items by topic, in order of first appearance.
 pub fn by_topic<'a, I, T: Ord + 'a, G>(
     items: &'a [I],
     topic: impl Fn(&'a I) -> &'a T,
@@ -386,11 +388,11 @@ pub fn by_topic<'a, I, T: Ord + 'a, G>(
     groups.into_iter().map(|(topic, items)| group(topic, items)).collect()
 }
 
-/// How the core names a topic, and the wire: older versions by name, the newest by id.
+/// A reference to a topic. Older wire versions use the name, and newer ones use the ID.
 pub trait Topic: Sized {
     fn name(&self) -> wire::TopicName;
     fn id(&self) -> uuid::Uuid;
-    /// An id goes before a name.
+    /// Builds the reference from wire fields. An ID takes precedence over a name.
     fn of(name: &wire::TopicName, id: &[uuid::Uuid]) -> Self;
 }
 
@@ -427,7 +429,7 @@ impl Topic for Arc<str> {
     }
 }
 
-/// One run of bytes; a copy only if there are several chunks.
+/// Concatenates chunks, copying only if there are several.
 pub fn joined(chunks: &[Bytes]) -> Bytes {
     match chunks {
         [] => Bytes::new(),
@@ -440,33 +442,33 @@ pub fn string(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-/// A value of the core and its form in some version on the wire.
+/// Converts a core value to (`out`) and from (`back`) its wire type `W` in a given version.
 pub trait Wire<W> {
     fn out(&self, version: i16) -> W;
     fn back(wire: W, version: i16) -> Self;
-    fn asks(_wire: &W) -> Asks {
-        Asks::default()
+    fn extras(_wire: &W) -> Extras {
+        Extras::default()
     }
-    /// Answers what a request has asked besides.
-    fn tell(_wire: &mut W, _asks: Asks) {}
+    /// Adds the optional information that the request selected to a response.
+    fn fill(_wire: &mut W, _asks: Extras) {}
 }
 
-/// What a client wants to know besides: what it may do with the cluster and with each thing that it
-/// asks about (KIP-430), without an authorizer everything; what a setting falls back to, and what
-/// it is for (KIP-226, KIP-569).
+/// Optional information that a request selects: the authorized operations on the cluster and on
+/// each resource (KIP-430), which are all operations without an authorizer, and config synonyms and
+/// documentation (KIP-226, KIP-569).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Asks {
+pub struct Extras {
     pub cluster: bool,
     pub each: bool,
     pub synonyms: bool,
     pub documentation: bool,
 }
 
-/// The number of tagged fields that are not Kafka's, far from those that are (KIP-482): what only
-/// the nodes of a cluster tell each other, and all others pass over.
+/// The tag of seedlog-specific tagged fields, far from Kafka's own tags (KIP-482). Only the nodes
+/// of a cluster use them, and other implementations skip them.
 pub const OWN_TAG: i32 = 10_000;
 
-/// Bits of Kafka's `AclOperation`, for each kind of thing: what can be allowed there.
+/// Bit sets of the `AclOperation`s that apply to each resource type.
 pub const ON_CLUSTER: i32 = 0b1_1111_1010_0000;
 pub const ON_TOPIC: i32 = 0b0_1101_1111_1000;
 pub const ON_GROUP: i32 = 0b0_1101_0100_1000;

@@ -22,12 +22,12 @@ pub const FETCH: Shape = &[
     since(7, list(&[until(12, TEXT), since(13, UUID), I32S])),
     since(11, TEXT),
 ];
-// Sessions (KIP-227) are declined: session 0 is a default on the wire.
+// Fetch sessions (KIP-227) are declined, by leaving the session ID at its default of 0.
 fields!(FetchRequest = wire::FetchRequest {
     replica = replica_state [15], max_wait = max_wait_ms, min_bytes = min_bytes,
     max_bytes = max_bytes, isolation = isolation_level, partitions = topics,
 });
-/// KIP-903. Replicas speak the newest version: who names itself in an older one is a client.
+/// KIP-903. Replicas use the latest version, so a replica ID in an older one counts as a client.
 impl Wire<wire::fetch_request::ReplicaState> for Option<(NodeId, BrokerEpoch)> {
     fn out(&self, version: i16) -> wire::fetch_request::ReplicaState {
         let out = wire::fetch_request::ReplicaState::default();
@@ -57,7 +57,7 @@ wire::fetch_response::FetchableTopicResponse { topic, partitions, topic_id }
 fields!(AbortedTransaction = wire::fetch_response::AbortedTransaction {
     producer_id = producer_id, first_offset = first_offset,
 });
-// Null and none are the same to a client.
+// Clients treat null and an empty list the same.
 impl Wire<Option<Vec<wire::fetch_response::AbortedTransaction>>> for Vec<AbortedTransaction> {
     fn out(&self, version: i16) -> Option<Vec<wire::fetch_response::AbortedTransaction>> {
         Some(self.out(version))

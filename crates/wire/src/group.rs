@@ -14,7 +14,7 @@ use seedlog::message::group::{
     ListGroupsRequest, ListGroupsResponse, ListedGroup, SyncGroupRequest, SyncGroupResponse,
 };
 
-use super::convert::{Asks, ON_GROUP, Wire, fields, string, tuple};
+use super::convert::{Extras, ON_GROUP, Wire, fields, string, tuple};
 use super::shape::{BYTES, I8, I32, Shape, TEXT, TEXTS, list, since, until};
 
 pub const JOIN_GROUP: Shape =
@@ -24,7 +24,7 @@ fields!(JoinGroupRequest = wire::JoinGroupRequest {
     rebalance_timeout = rebalance_timeout_ms [1], member = member_id,
     instance = group_instance_id [5], protocol_type = protocol_type, protocols = protocols,
 } core |version| {
-    // The request's header has the one, the connection the other.
+    // Filled in later, from the request header and the connection.
     client_id: "".into(),
     client_host: "".into(),
     knows_member_id_required: version >= 4,
@@ -33,7 +33,7 @@ fields!(JoinGroupResponse = wire::JoinGroupResponse {
     error = error_code, generation = generation_id, protocol_type = protocol_type [7],
     protocol = protocol_name, leader = leader, skip_assignment = skip_assignment [9],
     member = member_id, members = members,
-    // Null is new there.
+    // The protocol name is nullable only from version 7.
 } then |out, version| { if version < 7 { out.protocol_name.get_or_insert_default(); } });
 fields!(JoinedMember = wire::join_group_response::JoinGroupResponseMember {
     member = member_id, instance = group_instance_id [5], subscription = metadata,
@@ -69,7 +69,7 @@ fields!(HeartbeatRequest = wire::HeartbeatRequest {
 });
 fields!(HeartbeatResponse = wire::HeartbeatResponse { error = error_code });
 
-/// Since version 3 for many members (KIP-345).
+/// Version 3 and later can remove several members (KIP-345).
 pub const LEAVE_GROUP: Shape =
     &[TEXT, until(2, TEXT), since(3, list(&[TEXT, TEXT, since(5, TEXT)]))];
 impl Wire<wire::LeaveGroupRequest> for LeaveGroupRequest {
@@ -77,15 +77,15 @@ impl Wire<wire::LeaveGroupRequest> for LeaveGroupRequest {
         let mut out = wire::LeaveGroupRequest::default().with_group_id(self.group.out(version));
         if version >= 3 {
             out.members = self.members.out(version);
-        } else if let [alone] = &self.members[..] {
-            out.member_id = alone.member.out(version);
+        } else if let [only] = &self.members[..] {
+            out.member_id = only.member.out(version);
         }
         out
     }
     fn back(wire: wire::LeaveGroupRequest, version: i16) -> Self {
-        let alone =
+        let only =
             || vec![LeavingMember { member: Wire::back(wire.member_id, version), instance: None }];
-        let members = if version >= 3 { Wire::back(wire.members, version) } else { alone() };
+        let members = if version >= 3 { Wire::back(wire.members, version) } else { only() };
         LeaveGroupRequest { group: Wire::back(wire.group_id, version), members }
     }
 }
@@ -96,10 +96,10 @@ fields!(LeaveGroupResponse = wire::LeaveGroupResponse {
     error = error_code, members = members,
 } then |out, version| {
     if version < 3
-        && let Some(alone) = out.members.pop()
+        && let Some(only) = out.members.pop()
         && out.error_code == 0
     {
-        out.error_code = alone.error_code;
+        out.error_code = only.error_code;
     }
 });
 impl Wire<wire::leave_group_response::MemberResponse> for (LeavingMember, ErrorCode) {
@@ -117,13 +117,13 @@ impl Wire<wire::leave_group_response::MemberResponse> for (LeavingMember, ErrorC
 }
 
 pub const DESCRIBE_GROUPS: Shape = &[TEXTS, since(3, I8)];
-fields!(DescribeGroupsRequest = wire::DescribeGroupsRequest { groups = groups } asks |wire| {
-    Asks { cluster: false, each: wire.include_authorized_operations, ..Asks::default() }
+fields!(DescribeGroupsRequest = wire::DescribeGroupsRequest { groups = groups } extras |wire| {
+    Extras { cluster: false, each: wire.include_authorized_operations, ..Extras::default() }
 });
 fields!(DescribeGroupsResponse = wire::DescribeGroupsResponse {
     groups = groups,
-} tells |out, asks| {
-    for group in out.groups.iter_mut().filter(|group| asks.each && group.error_code == 0) {
+} fills |out, extras| {
+    for group in out.groups.iter_mut().filter(|group| extras.each && group.error_code == 0) {
         group.authorized_operations = ON_GROUP;
     }
 });
@@ -131,7 +131,7 @@ fields!(DescribedGroup = wire::describe_groups_response::DescribedGroup {
     group = group_id, error = error_code, state = group_state, protocol_type = protocol_type,
     protocol = protocol_data, members = members,
 } then |out, version| {
-    // KIP-1043: older clients know an unknown group as a dead one.
+    // KIP-1043: before version 6, an unknown group is reported as `Dead` without an error.
     if out.error_code == ErrorCode::GroupIdNotFound.code() {
         out.group_state = StrBytes::from_static_str("Dead");
         if version < 6 {

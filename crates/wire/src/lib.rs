@@ -50,12 +50,12 @@ use seedlog::message::produce::Acks;
 use seedlog::message::{Request, Response};
 use wire::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
 
-use self::convert::Asks;
+use self::convert::Extras;
 pub use self::pending::Pending;
 use self::shape::{Shape, TEXT, Walk};
 pub use self::table::Role;
 
-/// Bytes that are no message of a version that is spoken.
+/// An error in encoding or decoding, such as malformed bytes or an unsupported version.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct CodecError(String);
@@ -66,20 +66,20 @@ impl CodecError {
     }
 
     fn cut() -> Self {
-        CodecError::new("a message that ends too early")
+        CodecError::new("the message is truncated")
     }
 }
 
 pub type Result<T> = std::result::Result<T, CodecError>;
 
-/// ApiVersions never reaches the core: its number, its newest version, and its request since
-/// version 3.
+/// The API key, highest version and request shape (since version 3) of ApiVersions. This crate
+/// handles that API, so it never reaches the core.
 const API_VERSIONS: i16 = 18;
 const API_VERSIONS_TO: i16 = 4;
 const API_VERSIONS_SHAPE: Shape = &[TEXT, TEXT];
 
-/// The level of the feature of that name (KIP-890): clients that know it leave it to the brokers to
-/// enrol partitions and groups, and get a new epoch with each transaction.
+/// The level of the `transaction.version` feature (KIP-890). At level 2, brokers add partitions and
+/// groups to transactions, and the producer epoch is bumped with each transaction.
 const TRANSACTION_VERSION: i16 = 2;
 
 /// What the codec needs to know about the server that receives a request.
@@ -99,16 +99,16 @@ impl ServerContext {
     }
 }
 
-/// A request as it came off the wire, and what its answer needs to know of it.
+/// A decoded request, with the header fields that are needed to encode its response.
 pub struct Incoming {
     pub head: Head,
     pub body: Body,
 }
 
 impl Incoming {
-    /// What was answered before anybody read it as a request.
-    pub fn with_response(answer: Bytes) -> Self {
-        Incoming { head: Head::default(), body: Body::Response(answer) }
+    /// Wraps a response that the caller produced without decoding a request.
+    pub fn with_response(bytes: Bytes) -> Self {
+        Incoming { head: Head::default(), body: Body::Response(bytes) }
     }
 }
 
@@ -116,29 +116,29 @@ impl Incoming {
 pub struct Head {
     version: i16,
     correlation: i32,
-    asks: Asks,
+    extras: Extras,
 }
 
 pub enum Body {
     /// A request for the core to handle.
     Request(Arc<Request>),
-    /// Answered already, by what the connection itself knows.
+    /// An encoded response to a request that the codec handled itself.
     Response(Bytes),
 }
 
-/// Whether a client waits for an answer: with acks=0 there is none.
+/// Returns whether a request gets a response. Only Produce with `acks=0` does not.
 pub fn expects_response(request: &Request) -> bool {
     !matches!(request, Request::Produce(produce) if produce.acks == Acks::None)
 }
 
-/// The number of a request's API, and how to answer it.
+/// Reads the API key, version and correlation ID of a request.
 fn head_of(frame: &Bytes) -> Result<(i16, Head)> {
     if frame.len() < 8 {
         return Err(CodecError::cut());
     }
     let mut peek = &frame[..];
     let (key, version, correlation) = (peek.get_i16(), peek.get_i16(), peek.get_i32());
-    Ok((key, Head { version, correlation, asks: Asks::default() }))
+    Ok((key, Head { version, correlation, extras: Extras::default() }))
 }
 
 /// Decodes a request from a client at `host`.
@@ -155,16 +155,19 @@ pub fn decode_request(
     let (key, mut head) = head_of(&frame)?;
     let version = head.version;
     if key == API_VERSIONS {
-        let body = Body::Response(versions_asked(head, server, frame)?);
+        let body = Body::Response(handle_api_versions(head, server, frame)?);
         return Ok(Incoming { head, body });
     }
     if sasl::is_step(&frame) {
-        return Ok(Incoming { head, body: Body::Response(sasl::needless(frame, server)?) });
+        return Ok(Incoming {
+            head,
+            body: Body::Response(sasl::reject_unexpected(frame, server)?),
+        });
     }
     if role == Role::Broker {
         let absent = absent::by_key(key).filter(|row| (row.from..=row.to).contains(&version));
         if let Some(absent) = absent {
-            return Ok(Incoming { head, body: Body::Response(absent.answer(head, frame)?) });
+            return Ok(Incoming { head, body: Body::Response(absent.respond(head, frame)?) });
         }
         let (alter_configs, to, shape) = configs::ALTER_CONFIGS;
         if key == alter_configs && (0..=to).contains(&version) {
@@ -177,23 +180,24 @@ pub fn decode_request(
         }
     }
     let row = role.row(key).filter(|row| row.serves(version));
-    let row = row
-        .ok_or_else(|| CodecError::new(format!("version {version} of API {key} is not served")))?;
+    let row = row.ok_or_else(|| {
+        CodecError::new(format!("version {version} of API {key} is not supported"))
+    })?;
     let header = (row.request_header)(version);
     walk(&frame, version, header, row.shape)?;
     let client = decode::<wire::RequestHeader>(&mut frame, header)?.client_id;
-    let (mut request, asks) = (row.read_request)(&mut frame, version)?;
-    head.asks = asks;
+    let (mut request, extras) = (row.read_request)(&mut frame, version)?;
+    head.extras = extras;
     let client = || client.as_deref().unwrap_or_default().into();
     if let Request::JoinGroup(join) = &mut request {
         (join.client_id, join.client_host) = (client(), Arc::clone(host));
-        // The oldest version has one timeout for both.
+        // Version 0 uses the session timeout as the rebalance timeout.
         if version == 0 {
             join.rebalance_timeout = join.session_timeout;
         }
     } else if let Request::ConsumerGroupHeartbeat(beat) = &mut request {
         (beat.client_id, beat.client_host) = (client(), Arc::clone(host));
-        // KIP-1082: the oldest version leaves the id to the broker.
+        // KIP-1082: in version 0, the broker generates the member ID.
         if version == 0 && beat.member_epoch == 0 && beat.member.is_empty() {
             beat.member = uuid::Uuid::from_bytes(new_member_id()).to_string().into();
         }
@@ -201,19 +205,19 @@ pub fn decode_request(
     Ok(Incoming { head, body: Body::Request(Arc::new(request)) })
 }
 
-/// Whether everything is there that a request announces.
+/// Checks that every length in a request is backed by actual bytes.
 fn walk(frame: &Bytes, version: i16, header: i16, shape: Shape) -> Result<()> {
     let mut walk = Walk::new(&frame[8..], version, header >= 2);
     walk.header()?;
     walk.body(shape)
 }
 
-/// Writes the answer to a request, with its length.
+/// Encodes a response, with its length prefix.
 pub fn encode_response(head: Head, response: &Response) -> Result<Bytes> {
     (table::by_api(response.api())?.write_response)(head, response)
 }
 
-fn answer<T: Encodable + HeaderVersion>(head: Head, body: &T) -> Result<Bytes> {
+fn response_frame<T: Encodable + HeaderVersion>(head: Head, body: &T) -> Result<Bytes> {
     let header = wire::ResponseHeader::default().with_correlation_id(head.correlation);
     framed(&header, T::header_version(head.version), body, head.version)
 }
@@ -237,9 +241,9 @@ fn decode<T: Decodable>(frame: &mut Bytes, version: i16) -> Result<T> {
     T::decode(frame, version).map_err(CodecError::new)
 }
 
-fn versions_asked(head: Head, server: &ServerContext, mut frame: Bytes) -> Result<Bytes> {
+fn handle_api_versions(head: Head, server: &ServerContext, mut frame: Bytes) -> Result<Bytes> {
     if !(0..=API_VERSIONS_TO).contains(&head.version) {
-        // KIP-511: a version from the future is told in the oldest form what there is.
+        // KIP-511: for an unknown version, list the supported versions in version 0.
         return api_versions(Head { version: 0, ..head }, server, ErrorCode::UnsupportedVersion);
     }
     let header = wire::ApiVersionsRequest::header_version(head.version);
@@ -250,12 +254,12 @@ fn versions_asked(head: Head, server: &ServerContext, mut frame: Bytes) -> Resul
     let names = [request.client_software_name, request.client_software_version];
     if head.version >= 3 && !names.iter().all(|name| is_software_name(name)) {
         let body = wire::ApiVersionsResponse::default();
-        return answer(head, &body.with_error_code(ErrorCode::InvalidRequest.code()));
+        return response_frame(head, &body.with_error_code(ErrorCode::InvalidRequest.code()));
     }
     api_versions(head, server, ErrorCode::None)
 }
 
-/// KIP-511: letters, digits, and between them dots and hyphens.
+/// KIP-511: a name has letters and digits, and may have dots and hyphens in between.
 fn is_software_name(name: &str) -> bool {
     let plain = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = name.as_bytes();
@@ -263,8 +267,9 @@ fn is_software_name(name: &str) -> bool {
     within && plain(bytes.first()) && plain(bytes.last())
 }
 
-/// Features are told from version 4 on: they are tagged fields, over which librdkafka before 2.2.0
-/// stumbles in version 3, and no librdkafka asks with a newer one.
+/// Encodes an ApiVersions response. Features are included only from version 4. They are tagged
+/// fields, which librdkafka before 2.2.0 misparses in version 3, and librdkafka never requests a
+/// later version.
 fn api_versions(head: Head, server: &ServerContext, error: ErrorCode) -> Result<Bytes> {
     let rows = server.role.rows().map(|row| (row.key, row.advertised, row.to));
     let rows = rows.chain([(API_VERSIONS, 0, API_VERSIONS_TO)]).chain(sasl::SASL);
@@ -291,26 +296,26 @@ fn api_versions(head: Head, server: &ServerContext, error: ErrorCode) -> Result<
     if let Some(id) = server.directory.as_ref().filter(|_| head.version >= 3) {
         body.unknown_tagged_fields.insert(convert::OWN_TAG, id.to_string().into());
     }
-    answer(head, &body.with_error_code(error.code()))
+    response_frame(head, &body.with_error_code(error.code()))
 }
 
-/// What the other end of an outbound connection says of itself.
+/// The result of ApiVersions on an outbound connection.
 pub struct Versions {
-    /// The newest version of each API that it speaks.
+    /// The highest version of each API that the server supports.
     newest: Vec<(i16, i16)>,
-    /// The id of a controller's directory.
+    /// The directory ID, if the server is a controller.
     pub directory: Option<String>,
 }
 
-/// In which version the other end is asked for its versions. Every broker knows the first; only in
-/// the other one can a controller say more.
-const fn asked_in(of_controller: bool) -> i16 {
+/// Returns the ApiVersions version to request. Every broker supports version 0, but a controller
+/// needs version 3 to send its directory ID.
+const fn api_versions_version(of_controller: bool) -> i16 {
     if of_controller { 3 } else { 0 }
 }
 
-/// The first request on an outbound connection.
+/// Encodes the ApiVersions request that starts an outbound connection.
 pub fn encode_versions_request(of_controller: bool) -> Result<Bytes> {
-    let version = asked_in(of_controller);
+    let version = api_versions_version(of_controller);
     let header = wire::RequestHeader::default()
         .with_request_api_key(API_VERSIONS)
         .with_request_api_version(version);
@@ -319,20 +324,22 @@ pub fn encode_versions_request(of_controller: bool) -> Result<Bytes> {
         body.client_software_name = convert::string("seedlog");
         body.client_software_version = convert::string(env!("CARGO_PKG_VERSION"));
     }
-    ask(&header, &body)
+    request_frame(&header, &body)
 }
 
-/// Reads the answer to [`encode_versions_request`], without its length.
+/// Decodes the response to [`encode_versions_request`], without its length prefix.
 pub fn decode_versions_response(mut frame: Bytes, of_controller: bool) -> Result<Versions> {
     decode::<wire::ResponseHeader>(&mut frame, 0)?;
-    let response: wire::ApiVersionsResponse = decode(&mut frame, asked_in(of_controller))?;
+    let response: wire::ApiVersionsResponse =
+        decode(&mut frame, api_versions_version(of_controller))?;
     let newest = |theirs: &ApiVersion| (theirs.api_key, theirs.max_version);
     let directory = response.unknown_tagged_fields.get(&convert::OWN_TAG);
     let directory = directory.map(|id| String::from_utf8_lossy(id).into_owned());
     Ok(Versions { newest: response.api_keys.iter().map(newest).collect(), directory })
 }
 
-/// Writes a request, with its length; the version is needed to read the answer.
+/// Encodes a request, with its length prefix. Also returns the version, which is needed to decode
+/// the response.
 pub fn encode_request(
     versions: &Versions,
     correlation: i32,
@@ -341,14 +348,16 @@ pub fn encode_request(
 ) -> Result<(Bytes, i16)> {
     let row = table::by_api(request.api())?;
     let mut newest = row.to;
-    if let Request::AddPartitionsToTxn(ask) = request
-        && ask.transactions.iter().any(|transaction| transaction.by_client)
+    if let Request::AddPartitionsToTxn(add) = request
+        && add.transactions.iter().any(|transaction| transaction.by_client)
     {
         newest = transaction::ADDED_BY_CLIENTS;
     }
     let theirs = versions.newest.iter().find(|(known, _)| *known == row.key).map(|(_, top)| *top);
     let version = theirs.map(|top| top.min(newest)).filter(|version| row.serves(*version));
-    let unknown = || CodecError::new(format!("no common version of {}", row.api.name()));
+    let unknown = || {
+        CodecError::new(format!("the server supports no compatible version of {}", row.api.name()))
+    };
     let version = version.ok_or_else(unknown)?;
     let header = wire::RequestHeader::default()
         .with_request_api_key(row.key)
@@ -358,35 +367,38 @@ pub fn encode_request(
     Ok(((row.write_request)(&header, request)?, version))
 }
 
-fn ask<T: Encodable + HeaderVersion>(header: &wire::RequestHeader, body: &T) -> Result<Bytes> {
+fn request_frame<T: Encodable + HeaderVersion>(
+    header: &wire::RequestHeader,
+    body: &T,
+) -> Result<Bytes> {
     let version = header.request_api_version;
     framed(header, T::header_version(version), body, version)
 }
 
-/// The correlation id of an answer, without its length.
+/// Reads the correlation ID of a response without its length prefix.
 pub fn correlation_id(frame: &Bytes) -> Result<i32> {
     let id = frame.first_chunk().ok_or_else(CodecError::cut)?;
     Ok(i32::from_be_bytes(*id))
 }
 
-/// Reads the answer to a request, without its length.
+/// Decodes the response to a request, without its length prefix.
 pub fn decode_response(request: &Request, version: i16, mut frame: Bytes) -> Result<Response> {
     let row = table::by_api(request.api())?;
     let mut response = (row.read_response)(&mut frame, version)?;
-    // The core's clients read answers in the order of what they asked; brokers group by topic.
+    // The core's clients expect partitions in request order, but brokers group them by topic.
     macro_rules! sort {
         ($($api:ident),*) => {
             match (request, &mut response) {
-                $((Request::$api(asked), Response::$api(answers)) => {
-                    let mut pairs = asked.partitions.iter().zip(&answers.partitions);
-                    let in_order = pairs.all(|(asked, answer)| {
-                        asked.topic == answer.topic && asked.partition == answer.partition
+                $((Request::$api(sent), Response::$api(received)) => {
+                    let mut pairs = sent.partitions.iter().zip(&received.partitions);
+                    let in_order = pairs.all(|(sent, part)| {
+                        sent.topic == part.topic && sent.partition == part.partition
                     });
-                    // A follower asks for thousands of partitions, in an order that lasts.
+                    // Skip the sort if possible: a follower fetches thousands of partitions.
                     if !in_order {
-                        answers.partitions.sort_by_key(|answer| {
-                            asked.partitions.iter().position(|asked| {
-                                asked.topic == answer.topic && asked.partition == answer.partition
+                        received.partitions.sort_by_key(|part| {
+                            sent.partitions.iter().position(|sent| {
+                                sent.topic == part.topic && sent.partition == part.partition
                             })
                         });
                     }

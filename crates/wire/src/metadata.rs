@@ -1,5 +1,4 @@
-//! Metadata (3), DescribeCluster (60) and FindCoordinator (10): where a client finds what it looks
-//! for.
+//! Cluster discovery: Metadata (3), DescribeCluster (60) and FindCoordinator (10).
 
 use kafka_protocol::messages as wire;
 use seedlog::error::ErrorCode;
@@ -12,16 +11,16 @@ use seedlog::message::metadata::{
     PartitionInfo, TopicInfo,
 };
 
-use super::convert::{Asks, ON_CLUSTER, ON_TOPIC, Topic, Wire, fields};
+use super::convert::{Extras, ON_CLUSTER, ON_TOPIC, Topic, Wire, fields};
 use super::shape::{I8, Shape, TEXT, TEXTS, UUID, list, since, until};
 
 pub const METADATA: Shape =
     &[list(&[since(10, UUID), TEXT]), since(4, I8), since(8, until(10, I8)), since(8, I8)];
 fields!(MetadataRequest = wire::MetadataRequest {
     topics = topics, allow_auto_topic_creation = allow_auto_topic_creation [4],
-} asks |wire| {
+} extras |wire| {
     let cluster = wire.include_cluster_authorized_operations;
-    Asks { cluster, each: wire.include_topic_authorized_operations, ..Asks::default() }
+    Extras { cluster, each: wire.include_topic_authorized_operations, ..Extras::default() }
 });
 impl Wire<Option<Vec<wire::metadata_request::MetadataRequestTopic>>> for Option<Vec<TopicRef>> {
     fn out(&self, version: i16) -> Option<Vec<wire::metadata_request::MetadataRequestTopic>> {
@@ -34,28 +33,28 @@ impl Wire<Option<Vec<wire::metadata_request::MetadataRequestTopic>>> for Option<
         self.as_ref().map(|topics| topics.iter().map(topic).collect()).or(all)
     }
     fn back(wire: Option<Vec<wire::metadata_request::MetadataRequestTopic>>, version: i16) -> Self {
-        // By id Java's client sends an empty name, others null.
+        // With a topic ID, the Java client sends an empty name, and other clients send null.
         let topic = |topic: wire::metadata_request::MetadataRequestTopic| {
             TopicRef::of(&topic.name.unwrap_or_default(), &[topic.topic_id])
         };
-        // The oldest version has no null: there an empty list is all topics.
+        // Version 0 has no null list, so an empty list means all topics.
         let wire = wire.filter(|topics| version > 0 || !topics.is_empty());
         wire.map(|topics| topics.into_iter().map(topic).collect())
     }
 }
 fields!(MetadataResponse = wire::MetadataResponse {
     cluster_id = cluster_id, controller = controller_id, brokers = brokers, topics = topics,
-} tells |out, asks| {
-    if asks.cluster {
+} fills |out, extras| {
+    if extras.cluster {
         out.cluster_authorized_operations = ON_CLUSTER;
     }
-    for topic in out.topics.iter_mut().filter(|_| asks.each) {
+    for topic in out.topics.iter_mut().filter(|_| extras.each) {
         topic.topic_authorized_operations = ON_TOPIC;
     }
 });
 impl Wire<Vec<wire::metadata_response::MetadataResponseBroker>> for Vec<BrokerInfo> {
     fn out(&self, version: i16) -> Vec<wire::metadata_response::MetadataResponseBroker> {
-        // Clients dial every broker that they see.
+        // Omit fenced brokers, because clients connect to every broker in the list.
         let live = self.iter().filter(|broker| !broker.fenced);
         let out = live.map(|broker| {
             wire::metadata_response::MetadataResponseBroker::default()
@@ -79,7 +78,7 @@ impl Wire<Vec<wire::metadata_response::MetadataResponseBroker>> for Vec<BrokerIn
 fields!(TopicInfo = wire::metadata_response::MetadataResponseTopic {
     error = error_code, name = name, id = topic_id, partitions = partitions,
 } then |out, version| {
-    // Subscriptions by pattern leave out what is marked.
+    // Pattern subscriptions exclude topics that are marked as internal.
     let is_internal = |name: &wire::TopicName| CoordinatorKind::owns(name);
     out.is_internal = version >= 1 && out.name.as_ref().is_some_and(is_internal);
 });
@@ -96,13 +95,13 @@ fn endpoint(host: kafka_protocol::protocol::StrBytes, port: i32) -> Endpoint {
 pub const DESCRIBE_CLUSTER: Shape = &[I8, since(1, I8), since(2, I8)];
 fields!(DescribeClusterRequest = wire::DescribeClusterRequest {
     include_fenced_brokers = include_fenced_brokers [2],
-} asks |wire| {
-    Asks { cluster: wire.include_cluster_authorized_operations, each: false, ..Asks::default() }
+} extras |wire| {
+    Extras { cluster: wire.include_cluster_authorized_operations, each: false, ..Extras::default() }
 });
 fields!(DescribeClusterResponse = wire::DescribeClusterResponse {
     error = error_code, cluster_id = cluster_id, controller = controller_id, brokers = brokers,
-} tells |out, asks| {
-    if asks.cluster {
+} fills |out, extras| {
+    if extras.cluster {
         out.cluster_authorized_operations = ON_CLUSTER;
     }
 });
@@ -125,7 +124,7 @@ impl Wire<wire::describe_cluster_response::DescribeClusterBroker> for BrokerInfo
     }
 }
 
-/// Since version 4 for many keys (KIP-699).
+/// Version 4 and later can look up several keys (KIP-699).
 pub const FIND_COORDINATOR: Shape = &[until(3, TEXT), since(1, I8), since(4, TEXTS)];
 impl Wire<wire::FindCoordinatorRequest> for FindCoordinatorRequest {
     fn out(&self, version: i16) -> wire::FindCoordinatorRequest {
@@ -184,7 +183,7 @@ impl Wire<wire::FindCoordinatorResponse> for FindCoordinatorResponse {
             });
             each.collect()
         } else {
-            // The key is not told: it is the one that was asked for.
+            // These versions omit the key, because the request has only one.
             vec![found("".into(), wire.error_code, wire.node_id, wire.host, wire.port)]
         };
         FindCoordinatorResponse { coordinators }

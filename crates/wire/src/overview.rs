@@ -1,5 +1,5 @@
-//! DescribeLogDirs (35), DescribeQuorum (55), ListConfigResources (74) and DescribeTopicPartitions
-//! (75): what operators' tools look at.
+//! APIs for admin tools: DescribeLogDirs (35), DescribeQuorum (55), ListConfigResources (74) and
+//! DescribeTopicPartitions (75).
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 use kafka_protocol::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
 };
-use kafka_protocol::messages::describe_topic_partitions_request as pages_asked;
+use kafka_protocol::messages::describe_topic_partitions_request as pages_request;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -31,7 +31,7 @@ use super::configs::{place, resource};
 use super::convert::{ON_TOPIC, Wire, by_topic, fields, numbers, string, tuple};
 use super::shape::{I8S, I32, I32S, Shape, TEXT, list, option, since};
 
-/// Where a broker of this process keeps its logs.
+/// The log directory name that brokers report.
 pub const LOG_DIR: &str = "memory";
 
 pub const DESCRIBE_LOG_DIRS: Shape = &[list(&[TEXT, I32S])];
@@ -54,11 +54,11 @@ impl Wire<wire::DescribeLogDirsResponse> for DescribeLogDirsResponse {
                 out.with_partitions(partitions.collect())
             },
         );
-        // How much memory there is for logs is nobody's to say: -1 is unknown.
+        // The total and usable bytes stay at -1, which means unknown.
         let directory = DescribeLogDirsResult::default().with_log_dir(string(LOG_DIR));
         let out = wire::DescribeLogDirsResponse::default();
         if !self.error.is_ok() {
-            // Versions before 3 have no place for it, and tell of no directory.
+            // Versions before 3 have no top-level error, so they get an empty list.
             return out.with_error_code(if version < 3 { 0 } else { self.error.code() });
         }
         out.with_results(vec![directory.with_topics(topics)])
@@ -75,7 +75,7 @@ impl Wire<wire::DescribeLogDirsResponse> for DescribeLogDirsResponse {
     }
 }
 
-/// Of the one log that a quorum has.
+/// The topic name of the metadata log.
 pub const QUORUM_LOG: &str = "__cluster_metadata";
 pub const DESCRIBE_QUORUM: Shape = &[list(&[TEXT, list(&[I32])])];
 impl Wire<wire::DescribeQuorumRequest> for DescribeQuorumRequest {
@@ -160,7 +160,7 @@ impl Wire<Node> for (NodeId, Endpoint) {
     }
 }
 
-/// In its first version, under another name, only of client metrics (KIP-1142).
+/// Version 0 has another name and lists only client metrics resources (KIP-1142).
 pub const LIST_CONFIG_RESOURCES: Shape = &[since(1, I8S)];
 impl Wire<wire::ListConfigResourcesRequest> for ListConfigResourcesRequest {
     fn out(&self, version: i16) -> wire::ListConfigResourcesRequest {
@@ -192,19 +192,19 @@ pub const DESCRIBE_TOPIC_PARTITIONS: Shape = &[list(&[TEXT]), I32, option(&[TEXT
 fields!(DescribeTopicPartitionsRequest = wire::DescribeTopicPartitionsRequest {
     topics = topics, limit = response_partition_limit, cursor = cursor,
 });
-impl Wire<pages_asked::TopicRequest> for Arc<str> {
-    fn out(&self, version: i16) -> pages_asked::TopicRequest {
-        pages_asked::TopicRequest::default().with_name(self.out(version))
+impl Wire<pages_request::TopicRequest> for Arc<str> {
+    fn out(&self, version: i16) -> pages_request::TopicRequest {
+        pages_request::TopicRequest::default().with_name(self.out(version))
     }
-    fn back(wire: pages_asked::TopicRequest, version: i16) -> Self {
+    fn back(wire: pages_request::TopicRequest, version: i16) -> Self {
         Wire::back(wire.name, version)
     }
 }
 tuple! {
-    (TopicName, i32) = pages_asked::Cursor { 0 = topic_name, 1 = partition_index };
+    (TopicName, i32) = pages_request::Cursor { 0 = topic_name, 1 = partition_index };
     (TopicName, i32) = Cursor { 0 = topic_name, 1 = partition_index };
 }
-// Nobody is told less: there is no authorizer.
+// The response always lists all topic operations as authorized.
 fields!(DescribeTopicPartitionsResponse = wire::DescribeTopicPartitionsResponse {
     topics = topics, next = next_cursor,
 });

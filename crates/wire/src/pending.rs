@@ -1,4 +1,4 @@
-//! The requests of one connection whose answers have yet to go out, in their order.
+//! Keeps the responses of one connection in request order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use seedlog::message::Request;
 
 use crate::{Body, Head, Incoming};
 
-/// Requests that are read before the oldest is done, and their bytes but for the newest. The core
-/// serves one at a time; the others wait as they would in a socket's buffer.
-const MOST: usize = 64;
-const MOST_BYTES: usize = 1 << 20;
+/// Limits on the number and total size of queued requests. The latest request may exceed the size.
+/// The core handles one request at a time, and the others wait as they would in a socket buffer.
+const MAX_REQUESTS: usize = 64;
+const MAX_BYTES: usize = 1 << 20;
 
-/// A request that is not done, or whose answer cannot go out yet.
+/// A request that is in progress, or whose response is waiting for earlier ones.
 struct Entry<G> {
     correlation: CorrelationId,
     head: Head,
     size: usize,
-    /// Until the node gets it.
+    /// The request, until it is passed to the node.
     request: Option<Arc<Request>>,
-    /// Empty if there is none.
-    answer: Option<Bytes>,
+    /// The encoded response. It is empty for a request that has no response.
+    response: Option<Bytes>,
     is_large: bool,
     _guard: G,
 }
@@ -33,11 +33,11 @@ struct Entry<G> {
 /// request's memory.
 pub struct Pending<G = ()> {
     all: VecDeque<Entry<G>>,
-    /// How many of them, from the oldest on, the node has been given.
+    /// The number of entries, from the front, that have been passed to the node.
     given: usize,
     next: u32,
     bytes: usize,
-    /// Whether one is given whose answer may be large.
+    /// Whether a request with a potentially large response is in progress.
     awaits_large: bool,
 }
 
@@ -50,14 +50,14 @@ impl<G> Default for Pending<G> {
 impl<G> Pending<G> {
     /// Returns whether the caller may read another request from the connection.
     pub fn has_room(&self) -> bool {
-        self.all.len() < MOST && self.bytes < MOST_BYTES
+        self.all.len() < MAX_REQUESTS && self.bytes < MAX_BYTES
     }
 
     /// Queues a request whose frame was `size` bytes long.
     pub fn push(&mut self, incoming: Incoming, size: usize, guard: G) {
-        let (request, answer) = match incoming.body {
+        let (request, response) = match incoming.body {
             Body::Request(request) => (Some(request), None),
-            Body::Response(answer) => (None, Some(answer)),
+            Body::Response(response) => (None, Some(response)),
         };
         let is_produce = |request: &Arc<Request>| matches!(**request, Request::Produce(_));
         let is_large = request.as_ref().is_some_and(|request| !is_produce(request));
@@ -65,11 +65,11 @@ impl<G> Pending<G> {
         self.next = self.next.wrapping_add(1);
         self.bytes += size;
         let _guard = guard;
-        self.all.push_back(Entry { correlation, head, size, request, answer, is_large, _guard });
+        self.all.push_back(Entry { correlation, head, size, request, response, is_large, _guard });
     }
 
-    /// The next request that the node may have. While an answer is on its way that may be large,
-    /// there is none: who does not read shall not have many of them in memory.
+    /// Returns the next request for the node. Returns `None` while a potentially large response is
+    /// outstanding, so that a client that does not read cannot accumulate such responses.
     pub fn next_request(&mut self) -> Option<(CorrelationId, Arc<Request>)> {
         while !self.awaits_large {
             let entry = self.all.get_mut(self.given)?;
@@ -82,22 +82,22 @@ impl<G> Pending<G> {
         None
     }
 
-    /// What the answer to a request needs to know of it, if somebody waits for it.
+    /// Returns the header of a pending request, and the slot for its response.
     pub fn response_slot(
         &mut self,
         correlation: CorrelationId,
     ) -> Option<(Head, &mut Option<Bytes>)> {
         let entry = self.all.iter_mut().find(|entry| entry.correlation == correlation)?;
-        Some((entry.head, &mut entry.answer))
+        Some((entry.head, &mut entry.response))
     }
 
     /// Returns the next response to send. Write it before calling [`Self::next_request`] again.
     pub fn next_response(&mut self) -> Option<Bytes> {
-        let entry = self.all.pop_front_if(|entry| entry.answer.is_some())?;
-        // One that was answered without the node may have waited behind others.
+        let entry = self.all.pop_front_if(|entry| entry.response.is_some())?;
+        // A request that the codec handled itself may not have been counted yet.
         self.given = self.given.saturating_sub(1);
         self.awaits_large &= !entry.is_large;
         self.bytes -= entry.size;
-        entry.answer
+        entry.response
     }
 }

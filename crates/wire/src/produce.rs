@@ -15,7 +15,7 @@ pub const PRODUCE: Shape =
 fields!(ProduceRequest = wire::ProduceRequest {
     transactional_id = transactional_id, acks = acks, timeout = timeout_ms, partitions = topic_data,
 } core |version| {
-    // KIP-890: these clients leave it to the broker to enrol partitions.
+    // KIP-890: from version 12, the broker adds partitions to the transaction.
     version: if version >= 12 { TransactionVersion::V2 } else { TransactionVersion::V1 },
 });
 topics!(ProducePartition =

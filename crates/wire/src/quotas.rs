@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::alter_client_quotas_request::{EntryData as Altered, OpData};
-use kafka_protocol::messages::alter_client_quotas_response::EntryData as Answered;
+use kafka_protocol::messages::alter_client_quotas_response::EntryData as AlterResult;
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::describe_client_quotas_response::{EntryData, ValueData};
 use seedlog::error::ErrorCode;
@@ -16,7 +16,7 @@ use seedlog::message::quota::{
 use super::convert::{Wire, fields, tuple};
 use super::shape::{F64, I8, Shape, TEXT, list};
 
-/// Each message has its own type for the parts of an entity.
+/// Implements the conversion for each wire type of a quota entity.
 macro_rules! entities {
     ($($part:path),*) => {$(
         impl Wire<Vec<$part>> for QuotaEntity {
@@ -85,7 +85,7 @@ tuple! {
     (QuotaEntity, Quotas) = EntryData { 0 = entity, 1 = values };
     (Arc<str>, Arc<str>) = ValueData { 0 = key, 1 = value };
 }
-/// The core has no fractions; a number's decimal digits say all of it.
+/// The core has no floating point, so it stores the exact decimal representation.
 impl Wire<f64> for Arc<str> {
     fn out(&self, _version: i16) -> f64 {
         self.parse().unwrap_or(f64::NAN)
@@ -101,7 +101,7 @@ fields!(AlterClientQuotasRequest = wire::AlterClientQuotasRequest {
 });
 tuple! {
     (QuotaEntity, Vec<QuotaChange>) = Altered { 0 = entity, 1 = ops };
-    (QuotaEntity, ErrorCode, Option<String>) = Answered {
+    (QuotaEntity, ErrorCode, Option<String>) = AlterResult {
         0 = entity, 1 = error_code, 2 = error_message,
     };
 }

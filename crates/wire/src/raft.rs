@@ -1,9 +1,9 @@
-//! Among the nodes of the metadata quorum: Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54),
-//! FetchSnapshot (59), and Fetch (1) as controllers serve it.
+//! The metadata quorum's APIs: Vote (52), BeginQuorumEpoch (53), EndQuorumEpoch (54), FetchSnapshot
+//! (59), and Fetch (1) as controllers serve it.
 //!
-//! The nodes of a cluster are of one release, so only the newest version of each is spoken. The
-//! wire would also say the cluster's id, which the registration of a broker checks, and where the
-//! leader listens, which all nodes are told at their start.
+//! All nodes of a cluster run the same release, so only the latest version of each is supported.
+//! The cluster ID is omitted, because broker registration checks it. The leader's endpoints are
+//! omitted, because all nodes are configured with them.
 
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::{
@@ -23,15 +23,15 @@ use super::convert::{Wire, joined, string};
 use super::overview::QUORUM_LOG;
 use super::shape::{I8, I16, I32, I64, Shape, TEXT, UUID, list, structure};
 
-/// Kafka's id of the topic that the quorum's log is.
+/// Kafka's topic ID of the metadata log.
 const QUORUM_LOG_ID: uuid::Uuid = uuid::Uuid::from_u128(1);
 
 fn name() -> wire::TopicName {
     string(QUORUM_LOG).into()
 }
 
-/// The one partition of the one topic that such a message is about.
-macro_rules! alone {
+/// Extracts the single partition that a quorum message contains.
+macro_rules! single {
     ($topics:expr) => {
         $topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default()
     };
@@ -45,7 +45,7 @@ fn known(leader: wire::BrokerId) -> Option<NodeId> {
     Wire::back(leader, 0)
 }
 
-const PLACES: Shape = &[TEXT, TEXT, I16];
+const ENDPOINTS: Shape = &[TEXT, TEXT, I16];
 
 pub const VOTE: Shape =
     &[TEXT, I32, list(&[TEXT, list(&[I32, I32, I32, UUID, UUID, I32, I64, I8])])];
@@ -66,22 +66,22 @@ impl Wire<wire::VoteRequest> for VoteRequest {
     }
     fn back(wire: wire::VoteRequest, version: i16) -> Self {
         let voter = Wire::back(wire.voter_id, version);
-        let asked = alone!(wire.topics);
+        let data = single!(wire.topics);
         VoteRequest {
-            epoch: QuorumEpoch(asked.replica_epoch),
-            candidate: key(Wire::back(asked.replica_id, version), asked.replica_directory_id),
-            voter: key(voter, asked.voter_directory_id),
+            epoch: QuorumEpoch(data.replica_epoch),
+            candidate: key(Wire::back(data.replica_id, version), data.replica_directory_id),
+            voter: key(voter, data.voter_directory_id),
             last: LogPoint {
-                epoch: Wire::back(asked.last_offset_epoch, version),
-                offset: Offset(asked.last_offset),
+                epoch: Wire::back(data.last_offset_epoch, version),
+                offset: Offset(data.last_offset),
             },
-            pre_vote: asked.pre_vote,
+            pre_vote: data.pre_vote,
         }
     }
 }
 
 pub const BEGIN_QUORUM_EPOCH: Shape =
-    &[TEXT, I32, list(&[TEXT, list(&[I32, UUID, I32, I32])]), list(PLACES)];
+    &[TEXT, I32, list(&[TEXT, list(&[I32, UUID, I32, I32])]), list(ENDPOINTS)];
 impl Wire<wire::BeginQuorumEpochRequest> for BeginQuorumEpochRequest {
     fn out(&self, version: i16) -> wire::BeginQuorumEpochRequest {
         let partition = begin::PartitionData::default()
@@ -95,17 +95,17 @@ impl Wire<wire::BeginQuorumEpochRequest> for BeginQuorumEpochRequest {
     }
     fn back(wire: wire::BeginQuorumEpochRequest, version: i16) -> Self {
         let voter = Wire::back(wire.voter_id, version);
-        let told = alone!(wire.topics);
+        let data = single!(wire.topics);
         BeginQuorumEpochRequest {
-            epoch: QuorumEpoch(told.leader_epoch),
-            leader: Wire::back(told.leader_id, version),
-            voter: key(voter, told.voter_directory_id),
+            epoch: QuorumEpoch(data.leader_epoch),
+            leader: Wire::back(data.leader_id, version),
+            voter: key(voter, data.voter_directory_id),
         }
     }
 }
 
 pub const END_QUORUM_EPOCH: Shape =
-    &[TEXT, list(&[TEXT, list(&[I32, I32, I32, list(&[I32, UUID])])]), list(PLACES)];
+    &[TEXT, list(&[TEXT, list(&[I32, I32, I32, list(&[I32, UUID])])]), list(ENDPOINTS)];
 impl Wire<wire::EndQuorumEpochRequest> for EndQuorumEpochRequest {
     fn out(&self, version: i16) -> wire::EndQuorumEpochRequest {
         let partition = end::PartitionData::default()
@@ -117,11 +117,11 @@ impl Wire<wire::EndQuorumEpochRequest> for EndQuorumEpochRequest {
             .with_topics(vec![topic.with_partitions(vec![partition])])
     }
     fn back(wire: wire::EndQuorumEpochRequest, version: i16) -> Self {
-        let told = alone!(wire.topics);
+        let data = single!(wire.topics);
         EndQuorumEpochRequest {
-            epoch: QuorumEpoch(told.leader_epoch),
-            leader: Wire::back(told.leader_id, version),
-            preferred: Wire::back(told.preferred_candidates, version),
+            epoch: QuorumEpoch(data.leader_epoch),
+            leader: Wire::back(data.leader_id, version),
+            preferred: Wire::back(data.preferred_candidates, version),
         }
     }
 }
@@ -136,8 +136,8 @@ impl Wire<end::ReplicaInfo> for ReplicaKey {
     }
 }
 
-/// Answers that say which epoch it is and who leads it, and maybe one thing more.
-macro_rules! verdicts {
+/// Converts responses that have an epoch, a leader, and optionally one more field.
+macro_rules! leader_responses {
     ($($core:ident = $wire:ident, $parts:ident { $($own:ident = $theirs:ident)? };)*) => {$(
         impl Wire<wire::$wire> for $core {
             fn out(&self, version: i16) -> wire::$wire {
@@ -151,18 +151,18 @@ macro_rules! verdicts {
                     .with_topics(vec![topic.with_partitions(vec![partition])])
             }
             fn back(wire: wire::$wire, _version: i16) -> Self {
-                let told = alone!(wire.topics);
+                let data = single!(wire.topics);
                 $core {
-                    error: ErrorCode::from_code(told.error_code),
-                    epoch: QuorumEpoch(told.leader_epoch),
-                    leader: known(told.leader_id),
-                    $($own: told.$theirs,)?
+                    error: ErrorCode::from_code(data.error_code),
+                    epoch: QuorumEpoch(data.leader_epoch),
+                    leader: known(data.leader_id),
+                    $($own: data.$theirs,)?
                 }
             }
         }
     )*};
 }
-verdicts! {
+leader_responses! {
     VoteResponse = VoteResponse, vote_response { granted = vote_granted };
     BeginQuorumEpochResponse = BeginQuorumEpochResponse, begin_quorum_epoch_response {};
     EndQuorumEpochResponse = EndQuorumEpochResponse, end_quorum_epoch_response {};
@@ -185,13 +185,13 @@ impl Wire<wire::FetchRequest> for QuorumFetchRequest {
     }
     fn back(wire: wire::FetchRequest, version: i16) -> Self {
         let replica = Wire::back(wire.replica_state.replica_id, version);
-        let asked = alone!(wire.topics);
+        let data = single!(wire.topics);
         QuorumFetchRequest {
-            replica: key(replica, asked.replica_directory_id),
-            epoch: QuorumEpoch(asked.current_leader_epoch),
-            fetch_offset: Offset(asked.fetch_offset),
-            last_fetched_epoch: QuorumEpoch(asked.last_fetched_epoch),
-            high_watermark: Offset(asked.high_watermark),
+            replica: key(replica, data.replica_directory_id),
+            epoch: QuorumEpoch(data.current_leader_epoch),
+            fetch_offset: Offset(data.fetch_offset),
+            last_fetched_epoch: QuorumEpoch(data.last_fetched_epoch),
+            high_watermark: Offset(data.high_watermark),
             max_wait: Wire::back(wire.max_wait_ms, version),
         }
     }
@@ -211,15 +211,15 @@ impl Wire<wire::FetchResponse> for QuorumFetchResponse {
         wire::FetchResponse::default().with_responses(vec![topic.with_partitions(vec![partition])])
     }
     fn back(wire: wire::FetchResponse, version: i16) -> Self {
-        let told = alone!(wire.responses);
+        let data = single!(wire.responses);
         QuorumFetchResponse {
-            error: ErrorCode::from_code(told.error_code),
-            epoch: QuorumEpoch(told.current_leader.leader_epoch),
-            leader: known(told.current_leader.leader_id),
-            high_watermark: Offset(told.high_watermark),
-            diverging: Wire::back(told.diverging_epoch, version),
-            snapshot: Wire::back(told.snapshot_id, version),
-            batches: told.records.into_iter().filter(|records| !records.is_empty()).collect(),
+            error: ErrorCode::from_code(data.error_code),
+            epoch: QuorumEpoch(data.current_leader.leader_epoch),
+            leader: known(data.current_leader.leader_id),
+            high_watermark: Offset(data.high_watermark),
+            diverging: Wire::back(data.diverging_epoch, version),
+            snapshot: Wire::back(data.snapshot_id, version),
+            batches: data.records.into_iter().filter(|records| !records.is_empty()).collect(),
         }
     }
 }
@@ -240,12 +240,12 @@ impl Wire<wire::FetchSnapshotRequest> for FetchSnapshotRequest {
             .with_topics(vec![topic.with_partitions(vec![partition])])
     }
     fn back(wire: wire::FetchSnapshotRequest, version: i16) -> Self {
-        let asked = alone!(wire.topics);
+        let data = single!(wire.topics);
         FetchSnapshotRequest {
-            replica: key(Wire::back(wire.replica_id, version), asked.replica_directory_id),
-            epoch: QuorumEpoch(asked.current_leader_epoch),
-            snapshot: Wire::back(asked.snapshot_id, version),
-            position: Wire::back(asked.position, version),
+            replica: key(Wire::back(wire.replica_id, version), data.replica_directory_id),
+            epoch: QuorumEpoch(data.current_leader_epoch),
+            snapshot: Wire::back(data.snapshot_id, version),
+            position: Wire::back(data.position, version),
             max_bytes: Wire::back(wire.max_bytes, version),
         }
     }
@@ -266,15 +266,15 @@ impl Wire<wire::FetchSnapshotResponse> for FetchSnapshotResponse {
             .with_topics(vec![topic.with_partitions(vec![partition])])
     }
     fn back(wire: wire::FetchSnapshotResponse, version: i16) -> Self {
-        let told = alone!(wire.topics);
+        let data = single!(wire.topics);
         FetchSnapshotResponse {
-            error: ErrorCode::from_code(told.error_code),
-            epoch: QuorumEpoch(told.current_leader.leader_epoch),
-            leader: known(told.current_leader.leader_id),
-            snapshot: Wire::back(told.snapshot_id, version),
-            size: Wire::back(told.size, version),
-            position: Wire::back(told.position, version),
-            bytes: told.unaligned_records,
+            error: ErrorCode::from_code(data.error_code),
+            epoch: QuorumEpoch(data.current_leader.leader_epoch),
+            leader: known(data.current_leader.leader_id),
+            snapshot: Wire::back(data.snapshot_id, version),
+            size: Wire::back(data.size, version),
+            position: Wire::back(data.position, version),
+            bytes: data.unaligned_records,
         }
     }
 }

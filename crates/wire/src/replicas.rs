@@ -1,10 +1,9 @@
-//! Where replicas are: AlterPartitionReassignments (45), ListPartitionReassignments (46), and the
-//! end of a broker, UnregisterBroker (64).
+//! AlterPartitionReassignments (45), ListPartitionReassignments (46) and UnregisterBroker (64).
 
 use kafka_protocol::messages as wire;
 use kafka_protocol::messages::alter_partition_reassignments_request as altered;
-use kafka_protocol::messages::alter_partition_reassignments_response as answered;
-use kafka_protocol::messages::list_partition_reassignments_request as asked;
+use kafka_protocol::messages::alter_partition_reassignments_response as results;
+use kafka_protocol::messages::list_partition_reassignments_request as requested;
 use kafka_protocol::messages::list_partition_reassignments_response as ongoing;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{NodeId, TopicName};
@@ -40,8 +39,8 @@ fields!(AlterReassignmentsResponse = wire::AlterPartitionReassignmentsResponse {
 rows! {
     (TopicName, i32, Option<Vec<NodeId>>) = altered::ReassignableTopic { name, partitions }
         / altered::ReassignablePartition { 1 = partition_index, 2 = replicas };
-    (TopicName, i32, ErrorCode) = answered::ReassignableTopicResponse { name, partitions }
-        / answered::ReassignablePartitionResponse { 1 = partition_index, 2 = error_code };
+    (TopicName, i32, ErrorCode) = results::ReassignableTopicResponse { name, partitions }
+        / results::ReassignablePartitionResponse { 1 = partition_index, 2 = error_code };
 }
 
 pub const LIST_PARTITION_REASSIGNMENTS: Shape = &[I32, list(&[TEXT, I32S])];
@@ -49,7 +48,7 @@ fields!(ListReassignmentsRequest = wire::ListPartitionReassignmentsRequest {
     partitions = topics,
 });
 numbers! {
-    (TopicName, i32) = asked::ListPartitionReassignmentsTopics { name, partition_indexes };
+    (TopicName, i32) = requested::ListPartitionReassignmentsTopics { name, partition_indexes };
 }
 fields!(ListReassignmentsResponse = wire::ListPartitionReassignmentsResponse {
     error = error_code, partitions = topics,

@@ -1,16 +1,17 @@
-//! What a message looks like, to walk it before it is decoded.
+//! Message shapes, used to validate a request before it is decoded.
 //!
-//! [`kafka_protocol`] reserves memory for as many items as an array says it has, before it reads
-//! the first of them: four bytes of garbage ask for hundreds of gigabytes, and a refused allocation
-//! ends the process. So each request is walked first. Only if everything that it announces is
-//! there, and that is no more than a request may hold, is it decoded.
+//! [`kafka_protocol`] allocates an array from its declared length before it reads any item. Four
+//! bytes of garbage could request hundreds of gigabytes, and a failed allocation aborts the
+//! process. So a request is decoded only after a walk has confirmed that all its declared items are
+//! present and within the limit.
 
 use super::{CodecError, Result};
 
-/// Items and tagged fields in one request; 100 MiB of the smallest ones would fill gigabytes.
+/// The maximum number of items and tagged fields in a request. 100 MiB of minimal items would
+/// decode to gigabytes.
 const MAX_ITEMS: usize = 1 << 18;
 
-/// The fields of a message in their order on the wire.
+/// The fields of a message in wire order.
 pub type Shape = &'static [Field];
 
 /// A field, and the versions that have it.
@@ -24,15 +25,15 @@ pub struct Field {
 #[derive(Clone, Copy)]
 enum Kind {
     Fixed(usize),
-    /// Nullable or not.
+    /// A string, which may be nullable.
     Text,
     Bytes,
-    /// Of structs, or of one thing after another.
+    /// An array of structs.
     List(Shape),
     Values(usize),
     Texts,
     Struct(Shape),
-    /// A struct behind a byte that says whether it is there.
+    /// A nullable struct, preceded by a presence byte.
     Option(Shape),
 }
 
@@ -72,17 +73,16 @@ pub const fn since(version: i16, field: Field) -> Field {
     Field { since: version, ..field }
 }
 
-/// In that version and the older ones.
+/// Limits a field to this version and earlier ones.
 pub const fn until(version: i16, field: Field) -> Field {
     Field { until: version, ..field }
 }
 
-/// A walk through one message.
+/// A cursor that validates one message.
 pub struct Walk<'a> {
     rest: &'a [u8],
     version: i16,
-    /// From some version on, an API's lengths are varints and its structs end in tagged fields
-    /// (KIP-482).
+    /// Whether this version uses varint lengths and tagged fields (KIP-482).
     flexible: bool,
     items: usize,
 }
@@ -92,15 +92,14 @@ impl<'a> Walk<'a> {
         Walk { rest: bytes, version, flexible, items: MAX_ITEMS }
     }
 
-    /// What a request's header has behind key, version and correlation id. Its client id is never
-    /// compact.
+    /// Skips the request header after the correlation ID. The client ID is never compact.
     pub fn header(&mut self) -> Result<()> {
         let length = i16::from_be_bytes(*self.fixed()?);
         self.skip(usize::try_from(length).unwrap_or(0))?;
         self.tags()
     }
 
-    /// One struct.
+    /// Skips one struct.
     pub fn body(&mut self, shape: Shape) -> Result<()> {
         for field in shape {
             if !(field.since..=field.until).contains(&self.version) {
@@ -144,7 +143,7 @@ impl<'a> Walk<'a> {
         self.tags()
     }
 
-    /// What is left behind the message.
+    /// Returns the bytes that have not been walked.
     #[cfg(test)]
     pub fn rest(&self) -> &[u8] {
         self.rest
@@ -152,7 +151,7 @@ impl<'a> Walk<'a> {
 
     fn count(&mut self) -> Result<()> {
         let left = self.items.checked_sub(1);
-        self.items = left.ok_or_else(|| CodecError::new("more items than a request may hold"))?;
+        self.items = left.ok_or_else(|| CodecError::new("the request has too many items"))?;
         Ok(())
     }
 
@@ -165,7 +164,8 @@ impl<'a> Walk<'a> {
         self.skip(size)
     }
 
-    /// Of an array or of bytes; null is none. What a negative length means is for the decoder.
+    /// Reads the length of an array or byte string. Null and negative lengths count as 0, and are
+    /// left to the decoder.
     fn length(&mut self) -> Result<usize> {
         if self.flexible {
             return Ok(self.varint()?.saturating_sub(1));

@@ -1,14 +1,13 @@
-//! Every API that is served: by whom, its number, its versions, what its request looks like, and
-//! how its messages are read and written.
+//! The table of supported APIs: the key, versions, request shape and codec functions of each.
 
 use bytes::Bytes;
 use kafka_protocol::messages as wire;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion};
 use seedlog::message::{Api, Request, Response};
 
-use super::convert::{Asks, Wire};
+use super::convert::{Extras, Wire};
 use super::shape::Shape;
-use super::{CodecError, Head, Result, answer, ask, decode};
+use super::{CodecError, Head, Result, decode, request_frame, response_frame};
 use super::{
     access, cluster, commit, configs, consumer_group, fetch, group, metadata, offsets, overview,
     produce, quotas, raft, replicas, topics, transaction,
@@ -16,20 +15,20 @@ use super::{
 
 /// One API.
 pub struct Row {
-    /// Kafka's number of it.
+    /// The Kafka API key.
     pub key: i16,
     pub api: Api,
-    /// The oldest version that is advertised. Old librdkafka looks for single old versions
-    /// (KAFKA-18659), so some are advertised that are refused when used, as Kafka 4 does.
+    /// The lowest advertised version. Old librdkafka looks for specific old versions (KAFKA-18659),
+    /// so, as in Kafka 4, some are advertised but rejected when used.
     pub advertised: i16,
-    /// The oldest and the newest version that are spoken.
+    /// The lowest and highest supported versions.
     pub from: i16,
     pub to: i16,
     pub shape: Shape,
     pub request_header: fn(i16) -> i16,
-    pub read_request: fn(&mut Bytes, i16) -> Result<(Request, Asks)>,
+    pub read_request: fn(&mut Bytes, i16) -> Result<(Request, Extras)>,
     pub write_request: fn(&wire::RequestHeader, &Request) -> Result<Bytes>,
-    /// With its header.
+    /// Decodes a response, including its header.
     pub read_response: fn(&mut Bytes, i16) -> Result<Response>,
     pub write_response: fn(Head, &Response) -> Result<Bytes>,
 }
@@ -40,15 +39,15 @@ impl Row {
     }
 }
 
-/// Whose port it is: as in Kafka, brokers and controllers serve different APIs.
+/// The kind of server. As in Kafka, brokers and controllers support different APIs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Broker,
     Controller,
 }
 
-/// What clients ask a broker, and it passes on to the controller.
-const PASSED_ON: &[Api] = &[
+/// The client APIs that a broker forwards to the controller.
+const FORWARDED: &[Api] = &[
     Api::CreateTopics,
     Api::DeleteTopics,
     Api::CreatePartitions,
@@ -65,40 +64,40 @@ const PASSED_ON: &[Api] = &[
 ];
 
 impl Role {
-    /// Every API that is served there.
+    /// Returns all APIs that this role supports.
     pub(crate) fn rows(self) -> impl Iterator<Item = &'static Row> {
         let (own, others): (&[Row], _) = match self {
             Role::Broker => (BROKER, &[][..]),
             Role::Controller => (CONTROLLER, BROKER),
         };
-        own.iter().chain(others.iter().filter(|row| PASSED_ON.contains(&row.api)))
+        own.iter().chain(others.iter().filter(|row| FORWARDED.contains(&row.api)))
     }
 
-    /// The row of an API by its number, if it is served there.
+    /// Looks up a supported API by key.
     pub(crate) fn row(self, key: i16) -> Option<&'static Row> {
         self.rows().find(|row| row.key == key)
     }
 }
 
-/// The row of an API.
+/// Returns the row of an API.
 pub fn by_api(api: Api) -> Result<&'static Row> {
     let row = BROKER.iter().chain(CONTROLLER).find(|row| row.api == api);
-    row.ok_or_else(|| CodecError::new(format!("{} is not served", api.name())))
+    row.ok_or_else(|| CodecError::new(format!("{} is not supported", api.name())))
 }
 
-fn read<W: Decodable, T: Wire<W>>(frame: &mut Bytes, version: i16) -> Result<(T, Asks)> {
+fn read<W: Decodable, T: Wire<W>>(frame: &mut Bytes, version: i16) -> Result<(T, Extras)> {
     let wire = decode::<W>(frame, version)?;
-    let asks = T::asks(&wire);
-    Ok((T::back(wire, version), asks))
+    let extras = T::extras(&wire);
+    Ok((T::back(wire, version), extras))
 }
 
 fn write<W: Encodable + HeaderVersion, T: Wire<W>>(head: Head, response: &T) -> Result<Bytes> {
     let mut wire = response.out(head.version);
-    T::tell(&mut wire, head.asks);
-    answer(head, &wire)
+    T::fill(&mut wire, head.extras);
+    response_frame(head, &wire)
 }
 
-/// Core and wire give an API's messages the same names: Kafka's.
+/// Defines a table. The core and the wire crate both use Kafka's names for the messages.
 macro_rules! table {
     ($(#[$doc:meta])* $table:ident: $(
         $key:literal $api:ident $advertised:literal, $from:literal..=$to:literal,
@@ -114,12 +113,12 @@ macro_rules! table {
             shape: $shape,
             request_header: wire::$request::header_version,
             read_request: |frame, version| {
-                let (request, asks) = read::<wire::$request, _>(frame, version)?;
-                Ok((Request::$api(request), asks))
+                let (request, extras) = read::<wire::$request, _>(frame, version)?;
+                Ok((Request::$api(request), extras))
             },
             write_request: |header, request| {
-                let Request::$api(request) = request else { panic!("the row of another API") };
-                ask::<wire::$request>(header, &request.out(header.request_api_version))
+                let Request::$api(request) = request else { panic!("wrong API for this row") };
+                request_frame::<wire::$request>(header, &request.out(header.request_api_version))
             },
             read_response: |frame, version| {
                 decode::<wire::ResponseHeader>(frame, wire::$response::header_version(version))?;
@@ -127,7 +126,7 @@ macro_rules! table {
                 Ok(Response::$api(Wire::back(wire, version)))
             },
             write_response: |head, response| {
-                let Response::$api(response) = response else { panic!("the row of another API") };
+                let Response::$api(response) = response else { panic!("wrong API for this row") };
                 write::<wire::$response, _>(head, response)
             },
         }),*];
@@ -135,7 +134,7 @@ macro_rules! table {
 }
 
 table! {
-    /// What brokers serve, for clients and for each other.
+    /// The APIs of brokers, for clients and other brokers.
     BROKER:
     0 Produce 0, 3..=13, ProduceRequest ProduceResponse, produce::PRODUCE;
     1 Fetch 4, 4..=16, FetchRequest FetchResponse, fetch::FETCH;
@@ -217,7 +216,7 @@ table! {
 }
 
 table! {
-    /// What only controllers serve.
+    /// The APIs that only controllers support.
     CONTROLLER:
     1 QuorumFetch 18, 18..=18, FetchRequest FetchResponse, fetch::FETCH;
     52 Vote 2, 2..=2, VoteRequest VoteResponse, raft::VOTE;

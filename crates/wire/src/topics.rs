@@ -41,7 +41,7 @@ fields!(CreatedTopic = wire::create_topics_response::CreatableTopicResult {
     num_partitions = num_partitions [5], replication_factor = replication_factor [5],
     configs = configs [5],
 });
-// Never null: that ends Java's admin client.
+// Never null, which would crash the Java admin client.
 impl Wire<Option<Vec<CreatableTopicConfigs>>> for Vec<ConfigEntry> {
     fn out(&self, version: i16) -> Option<Vec<CreatableTopicConfigs>> {
         Some(self.out(version))
@@ -86,7 +86,7 @@ impl Wire<wire::DeleteTopicsRequest> for DeleteTopicsRequest {
         let named = wire.topic_names.iter().map(|name| TopicRef::of(name, &[]));
         let stated = wire.topics.into_iter();
         let stated = stated.map(|topic| match (&topic.name, topic.topic_id.is_nil()) {
-            // Neither or both: no topic is meant.
+            // Exactly one of name and ID must be set. Otherwise, use an invalid name.
             (None, true) | (Some(_), false) => TopicRef::Name("".into()),
             (name, _) => TopicRef::of(&name.clone().unwrap_or_default(), &[topic.topic_id]),
         });
@@ -99,7 +99,7 @@ impl Wire<wire::delete_topics_response::DeletableTopicResult> for DeletedTopic {
     fn out(&self, version: i16) -> wire::delete_topics_response::DeletableTopicResult {
         let out = wire::delete_topics_response::DeletableTopicResult::default();
         let name = self.name.as_ref().map(|name| name.out(version));
-        // Only those who can ask by id may be told no name.
+        // The name is nullable only from version 6, which added deletion by ID.
         let name = if version < 6 { Some(name.unwrap_or_default()) } else { name };
         let out = out.with_name(name).with_error_code(self.error.out(version));
         if version < 6 { out } else { out.with_topic_id(self.id.out(version)) }
@@ -135,7 +135,7 @@ tuple! {
     };
 }
 
-/// In its first version always of preferred replicas.
+/// Version 0 supports only preferred elections.
 pub const ELECT_LEADERS: Shape = &[since(1, I8), list(&[TEXT, I32S]), I32];
 fields!(ElectLeadersRequest = wire::ElectLeadersRequest {
     election = election_type [1], partitions = topic_partitions, timeout = timeout_ms,

@@ -29,8 +29,7 @@ pub const ADD_PARTITIONS_TO_TXN: Shape = &[
     until(ADDED_BY_CLIENTS, I16),
     until(ADDED_BY_CLIENTS, TOPICS),
 ];
-/// The newest version in which a client adds partitions; the later ones are among brokers
-/// (KIP-890).
+/// The highest version that clients use. Later versions are for brokers only (KIP-890).
 pub const ADDED_BY_CLIENTS: i16 = 3;
 impl Wire<wire::AddPartitionsToTxnRequest> for AddPartitionsToTxnRequest {
     fn out(&self, version: i16) -> wire::AddPartitionsToTxnRequest {
@@ -38,18 +37,18 @@ impl Wire<wire::AddPartitionsToTxnRequest> for AddPartitionsToTxnRequest {
         if version > ADDED_BY_CLIENTS {
             return out.with_transactions(self.transactions.out(version));
         }
-        let [alone] = &self.transactions[..] else { return out };
-        out.with_v3_and_below_transactional_id(alone.transactional_id.out(version))
-            .with_v3_and_below_producer_id(alone.producer_id.out(version))
-            .with_v3_and_below_producer_epoch(alone.producer_epoch.out(version))
-            .with_v3_and_below_topics(alone.partitions.out(version))
+        let [only] = &self.transactions[..] else { return out };
+        out.with_v3_and_below_transactional_id(only.transactional_id.out(version))
+            .with_v3_and_below_producer_id(only.producer_id.out(version))
+            .with_v3_and_below_producer_epoch(only.producer_epoch.out(version))
+            .with_v3_and_below_topics(only.partitions.out(version))
     }
     fn back(wire: wire::AddPartitionsToTxnRequest, version: i16) -> Self {
         if version > ADDED_BY_CLIENTS {
             let transactions = Wire::back(wire.transactions, version);
             return AddPartitionsToTxnRequest { transactions };
         }
-        let alone = AddedTransaction {
+        let only = AddedTransaction {
             transactional_id: Wire::back(wire.v3_and_below_transactional_id, version),
             producer_id: Wire::back(wire.v3_and_below_producer_id, version),
             producer_epoch: Wire::back(wire.v3_and_below_producer_epoch, version),
@@ -57,7 +56,7 @@ impl Wire<wire::AddPartitionsToTxnRequest> for AddPartitionsToTxnRequest {
             by_client: true,
             partitions: Wire::back(wire.v3_and_below_topics, version),
         };
-        AddPartitionsToTxnRequest { transactions: vec![alone] }
+        AddPartitionsToTxnRequest { transactions: vec![only] }
     }
 }
 fields!(AddedTransaction = wire::add_partitions_to_txn_request::AddPartitionsToTxnTransaction {
@@ -87,7 +86,7 @@ impl Wire<wire::AddPartitionsToTxnResponse> for AddPartitionsToTxnResponse {
                 transactions: Wire::back(wire.results_by_transaction, version),
             };
         }
-        // The transactional id is not told: it is the one that was asked with.
+        // These versions omit the transactional ID, because the request has only one.
         let partitions = Wire::back(wire.results_by_topic_v3_and_below, version);
         let (error, transactions) = (ErrorCode::None, vec![("".into(), partitions)]);
         AddPartitionsToTxnResponse { error, transactions }
@@ -121,8 +120,8 @@ fields!(TxnMarker = wire::write_txn_markers_request::WritableTxnMarker {
     producer_id = producer_id, producer_epoch = producer_epoch, commit = transaction_result,
     partitions = topics, coordinator_epoch = coordinator_epoch, version = unknown_tagged_fields,
 });
-/// KIP-1228 gives the request a new version with a field for it, which [`kafka_protocol`] does not
-/// know. So brokers add it as a tagged field; others end transactions of the old kind.
+/// KIP-1228 adds this field in a version that [`kafka_protocol`] does not support, so brokers send
+/// it as a tagged field. A marker without it belongs to a version 1 transaction.
 impl Wire<BTreeMap<i32, Bytes>> for TransactionVersion {
     fn out(&self, _version: i16) -> BTreeMap<i32, Bytes> {
         let tagged = (OWN_TAG, Bytes::from_static(&[2]));

@@ -1,8 +1,8 @@
-//! Applications: a processor that the simulator has tried runs here against any Kafka.
+//! Runs a processor, the same one that the simulator tests, against any Kafka cluster.
 //!
-//! - [`Service`]: what it reads, how it delivers, and its life from start to end;
-//! - `topics`: its input and changelog topics;
-//! - `worker`: one member of its consumer group, with its metrics.
+//! - [`Service`]: inputs, delivery guarantee, startup and shutdown;
+//! - `topics`: the input and changelog topics;
+//! - `worker`: one member of the consumer group, with its metrics.
 
 #[cfg(feature = "redis")]
 pub mod redis;
@@ -40,15 +40,15 @@ use crate::signal::shutdown_signal;
 use crate::socket::ConnectionContext;
 use crate::store::{self, Store};
 
-/// For records that are in work when a service is told to end.
+/// How long shutdown waits for records that are being processed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
-/// Records that one transaction takes: its end costs as much however many they are.
-const TRANSACTION: usize = 10_000;
+/// Default number of records per transaction. The cost of a commit does not depend on it.
+const RECORDS_PER_TRANSACTION: usize = 10_000;
 
-/// An application: reads topics as members of a group, and gives each record to a processor.
+/// An application that consumes topics in a consumer group and passes each record to a processor.
 ///
-/// The processor is the one that the simulator tries, and so is all that brings it its records,
-/// sends what it emits and commits what is done.
+/// The processor and the code that polls, produces and commits for it are the same as in the
+/// simulator.
 ///
 /// ```no_run
 /// # use seedlog::client::app::copy::Copy;
@@ -71,7 +71,7 @@ pub struct Service<P> {
 }
 
 impl<P: Processor + Send + 'static> Service<P> {
-    /// The name is that of the group, too, unless the settings have a `group.id`.
+    /// Creates a service. `name` is also the group ID, unless the settings have a `group.id`.
     #[must_use]
     pub fn new(name: &str, processor: P) -> Self {
         Service {
@@ -86,45 +86,48 @@ impl<P: Processor + Send + 'static> Service<P> {
         }
     }
 
-    /// Reads this topic, and all others that are named so.
+    /// Adds an input topic.
     #[must_use]
     pub fn input(mut self, topic: &str) -> Self {
         self.inputs.push(topic.into());
         self
     }
 
-    /// Keeps the processor's state in this topic, and makes it if it is not there. It needs as many
-    /// partitions as the only input, and exactly-once delivery.
+    /// Stores the processor's state in this topic, which is created if it does not exist.
+    ///
+    /// A changelog requires exactly-once delivery, exactly one input topic, and at least as many
+    /// partitions as that topic.
     #[must_use]
     pub fn changelog(mut self, topic: &str) -> Self {
         self.changelog = Some(topic.into());
         self
     }
 
-    /// At least once, unless this says otherwise. The settings' `delivery` wins over both.
+    /// Sets the delivery guarantee. The default is at-least-once. The `delivery` setting overrides
+    /// this method.
     #[must_use]
     pub fn delivery(mut self, delivery: Delivery) -> Self {
         self.delivery = Some(delivery);
         self
     }
 
-    /// Where its brokers are, and all else that Kafka's clients can be set to. [`Self::run`] adds
-    /// what the environment says, and [`Self::start`] does not.
+    /// Sets the bootstrap servers and other client settings. [`Self::run`] adds settings from the
+    /// environment, but [`Self::start`] does not.
     #[must_use]
     pub fn config(mut self, config: Config) -> Self {
         self.config = config;
         self
     }
 
-    /// Joins the group that many times, each with a processor of its own: as many partitions are
-    /// worked on side by side, on the threads that tokio has.
+    /// Sets the number of group members in this process. Each has its own clone of the processor,
+    /// and they run in parallel on tokio's threads.
     #[must_use]
     pub fn members(mut self, members: usize) -> Self {
         self.members = members.max(1);
         self
     }
 
-    /// What the processor asks by `Context::call`.
+    /// Sets the external store that the processor uses through `Context::call`.
     #[must_use]
     pub fn store(mut self, store: Arc<dyn Store>) -> Self {
         self.store = Some(store);
@@ -137,13 +140,13 @@ impl<P: Processor + Send + 'static> Service<P> {
             app.delivery = delivery;
         }
         if app.delivery == Delivery::ExactlyOnce && !self.config.names("buffered.records") {
-            app.buffered_records = TRANSACTION;
+            app.buffered_records = RECORDS_PER_TRANSACTION;
         }
-        // Brokers and stores take any number of records at a time.
+        // Brokers and stores handle concurrent requests, so process all buffered records at once.
         if !self.config.names("workers") {
             app.workers = app.buffered_records;
         }
-        // Whoever waits for a record to be sent holds up all of its key.
+        // A record that lingers in the producer blocks all later records with the same key.
         let mut producer = resolved.producer.clone();
         if !["linger.ms", "producer.linger.ms"].iter().any(|name| self.config.names(name)) {
             producer.linger = Duration::ZERO;
@@ -169,16 +172,16 @@ impl<P: Processor + Send + 'static> Service<P> {
         (0..self.members).map(|number| Arc::new(setup(number))).collect()
     }
 
-    /// Starts it; it works from then on, as soon as its brokers let it.
+    /// Starts the service in the background. It begins processing once it has joined its group.
     ///
     /// # Errors
-    /// What is wrong with its settings.
+    /// Returns an error if the settings or the input topics are invalid.
     pub fn start(self) -> Result<Running, String> {
         if self.inputs.is_empty() {
-            return Err(format!("{}: name a topic to read, by `input`", self.name));
+            return Err(format!("{}: no input topic; add one with `Service::input`", self.name));
         }
         if self.changelog.is_some() && self.inputs.len() > 1 {
-            return Err(format!("{}: a changelog follows the partitions of one input", self.name));
+            return Err(format!("{}: a changelog requires exactly one input topic", self.name));
         }
         let resolved = self.config.resolve()?;
         let context = Arc::new(ConnectionContext {
@@ -209,10 +212,10 @@ impl<P: Processor + Send + 'static> Service<P> {
             };
             let network = Network::Sockets(Arc::clone(&context));
             let node = Node::new(mail.clone(), Disk::default(), network, clock, view, returns);
-            let (processor, told) =
+            let (processor, shared) =
                 (self.processor.clone(), (times.clone(), service_topics.ends.clone()));
             let start =
-                move |now, out: &mut _| Worker::start(&setup, processor, seed(), told, now, out);
+                move |now, out: &mut _| Worker::start(&setup, processor, seed(), shared, now, out);
             nodes.spawn(async move { drop(node.run(start, inbox).await) });
             members.push(Member { mail, closed });
         }
@@ -226,12 +229,13 @@ impl<P: Processor + Send + 'static> Service<P> {
         })
     }
 
-    /// Starts it and works until the process is told to end (SIGTERM, Ctrl-C). What is in work then
-    /// is finished and committed first. With `LISTEN=127.0.0.1:8080` in the environment it serves
-    /// [`Running::pages`] there.
+    /// Runs the service until SIGTERM or Ctrl-C, then finishes and commits the records in progress.
+    ///
+    /// If the `LISTEN` environment variable is set, for example to `127.0.0.1:8080`, serves
+    /// [`Running::pages`] on that address.
     ///
     /// # Errors
-    /// What is wrong with its settings, or why it cannot go on.
+    /// Returns an error if the settings are invalid or a member fails.
     pub async fn run(mut self) -> Result<(), String> {
         crate::log::open_once()?;
         self.config = self.config.environment()?;
@@ -248,7 +252,7 @@ impl<P: Processor + Send + 'static> Service<P> {
     }
 }
 
-/// What this machine is called: a member is known by it.
+/// Returns the host name, which is the default `client.id`.
 fn host() -> String {
     let host = nix::unistd::gethostname().ok().and_then(|host| host.into_string().ok());
     host.unwrap_or_else(|| "localhost".to_owned())
@@ -256,35 +260,36 @@ fn host() -> String {
 
 struct Member {
     mail: Mailbox,
-    /// Says that the member has closed.
+    /// Receives a message when the member has closed.
     closed: mpsc::UnboundedReceiver<(CallId, seedlog::op::Outcome)>,
 }
 
-/// A service at work.
+/// A running [`Service`].
 pub struct Running {
     name: Arc<str>,
     members: Vec<Member>,
     nodes: JoinSet<()>,
     times: Histogram,
     service_topics: ServiceTopics,
-    /// Ends with the service.
+    /// The task that waits for the topics. It is aborted when the service is dropped.
     _preparing: JoinSet<()>,
 }
 
 impl Running {
-    /// Waits until a member cannot go on, and says why. The others still work.
+    /// Waits until a member fails, and returns the reason. The other members keep running.
     pub async fn failed(&mut self) -> String {
         let name = &self.name;
         match self.nodes.join_next().await {
             Some(Ok(())) => format!(
-                "{name}: another process has the same group.instance.id and has taken its place"
+                "{name}: fenced by another process with the same group.instance.id; give each \
+                 process its own ID"
             ),
-            Some(Err(_)) | None => format!("{name}: its processor has panicked"),
+            Some(Err(_)) | None => format!("{name}: the processor panicked"),
         }
     }
 
-    /// Finishes and commits what is in work, leaves the group, and ends; at once if the process is
-    /// told so again.
+    /// Finishes and commits the records in progress, then leaves the group. Another SIGTERM or
+    /// Ctrl-C stops the wait.
     pub async fn stop(mut self) {
         for member in &self.members {
             let close = Input::Call { call: CallId(0), op: Arc::new(Op::Close) };
@@ -300,11 +305,14 @@ impl Running {
             _ = shutdown_signal() => false,
         };
         if !is_closed {
-            warn(format_args!("{}: what was in work is left to others", self.name));
+            warn(format_args!(
+                "{}: stopped before all records were committed; the group will reprocess them",
+                self.name
+            ));
         }
     }
 
-    /// The pages `/healthz`, `/readyz` and `/metrics`, for an HTTP server of the application's.
+    /// Returns routes for `/healthz`, `/readyz` and `/metrics`, to merge into an HTTP server.
     pub fn pages(&self) -> Router {
         let (mail, mut inbox) = mpsc::unbounded_channel();
         let (members, times) = (self.handles(), self.times.clone());
@@ -312,28 +320,28 @@ impl Running {
         tokio::spawn(async move {
             while let Some(mail) = inbox.recv().await {
                 service_topics.refresh().await;
-                if let Mail::Inspect(answer) = mail {
-                    let _ = answer.send(status(&members).await);
-                } else if let Mail::Measure(answer) = mail {
+                if let Mail::Inspect(reply) = mail {
+                    let _ = reply.send(status(&members).await);
+                } else if let Mail::Measure(reply) = mail {
                     let mut all = Metrics::default();
                     for member in &members {
                         all.absorb(http::ask(member, Mail::Measure).await.unwrap_or_default());
                     }
                     let help =
-                        "From a record's first attempt until its effects are made, of every 16th";
+                        "Time from a record's first attempt until it is processed, sampled 1 in 16";
                     all.observe("service_record_time_seconds", help, times.clone());
-                    let _ = answer.send(all);
+                    let _ = reply.send(all);
                 }
             }
         });
         http::pages(Handle::new(mail))
     }
 
-    /// Serves these pages and its own ([`Self::pages`]) there until the process is told to end, and
-    /// then ends in order: callers get their answers first.
+    /// Serves `pages` and [`Self::pages`] on `at` until SIGTERM or Ctrl-C. Then completes the HTTP
+    /// requests in progress and stops the service.
     ///
     /// # Errors
-    /// Somebody else listens there, or the service cannot go on.
+    /// Returns an error if the address cannot be bound or a member fails.
     pub async fn serve(mut self, at: &str, pages: Router) -> Result<(), String> {
         let pages = pages.merge(self.pages());
         tokio::select! {
@@ -344,7 +352,7 @@ impl Running {
         Ok(())
     }
 
-    /// Whether all members have a place in their group, and what they say.
+    /// Returns whether all members have joined the group, and a status line for each.
     pub async fn status(&self) -> (bool, String) {
         status(&self.handles()).await
     }
@@ -357,8 +365,8 @@ impl Running {
 async fn status(members: &[Handle]) -> (bool, String) {
     let (mut all, mut texts) = (true, Vec::new());
     for member in members {
-        let told = http::ask(member, Mail::Inspect).await;
-        let (serves, text) = told.unwrap_or_else(|| (false, "does not answer".to_owned()));
+        let status = http::ask(member, Mail::Inspect).await;
+        let (serves, text) = status.unwrap_or_else(|| (false, "does not answer".to_owned()));
         all &= serves;
         texts.push(text);
     }

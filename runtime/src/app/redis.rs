@@ -1,4 +1,4 @@
-//! The store in Redis: every request is one script, which Redis runs whole and alone.
+//! A [`Store`] in Redis. Each request is one Lua script, which Redis runs atomically.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,13 @@ use seedlog::message::store::{Apply, Change, Fence, StoreRequest, StoreResponse}
 use crate::log::warn;
 use crate::store::{Answer, Memory, Store};
 
-/// How long an id is remembered, in seconds: a day, which is far longer than any client repeats a
-/// request.
-const REMEMBERED: u64 = 86_400;
+/// How long a request ID is kept, in seconds. One day is far longer than any client retries.
+const ID_TTL_SECONDS: u64 = 86_400;
 
-/// Scripts count in floating point: above 2^53 a number would be rounded.
-const MOST: i64 = 1 << 53;
+/// Lua uses floating point, so integers above 2^53 would be rounded.
+const MAX_EXACT: i64 = 1 << 53;
 
-/// Checks everything before it changes anything.
+/// Checks all conditions before it makes any change.
 const APPLY: &str = "
 local scope, id = KEYS[1], KEYS[2]
 local token, remembered = ARGV[1], ARGV[2]
@@ -44,14 +43,14 @@ redis.call('SET', KEYS[2], ARGV[2])
 return {'done', {}}
 ";
 
-/// The numbers of all keys; one more than any that is there says that there is none.
+/// Reads all keys. A missing key yields the value of the first argument.
 const READ: &str = "
 local numbers = {}
 for i, key in ipairs(KEYS) do numbers[i] = tonumber(redis.call('GET', key) or ARGV[1]) end
 return {'read', numbers}
 ";
 
-/// Gives each token out that is the next one of its scope.
+/// Grants each token that is the next one in its scope.
 const CLAIM: &str = "
 local given = {}
 for i, scope in ipairs(KEYS) do
@@ -62,12 +61,13 @@ end
 return {'claimed', given}
 ";
 
-/// A store in Redis, for several processes and longer than any of them.
+/// A durable store in Redis that several processes can share.
 ///
-/// A number is there under its own key, the id of a request as `tx:ID:processed`, and the newest
-/// token of a scope as `fence:SCOPE`. One server, with or without replicas: the keys of a request
-/// may be anywhere, which Redis Cluster refuses. What Redis has acknowledged and then loses is
-/// lost; `appendfsync always` keeps it from that.
+/// Each number is stored under its own key, a request ID as `tx:ID:processed`, and the latest token
+/// of a scope as `fence:SCOPE`.
+///
+/// Use one server, with or without replicas. Redis Cluster is not supported, because a request may
+/// touch keys in different slots. Set `appendfsync always`, or Redis can lose acknowledged writes.
 pub struct Redis {
     server: ConnectionManager,
     apply: Script,
@@ -77,30 +77,29 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// The store that the environment names (`REDIS_URL`), or else one in memory, and then it says
-    /// so.
+    /// Returns the store at `REDIS_URL`. If that is not set, warns and returns an in-memory store.
     ///
     /// # Errors
-    /// `REDIS_URL` is no address of a Redis.
+    /// Returns an error if `REDIS_URL` is not a Redis URL.
     pub fn at_hand() -> Result<Arc<dyn Store>, String> {
         crate::log::open_once()?;
         if let Some(url) = std::env::var("REDIS_URL").ok().filter(|url| !url.is_empty()) {
             return Ok(Redis::open(&url)?);
         }
-        warn("REDIS_URL names no store: it is in memory, and gone when this process ends");
+        warn("REDIS_URL is not set, so the store is in memory and is lost on exit");
         Ok(Arc::new(Memory::default()))
     }
 
-    /// Connects when it is asked first, and again whenever that is needed.
+    /// Creates a store that connects on first use and reconnects when needed.
     ///
     /// # Errors
-    /// That is no address of a Redis: `redis://127.0.0.1:6379`.
+    /// Returns an error if `url` is not a Redis URL such as `redis://127.0.0.1:6379`.
     pub fn open(url: &str) -> Result<Arc<Self>, String> {
         let wrong = |error: redis::RedisError| format!("{url}: {error}");
-        let patience = Some(Duration::from_secs(1));
+        let timeout = Some(Duration::from_secs(1));
         let config = ConnectionManagerConfig::new()
-            .set_connection_timeout(patience)
-            .set_response_timeout(patience)
+            .set_connection_timeout(timeout)
+            .set_response_timeout(timeout)
             .set_max_delay(Duration::from_secs(1));
         let client = Client::open(url).map_err(wrong)?;
         let server = ConnectionManager::new_lazy_with_config(client, config).map_err(wrong)?;
@@ -139,9 +138,9 @@ impl Redis {
             }
         }
         let mut server = self.server.clone();
-        let answer: (String, Vec<i64>) =
+        let reply: (String, Vec<i64>) =
             call.invoke_async(&mut server).await.map_err(|error| error.to_string())?;
-        let (what, numbers) = answer;
+        let (what, numbers) = reply;
         Ok(match (&*what, &request) {
             ("applied", _) => StoreResponse::Applied(numbers),
             ("done", _) => StoreResponse::Done,
@@ -155,14 +154,14 @@ impl Redis {
             ("read", _) => {
                 StoreResponse::Value(numbers.into_iter().next().filter(|number| *number != NONE))
             }
-            _ => return Err(format!("{what:?} is no answer")),
+            _ => return Err(format!("unexpected response from Redis: {what:?}")),
         })
     }
 
     fn apply(&self, Apply { once, changes, fence, .. }: &Apply) -> ScriptInvocation<'_> {
         let mut call = self.apply.key(scope(fence.as_ref()));
         call.key(once.as_ref().map_or_else(String::new, |id| format!("tx:{id}:processed")));
-        call.arg(token(fence.as_ref())).arg(REMEMBERED);
+        call.arg(token(fence.as_ref())).arg(ID_TTL_SECONDS);
         for Change { key, delta, floor } in changes {
             let floor = floor.map_or_else(String::new, |floor| floor.to_string());
             call.key(&**key).arg(*delta).arg(floor);
@@ -171,11 +170,11 @@ impl Redis {
     }
 }
 
-/// No number that a script can count to.
-const NONE: i64 = -MOST * 2;
+/// Marks a missing key. It is outside the range of stored numbers.
+const NONE: i64 = -MAX_EXACT * 2;
 
 fn is_exact(change: &Change) -> bool {
-    let fits = |number: i64| (-MOST..=MOST).contains(&number);
+    let fits = |number: i64| (-MAX_EXACT..=MAX_EXACT).contains(&number);
     fits(change.delta) && change.floor.is_none_or(fits)
 }
 

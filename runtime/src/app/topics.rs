@@ -1,4 +1,4 @@
-//! The topics of a service: whether they are there as it needs them, and how far they go.
+//! Checks a service's input and changelog topics, and tracks the end offsets of the inputs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,19 +10,19 @@ use seedlog::ids::{Offset, TopicName};
 use crate::client::topics::Topics;
 use crate::log::warn;
 
-/// Between two looks at what is missing.
-const PAUSE: Duration = Duration::from_secs(5);
-/// A page about the service does not wait longer for brokers.
+/// Interval between checks for missing topics.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+/// How long an HTTP endpoint of the service waits for end offsets.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Where the logs of the inputs end, as their leaders say. A member whose room for records is full
-/// reads nothing, and hears of nothing new.
+/// The end offsets of the input partitions. They are fetched separately, because a member with a
+/// full buffer stops fetching and would report a stale lag.
 #[derive(Clone, Debug, Default)]
 pub struct Ends(Arc<Mutex<BTreeMap<(TopicName, i32), Offset>>>);
 
 impl Ends {
     pub fn of(&self, topic: &TopicName, partition: i32) -> Option<Offset> {
-        let ends = self.0.lock().expect("no panic while held");
+        let ends = self.0.lock().expect("the lock should not be poisoned");
         ends.get(&(topic.clone(), partition)).copied()
     }
 }
@@ -36,21 +36,21 @@ pub struct ServiceTopics {
 }
 
 impl ServiceTopics {
-    /// Waits until the service has all that it needs, and says what it lacks.
+    /// Waits until all topics exist, and warns about what is missing. Creates the changelog.
     pub async fn prepare(self) {
-        let mut said = String::new();
-        while let Err(missing) = self.look().await {
-            if missing != said {
+        let mut last_warning = String::new();
+        while let Err(missing) = self.check().await {
+            if missing != last_warning {
                 warn(&missing);
-                said = missing;
+                last_warning = missing;
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
-    async fn look(&self) -> Result<(), String> {
+    async fn check(&self) -> Result<(), String> {
         for input in &self.inputs {
-            let wrong = |error| format!("waits for topic {input:?}: {error}");
+            let wrong = |error| format!("waiting for topic {input:?}: {error}");
             let input = self.topics.find(input).await.map_err(wrong)?;
             let Some(changelog) = &self.changelog else { continue };
             let found = match self.topics.find(changelog).await {
@@ -64,8 +64,8 @@ impl ServiceTopics {
             };
             if found < input.partitions {
                 return Err(format!(
-                    "nothing is read: changelog {changelog:?} has {found} partitions, and needs \
-                     the {} of {:?}",
+                    "cannot start processing: changelog {changelog:?} has {found} partitions, \
+                     but needs {} to match {:?}; add partitions to it",
                     input.partitions, input.name
                 ));
             }
@@ -73,16 +73,16 @@ impl ServiceTopics {
         Ok(())
     }
 
-    /// Asks how far the inputs go.
+    /// Fetches the end offsets of the inputs.
     pub async fn refresh(&self) {
-        let ask = async {
+        let fetch = async {
             for input in &self.inputs {
                 let Ok(topic) = self.topics.find(input).await else { return };
                 let Ok(ends) = self.topics.ends(&topic).await else { return };
                 let ends = ends.into_iter().map(|(at, end)| ((topic.name.clone(), at), end));
-                self.ends.0.lock().expect("no panic while held").extend(ends);
+                self.ends.0.lock().expect("the lock should not be poisoned").extend(ends);
             }
         };
-        let _ = tokio::time::timeout(REFRESH_TIMEOUT, ask).await;
+        let _ = tokio::time::timeout(REFRESH_TIMEOUT, fetch).await;
     }
 }

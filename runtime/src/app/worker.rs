@@ -1,4 +1,4 @@
-//! One member of the application's group, and what it counts.
+//! One member of a service's consumer group, and its metrics.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,13 +16,13 @@ use super::topics::Ends;
 use crate::log::warn;
 use crate::metrics::Metrics;
 
-/// One record in so many is timed.
-const TIMED: i64 = 16;
+/// One in this many records is timed.
+const SAMPLE_INTERVAL: i64 = 16;
 
-/// When the processor first saw some of the records that are not done.
+/// The start times of the sampled records that are in progress.
 type Begun = Arc<Mutex<BTreeMap<(TopicName, i32, Offset), Instant>>>;
 
-/// The user's processor under a stopwatch.
+/// Wraps the user's processor to record start times.
 #[derive(Clone)]
 struct Timed<P> {
     processor: P,
@@ -31,9 +31,9 @@ struct Timed<P> {
 
 impl<P: Processor> Processor for Timed<P> {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
-        if record.offset.0 % TIMED == 0 {
+        if record.offset.0 % SAMPLE_INTERVAL == 0 {
             let record = (record.topic.clone(), record.partition, record.offset);
-            let mut begun = self.begun.lock().expect("no panic while held");
+            let mut begun = self.begun.lock().expect("the lock should not be poisoned");
             begun.entry(record).or_insert(context.now().mono);
         }
         self.processor.process(record, context);
@@ -54,9 +54,11 @@ impl<P: Processor> Processor for Timed<P> {
     }
 
     fn revoked(&mut self, partitions: &[(TopicName, i32)]) {
-        self.begun.lock().expect("no panic while held").retain(|(topic, partition, _), _| {
-            !partitions.iter().any(|(of, number)| (of, number) == (topic, partition))
-        });
+        self.begun.lock().expect("the lock should not be poisoned").retain(
+            |(topic, partition, _), _| {
+                !partitions.iter().any(|(of, number)| (of, number) == (topic, partition))
+            },
+        );
         self.processor.revoked(partitions);
     }
 
@@ -69,7 +71,7 @@ impl<P: Processor> Processor for Timed<P> {
     }
 }
 
-/// The machine that the simulator runs, with its counters.
+/// The application state machine that the simulator also runs, with counters added.
 #[derive(Clone)]
 pub struct Worker<P> {
     app: App<Timed<P>>,
@@ -99,10 +101,10 @@ impl<P: Processor> Worker<P> {
         if let ApplicationNote::Counters { counters, .. } = note {
             self.counters.add(counters);
         } else if let ApplicationNote::Processed { topic, partition, offset, .. } = note
-            && offset.0 % TIMED == 0
+            && offset.0 % SAMPLE_INTERVAL == 0
         {
             let record = (topic.clone(), *partition, *offset);
-            let begun = self.begun.lock().expect("no panic while held").remove(&record);
+            let begun = self.begun.lock().expect("the lock should not be poisoned").remove(&record);
             if let Some(begun) = begun {
                 self.times.observe(now.since(begun).as_secs_f64());
             }
@@ -111,14 +113,14 @@ impl<P: Processor> Worker<P> {
             if self.malformed == 1 {
                 let MalformedNote { topic, partition, offset, format, reason, .. } = note;
                 warn(format_args!(
-                    "{topic}-{partition} offset {offset} is no {format}: {reason}; more of that \
-                     kind are only counted (service_records_malformed)"
+                    "{topic}-{partition} offset {offset} is not valid {format}: {reason}; \
+                     further malformed records are only counted, in service_records_malformed"
                 ));
             }
         }
     }
 
-    /// How many offsets of each of its partitions are not done yet.
+    /// Returns the lag of each assigned partition.
     fn lags(&self) -> impl Iterator<Item = (&TopicName, i32, u64)> {
         self.app.places().map(|(topic, partition, done, end)| {
             let end = self.ends.of(topic, partition).map_or(end, |now| now.max(end));
@@ -127,7 +129,7 @@ impl<P: Processor> Worker<P> {
         })
     }
 
-    /// Whether it has a place in its group, and what it has to do.
+    /// Returns whether this member has joined its group, and its status line.
     pub fn status(&self) -> (bool, String) {
         if !self.app.is_member() {
             return (false, "waits for a place in its group".to_owned());
@@ -142,18 +144,18 @@ impl<P: Processor> Worker<P> {
             self.counters;
         let mut metrics = Metrics::default();
         for (name, help, value) in [
-            ("service_records_published", "Records sent and accepted", published),
-            ("service_records_received", "Records read", received),
-            ("service_records_processed", "Records whose effects are made", processed),
-            ("service_records_failed", "Attempts that failed", failed),
-            ("service_records_retried", "Messages sent round once more", retried),
-            ("service_records_dead_lettered", "Messages given up", dead_lettered),
-            ("service_records_malformed", "Records that could not be read", self.malformed),
+            ("service_records_published", "Records produced and acknowledged", published),
+            ("service_records_received", "Records consumed", received),
+            ("service_records_processed", "Records fully processed", processed),
+            ("service_records_failed", "Failed processing attempts", failed),
+            ("service_records_retried", "Records scheduled for a retry", retried),
+            ("service_records_dead_lettered", "Records sent to a dead-letter topic", dead_lettered),
+            ("service_records_malformed", "Records that could not be decoded", self.malformed),
         ] {
             metrics.count(name, help, value);
         }
         let lags = self.lags().map(|(topic, partition, lag)| ((topic.to_string(), partition), lag));
-        metrics.of_partitions("service_records_lag", "Records that are not done yet", lags);
+        metrics.of_partitions("service_records_lag", "Records not yet processed", lags);
         metrics
     }
 }

@@ -1,4 +1,4 @@
-//! What a client is set to: by a file, as Kafka's own tools take it, and by arguments, which win.
+//! Client settings, from a `client.properties` file and from `--set`, which takes precedence.
 
 use std::path::PathBuf;
 
@@ -13,12 +13,12 @@ use crate::settings::{Settings, lines};
 
 #[derive(Args)]
 pub struct FileArgs {
-    /// A file of Kafka's client settings (client.properties): how to log in, for example.
+    /// Kafka client properties file, for example with TLS and SASL settings.
     #[arg(long, global = true, value_name = "FILE")]
     config: Option<PathBuf>,
 }
 
-/// Reads `name=value` of how a client comes to its cluster, or of `others`.
+/// Parses `name=value`. Accepts the security settings, and passes any other to `others`.
 pub fn pair(text: &str, others: fn(&str) -> Result<Pair, String>) -> Result<Pair, String> {
     match text.split_once('=') {
         Some((name, value)) if CLIENT_SECURITY_SETTINGS.contains(&name.trim()) => {
@@ -28,17 +28,14 @@ pub fn pair(text: &str, others: fn(&str) -> Result<Pair, String>) -> Result<Pair
     }
 }
 
-/// What `--help` of a client ends with.
+/// Returns the part of `--help` that lists the settings of a client.
 pub fn help(own: &[&str]) -> String {
-    format!(
-        "{}\n\nHow it comes to the cluster: {}",
-        listed(own),
-        CLIENT_SECURITY_SETTINGS.join(", ")
-    )
+    format!("{}\n\nSecurity settings: {}", listed(own), CLIENT_SECURITY_SETTINGS.join(", "))
 }
 
 impl FileArgs {
-    /// The way to the cluster, and the other settings that are among `own`.
+    /// Returns a connector built from the security settings, and the client's other settings.
+    /// Settings in the file are returned only if `own` lists them.
     pub fn gather(
         &self,
         arguments: &[Pair],
@@ -55,12 +52,13 @@ impl FileArgs {
                 settings.put(&name, &value, place);
             } else if own.contains(&&*name) {
                 others.push((name, value));
-            } else if !is_of_clients(&name) {
-                let is_of_security = ["security.", "sasl.", "ssl."];
-                let is_of_security = is_of_security.iter().any(|start| name.starts_with(start));
-                if is_of_security && known::of_broker(&name).is_none() {
-                    let cure = suggestion(&name, &CLIENT_SECURITY_SETTINGS);
-                    return Err(format!("{place}: {name}: unknown setting; {cure}"));
+            } else if !is_client_setting(&name) {
+                let is_security_setting = ["security.", "sasl.", "ssl."];
+                let is_security_setting =
+                    is_security_setting.iter().any(|start| name.starts_with(start));
+                if is_security_setting && known::of_broker(&name).is_none() {
+                    let hint = suggestion(&name, &CLIENT_SECURITY_SETTINGS);
+                    return Err(format!("{place}: {name}: unknown setting; {hint}"));
                 }
                 warn_no_effect(&name, Some(&place));
             }
@@ -76,8 +74,8 @@ impl FileArgs {
     }
 }
 
-/// Whether some client here goes by a setting: one file may do for all of them.
-fn is_of_clients(name: &str) -> bool {
+/// Returns whether any client supports the setting. One file may configure all clients.
+fn is_client_setting(name: &str) -> bool {
     let all = [ProducerConfig::NAMES, ConsumerConfig::NAMES, AdminConfig::NAMES];
     all.iter().any(|names| names.contains(&name))
 }

@@ -23,27 +23,38 @@ use crate::entropy::seed;
 use crate::log::warn;
 use crate::security::{CLIENT_ID, Connector};
 
+const HELP: &str = "\
+Examples:
+  seedlog consume --topic orders --from-beginning
+  seedlog consume --topic orders --from-beginning --idle-seconds 5 --json > records.jsonl
+
+Each line has the partition, offset, key and value, separated by tabs. The command reads all
+partitions. It does not join a consumer group or commit offsets.";
+
 #[derive(Args)]
-#[command(after_long_help = help(ConsumerConfig::NAMES))]
+#[command(after_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{}", help(ConsumerConfig::NAMES)))]
 pub struct ConsumeArgs {
-    /// Brokers to ask first: host:port,..
+    /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]
     bootstrap: Arc<[Endpoint]>,
+    /// Topic to read.
     #[arg(long)]
     topic: String,
-    /// Starts at the oldest record instead of the end.
+    /// Start at the earliest offset instead of the latest.
     #[arg(long)]
     from_beginning: bool,
-    /// Ends after so many records.
+    /// Exit after this many records.
     #[arg(long)]
     count: Option<usize>,
-    /// Ends after so many seconds without a record, or without an answer at the start.
+    /// Exit after this many seconds without a record. Also limits the wait for the first response.
     #[arg(long, value_parser = value_parser!(u64).range(1..))]
     idle_seconds: Option<u64>,
-    /// Prints each record as a JSON object on a line.
+    /// Print each record as one line of JSON.
     #[arg(long)]
     json: bool,
-    /// A consumer setting under Kafka's name (`--help` lists them): `fetch.min.bytes=1000`.
+    /// Set a Kafka consumer setting, such as `fetch.min.bytes=1000` (repeatable; `--help` lists
+    /// them).
     #[arg(long = "set", value_name = "NAME=VALUE")]
     #[arg(value_parser = |text: &str| pair(text, ConsumerConfig::pair))]
     settings: Vec<Pair>,
@@ -51,7 +62,7 @@ pub struct ConsumeArgs {
     file: FileArgs,
 }
 
-/// How many partitions the topic has.
+/// Returns the number of partitions of the topic.
 async fn partitions(
     args: &ConsumeArgs,
     connector: Connector,
@@ -60,8 +71,10 @@ async fn partitions(
     let topics = Topics::new(&args.bootstrap, connector, idle);
     match topics.find(&args.topic).await {
         Ok(found) => Ok(found.partitions),
-        Err(ErrorCode::RequestTimedOut) => Err("no broker answers".to_owned()),
-        Err(error) => Err(format!("no topic {:?}: {error}", args.topic)),
+        Err(ErrorCode::RequestTimedOut) => {
+            Err("no broker responded; check --bootstrap and that the cluster is running".to_owned())
+        }
+        Err(error) => Err(format!("cannot read topic {:?}: {error}", args.topic)),
     }
 }
 
@@ -90,7 +103,7 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
     let assigned = (0..).take(count).map(|partition| (topic.clone(), partition)).collect();
     client.call(Op::Assign(assigned)).await;
     if begins_at_the_end {
-        warn("waits for new records; --from-beginning starts with the oldest");
+        warn("waiting for new records; use --from-beginning to read existing ones");
     }
     let mut left = args.count.unwrap_or(usize::MAX);
     while left > 0 {
@@ -102,7 +115,7 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
         if let Outcome::Failed(error) = outcome {
             let unreadable = client.context.unreadable.get();
             let why = unreadable.map_or_else(|| error.to_string(), ToString::to_string);
-            return Err(format!("topic {topic} cannot be read on: {why}").into());
+            return Err(format!("cannot continue reading topic {topic}: {why}").into());
         }
         let Outcome::Polled(records) = outcome else { return Err(format!("{outcome:?}").into()) };
         if records.is_empty() && args.idle_seconds.is_some() {
@@ -116,7 +129,7 @@ pub async fn consume(args: ConsumeArgs) -> Result<(), Error> {
     Ok(())
 }
 
-/// Bytes as they are, whether or not they are text.
+/// Appends the record as a tab-separated line. The key and value are written as raw bytes.
 fn write(record: &ConsumedRecord, lines: &mut Vec<u8>) {
     let null = &b"null"[..];
     let place = format!("{}\t{}\t", record.partition, record.offset.0);

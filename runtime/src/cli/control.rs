@@ -1,4 +1,4 @@
-//! What a process of its own is told: by signals, and by the words on its input.
+//! Signals and stdin commands that control a standalone node or service.
 
 use std::io::IsTerminal;
 
@@ -9,14 +9,14 @@ use super::terminal::{input_ends, print};
 
 const HELP: &str = "status | help | quit\n";
 
-/// Why a process ends.
+/// The reason for a shutdown.
 pub enum End {
     Requested,
-    /// Whoever had started it is gone, and nobody waits for it to end in order.
+    /// The parent process has exited, so the controlled shutdown is skipped.
     Orphaned,
 }
 
-/// Where a process is told what to do.
+/// The signal handlers and stdin of this process.
 pub struct ControlInput {
     interrupt: Signal,
     terminate: Signal,
@@ -33,16 +33,17 @@ impl ControlInput {
         Ok(ControlInput { interrupt, terminate, lines, open: true })
     }
 
-    /// Waits until somebody asks for the status, or until the process has to end. Nothing is lost
-    /// if this is dropped meanwhile.
-    pub async fn asked(&mut self) -> Result<(), End> {
+    /// Waits for a `status` command. Returns `Err` if the process must shut down instead.
+    ///
+    /// This method is cancel safe.
+    pub async fn next_status_request(&mut self) -> Result<(), End> {
         loop {
             let line = tokio::select! {
                 _ = self.interrupt.recv() => return Err(End::Requested),
                 _ = self.terminate.recv() => return Err(End::Requested),
                 line = self.lines.next_line(), if self.open => line,
             };
-            let answer = match line {
+            let reply = match line {
                 Ok(Some(line)) => match line.trim() {
                     "" => continue,
                     "quit" | "exit" => return Err(End::Requested),
@@ -57,7 +58,7 @@ impl ControlInput {
                     continue;
                 }
             };
-            if !print(answer) {
+            if !print(reply) {
                 return Err(End::Orphaned);
             }
         }

@@ -1,5 +1,4 @@
-//! Who a node is, where it is found and what it keeps: by its arguments, or else by what Kafka's
-//! own `server.properties` says of it.
+//! A node's ID, controller quorum and data directory, from flags or from `server.properties`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,47 +8,46 @@ use seedlog::config::{BrokerConfig, Voter};
 use seedlog::ids::{Endpoint, NodeId};
 use seedlog_wire::Role;
 
-use super::settings::{SettingsArgs, without_effect};
+use super::settings::{SettingsArgs, warn_about_ignored};
 use crate::address::endpoint;
 use crate::security::{Acceptor, Connectors, Limits, Listener, listeners};
 use crate::server::{self, voter};
 use crate::settings::{Settings, VOTERS};
 
-/// What every node is told.
+/// Options shared by brokers and controllers.
 #[derive(Args)]
 pub struct NodeArgs {
-    /// The node's number: no other node of the cluster has it, be it a broker or a controller
-    /// (node.id).
+    /// Node ID, unique among all brokers and controllers (setting: node.id).
     #[arg(long, value_parser = value_parser!(i32).range(0..))]
     id: Option<i32>,
-    /// All controllers of the cluster, the same for every node: ID@HOST:PORT,..
-    /// (controller.quorum.voters).
+    /// All controllers, as a comma-separated list of ID@HOST:PORT. Use the same list on every node
+    /// (setting: controller.quorum.voters).
     #[arg(long, value_parser = voters)]
     voters: Option<Arc<[Voter]>>,
-    /// The node's own directory; made if it is not there (log.dirs).
+    /// Data directory, created if it does not exist (setting: log.dirs).
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Where to serve /healthz, /readyz and /metrics over HTTP.
+    /// Serve /healthz, /readyz and /metrics over HTTP on this address.
     #[arg(long, value_name = "HOST:PORT", value_parser = endpoint)]
     pub http: Option<Endpoint>,
-    /// Writes down what the node is given and does, for `sim replay`, with the records and all else
-    /// that clients send. It goes on in a recording that is there.
+    /// Record the node's inputs and effects for `sim replay`. The file contains everything that
+    /// clients send, including records. An existing recording is appended to.
     #[arg(long, value_name = "FILE")]
     pub record: Option<PathBuf>,
-    /// Listens where others than this machine reach it, and asks nobody who he is.
-    #[arg(long)]
-    allow_anyone: bool,
+    /// Allow unauthenticated listeners on non-loopback addresses.
+    #[arg(long, alias = "allow-anyone")]
+    allow_unauthenticated: bool,
     #[command(flatten)]
     settings: SettingsArgs,
-    /// By `seedlog up`, which has told already what settings have no effect.
-    #[arg(long, hide = true)]
-    told: bool,
-    /// Of `seedlog up`: a directory that goes if that ends without removing it.
+    /// Do not warn about settings that have no effect. `seedlog up` has already done so.
+    #[arg(long, hide = true, alias = "told")]
+    no_setting_warnings: bool,
+    /// Temporary directory to remove if the parent `seedlog up` exits without removing it.
     #[arg(long, hide = true)]
     pub temporary: Option<PathBuf>,
 }
 
-/// A node that knows all that it has to.
+/// The resolved configuration of a node.
 pub struct Identity {
     pub id: NodeId,
     pub voters: Arc<[Voter]>,
@@ -69,8 +67,8 @@ impl NodeArgs {
         let data = own.0.or(own.1).map(|given| given.parse(directory)).transpose()?;
         let mut config = server::defaults();
         settings.apply(&mut config)?;
-        if !self.told {
-            without_effect(&config, &settings);
+        if !self.no_setting_warnings {
+            warn_about_ignored(&config, &settings);
         }
         Ok(Identity {
             id: NodeId(given(self.id, id, "--id N", "node.id")?),
@@ -81,45 +79,45 @@ impl NodeArgs {
         })
     }
 
-    /// Refuses a listener that anyone may use from anywhere, unless that is wanted.
+    /// Rejects unauthenticated non-loopback listeners, unless `--allow-unauthenticated` is set.
     pub fn check_open(&self, settings: &Settings, open: &[Listener]) -> Result<(), String> {
-        let mut open = open.iter().filter(|_| !self.allow_anyone);
+        let mut open = open.iter().filter(|_| !self.allow_unauthenticated);
         open.try_for_each(|listener| listeners::check_open(settings, listener))
     }
 }
 
 impl Identity {
-    /// The ways to the other nodes; to brokers as they come to each other, if this is one.
+    /// Returns the connectors to other nodes. On a broker, `brokers` is the inter-broker listener.
     pub fn connectors(&self, brokers: Option<&Listener>) -> Result<Connectors, String> {
         let controllers = self.voters.iter().map(|voter| voter.endpoint.clone()).collect();
         Connectors::of_node(&self.settings, brokers, controllers)
     }
 
-    /// A door for each listener, in their order. The nodes' own always has room, if clients have
-    /// another.
+    /// Returns an acceptor for each listener, in order. If there are several listeners, the
+    /// inter-node listener at index `inter_node` is exempt from the total connection limit.
     pub fn acceptors(
         &self,
         open: &[Listener],
         role: Role,
-        of_nodes: usize,
+        inter_node: usize,
     ) -> Result<Vec<Acceptor>, String> {
         let limits = Arc::new(Limits::read(&self.settings)?);
         let acceptors = open.iter().enumerate().map(|(at, listener)| {
-            let of_nodes = open.len() > 1 && at == of_nodes;
-            Acceptor::new(&self.settings, listener, role, &limits, of_nodes)
+            let inter_node = open.len() > 1 && at == inter_node;
+            Acceptor::new(&self.settings, listener, role, &limits, inter_node)
         });
         acceptors.collect()
     }
 }
 
-/// An argument, or what the settings say in its place.
+/// Returns the value of a flag, or else that of the equivalent setting.
 fn given<T>(
     argument: Option<T>,
     setting: Option<T>,
     option: &str,
     name: &str,
 ) -> Result<T, String> {
-    let missing = || format!("say {option}, or {name} in the file of --config");
+    let missing = || format!("missing {option}; pass it, or set {name} in the --config file");
     argument.or(setting).ok_or_else(missing)
 }
 
@@ -134,7 +132,7 @@ fn voters(list: &str) -> Result<Arc<[Voter]>, String> {
     let voters = voters.collect::<Result<Vec<Voter>, String>>()?;
     for (at, voter) in voters.iter().enumerate() {
         if voters[..at].iter().any(|other| other.key.node == voter.key.node) {
-            return Err(format!("controller {} is there twice", voter.key.node));
+            return Err(format!("controller {} is listed twice", voter.key.node));
         }
     }
     Ok(voters.into())
@@ -146,5 +144,5 @@ fn number(text: &str) -> Result<i32, String> {
 
 fn directory(list: &str) -> Result<PathBuf, String> {
     let one = (!list.contains(',')).then(|| list.into());
-    one.ok_or_else(|| format!("{list:?}: a node here has one directory"))
+    one.ok_or_else(|| format!("{list:?}: only one log directory per node is supported"))
 }

@@ -1,4 +1,4 @@
-//! A record as a JSON object on a line.
+//! The JSON Lines format of records.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use seedlog::op::{ConsumedRecord, SendRecord};
 use seedlog::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// What is sent may lack any of these; where it was read, it does not say where it goes.
+/// A record in JSON. All fields are optional on input, and `offset` is ignored.
 #[derive(Serialize, Deserialize, Default)]
 #[serde(default, deny_unknown_fields)]
 pub struct Line {
     topic: Option<String>,
     partition: Option<i32>,
     offset: Option<i64>,
-    /// In milliseconds since 1970.
+    /// Milliseconds since the Unix epoch.
     timestamp: Option<i64>,
     key: Option<Data>,
     value: Option<Data>,
@@ -31,7 +31,7 @@ struct Header {
     value: Option<Data>,
 }
 
-/// JSON has text only.
+/// A key or value: a JSON string if it is valid UTF-8, and base64 otherwise.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged, expecting = "expected a string, null or {\"base64\": \"..\"}")]
 enum Data {
@@ -52,14 +52,14 @@ impl Data {
             Data::Text(text) => Ok(text.into()),
             Data::Other { base64 } => match BASE64.decode(&base64) {
                 Ok(bytes) => Ok(bytes.into()),
-                Err(error) => Err(format!("{base64:?} is no base64: {error}")),
+                Err(error) => Err(format!("{base64:?} is not valid base64: {error}")),
             },
         }
     }
 }
 
 impl Line {
-    /// One line, with its end.
+    /// Appends the record as one line, including the newline.
     pub fn write(record: &ConsumedRecord, lines: &mut Vec<u8>) {
         let header = |(key, value): &(Arc<str>, Option<Bytes>)| {
             let value = value.as_ref().map(Data::of);
@@ -74,19 +74,19 @@ impl Line {
             value: record.value.as_ref().map(Data::of),
             headers: record.headers.iter().map(header).collect(),
         };
-        lines.extend(serde_json::to_vec(&line).expect("text and numbers are JSON"));
+        lines.extend(serde_json::to_vec(&line).expect("a record should serialize to JSON"));
         lines.push(b'\n');
     }
 
     pub fn read(line: &[u8], topic: &TopicName) -> Result<SendRecord, String> {
         let line: Line = serde_json::from_slice(line)
-            // It is the only line that the parser has seen.
+            // The parser sees one line at a time, so its line number is misleading.
             .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
         line.record(topic.clone())
     }
 
-    /// Each object of a text, be it a line or several. One that names its topic goes there, and
-    /// others to `topic`.
+    /// Parses a sequence of JSON objects, each of which may span lines. Records without a topic are
+    /// sent to `topic`.
     pub fn read_all(text: &[u8], topic: &TopicName) -> Result<Vec<SendRecord>, String> {
         let objects = serde_json::Deserializer::from_slice(text).into_iter::<Line>();
         let records = objects.zip(1..).map(|(object, number)| {
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_survives_its_line_byte_for_byte() {
+    fn a_record_round_trips_through_json() {
         let headers = vec![
             ("a".into(), Some(Bytes::from_static(b"\xff"))),
             ("a".into(), None),
@@ -136,11 +136,11 @@ mod tests {
         };
         let mut line = Vec::new();
         Line::write(&record, &mut line);
-        let text = String::from_utf8(line).expect("JSON is text");
+        let text = String::from_utf8(line).expect("JSON should be UTF-8");
         let start = r#"{"topic":"t","partition":3,"offset":7,"timestamp":1000,"key":"\u0000\u001b"#;
         assert!(text.starts_with(start), "{text}");
         assert_eq!(text.matches('\n').count(), 1);
-        let read = Line::read(text.as_bytes(), &"other".into()).expect("it was just written");
+        let read = Line::read(text.as_bytes(), &"other".into()).expect("the line should parse");
         assert_eq!(
             (&*read.topic, read.partition, read.timestamp),
             ("other", Some(3), Some(Timestamp(1_000)))
@@ -149,26 +149,28 @@ mod tests {
     }
 
     #[test]
-    fn a_text_has_any_number_of_records_on_any_lines() {
+    fn records_may_share_or_span_lines() {
         let text = b"{\"value\": \"a\"}{\n  \"topic\": \"own\",\n  \"value\": null}\n";
-        let records = Line::read_all(text, &"other".into()).expect("they are right");
+        let records = Line::read_all(text, &"other".into()).expect("the records should parse");
         let sent = records.iter().map(|record| (&*record.topic, record.value.as_deref()));
         assert_eq!(sent.collect::<Vec<_>>(), [("other", Some(&b"a"[..])), ("own", None)]);
-        let wrong = Line::read_all(b"{}\n{\"valu\": 1}", &"t".into()).expect_err("one is wrong");
+        let wrong = Line::read_all(b"{}\n{\"valu\": 1}", &"t".into())
+            .expect_err("the second record is invalid");
         assert!(wrong.starts_with("record 2: unknown field `valu`"), "{wrong}");
         assert!(wrong.contains("line 2 column "), "{wrong}");
     }
 
     #[test]
-    fn what_is_no_record_is_refused_with_the_place() {
+    fn parse_errors_name_the_position() {
         for (line, error) in [
             ("{\"value\":1}", "expected a string, null or {\"base64\": \"..\"} at column 11"),
             ("{\"valu\":\"a\"}", "unknown field `valu`"),
-            ("{\"value\":{\"base64\":\"%\"}}", "\"%\" is no base64"),
+            ("{\"value\":{\"base64\":\"%\"}}", "\"%\" is not valid base64"),
             ("a", "expected value at column 1"),
             ("", "EOF while parsing a value at column 0"),
         ] {
-            let refused = Line::read(line.as_bytes(), &"t".into()).expect_err("it is none");
+            let refused =
+                Line::read(line.as_bytes(), &"t".into()).expect_err("the line is invalid");
             assert!(refused.contains(error), "{refused}");
         }
     }

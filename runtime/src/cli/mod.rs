@@ -25,6 +25,40 @@ use self::settings::settings_help;
 use self::terminal::print;
 use crate::log::{self, Log, warn};
 
+const EXAMPLES: &str = "\
+Examples:
+  seedlog up                                         Start three brokers on ports 9092-9094
+  echo hello | seedlog produce --topic orders        Send a record
+  seedlog consume --topic orders --from-beginning    Read it back
+  seedlog ctl broker stop 2                          Stop one broker
+
+Run `seedlog <COMMAND> --help` for the options and examples of a command.";
+
+const UP_HELP: &str = "\
+Examples:
+  seedlog up
+  seedlog up --brokers 1 --data ./data
+  seedlog up --processes --set num.partitions=6
+
+Once all brokers are ready, the command prints `bootstrap:` and their addresses. Then type `help`
+to list the console commands, or use `seedlog ctl` from another terminal. Ctrl-C stops everything.";
+
+const TOPIC_HELP: &str = "\
+Examples:
+  seedlog topic create orders --partitions 6 --replication-factor 3
+  seedlog topic describe orders
+  seedlog topic alter orders --set retention.ms=60000";
+
+const GROUP_HELP: &str = "\
+Examples:
+  seedlog group describe billing
+  seedlog group reset-offsets billing --topic orders --to-earliest --execute";
+
+const TXN_HELP: &str = "\
+Examples:
+  seedlog txn list --topic orders
+  seedlog txn abort --topic orders --partition 0 --start-offset 42";
+
 const COMPLETIONS_HELP: &str = "\
 To enable completions in the current Bash session:
 
@@ -33,42 +67,48 @@ To enable completions in the current Bash session:
 #[derive(Parser)]
 #[command(
     name = "seedlog",
-    about = "A Kafka-compatible cluster, its clients and its tools",
+    about = "Run a Kafka-compatible cluster, and produce to, consume from or administer any Kafka \
+         cluster",
+    after_help = EXAMPLES,
     version
 )]
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// How the log on stderr is written: text or json, and from which level on: warn, info or debug
-    /// (`json,info`; also by SEEDLOG_LOG).
-    #[arg(long, global = true, value_name = "FORM,LEVEL")]
+    /// Format (text or json) and level (warn, info or debug) of the log on stderr, such as
+    /// `json,info`. Can also be set with SEEDLOG_LOG.
+    #[arg(long, global = true, value_name = "FORMAT,LEVEL")]
     log: Option<Log>,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Runs a cluster; takes commands on its input (try `help`).
-    #[command(after_long_help = settings_help())]
+    /// Start a local cluster with an interactive console.
+    #[command(after_help = UP_HELP)]
+    #[command(after_long_help = format!("{UP_HELP}\n\n{}", settings_help()))]
     Up(up::UpArgs),
-    /// Runs one controller as a process of its own.
+    /// Run a single controller.
     Controller(process::ControllerArgs),
-    /// Runs one broker as a process of its own.
+    /// Run a single broker.
     Broker(process::BrokerArgs),
-    /// Takes records over HTTP and sends them (a process of `up --services`).
+    /// Run an HTTP service that produces the records posted to it.
     Producer(service::ProducerArgs),
-    /// Reads a topic in a group and gives its records over HTTP (a process of `up --services`).
+    /// Run an HTTP service that consumes a topic as a member of a consumer group.
     Consumer(service::ConsumerArgs),
-    /// Sends each line of its input as a record.
+    /// Send each line of stdin to a topic as a record.
     Produce(produce::ProduceArgs),
-    /// Prints the records of a topic.
+    /// Print the records of a topic.
     Consume(consume::ConsumeArgs),
-    /// Makes, shows, changes and deletes topics.
+    /// Create, list, describe, alter and delete topics.
+    #[command(after_help = TOPIC_HELP)]
     Topic(tools::TopicArgs),
-    /// Shows groups and how far they are behind, resets their offsets, deletes them.
+    /// List, describe and delete consumer groups, or reset their offsets.
+    #[command(after_help = GROUP_HELP)]
     Group(tools::GroupArgs),
-    /// Shows transactions, and aborts one that hangs.
+    /// List and describe transactions, or abort a hanging one.
+    #[command(after_help = TXN_HELP)]
     Txn(tools::TxnArgs),
-    /// Gives words to the console of a cluster that runs (`seedlog up`).
+    /// Send a console command to a cluster started with `seedlog up`.
     Ctl(console::socket::CtlArgs),
     /// Print a shell completion script.
     #[command(after_help = COMPLETIONS_HELP)]

@@ -1,4 +1,4 @@
-//! `seedlog controller` and `seedlog broker`: one node of a cluster as a process of its own.
+//! `seedlog controller` and `seedlog broker`, which each run one node.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,38 +18,39 @@ use crate::address::endpoint;
 use crate::disk::{Disk, Files};
 use crate::mailbox::Clock;
 use crate::node::Network;
-use crate::quorum::{self, Known};
+use crate::quorum::{self, ControllerDirectories};
 use crate::security::listeners::{self, Arguments};
-use crate::security::{Acceptor, Listener, open_files};
+use crate::security::{Acceptor, Listener, raise_open_file_limit};
 use crate::server::{Ended, NodeContext, Running, why};
 use crate::socket::{self, ConnectionContext, bind};
 use crate::{http, log};
 
-/// How often a broker is asked whether it serves yet.
-const LOOK: Duration = Duration::from_millis(10);
+/// How often a starting broker is polled for readiness.
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long nodes take to end when whoever has started them is gone.
+/// How long to wait for the other nodes to exit after the parent process has died.
 const CLEANUP_DELAY: Duration = Duration::from_millis(300);
 
 const CONTROLLER_HELP: &str = "\
-A controller keeps what the cluster knows of itself: its brokers, topics and leaders. One is \
-enough to begin with; of three, one may fail.
+Controllers store the cluster metadata: brokers, topics and partition leaders. One is enough for
+development. A quorum of three tolerates one failure.
 
-    seedlog controller --id 101 --voters 101@127.0.0.1:9191 --data ./controller
+Example:
+  seedlog controller --id 101 --voters 101@127.0.0.1:9191 --data ./controller
 
-It ends in order at SIGTERM, Ctrl-C, or `quit` on its input, and `status` there says whom it \
-follows. Started again with the same directory, it goes on where it was, whatever has ended it.";
+SIGTERM, Ctrl-C or `quit` on stdin shuts the controller down. `status` on stdin prints its role in
+the quorum. After a shutdown or a crash, restart it with the same --data to recover its state.";
 
 const BROKER_HELP: &str = "\
-A broker keeps records and serves clients. These two and a controller (`seedlog controller \
---help`) are a cluster:
+Brokers store records and serve clients. They need a controller (see `seedlog controller --help`).
 
-    seedlog broker --id 1 --listen 127.0.0.1:9092 --voters 101@127.0.0.1:9191 --data ./broker-1
-    seedlog broker --id 2 --listen 127.0.0.1:9093 --voters 101@127.0.0.1:9191 --data ./broker-2
+Example with two brokers:
+  seedlog broker --id 1 --listen 127.0.0.1:9092 --voters 101@127.0.0.1:9191 --data ./broker-1
+  seedlog broker --id 2 --listen 127.0.0.1:9093 --voters 101@127.0.0.1:9191 --data ./broker-2
 
-It prints `bootstrap:` once it serves. At SIGTERM, Ctrl-C, or `quit` on its input, it hands over \
-what it leads, and ends; `status` there says what it leads. Started again with the same directory, \
-it has its records still, whatever has ended it.";
+The broker prints `bootstrap:` and its address when it is ready. SIGTERM, Ctrl-C or `quit` on stdin
+starts a controlled shutdown, which moves leadership to other brokers. `status` on stdin prints the
+partitions it leads. After a shutdown or a crash, restart it with the same --data to recover.";
 
 #[derive(Args)]
 #[command(after_help = CONTROLLER_HELP)]
@@ -57,11 +58,11 @@ it has its records still, whatever has ended it.";
 pub struct ControllerArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Where to listen, if not where --voters says that others find it.
+    /// Address to listen on (default: this controller's address in --voters).
     #[arg(long, value_name = "HOST:PORT", value_parser = endpoint)]
     listen: Option<Endpoint>,
-    /// All brokers start with it, as after a power cut: those that it remembers are gone, and may
-    /// register anew at once.
+    /// Assume that all brokers are restarting too, as after a power failure. They can then register
+    /// without waiting for their old sessions to expire.
     #[arg(long)]
     with_brokers: bool,
 }
@@ -72,16 +73,17 @@ pub struct ControllerArgs {
 pub struct BrokerArgs {
     #[command(flatten)]
     node: NodeArgs,
-    /// Where to listen; 127.0.0.1:9092 if nothing is said (listeners).
+    /// Address to listen on (setting: listeners; default: 127.0.0.1:9092).
     #[arg(long, value_name = "HOST:PORT", value_parser = endpoint)]
     listen: Option<Endpoint>,
-    /// Where clients and other brokers find it, if not there (advertised.listeners).
+    /// Address that clients and other brokers connect to (setting: advertised.listeners; default:
+    /// the listen address).
     #[arg(long, value_name = "HOST:PORT", value_parser = endpoint)]
     advertise: Option<Endpoint>,
 }
 
 impl Identity {
-    /// The disk, and what is around the node.
+    /// Opens the data directory and builds the node's context.
     fn open(
         self,
         connections: ConnectionContext,
@@ -98,21 +100,21 @@ impl Identity {
     }
 }
 
-/// Removes what nobody is left to remove, once all others have ended for the same reason.
-fn leave(temporary: Option<PathBuf>, end: &End) {
-    if let (Some(room), End::Orphaned) = (temporary, end) {
+/// Removes the temporary directory if the parent died, after giving the other nodes time to exit.
+fn clean_up(temporary: Option<PathBuf>, end: &End) {
+    if let (Some(dir), End::Orphaned) = (temporary, end) {
         std::thread::sleep(CLEANUP_DELAY);
-        let _ = std::fs::remove_dir_all(room);
+        let _ = std::fs::remove_dir_all(dir);
     }
 }
 
-fn serve_pages(listener: Option<TcpListener>, node: &Running) {
+fn serve_http(listener: Option<TcpListener>, node: &Running) {
     if let Some(listener) = listener {
         tokio::spawn(http::serve(listener, node.handle.clone()));
     }
 }
 
-/// Opens all listeners of a node.
+/// Binds all listeners of a node.
 async fn open(listeners: &[Listener]) -> Result<Vec<TcpListener>, String> {
     let mut open = Vec::new();
     for listener in listeners {
@@ -127,7 +129,7 @@ fn accept(open: Vec<TcpListener>, acceptors: Vec<Acceptor>, node: &Running) {
     }
 }
 
-/// The addresses of listeners; with their names, if there are several.
+/// Formats the addresses of listeners. Includes their names if there are several.
 fn addresses(all: &[Listener], address: fn(&Listener) -> &Endpoint) -> String {
     let one = |listener: &Listener| match all {
         [_] => address(listener).to_string(),
@@ -138,12 +140,12 @@ fn addresses(all: &[Listener], address: fn(&Listener) -> &Endpoint) -> String {
 
 pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
     let ControllerArgs { node, listen, with_brokers } = args;
-    open_files();
+    raise_open_file_limit();
     let identity = node.identity().map_err(Error::Usage)?;
     let id = identity.id;
-    log::speak_as(format!("controller {id}"));
+    log::set_node_name(format!("controller {id}"));
     let Some(own) = identity.voters.iter().find(|voter| voter.key.node == id).cloned() else {
-        let message = format!("--voters does not name this controller: it needs {id}@HOST:PORT");
+        let message = format!("this controller is missing from --voters; add {id}@HOST:PORT");
         return Err(Error::Usage(message));
     };
     let prepare = || {
@@ -162,26 +164,28 @@ pub async fn controller(args: ControllerArgs) -> Result<(), Error> {
         acceptor.server.directory = Some(Arc::clone(&directory));
     }
     let listening = open(&all).await?;
-    let pages = http::bind(node.http.as_ref()).await?;
+    let http_listener = http::bind(node.http.as_ref()).await?;
     let mut running = context.controller(&own, disk, with_brokers)?;
     accept(listening, acceptors, &running);
-    serve_pages(pages, &running);
+    serve_http(http_listener, &running);
     print(format!("controller {id} listens on {}\n", addresses(&all, |listener| &listener.at)));
-    let end = attend(&mut running, None).await?;
+    let end = supervise(&mut running, None).await?;
     running.stop();
     running.stopped().await;
-    leave(node.temporary, &end);
+    clean_up(node.temporary, &end);
     Ok(())
 }
 
 pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     let BrokerArgs { node, listen, advertise } = args;
-    open_files();
+    raise_open_file_limit();
     let identity = node.identity().map_err(Error::Usage)?;
     let id = identity.id;
-    log::speak_as(format!("broker {id}"));
+    log::set_node_name(format!("broker {id}"));
     if identity.voters.iter().any(|voter| voter.key.node == id) {
-        return Err(Error::Usage(format!("--id {id}: a controller has that number")));
+        return Err(Error::Usage(format!(
+            "--id {id} is the ID of a controller in --voters; choose another"
+        )));
     }
     let prepare = || {
         let (settings, arguments) = (&identity.settings, Arguments { listen, advertise });
@@ -195,55 +199,55 @@ pub async fn broker(args: BrokerArgs) -> Result<(), Error> {
     };
     let prepared = prepare().map_err(Error::Usage)?;
     let (all, of_brokers, acceptors, connectors) = prepared;
-    let controllers = Some(Known::open(&identity.voters, &identity.data)?);
+    let controllers = Some(ControllerDirectories::open(&identity.voters, &identity.data)?);
     let connections = ConnectionContext { connectors, controllers, ..ConnectionContext::default() };
     let (mut disk, context) = identity.open(connections, node.record)?;
     let listening = open(&all).await?;
-    let pages = http::bind(node.http.as_ref()).await?;
+    let http_listener = http::bind(node.http.as_ref()).await?;
     let ready = format!("bootstrap: {}\n", addresses(&all, |listener| &listener.found));
     let found = |listener: &Listener| (Arc::clone(&listener.name), listener.found.clone());
     let mut others: Vec<_> = all.iter().map(found).collect();
     let (_, own) = others.remove(of_brokers);
     let mut running = context.broker(id, (own, Listeners(others.into())), &mut disk)?;
     accept(listening, acceptors, &running);
-    serve_pages(pages, &running);
-    let end = attend(&mut running, Some(ready)).await?;
+    serve_http(http_listener, &running);
+    let end = supervise(&mut running, Some(ready)).await?;
     match end {
         End::Requested => running.close(),
         End::Orphaned => running.stop(),
     }
     running.stopped().await;
-    leave(node.temporary, &end);
+    clean_up(node.temporary, &end);
     Ok(())
 }
 
-/// Answers what the node is asked until it has to end. Says that it is ready once it serves.
-async fn attend(running: &mut Running, mut ready: Option<String>) -> Result<End, String> {
+/// Handles stdin commands until shutdown. Prints `ready` once the node is serving.
+async fn supervise(running: &mut Running, mut ready: Option<String>) -> Result<End, String> {
     let mut control = ControlInput::listen()?;
-    let mut look = tokio::time::interval(LOOK);
-    let slow_start = warn_if_slow("the broker does not serve");
+    let mut ready_poll = tokio::time::interval(READY_POLL_INTERVAL);
+    let slow_start = warn_if_slow("the broker is not ready");
     tokio::pin!(slow_start);
     loop {
-        let answer = tokio::select! {
-            asked = control.asked() => match asked {
+        let output = tokio::select! {
+            input = control.next_status_request() => match input {
                 Ok(()) => Some(running.status().await.1 + "\n"),
                 Err(end) => return Ok(end),
             },
             ended = &mut running.node => {
                 let ended = ended.ok();
-                let cure = match ended {
-                    Some(Ended { is_replaced: true, .. }) => "; start it again if that one is gone",
-                    Some(_) => "; start it again once that works",
+                let hint = match ended {
+                    Some(Ended { is_replaced: true, .. }) => "; stop that process first",
+                    Some(_) => "; restart the node after fixing the disk",
                     None => "",
                 };
-                return Err(format!("it has stopped: {}{cure}", why(ended.as_ref())));
+                return Err(format!("the node stopped: {}{hint}", why(ended.as_ref())));
             }
             () = &mut slow_start, if ready.is_some() => None,
-            _ = look.tick(), if ready.is_some() => {
+            _ = ready_poll.tick(), if ready.is_some() => {
                 if running.status().await.0 { ready.take() } else { None }
             }
         };
-        if answer.is_some_and(|answer| !print(answer)) {
+        if output.is_some_and(|output| !print(output)) {
             return Ok(End::Orphaned);
         }
     }

@@ -20,28 +20,36 @@ use crate::entropy::seed;
 use crate::log::warn;
 use crate::security::CLIENT_ID;
 
-/// What is wrong with the topic or the cluster: the next record would fare no better.
-const FINAL: [ErrorCode; 2] = [ErrorCode::InvalidTopicException, ErrorCode::RequestTimedOut];
+/// Errors of the topic or the cluster. Later records would fail too, so reading stops.
+const FATAL_ERRORS: [ErrorCode; 2] = [ErrorCode::InvalidTopicException, ErrorCode::RequestTimedOut];
+
+const HELP: &str = "\
+Examples:
+  echo hello | seedlog produce --topic orders
+  echo 'ann:seat 1' | seedlog produce --topic orders --key-separator :
+  seedlog produce --topic orders --json < records.jsonl";
 
 #[derive(Args)]
-#[command(after_long_help = help(ProducerConfig::NAMES))]
+#[command(after_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{}", help(ProducerConfig::NAMES)))]
 pub struct ProduceArgs {
-    /// Brokers to ask first: host:port,..
+    /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]
     bootstrap: Arc<[Endpoint]>,
+    /// Topic to send to.
     #[arg(long)]
     topic: String,
-    /// Splits a line into key and value.
+    /// Split each line into key and value at the first occurrence of this string.
     #[arg(long)]
     key_separator: Option<String>,
-    /// How batches are compressed: none, gzip, snappy, lz4 or zstd.
+    /// Compression codec: none, gzip, snappy, lz4 or zstd.
     #[arg(long, hide_possible_values = true)]
     #[arg(value_parser = ["none", "gzip", "snappy", "lz4", "zstd"])]
     compression: Option<String>,
-    /// Reads each line as a JSON object, as `consume --json` writes them.
+    /// Parse each line as a JSON record, in the format of `seedlog consume --json`.
     #[arg(long, conflicts_with = "key_separator")]
     json: bool,
-    /// A producer setting under Kafka's name (`--help` lists them): `acks=1`.
+    /// Set a Kafka producer setting, such as `acks=1` (repeatable; `--help` lists them).
     #[arg(long = "set", value_name = "NAME=VALUE")]
     #[arg(value_parser = |text: &str| pair(text, ProducerConfig::pair))]
     settings: Vec<Pair>,
@@ -76,17 +84,17 @@ fn start(args: &ProduceArgs) -> Result<Client, Error> {
 pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
     let mut client = start(&args)?;
     let topic: TopicName = args.topic.as_str().into();
-    // Bytes are sent as they are: what is no text to us may be a record to its reader.
+    // Lines are read as bytes, because records need not be UTF-8.
     let mut lines = BufReader::new(tokio::io::stdin()).split(b'\n');
     let (mut open, mut failed, mut why) = (true, 0_u64, String::new());
-    let mut wrong = None;
+    let mut parse_error = None;
     while open || client.calls > 0 {
         tokio::select! {
             line = lines.next_segment(), if open => match line.map_err(|error| error.to_string())? {
                 Some(line) => match args.read(&line, &topic) {
                     Ok(record) => client.send(Op::Send(record)),
                     Err(error) => {
-                        wrong = Some(format!("line {}: {error}", client.calls + 1));
+                        parse_error = Some(format!("line {}: {error}", client.calls + 1));
                         client.send(Op::Flush);
                         open = false;
                     }
@@ -100,7 +108,7 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
                 Outcome::Done => break,
                 Outcome::Failed(error) | Outcome::Unknown(error) => {
                     failed += 1;
-                    if !FINAL.contains(&error) {
+                    if !FATAL_ERRORS.contains(&error) {
                         let line = call.0 + 1;
                         warn(format_args!("line {line} was not acknowledged: {error}"));
                         continue;
@@ -118,9 +126,11 @@ pub async fn produce(args: ProduceArgs) -> Result<(), Error> {
             },
         }
     }
-    match wrong {
-        Some(wrong) if failed == 0 => return Err(format!("{wrong}; all before it is sent").into()),
-        Some(wrong) => warn(wrong),
+    match parse_error {
+        Some(parse_error) if failed == 0 => {
+            return Err(format!("{parse_error}; all earlier lines were sent").into());
+        }
+        Some(parse_error) => warn(parse_error),
         None => {}
     }
     if failed > 0 {
@@ -138,7 +148,7 @@ impl ProduceArgs {
     }
 }
 
-/// A record of a line, whose end may be that of Windows.
+/// Builds a record from a line, removing a trailing carriage return.
 fn record(topic: &TopicName, line: &[u8], separator: Option<&str>) -> SendRecord {
     let line = line.strip_suffix(b"\r").unwrap_or(line);
     let split = separator.filter(|separator| !separator.is_empty()).and_then(|separator| {

@@ -8,14 +8,14 @@ use seedlog::config::{BrokerConfig, Pair, known};
 use crate::log::warn_no_effect;
 use crate::settings::{Settings, argument};
 
-/// Where a server's settings may come from.
+/// Options that supply server settings.
 #[derive(Args)]
 pub struct SettingsArgs {
-    /// A file of settings: Kafka's `server.properties`, or the same names in TOML.
+    /// Settings file: a Kafka `server.properties` file, or TOML with the same names.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A setting by Kafka's name (`--help` lists them); may be given again, and wins over the
-    /// environment (`SEEDLOG_SET_LOG_RETENTION_MS`), which wins over the file.
+    /// Set a Kafka broker setting (repeatable; `--help` lists them). Overrides environment
+    /// variables such as SEEDLOG_SET_LOG_RETENTION_MS, which override the --config file.
     #[arg(long = "set", value_name = "NAME=VALUE", value_parser = argument)]
     settings: Vec<Pair>,
 }
@@ -27,7 +27,7 @@ impl SettingsArgs {
     }
 }
 
-/// What `--help` ends with.
+/// Formats setting names for `--help`.
 pub fn listed(names: &[&str]) -> String {
     format!("Settings: {}", names.join(", "))
 }
@@ -36,17 +36,17 @@ pub fn listed(names: &[&str]) -> String {
 pub fn settings_help() -> String {
     let own = listed(BrokerConfig::NAMES);
     format!(
-        "{own}\n\nEvery other setting of Kafka's brokers is taken as well: some are what topics \
-         have that do not say otherwise (log.retention.ms, min.insync.replicas), and those that \
-         do nothing here are named when they are set."
+        "{own}\n\nAll other Kafka broker settings are accepted too. Some set topic defaults, \
+         such as log.retention.ms and min.insync.replicas. A setting that has no effect in \
+         seedlog causes a warning."
     )
 }
 
-/// Names the given settings that do nothing here.
-pub fn without_effect(config: &BrokerConfig, settings: &Settings) {
+/// Warns about each given setting that has no effect.
+pub fn warn_about_ignored(config: &BrokerConfig, settings: &Settings) {
     let applies = |name| known::broker_applies(name) || known::listeners_heed(name);
     for name in config.others.keys().filter(|name| !applies(name)) {
-        // An argument shows itself.
+        // The source of a `--set` argument is obvious, so omit it.
         let place = settings.get(name).map(|given| &*given.place);
         warn_no_effect(name, place.filter(|place| !place.starts_with("--set")));
     }

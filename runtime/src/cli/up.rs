@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::console::Console;
 use super::error::Error;
-use super::settings::{SettingsArgs, without_effect};
+use super::settings::{SettingsArgs, warn_about_ignored};
 use super::terminal::{print, warn_if_slow};
 use crate::cluster::{self, Cluster, Home, Ports};
 use crate::entropy::random_bytes;
@@ -17,34 +17,35 @@ use crate::security;
 
 #[derive(Args)]
 pub struct UpArgs {
-    /// Brokers, on consecutive ports.
+    /// Number of brokers. They listen on consecutive ports.
     #[arg(long, default_value_t = 3, value_parser = value_parser!(u16).range(1..=100))]
     brokers: u16,
-    /// The first broker's port.
+    /// Port of the first broker.
     #[arg(long, default_value_t = 9092, value_parser = value_parser!(u16).range(1..=65_000))]
     port: u16,
-    /// Controllers of the metadata quorum.
+    /// Number of controllers in the metadata quorum.
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..=5))]
     controllers: u16,
-    /// Keeps everything in this directory, over any end and start; without it, in memory.
+    /// Store data in this directory, so that it survives restarts. By default, data is discarded on
+    /// exit.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
-    /// Runs all nodes in this one process, as without this flag.
+    /// Run all nodes in this process (the default).
     #[arg(long, conflicts_with_all = ["processes", "services"])]
     in_process: bool,
-    /// Runs each node in a process of its own, which is started again when it dies.
+    /// Run each node in its own process, and restart it if it dies.
     #[arg(long)]
     processes: bool,
-    /// Runs a producer and a consumer beside the brokers, on the ports behind theirs, for programs
-    /// that speak HTTP; includes --processes.
+    /// Also run the HTTP producer and consumer services, on the two ports after the last broker.
+    /// Implies --processes.
     #[arg(long)]
     services: bool,
-    /// Serves /healthz, /readyz and /metrics of the first broker on that port, and of the others on
-    /// those behind it.
+    /// Serve /healthz, /readyz and /metrics for each broker, on consecutive ports starting at this
+    /// one.
     #[arg(long, value_name = "PORT", value_parser = value_parser!(u16).range(1..=65_000))]
     http: Option<u16>,
-    /// Writes down in this directory what each node is given and does, for `sim replay`: a file
-    /// each, with the records and all else that clients send.
+    /// Record each node's inputs and effects in this directory, for `sim replay`. The files contain
+    /// everything that clients send, including records.
     #[arg(long, value_name = "DIR")]
     record: Option<PathBuf>,
     #[command(flatten)]
@@ -56,23 +57,26 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
     let UpArgs { brokers, port, controllers, data, services, http, record, settings, .. } = args;
     let processes = !args.in_process && (args.processes || services);
     let mut config = cluster::defaults(brokers);
-    security::open_files();
+    security::raise_open_file_limit();
     let given = settings.gather().and_then(|settings| {
         settings.apply(&mut config)?;
         cluster::check_listener(&settings, (processes, services))?;
         Ok(settings)
     });
     let settings = given.map_err(Error::Usage)?;
-    without_effect(&config, &settings);
+    warn_about_ignored(&config, &settings);
     config.check_replicas(brokers).map_err(Error::Usage)?;
     let temporary = if processes && data.is_none() { Some(temporary()?) } else { None };
-    let kept = match (&data, &temporary) {
-        (Some(data), _) => format!("records are kept in {}", data.display()),
-        (None, Some(room)) => {
-            format!("records are kept in {}, which goes when this process ends", room.display())
+    let storage_notice = match (&data, &temporary) {
+        (Some(data), _) => format!("records are stored in {}", data.display()),
+        (None, Some(dir)) => {
+            format!(
+                "records are stored in {}, which is deleted on exit; use --data DIR to keep them",
+                dir.display()
+            )
         }
         (None, None) => {
-            "records are kept in memory, and are gone when this process ends".to_owned()
+            "records are stored in memory and lost on exit; use --data DIR to keep them".to_owned()
         }
     };
     let home = if processes {
@@ -81,36 +85,36 @@ pub async fn up(args: UpArgs) -> Result<(), Error> {
         Home::Shared
     };
     let data = data.or_else(|| temporary.clone());
-    // By its pages each broker shows that it lives. These are behind the services'.
+    // Liveness checks need the brokers' HTTP endpoints. These use the ports after the services.
     let http = http.or(services.then_some(port + brokers + 2));
     let ports = Ports { first: port, http };
     let config = (config, settings);
     let start = Cluster::start(brokers, controllers, ports, config, home, data, record);
     let done = match start.await {
-        Ok(cluster) => attend(cluster, port, &kept).await,
+        Ok(cluster) => supervise(cluster, port, &storage_notice).await,
         Err(error) => Err(error),
     };
-    if let Some(room) = temporary {
-        let _ = std::fs::remove_dir_all(room);
+    if let Some(dir) = temporary {
+        let _ = std::fs::remove_dir_all(dir);
     }
     Ok(done?)
 }
 
-/// A new directory that nobody else reads.
+/// Creates a temporary directory that only the current user can access.
 fn temporary() -> Result<PathBuf, String> {
     let name = format!("seedlog-{:08x}", u32::from_be_bytes(random_bytes()));
-    let room = std::env::temp_dir().join(name);
-    let made = std::fs::DirBuilder::new().mode(0o700).create(&room);
-    made.map_err(|error| format!("{}: {error}", room.display()))?;
-    Ok(room)
+    let dir = std::env::temp_dir().join(name);
+    let made = std::fs::DirBuilder::new().mode(0o700).create(&dir);
+    made.map_err(|error| format!("{}: {error}", dir.display()))?;
+    Ok(dir)
 }
 
-/// Does what the console says, until something ends the cluster.
-async fn attend(mut cluster: Cluster, port: u16, kept: &str) -> Result<(), String> {
+/// Waits for the brokers to start, then runs the console until shutdown.
+async fn supervise(mut cluster: Cluster, port: u16, storage_notice: &str) -> Result<(), String> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     let ready = tokio::select! {
         ready = cluster.ready() => ready.map(|()| true),
-        () = warn_if_slow("not all brokers serve") => Ok(false),
+        () = warn_if_slow("some brokers are not ready") => Ok(false),
         _ = tokio::signal::ctrl_c() => Ok(false),
         _ = terminate.recv() => Ok(false),
     };
@@ -118,7 +122,7 @@ async fn attend(mut cluster: Cluster, port: u16, kept: &str) -> Result<(), Strin
         cluster.end(false).await;
         return ready.map(drop);
     }
-    warn(kept);
+    warn(storage_notice);
     let console = Console::open(port);
     let services = cluster.services.addresses();
     if print(format!("bootstrap: {}\n{services}", cluster.bootstrap())) {

@@ -1,4 +1,4 @@
-//! A consumer for programs of one's own.
+//! An async consumer for applications.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,37 +18,37 @@ use crate::entropy::seed;
 use crate::security::{CLIENT_ID, Connectors};
 use crate::socket::ConnectionContext;
 
-/// Records of one poll.
-const MOST: usize = 500;
-/// A poll without records ends after that, and begins again.
-const BEAT: Duration = Duration::from_secs(1);
+/// Maximum number of records per poll.
+const MAX_POLL_RECORDS: usize = 500;
+/// The timeout of one poll. Empty polls are repeated.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Reads records. It has left its group, if it has one, soon after it is dropped.
+/// Consumes records. When dropped, it leaves its group in the background.
 pub struct Consumer {
     client: Client,
-    /// The poll that has no outcome yet.
+    /// The poll in progress.
     poll: Option<CallId>,
-    /// The outcome of a poll that came while somebody waited for something else.
+    /// The outcome of a poll that completed while another call was awaited.
     polled: Option<Outcome>,
 }
 
 impl Consumer {
-    /// Reads topics as a member of a group: what no other member reads, from where the group has
-    /// committed last, or else from where `auto.offset.reset` says.
+    /// Subscribes to topics as a member of a group. Starts at the group's committed offsets, or at
+    /// `auto.offset.reset` if there are none.
     ///
     /// # Errors
-    /// What is wrong with the settings.
+    /// Returns an error if the settings are invalid.
     pub fn in_group(config: &Config, group: &str, topics: &[TopicName]) -> Result<Self, String> {
         let mut consumer = Consumer::start(config, Some(group))?;
         consumer.client.send(Op::Subscribe(topics.to_vec()));
         Ok(consumer)
     }
 
-    /// Reads all partitions of a topic from that place on, whoever else does. From the latest: all
-    /// that is sent once this has returned.
+    /// Reads all partitions of a topic without a group, starting at `from`. With `SeekTo::Latest`,
+    /// it receives every record that is sent after this call returns.
     ///
     /// # Errors
-    /// What is wrong with the settings, or there is no such topic.
+    /// Returns an error if the settings are invalid or the topic does not exist.
     pub async fn of_topic(config: &Config, topic: &str, from: SeekTo) -> Result<Self, String> {
         let topics = Topics::of(config)?;
         let wrong = |error: ErrorCode| format!("topic {topic:?}: {error}");
@@ -71,7 +71,7 @@ impl Consumer {
     fn start(config: &Config, group: Option<&str>) -> Result<Self, String> {
         let resolved = config.resolve()?;
         let mut own = resolved.consumer;
-        // Whoever is done with records says so.
+        // The application commits explicitly.
         own.enable_auto_commit = false;
         let group = group.map(|id| GroupSetup { id: id.into(), instance: None, assignor: None });
         let named = resolved.client_id.clone();
@@ -95,11 +95,12 @@ impl Consumer {
         Ok(Consumer { client: Client::run_in(context, start), poll: None, polled: None })
     }
 
-    /// The next records, in the order of each partition. Nothing is lost if this is dropped
-    /// meanwhile.
+    /// Waits for the next records, which are ordered within each partition. This method is cancel
+    /// safe.
     ///
     /// # Errors
-    /// It cannot read on: a position is not in its log any more, for example.
+    /// Returns an error if consuming cannot continue, for example because an offset is out of
+    /// range.
     pub async fn poll(&mut self) -> Result<Arc<[ConsumedRecord]>, ErrorCode> {
         loop {
             let outcome = match self.polled.take() {
@@ -108,7 +109,10 @@ impl Consumer {
                     let next = CallId(self.client.calls);
                     let poll = *self.poll.get_or_insert(next);
                     if poll == next {
-                        self.client.send(Op::Poll { max_records: MOST, timeout: BEAT });
+                        self.client.send(Op::Poll {
+                            max_records: MAX_POLL_RECORDS,
+                            timeout: POLL_TIMEOUT,
+                        });
                     }
                     self.outcome(poll).await
                 }
@@ -127,15 +131,15 @@ impl Consumer {
         }
     }
 
-    /// Commits these records of a poll, and all before them: the group does not get them again.
+    /// Commits these records and all earlier ones in their partitions.
     ///
     /// # Errors
-    /// They are not committed: others may have the partitions now.
+    /// Returns an error if the commit fails, for example because the partitions were reassigned.
     pub async fn commit(&mut self, done: &[ConsumedRecord]) -> Result<(), ErrorCode> {
         let next = done
             .iter()
             .map(|record| ((record.topic.clone(), record.partition), record.offset.next()));
-        // The last one of each partition counts.
+        // The map keeps the last offset of each partition.
         let next: BTreeMap<(TopicName, i32), Offset> = next.collect();
         let position = |((topic, partition), offset)| Position {
             topic,
@@ -157,14 +161,14 @@ impl Consumer {
         }
     }
 
-    /// Leaves its group, if it has one, so that others have its partitions at once.
+    /// Leaves the group, if any, so that its partitions are reassigned immediately.
     pub async fn close(mut self) {
         let call = CallId(self.client.calls);
         self.client.send(Op::Close);
         let _ = self.outcome(call).await;
     }
 
-    /// The outcome of a call; that of a poll in between is kept.
+    /// Waits for the outcome of a call. Saves the outcome of a poll that completes first.
     async fn outcome(&mut self, of: CallId) -> Outcome {
         loop {
             let (call, outcome) = self.client.outcome().await;

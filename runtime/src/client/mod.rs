@@ -1,4 +1,4 @@
-//! The core's own clients over sockets: producer, consumer and admin client.
+//! Runs the core's producer, consumer and admin client over sockets.
 
 pub mod consumer;
 pub mod producer;
@@ -24,7 +24,7 @@ use crate::node::{Network, Node, View};
 use crate::security::{CLIENT_ID, Connector, Connectors};
 use crate::socket::ConnectionContext;
 
-/// A client machine and its calls.
+/// A handle for making calls to a client state machine that runs in a task.
 pub struct Client {
     mail: Mailbox,
     outcomes: mpsc::UnboundedReceiver<(CallId, Outcome)>,
@@ -34,7 +34,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// For somebody who waits for it.
+    /// Starts a client for interactive use, which reports connection errors immediately.
     pub fn run<M: Machine + Send + 'static>(
         compression: Compression,
         connector: Connector,
@@ -69,8 +69,8 @@ impl Client {
         Client { mail, outcomes, calls: 0, context }
     }
 
-    /// An admin client, each of whose calls ends within that time. What keeps it from its brokers
-    /// it says at once if somebody waits for it.
+    /// Starts an admin client whose calls time out after `timeout`. If `is_awaited` is set, it
+    /// reports connection errors immediately.
     pub fn admin(
         bootstrap: &Arc<[Endpoint]>,
         connector: Connector,
@@ -96,7 +96,7 @@ impl Client {
         Client::run_in(context, start)
     }
 
-    /// Calls are numbered from 0 on.
+    /// Sends a call without waiting for its outcome. Calls are numbered from 0.
     pub fn send(&mut self, op: Op) {
         let call = CallId(self.calls);
         self.calls += 1;
@@ -104,7 +104,7 @@ impl Client {
     }
 
     pub async fn outcome(&mut self) -> (CallId, Outcome) {
-        self.outcomes.recv().await.expect("the client runs as long as this")
+        self.outcomes.recv().await.expect("the client task should outlive its handle")
     }
 
     pub async fn call(&mut self, op: Op) -> Outcome {

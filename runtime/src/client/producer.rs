@@ -1,4 +1,4 @@
-//! A producer for programs of one's own.
+//! An async producer for applications.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -18,39 +18,39 @@ use crate::entropy::seed;
 use crate::security::{CLIENT_ID, Connectors};
 use crate::socket::ConnectionContext;
 
-/// Sends records. Its clones are the same producer; it ends with the last of them.
+/// Sends records. Clones share one producer, which closes when the last clone is dropped.
 #[derive(Clone)]
 pub struct Producer(mpsc::UnboundedSender<(SendRecord, oneshot::Sender<Outcome>)>);
 
-/// Where a record is.
+/// The position of an acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sent {
     pub partition: i32,
     pub offset: Offset,
 }
 
-/// A record that was not acknowledged.
+/// The error for a record that was not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unsent {
     pub error: ErrorCode,
-    /// It may be in the topic all the same.
+    /// Whether the record may have been written despite the error.
     pub is_doubtful: bool,
 }
 
 impl Display for Unsent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let doubt = if self.is_doubtful { ", and it may be there all the same" } else { "" };
-        write!(f, "the record was not acknowledged: {}{doubt}", self.error)
+        let caveat = if self.is_doubtful { "; it may still have been written" } else { "" };
+        write!(f, "the record was not acknowledged: {}{caveat}", self.error)
     }
 }
 
 impl std::error::Error for Unsent {}
 
 impl Producer {
-    /// Connects when there is something to send.
+    /// Creates a producer. It connects when the first record is sent.
     ///
     /// # Errors
-    /// What is wrong with the settings.
+    /// Returns an error if the settings are invalid.
     pub fn start(config: &Config) -> Result<Self, String> {
         let resolved = config.resolve()?;
         let compression = Some(Compression::from(resolved.producer.compression_type));
@@ -73,24 +73,25 @@ impl Producer {
         });
         let start = move |now, out: &mut _| Machine::start(&setup, seed(), now, out);
         let client = Client::run_in(context, start);
-        let (asker, asks) = mpsc::unbounded_channel();
-        tokio::spawn(carry(client, asks));
-        Ok(Producer(asker))
+        let (sender, requests) = mpsc::unbounded_channel();
+        tokio::spawn(dispatch(client, requests));
+        Ok(Producer(sender))
     }
 
-    /// Sends a record, after all that were sent before, and returns what waits until as many
-    /// replicas have it as `acks` says. Whoever has many sends them first, and waits then.
+    /// Queues a record, and returns a future that completes when the record is acknowledged
+    /// according to `acks`. Records are sent in call order. For throughput, queue many records
+    /// before awaiting any.
     ///
     /// # Errors
-    /// It was not acknowledged.
+    /// The future returns an error if the record was not acknowledged.
     pub fn send(
         &self,
         record: SendRecord,
     ) -> impl Future<Output = Result<Sent, Unsent>> + Send + use<> {
-        let (answer, answered) = oneshot::channel();
-        let _ = self.0.send((record, answer));
+        let (reply, outcome) = oneshot::channel();
+        let _ = self.0.send((record, reply));
         async {
-            match answered.await {
+            match outcome.await {
                 Ok(Outcome::Sent { partition, offset, .. }) => Ok(Sent { partition, offset }),
                 Ok(Outcome::Unknown(error)) => Err(Unsent { error, is_doubtful: true }),
                 Ok(Outcome::Failed(error)) => Err(Unsent { error, is_doubtful: false }),
@@ -100,36 +101,36 @@ impl Producer {
                     | Outcome::Rebalanced(_)
                     | Outcome::Committed(_)
                     | Outcome::Answered(_),
-                ) => panic!("a producer sends or fails"),
+                ) => panic!("unexpected outcome of a send"),
                 Err(_) => Err(Unsent { error: ErrorCode::RequestTimedOut, is_doubtful: true }),
             }
         }
     }
 }
 
-/// Brings each outcome to whoever waits for it.
-async fn carry(
+/// Passes records to the client, and routes each outcome to its caller.
+async fn dispatch(
     mut client: Client,
-    mut asks: mpsc::UnboundedReceiver<(SendRecord, oneshot::Sender<Outcome>)>,
+    mut requests: mpsc::UnboundedReceiver<(SendRecord, oneshot::Sender<Outcome>)>,
 ) {
     let mut waiting: BTreeMap<CallId, oneshot::Sender<Outcome>> = BTreeMap::new();
-    let mut farewell = None;
+    let mut close_call = None;
     loop {
         tokio::select! {
-            ask = asks.recv(), if farewell.is_none() => match ask {
-                Some((record, answer)) => {
-                    waiting.insert(CallId(client.calls), answer);
+            request = requests.recv(), if close_call.is_none() => match request {
+                Some((record, reply)) => {
+                    waiting.insert(CallId(client.calls), reply);
                     client.send(Op::Send(record));
                 }
                 None => {
-                    farewell = Some(CallId(client.calls));
+                    close_call = Some(CallId(client.calls));
                     client.send(Op::Close);
                 }
             },
             (call, outcome) = client.outcome() => {
-                if let Some(answer) = waiting.remove(&call) {
-                    let _ = answer.send(outcome);
-                } else if farewell == Some(call) {
+                if let Some(reply) = waiting.remove(&call) {
+                    let _ = reply.send(outcome);
+                } else if close_call == Some(call) {
                     return;
                 }
             }

@@ -1,4 +1,4 @@
-//! Topics, for programs of one's own.
+//! Topic administration for applications.
 
 use std::sync::Arc;
 
@@ -16,34 +16,34 @@ use super::Client;
 use crate::config::Config;
 use crate::security::Connector;
 
-/// For an answer to any question.
+/// The timeout of each request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// No broker answers like that.
-const GARBAGE: ErrorCode = ErrorCode::UnknownServerError;
+/// The error for a response of the wrong type or shape.
+const BAD_RESPONSE: ErrorCode = ErrorCode::UnknownServerError;
 
-/// A topic of the cluster.
+/// A topic and its number of partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: TopicName,
     pub partitions: usize,
 }
 
-/// The topics of a cluster.
+/// Creates and looks up the topics of a cluster.
 #[derive(Clone)]
 pub struct Topics {
     bootstrap: Arc<[Endpoint]>,
     connector: Connector,
-    patience: Duration,
-    /// Whether somebody waits for the answers.
+    timeout: Duration,
+    /// Whether connection errors are reported immediately.
     is_awaited: bool,
 }
 
 impl Topics {
-    /// Connects for each question.
+    /// Creates a handle that opens a new connection for each request.
     ///
     /// # Errors
-    /// What is wrong with the settings.
+    /// Returns an error if the settings are invalid.
     pub fn of(config: &Config) -> Result<Self, String> {
         let resolved = config.resolve()?;
         Ok(Topics::new(&resolved.bootstrap, resolved.connector, REQUEST_TIMEOUT))
@@ -52,21 +52,20 @@ impl Topics {
     pub(crate) fn new(
         bootstrap: &Arc<[Endpoint]>,
         connector: Connector,
-        patience: Duration,
+        timeout: Duration,
     ) -> Self {
-        Topics { bootstrap: Arc::clone(bootstrap), connector, patience, is_awaited: true }
+        Topics { bootstrap: Arc::clone(bootstrap), connector, timeout, is_awaited: true }
     }
 
-    /// For questions that are asked again and again: others say what is wrong with the brokers.
+    /// Disables immediate warnings, for periodic requests. Other clients report the same errors.
     pub(crate) fn in_background(self) -> Self {
         Topics { is_awaited: false, ..self }
     }
 
-    /// Makes a topic, with as many partitions and replicas as the brokers give one that says
-    /// nothing of them, unless it says so.
+    /// Creates a topic. `None` selects the broker's default number of partitions or replicas.
     ///
     /// # Errors
-    /// Why there is no new topic: `TopicAlreadyExists`, for example.
+    /// Returns the Kafka error, such as `TopicAlreadyExists`.
     pub async fn create(
         &self,
         name: &str,
@@ -83,7 +82,7 @@ impl Topics {
         .await
     }
 
-    /// Makes a topic that keeps the newest record of each key.
+    /// Creates a compacted topic.
     pub(crate) async fn create_compacted(
         &self,
         name: &TopicName,
@@ -91,7 +90,7 @@ impl Topics {
     ) -> Result<(), ErrorCode> {
         self.make(CreatableTopic {
             name: name.clone(),
-            num_partitions: i32::try_from(partitions).expect("as many as another topic has"),
+            num_partitions: i32::try_from(partitions).expect("a partition count should fit in i32"),
             replication_factor: -1,
             assignments: Vec::new(),
             configs: vec![("cleanup.policy".into(), Some("compact".into()))],
@@ -100,36 +99,37 @@ impl Topics {
     }
 
     async fn make(&self, topic: CreatableTopic) -> Result<(), ErrorCode> {
-        let (timeout, validate_only, topics) = (self.patience, false, vec![topic]);
+        let (timeout, validate_only, topics) = (self.timeout, false, vec![topic]);
         let request = CreateTopicsRequest { timeout, validate_only, topics };
-        let answer = self.ask(Request::CreateTopics(request)).await?;
-        let Response::CreateTopics(answer) = &*answer else { return Err(GARBAGE) };
-        let error = answer.topics.first().map_or(GARBAGE, |topic| topic.error);
+        let response = self.send(Request::CreateTopics(request)).await?;
+        let Response::CreateTopics(response) = &*response else { return Err(BAD_RESPONSE) };
+        let error = response.topics.first().map_or(BAD_RESPONSE, |topic| topic.error);
         if error.is_ok() { Ok(()) } else { Err(error) }
     }
 
-    /// All topics but Kafka's own, by name.
+    /// Lists all topics except internal ones, sorted by name.
     ///
     /// # Errors
-    /// No broker says so.
+    /// Returns an error if no broker responds.
     pub async fn all(&self) -> Result<Vec<Topic>, ErrorCode> {
-        let known = self.known(None).await?.into_iter();
-        let mut topics: Vec<Topic> = known.flatten().collect();
+        let metadata = self.metadata(None).await?.into_iter();
+        let mut topics: Vec<Topic> = metadata.flatten().collect();
         topics.retain(|topic| !topic.name.starts_with("__"));
         topics.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(topics)
     }
 
-    /// One topic.
+    /// Looks up one topic.
     ///
     /// # Errors
-    /// It is not there (`UnknownTopicOrPartition`), or no broker answers.
+    /// Returns `UnknownTopicOrPartition` if the topic does not exist, or an error if no broker
+    /// responds.
     pub async fn find(&self, name: &str) -> Result<Topic, ErrorCode> {
-        let found = self.known(Some(vec![TopicRef::Name(name.into())])).await?;
+        let found = self.metadata(Some(vec![TopicRef::Name(name.into())])).await?;
         found.into_iter().next().ok_or(ErrorCode::UnknownTopicOrPartition)?
     }
 
-    /// Where the next record of each partition goes.
+    /// Fetches the end offset of each partition.
     pub(crate) async fn ends(&self, topic: &Topic) -> Result<Vec<(i32, Offset)>, ErrorCode> {
         let partition = |partition| ListOffsetsPartition {
             topic: TopicRef::Name(topic.name.clone()),
@@ -139,35 +139,35 @@ impl Topics {
         };
         let partitions = (0..).take(topic.partitions).map(partition).collect();
         let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
-        let answer = self.ask(Request::ListOffsets(request)).await?;
-        let Response::ListOffsets(answer) = &*answer else { return Err(GARBAGE) };
-        let ends = answer.partitions.iter().map(|end| {
+        let response = self.send(Request::ListOffsets(request)).await?;
+        let Response::ListOffsets(response) = &*response else { return Err(BAD_RESPONSE) };
+        let ends = response.partitions.iter().map(|end| {
             if end.error.is_ok() { Ok((end.partition, end.offset)) } else { Err(end.error) }
         });
         ends.collect()
     }
 
-    /// What a broker says of these topics, or of all.
-    async fn known(
+    /// Fetches the metadata of the given topics, or of all topics.
+    async fn metadata(
         &self,
         topics: Option<Vec<TopicRef>>,
     ) -> Result<Vec<Result<Topic, ErrorCode>>, ErrorCode> {
         let request = MetadataRequest { topics, allow_auto_topic_creation: false };
-        let answer = self.ask(Request::Metadata(request)).await?;
-        let Response::Metadata(answer) = &*answer else { return Err(GARBAGE) };
-        let known = answer.topics.iter().map(|topic| match &topic.name {
+        let response = self.send(Request::Metadata(request)).await?;
+        let Response::Metadata(response) = &*response else { return Err(BAD_RESPONSE) };
+        let metadata = response.topics.iter().map(|topic| match &topic.name {
             Some(name) if topic.error.is_ok() => {
                 Ok(Topic { name: name.clone(), partitions: topic.partitions.len() })
             }
             Some(_) | None => Err(topic.error),
         });
-        Ok(known.collect())
+        Ok(metadata.collect())
     }
 
-    /// Asks any broker, by a client of its own.
-    async fn ask(&self, request: Request) -> Result<Arc<Response>, ErrorCode> {
+    /// Sends a request with a new admin client.
+    async fn send(&self, request: Request) -> Result<Arc<Response>, ErrorCode> {
         let connector = self.connector.clone();
-        let mut client = Client::admin(&self.bootstrap, connector, self.patience, self.is_awaited);
+        let mut client = Client::admin(&self.bootstrap, connector, self.timeout, self.is_awaited);
         match client.call(Op::Admin(request)).await {
             Outcome::Answered(response) => Ok(response),
             Outcome::Failed(error) | Outcome::Unknown(error) => Err(error),
@@ -175,7 +175,7 @@ impl Topics {
             | Outcome::Sent { .. }
             | Outcome::Polled(_)
             | Outcome::Rebalanced(_)
-            | Outcome::Committed(_) => panic!("an admin client answers or fails"),
+            | Outcome::Committed(_) => panic!("unexpected outcome of an admin call"),
         }
     }
 }

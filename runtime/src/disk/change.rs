@@ -1,11 +1,11 @@
-//! Changes to the segments of a log that take long: the worker makes them, in their order.
+//! Slow changes to the segments of a log. The disk worker applies them in order.
 //!
-//! Whoever dies meanwhile finds the old batches or the new ones at the next start. The name of a
-//! file says what is under way:
-//! - `BASE-TO.swap` is a compacted segment before it replaces the old one. The rest of that begins
-//!   at `TO`. The same twice: nothing is left of it.
-//! - `BASE-OLD-SIZE.grows`: a compacted segment has more than `SIZE` bytes, which do not count as
-//!   long as the segment `OLD` has them, too.
+//! After a crash, startup finds either the old batches or the new ones. File names record the
+//! change in progress:
+//! - `BASE-TO.swap` is a compacted segment that is about to replace the old one. The rest of the
+//!   old segment starts at `TO`. If `TO` equals `BASE`, nothing remains of it.
+//! - `BASE-OLD-SIZE.grows` marks a compacted segment that is being extended. Its bytes beyond
+//!   `SIZE` are invalid as long as segment `OLD` exists.
 
 use std::fs::File;
 use std::io;
@@ -23,21 +23,22 @@ pub enum Change {
     Rewrite(Rewrite),
 }
 
-/// Puts what a compaction has left in the place of the begin of a segment.
+/// Replaces the start of a segment with its compacted form.
 pub struct Rewrite {
     pub clean: Arc<SegmentFile>,
     pub base: Offset,
-    /// The size that it had before; none if it is new.
+    /// The previous size of the compacted segment, or `None` if it is new.
     pub grows: Option<u64>,
     pub size: u64,
-    /// The segment from which it takes that.
+    /// The base offset of the source segment.
     pub old: Offset,
-    /// Where the rest of that begins; none if nothing is left.
+    /// The new base offset of the source segment, or `None` if nothing remains of it.
     pub rest: Option<Offset>,
 }
 
-/// The directory of a log, for the worker. None once the log is removed, since another one may have
-/// its name then, or once a change has failed, since those behind it build on it.
+/// The disk worker's handle to a log directory. It is invalidated when the log is removed, because
+/// another log may reuse the name. It is also invalidated when a change fails, because later
+/// changes depend on it.
 pub struct LogDir(Mutex<Option<PathBuf>>);
 
 impl LogDir {
@@ -46,37 +47,37 @@ impl LogDir {
     }
 
     fn dir(&self) -> MutexGuard<'_, Option<PathBuf>> {
-        self.0.lock().expect("no panic while held")
+        self.0.lock().expect("the lock should not be poisoned")
     }
 
-    /// Nothing is changed there from now on.
-    pub fn leave(&self) {
+    /// Invalidates the handle, so that no more changes are made.
+    pub fn invalidate(&self) {
         *self.dir() = None;
     }
 
-    pub fn is_left(place: &Weak<LogDir>) -> bool {
+    pub fn is_invalid(place: &Weak<LogDir>) -> bool {
         place.upgrade().is_none_or(|place| place.dir().is_none())
     }
 
-    pub fn make(&self, change: &Change) -> io::Result<()> {
+    pub fn apply(&self, change: &Change) -> io::Result<()> {
         if self.dir().is_none() {
             return Ok(());
         }
-        let made = match change {
+        let applied = match change {
             Change::Trim(bases) => {
                 self.with(|dir| bases.iter().try_for_each(|base| remove(dir, *base))).map(drop)
             }
             Change::Rewrite(rewrite) => self.rewrite(rewrite),
         };
-        made.inspect_err(|_| self.leave())
+        applied.inspect_err(|_| self.invalidate())
     }
 
-    /// Names files anew. Nobody waits for a disk meanwhile.
+    /// Runs a quick operation, such as a rename, under the lock. It must not sync.
     fn with<T>(&self, act: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<Option<T>> {
         self.dir().as_deref().map(act).transpose()
     }
 
-    /// The same, and makes it durable.
+    /// Like `with`, then syncs the directory outside the lock.
     fn with_durable(&self, act: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
         let dir = self.with(|dir| act(dir).and_then(|()| File::open(dir)))?;
         dir.map_or(Ok(()), |dir| dir.sync_all())
@@ -104,7 +105,7 @@ impl LogDir {
     }
 }
 
-/// Does the rest of what was under way when a process died, or undoes it.
+/// Completes or rolls back the changes that a crash interrupted.
 pub fn finish(dir: &Path) -> io::Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
@@ -125,7 +126,7 @@ pub fn finish(dir: &Path) -> io::Result<()> {
                 }
                 std::fs::remove_file(&path)?;
             }
-            // It was not whole, unless it has found its place meanwhile.
+            // An incomplete compaction output, unless a swap above has already moved it.
             ("cleaned", _) if path.exists() => std::fs::remove_file(&path)?,
             _ => {}
         }
@@ -133,13 +134,13 @@ pub fn finish(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Puts a compacted segment in its place.
+/// Moves a compacted segment into place.
 fn swap(dir: &Path, clean: &Path, base: Offset, rest: Offset) -> io::Result<()> {
     let path = |ending| dir.join(file_name(base, ending));
     if rest != base && path("log").exists() {
         rename(dir, base, rest)?;
     }
-    // Without its own file of batches it is read whole at a start. That of the old one is wrong.
+    // Never keep the old segment's index. Without an index, startup reads the whole segment.
     let [known, _] = CLEANED.map(path);
     let known = std::fs::rename(known, path("batches"));
     if known.is_err() && path("batches").exists() {

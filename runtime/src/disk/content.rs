@@ -1,5 +1,5 @@
-//! The bytes of a segment. What a compaction leaves there is written by the worker; until then it
-//! is read where it comes from.
+//! The bytes of a segment. The disk worker writes compacted segments. Until it has done so, reads
+//! are served from the source of the data.
 
 use std::fs::File;
 use std::io;
@@ -10,22 +10,22 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use seedlog::record::{BatchHeader, batches};
 
-use super::batches::{KnownBatches, wide};
+use super::batches::{BatchIndex, wide};
 
-/// Copied at once.
-const COPIED: u64 = 4 << 20;
+/// The number of bytes to copy at a time.
+const COPY_BYTES: u64 = 4 << 20;
 
-/// What both threads need of a segment.
+/// The part of a segment that the node's thread and the disk worker share.
 pub struct SegmentFile {
-    /// That of its log.
+    /// The directory of the log.
     pub dir: PathBuf,
     pub log: File,
-    pub known: KnownBatches,
-    /// Behind what the file has, in order.
-    coming: Mutex<Vec<Part>>,
+    pub known: BatchIndex,
+    /// The ranges after the end of the file that have not been written yet, in order.
+    pending: Mutex<Vec<Part>>,
 }
 
-/// Bytes that are still to be written.
+/// A range of bytes that has not been written yet.
 #[derive(Clone)]
 struct Part {
     from: u64,
@@ -35,35 +35,35 @@ struct Part {
 
 #[derive(Clone)]
 pub enum Source {
-    /// Another segment, from a position on.
+    /// Another segment, starting at a position.
     Old(Arc<SegmentFile>, u64),
     New(Bytes),
 }
 
 pub fn length(bytes: u64) -> usize {
-    usize::try_from(bytes).expect("a segment is below 4 GiB")
+    usize::try_from(bytes).expect("a segment should be smaller than 4 GiB")
 }
 
-/// The length of the whole batches at the begin.
+/// Returns the length of the complete batches at the start of `bytes`.
 pub fn whole(bytes: &Bytes) -> usize {
     batches(bytes).map_while(Result::ok).map(|(_, batch)| batch.len()).sum()
 }
 
 impl SegmentFile {
-    pub fn new(dir: &Path, log: File, known: KnownBatches) -> Self {
-        SegmentFile { dir: dir.to_owned(), log, known, coming: Mutex::default() }
+    pub fn new(dir: &Path, log: File, known: BatchIndex) -> Self {
+        SegmentFile { dir: dir.to_owned(), log, known, pending: Mutex::default() }
     }
 
-    fn coming(&self) -> MutexGuard<'_, Vec<Part>> {
-        self.coming.lock().expect("no panic while held")
+    fn pending(&self) -> MutexGuard<'_, Vec<Part>> {
+        self.pending.lock().expect("the lock should not be poisoned")
     }
 
-    /// From now on there is more between two positions.
-    pub fn comes(&self, from: u64, to: u64, source: Source) {
-        self.coming().push(Part { from, to, source });
+    /// Adds a pending range, which is readable immediately.
+    pub fn add_pending(&self, from: u64, to: u64, source: Source) {
+        self.pending().push(Part { from, to, source });
     }
 
-    /// The bytes between two positions.
+    /// Reads the bytes between two positions.
     pub fn read(&self, from: u64, to: u64) -> io::Result<Bytes> {
         let mut bytes = vec![0; length(to.saturating_sub(from))];
         self.fill(from, &mut bytes)?;
@@ -71,8 +71,8 @@ impl SegmentFile {
     }
 
     fn fill(&self, from: u64, bytes: &mut [u8]) -> io::Result<()> {
-        // Nobody waits for the lock as long as a disk may take.
-        let parts = self.coming().clone();
+        // Copy the list, so that the lock is not held during I/O.
+        let parts = self.pending().clone();
         let to = from + wide(bytes.len());
         let written = parts.first().map_or(to, |part| part.from.clamp(from, to));
         self.log.read_exact_at(&mut bytes[..length(written - from)], from)?;
@@ -93,14 +93,14 @@ impl SegmentFile {
         Ok(())
     }
 
-    /// Writes what is to come up to a position, and makes it durable.
+    /// Writes the pending ranges up to a position, and syncs the file.
     pub fn write(&self, to: u64) -> io::Result<()> {
         let mut written = self.known.unflushed();
         while written.upto() < to {
             let from = written.upto();
-            let mut block = self.read(from, to.min(from + COPIED))?;
+            let mut block = self.read(from, to.min(from + COPY_BYTES))?;
             match whole(&block) {
-                // One batch is larger.
+                // The first batch is larger than the copy size.
                 0 => {
                     let size = BatchHeader::parse_torn(&block).map_err(io::Error::other)?.size();
                     block = self.read(from, from + wide(size))?;
@@ -114,7 +114,7 @@ impl SegmentFile {
         }
         self.log.sync_data()?;
         self.known.flushed(&written)?;
-        self.coming().retain(|part| part.to > to);
+        self.pending().retain(|part| part.to > to);
         Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! A disk of files, laid out as Kafka's log directory: a directory a partition, and small files.
+//! File storage with the layout of a Kafka log directory: one directory per partition, and some
+//! small files.
 
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
@@ -22,16 +23,16 @@ use super::worker::{self, Job};
 use crate::log::warn;
 use crate::mailbox::{Mail, Mailbox};
 
-/// The version of the layout, in the file `format`.
+/// The version of the layout, stored in the file `format`.
 const FORMAT: &str = "1";
 const METADATA: &str = "__cluster_metadata-0";
-/// What is removed has this ending until it is gone.
-const REMOVED: &str = "-delete";
+/// The suffix of a directory that is waiting to be deleted.
+const DELETE_SUFFIX: &str = "-delete";
 
-/// Between two tries for what is in use.
+/// The interval between attempts to take a lock.
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
-/// A directory that belongs to one process.
+/// A data directory, locked by this process.
 pub struct Files {
     root: PathBuf,
     /// Held as long as this process uses the directory.
@@ -41,27 +42,30 @@ pub struct Files {
     mail: Option<Mailbox>,
 }
 
-/// What is wrong with a file, for a user.
+/// Returns a function that prefixes an I/O error with the path.
 fn at(path: &Path) -> impl FnOnce(io::Error) -> String + '_ {
     move |error| format!("{}: {error}", path.display())
 }
 
-/// Keeps a file for this process. `what` is named to others that want it.
+/// Locks a file exclusively, waiting briefly for another process to release it. Errors name `what`.
 pub fn hold(lock: &File, what: &Path) -> Result<(), String> {
     let mut held = lock.try_lock();
-    let patience = Instant::now() + RELEASE_TIMEOUT;
-    while matches!(held, Err(TryLockError::WouldBlock)) && Instant::now() < patience {
+    let deadline = Instant::now() + RELEASE_TIMEOUT;
+    while matches!(held, Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
         std::thread::sleep(LOCK_PAUSE);
         held = lock.try_lock();
     }
     held.map_err(|error| match error {
-        TryLockError::WouldBlock => format!("{}: another process uses it", what.display()),
+        TryLockError::WouldBlock => format!(
+            "{}: in use by another process; stop that process, or use another path",
+            what.display()
+        ),
         TryLockError::Error(error) => at(what)(error),
     })
 }
 
 impl Files {
-    /// Takes a directory, and makes it if it is not there.
+    /// Locks and opens a data directory, creating it if needed.
     pub fn open(root: &Path) -> Result<Files, String> {
         std::fs::create_dir_all(root).map_err(at(root))?;
         let path = root.join(".lock");
@@ -72,7 +76,8 @@ impl Files {
             Ok(found) if found.trim() == FORMAT => {}
             Ok(found) => {
                 return Err(format!(
-                    "{}: has format {:?}, and this version reads {FORMAT}: a newer seedlog wrote it",
+                    "{}: has format {:?}, but this version supports {FORMAT}; use the newer \
+                     seedlog that wrote it",
                     root.display(),
                     found.trim()
                 ));
@@ -86,11 +91,11 @@ impl Files {
         Ok(Files { root, _lock: lock, logs: BTreeMap::new(), jobs, mail: None })
     }
 
-    /// Reads what the last incarnation has left.
+    /// Reads the state that the previous incarnation left.
     pub fn survived(&mut self, mail: &Mailbox) -> Result<Survived, String> {
         self.job(Job::Restart);
-        // It may have left the worker something to do.
-        self.settle();
+        // Finish the jobs of the previous incarnation first.
+        self.wait_for_worker();
         self.mail = Some(mail.clone());
         self.logs.clear();
         let mut survived = Survived::default();
@@ -108,7 +113,7 @@ impl Files {
         let of_logs = self.logs.keys().flat_map(|log| {
             [FileKey::LeaderEpochs(*log), FileKey::Producers(*log), FileKey::LogStart(*log)]
         });
-        for file in OWN.into_iter().chain(of_logs) {
+        for file in NODE_FILES.into_iter().chain(of_logs) {
             let Some(path) = self.path(file) else { continue };
             match std::fs::read(&path) {
                 Ok(value) => survived.files.push((file, value.into())),
@@ -120,13 +125,13 @@ impl Files {
         Ok(survived)
     }
 
-    /// The directories of logs, in order. Removes what was to be removed.
+    /// Returns the log directories in order, and deletes those that are marked for deletion.
     fn directories(&self) -> Result<Vec<(PathBuf, LogName)>, String> {
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&self.root).map_err(at(&self.root))? {
             let path = entry.map_err(at(&self.root))?.path();
             let Some(dir) = path.file_name().and_then(|name| name.to_str()) else { continue };
-            if dir.ends_with(REMOVED) {
+            if dir.ends_with(DELETE_SUFFIX) {
                 self.job(Job::Remove(path));
             } else if path.is_dir() {
                 match log_name(&path, dir) {
@@ -140,21 +145,21 @@ impl Files {
     }
 
     fn job(&self, job: Job) {
-        self.jobs.send(job).expect("the worker runs as long as it may be asked");
+        self.jobs.send(job).expect("the disk worker should outlive its sender");
     }
 
-    /// Waits until the worker has done all that it was asked for.
-    fn settle(&self) {
+    /// Waits until the worker has finished all queued jobs.
+    fn wait_for_worker(&self) {
         let (done, reached) = channel();
         self.job(Job::Reach(done));
         let _ = reached.recv();
     }
 
     fn mail(&self) -> Mailbox {
-        self.mail.clone().expect("a machine runs on this disk")
+        self.mail.clone().expect("`survived` should have been called")
     }
 
-    /// Where a small file is; none if its log is gone.
+    /// Returns the path of a small file, or `None` if its log has been removed.
     fn path(&self, file: FileKey) -> Option<PathBuf> {
         let of_log = |log: LogId, name| Some(self.logs.get(&log)?.dir.join(name));
         match file {
@@ -169,11 +174,12 @@ impl Files {
         }
     }
 
-    /// The batches that an answer names. None if the disk fails, which the machine is told.
+    /// Reads the batches for a fetch response. On a disk failure, notifies the node and returns
+    /// none.
     pub fn read(&self, range: LogRange) -> Vec<Bytes> {
         let Some(log) = self.logs.get(&range.log) else { return Vec::new() };
         log.read(range).unwrap_or_else(|error| {
-            // A damaged header is no reason to stop all that is read from elsewhere.
+            // A corrupt batch header fails only this read, not the whole node.
             let is_damage = error.kind() == io::ErrorKind::Other;
             warn(at(&log.dir)(error));
             if !is_damage {
@@ -201,10 +207,10 @@ impl Files {
                 return Ok(None);
             }
             Effect::Truncate { log, to } => {
-                // What the worker reads and names must stay until then. A replica rarely takes
-                // something back while it compacts.
+                // The worker's pending jobs need the current files. This wait is rare, because a
+                // replica seldom truncates during a compaction.
                 if self.logs.get(&log).is_some_and(LogFiles::is_in_use) {
-                    self.settle();
+                    self.wait_for_worker();
                 }
                 (log, self.with(log, |files| files.truncate(to)))
             }
@@ -226,7 +232,7 @@ impl Files {
             }
             Effect::Delete { file } => return Ok(self.delete(file)),
             Effect::Load { log, from, max_bytes } => {
-                let most = usize::try_from(max_bytes).expect("32 bits fit");
+                let most = usize::try_from(max_bytes).expect("u32 should fit in usize");
                 let stored = self.logs.get(&log).map_or(Ok(None), |files| files.load(from, most));
                 let mail = self.mail();
                 (log, stored.map(|stored| self.job(Job::Load { log, from, stored, mail })))
@@ -241,15 +247,15 @@ impl Files {
             | Effect::Halt) => return Err(other),
         };
         Ok(done.err().map(|error| {
-            // A smaller batch behind the one that failed may fit, and would leave a hole.
+            // Drop the log: a later, smaller batch might fit and would leave a gap.
             let files = self.logs.remove(&log);
             warn(at(files.as_ref().map_or(&self.root, |files| &files.dir))(error));
             Input::Lost { log }
         }))
     }
 
-    /// Removes a small file at once: what is appended from now on is not covered by a clean
-    /// shutdown. And again, as a value that is still to be written would bring the file back.
+    /// Deletes a small file immediately, because the clean-shutdown marker must not cover later
+    /// appends. Deletes it again on the worker, because a queued save would recreate it.
     fn delete(&self, file: FileKey) -> Option<Input> {
         let path = self.path(file)?;
         match std::fs::remove_file(&path) {
@@ -267,11 +273,11 @@ impl Files {
         log: LogId,
         act: impl FnOnce(&mut LogFiles) -> io::Result<()>,
     ) -> io::Result<()> {
-        // After a failed write the process may still ask for some, until it has heard of that.
+        // After a failed write, the node can send more effects before it handles the failure.
         self.logs.get_mut(&log).map_or(Ok(()), act)
     }
 
-    /// What the worker is to change in a log, which reads as if it were done.
+    /// Queues a change for the worker. Reads see the result immediately.
     fn change(
         &mut self,
         log: LogId,
@@ -287,7 +293,7 @@ impl Files {
     fn create(&mut self, log: LogId, name: Arc<LogName>) -> io::Result<()> {
         self.remove(log)?;
         let dir = self.root.join(directory_name(&name));
-        // A topic was made anew, and the log of the old one is still to be removed.
+        // The topic was recreated, and the old log has not been removed yet.
         let old = self.logs.iter().find(|(_, files)| files.dir == dir).map(|(old, _)| *old);
         if let Some(old) = old {
             self.remove(old)?;
@@ -306,13 +312,13 @@ impl Files {
 
     fn remove(&mut self, log: LogId) -> io::Result<()> {
         let Some(files) = self.logs.remove(&log) else { return Ok(()) };
-        files.place.leave();
+        files.place.invalidate();
         let name = directory_name(&files.name);
         let id = match &*files.name {
             LogName::Partition { id, .. } => id.topic.to_string(),
             LogName::Metadata => log.0.to_string(),
         };
-        let gone = self.root.join(format!("{name}.{id}{REMOVED}"));
+        let gone = self.root.join(format!("{name}.{id}{DELETE_SUFFIX}"));
         std::fs::rename(&files.dir, &gone)?;
         self.job(Job::Remove(gone));
         Ok(())
@@ -320,14 +326,14 @@ impl Files {
 }
 
 impl Drop for Files {
-    /// What was asked for is done before the process ends.
+    /// Finishes all queued jobs.
     fn drop(&mut self) {
-        self.settle();
+        self.wait_for_worker();
     }
 }
 
-/// The files that belong to no log.
-const OWN: [FileKey; 5] = [
+/// The files that do not belong to a log.
+const NODE_FILES: [FileKey; 5] = [
     FileKey::MetaProperties,
     FileKey::QuorumState,
     FileKey::Snapshot,
@@ -335,7 +341,7 @@ const OWN: [FileKey; 5] = [
     FileKey::CleanShutdown,
 ];
 
-/// The log that a small file belongs to.
+/// Returns the log that a small file belongs to.
 fn log_of(file: FileKey) -> Option<LogId> {
     match file {
         FileKey::LeaderEpochs(log) | FileKey::Producers(log) | FileKey::LogStart(log) => Some(log),
@@ -347,7 +353,7 @@ fn log_of(file: FileKey) -> Option<LogId> {
     }
 }
 
-/// Kafka's file with the id of a partition's topic.
+/// Kafka's file for the topic ID of a partition.
 const PARTITION: &str = "partition.metadata";
 
 fn directory_name(name: &LogName) -> String {
@@ -357,14 +363,14 @@ fn directory_name(name: &LogName) -> String {
     }
 }
 
-/// Whether a directory was made for a log, and the disk was full or the process died before there
-/// was anything in it. It is used again.
+/// Returns whether a log directory has no data, because a crash or a full disk interrupted its
+/// creation. Such a directory is reused.
 fn is_unfinished(dir: &Path) -> bool {
     let files = std::fs::read_dir(dir);
     files.is_ok_and(|mut files| files.all(|file| file.is_ok_and(|it| it.file_name() == PARTITION)))
 }
 
-/// The log whose directory this is.
+/// Identifies the log in a directory.
 fn log_name(path: &Path, dir: &str) -> Result<LogName, String> {
     if dir == METADATA {
         return Ok(LogName::Metadata);
@@ -375,7 +381,10 @@ fn log_name(path: &Path, dir: &str) -> Result<LogName, String> {
     let topic = topic.and_then(|id| BASE64.decode(id).ok()?.try_into().ok()).map(Uuid::from_bytes);
     let named = dir.rsplit_once('-').and_then(|(name, number)| Some((name, number.parse().ok()?)));
     let (Some(topic), Some((name, partition))) = (topic, named) else {
-        return Err(format!("{}: is no directory of a partition", path.display()));
+        return Err(format!(
+            "{}: not a partition directory; move it out of the data directory",
+            path.display()
+        ));
     };
     Ok(LogName::Partition { topic: name.into(), id: PartitionId { topic, partition } })
 }

@@ -1,4 +1,4 @@
-//! A log in files: a directory with its segments, as Kafka has it.
+//! A log stored as a directory of segments, as in Kafka.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,42 +15,42 @@ use super::change::{Change, LogDir, Rewrite, finish};
 use super::content::{SegmentFile, whole};
 use super::segment::{Segment, remove};
 
-/// Bytes of a log that are flushed unasked.
-const OVERDUE: u64 = 64 << 20;
-/// A compacted segment grows no further.
-const FULL: u64 = 64 << 20;
+/// The number of unflushed bytes that triggers a background flush.
+const MAX_UNFLUSHED: u64 = 64 << 20;
+/// The size at which a compacted segment stops growing.
+const MAX_COMPACTED: u64 = 64 << 20;
 
 pub struct LogFiles {
     pub name: Arc<LogName>,
     pub dir: PathBuf,
-    /// The same for the worker.
+    /// The worker's handle to `dir`.
     pub place: Arc<LogDir>,
-    /// In the order of their offsets; the last is appended to.
+    /// The segments in offset order. The last one is active.
     segments: Vec<Segment>,
-    /// The next batch begins a segment.
+    /// The next batch starts a new segment.
     rolls: bool,
 }
 
-/// What a start finds of a log.
+/// The contents of a log at startup.
 pub struct FoundLog {
     pub headers: Bytes,
     pub chunks: Vec<Bytes>,
 }
 
-/// Batches that are to be read back.
+/// A range of batches for the worker to read.
 pub struct Stored {
     pub file: Arc<SegmentFile>,
     pub from: u64,
     pub to: u64,
-    /// They stay there as long as somebody has this.
+    /// Marks the log as in use, so that the range stays valid.
     _place: Arc<LogDir>,
 }
 
-/// Segments, and their batches that are to be made durable.
+/// Segments with their unflushed batches.
 pub type Dirty = Vec<(Arc<SegmentFile>, Unflushed)>;
 
 impl LogFiles {
-    /// A new log in an empty directory.
+    /// Creates a log in an empty directory.
     pub fn new(name: Arc<LogName>, dir: PathBuf) -> Self {
         let place = Arc::new(LogDir::new(dir.clone()));
         LogFiles { name, dir, place, segments: Vec::new(), rolls: false }
@@ -60,7 +60,7 @@ impl LogFiles {
         let mut log = LogFiles::new(name, dir);
         finish(&log.dir)?;
         let (mut headers, mut chunks) = (BytesMut::new(), Vec::new());
-        // The quorum's log is small, and read whole.
+        // The metadata log is small and is always read in full.
         let mut is_known = *log.name != LogName::Metadata;
         let mut end = Offset::ZERO;
         for base in bases(&log.dir, ".log")? {
@@ -68,7 +68,7 @@ impl LogFiles {
             if is_known {
                 headers.extend_from_slice(&found.essences);
             } else if !found.essences.is_empty() {
-                // Something before it was never known to be durable: all behind that is looked at.
+                // An earlier segment has unindexed batches, so everything after them is validated.
                 let from = base.max(end);
                 let start = segment.find(from, |batch| batch.base_offset >= from)?;
                 let all = segment.read(start, usize::MAX)?;
@@ -84,7 +84,7 @@ impl LogFiles {
         Ok((log, FoundLog { headers: headers.freeze(), chunks }))
     }
 
-    /// The next batch begins a segment.
+    /// The next batch starts a new segment.
     pub fn roll(&mut self) {
         self.rolls = true;
     }
@@ -94,17 +94,17 @@ impl LogFiles {
             self.segments.push(Segment::create(&self.dir, base)?);
         }
         self.rolls = false;
-        self.segments.last_mut().expect("there is one now").append(batch)
+        self.segments.last_mut().expect("the log should have a segment").append(batch)
     }
 
-    /// The segment that holds an offset, or the first.
+    /// Returns the index of the segment that contains an offset, or 0.
     fn holding(&self, offset: Offset) -> usize {
         self.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1)
     }
 
-    /// The stored bytes of some batches.
+    /// Reads the bytes of a range of batches.
     pub fn read(&self, range: LogRange) -> io::Result<Vec<Bytes>> {
-        let mut left = usize::try_from(range.bytes).expect("32 bits fit");
+        let mut left = usize::try_from(range.bytes).expect("u32 should fit in usize");
         let mut chunks = Vec::new();
         for segment in self.segments.iter().skip(self.holding(range.from)) {
             let from = segment.base.max(range.from);
@@ -119,7 +119,7 @@ impl LogFiles {
         Ok(chunks)
     }
 
-    /// Whole batches from the one that holds `from` on, all of one segment; one at least.
+    /// Locates at least one batch, starting with the one that contains `from`, within one segment.
     pub fn load(&self, from: Offset, most: usize) -> io::Result<Option<Stored>> {
         for segment in self.segments.iter().skip(self.holding(from)) {
             let first = segment.base.max(from);
@@ -138,12 +138,12 @@ impl LogFiles {
         Ok(None)
     }
 
-    /// Whether the worker has still to read or to change something here.
+    /// Returns whether the worker has pending reads or changes for this log.
     pub fn is_in_use(&self) -> bool {
         Arc::strong_count(&self.place) > 1
     }
 
-    /// Removes all batches that begin at or above `to`, and what is torn behind them.
+    /// Removes all batches that start at or after `to`, and any torn write after them.
     pub fn truncate(&mut self, to: Offset) -> io::Result<()> {
         while let Some(last) = self.segments.pop_if(|last| last.base >= to) {
             remove(&self.dir, last.base)?;
@@ -153,27 +153,27 @@ impl LogFiles {
         last.truncate(position)
     }
 
-    /// Removes the segments of which every batch ends below `to`.
+    /// Removes the segments whose batches all end before `to`.
     pub fn trim(&mut self, to: Offset) -> Change {
         let behind = self.segments.iter().skip(1).take_while(|next| next.base <= to).count();
-        // Raft does not roll its log, and trims it behind each snapshot.
+        // Raft trims its log after each snapshot but never rolls it, so roll it here.
         self.rolls |= *self.name == LogName::Metadata;
         Change::Trim(self.segments.drain(..behind).map(|segment| segment.base).collect())
     }
 
-    /// Puts others in the place of the batches that begin in `from..to`, which one segment holds.
+    /// Replaces the batches that start in `from..to`, which must be in one segment.
     ///
-    /// They go into a segment of their own or into that of the last call, behind what lies between.
-    /// The old segment begins at `to` then, so that each byte is copied once however long that is.
-    /// The worker copies; what it has not written yet is read as if it had.
+    /// The new batches go into a new segment or into that of the previous call, after any batches
+    /// in between. The old segment then starts at `to`, so each byte is copied only once. The
+    /// worker does the copying, but reads see the result immediately.
     pub fn rewrite(&mut self, from: Offset, to: Offset, batches: &[Bytes]) -> io::Result<Change> {
         let at = self.holding(from);
         let old = &self.segments[at];
         let part = (old.start()?, old.find(from, |batch| batch.base_offset >= from)?);
-        // What is appended to goes on, even with nothing left in it.
+        // The active segment is kept even if it becomes empty.
         let is_over = at + 1 < self.segments.len()
             && old.find(to, |batch| batch.base_offset >= to)? == old.size();
-        let can_grow = |segment: &Segment| segment.is_clean && segment.size() < FULL;
+        let can_grow = |segment: &Segment| segment.is_clean && segment.size() < MAX_COMPACTED;
         let before = at.checked_sub(1).filter(|before| can_grow(&self.segments[*before]));
         let grows = before.map(|before| self.segments[before].size());
         let at = if grows.is_some() {
@@ -200,19 +200,19 @@ impl LogFiles {
         Ok(Change::Rewrite(rewrite))
     }
 
-    /// Whether a start would have much to read, as nobody has asked for a flush for so long.
+    /// Returns whether so much is unflushed that recovery would be slow.
     pub fn is_overdue(&self) -> bool {
-        self.segments.last().is_some_and(|last| last.unflushed.bytes() >= OVERDUE)
+        self.segments.last().is_some_and(|last| last.unflushed.bytes() >= MAX_UNFLUSHED)
     }
 
-    /// Everything that was appended since this was last asked.
+    /// Takes the batches appended since the last call.
     pub fn dirty(&mut self) -> Dirty {
         let dirty = self.segments.iter_mut().filter(|segment| !segment.unflushed.is_empty());
         dirty.map(|segment| (Arc::clone(&segment.file), segment.unflushed.take())).collect()
     }
 }
 
-/// The offsets that files with this ending are named by, in order.
+/// Returns the sorted base offsets of the files with this suffix.
 fn bases(dir: &Path, ending: &str) -> io::Result<Vec<Offset>> {
     let mut bases = Vec::new();
     for entry in std::fs::read_dir(dir)? {

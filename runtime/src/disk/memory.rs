@@ -1,5 +1,4 @@
-//! A disk in memory: it keeps everything over a restart of a node, and nothing over that of the
-//! process.
+//! An in-memory disk. Its data survives a restart of the node, but not of the process.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,12 +17,12 @@ pub struct Memory {
 
 struct Log {
     name: Arc<LogName>,
-    /// By base offset.
+    /// The batches by base offset.
     batches: BTreeMap<Offset, Bytes>,
 }
 
 impl Memory {
-    /// What the next incarnation finds: everything, since a memory loses nothing.
+    /// Returns the state for the next incarnation. Nothing is lost, flushed or not.
     pub fn survived(&self) -> Survived {
         let logs = self.logs.iter().map(|(id, log)| SurvivedLog {
             log: *id,
@@ -35,7 +34,7 @@ impl Memory {
         Survived { files: files.collect(), logs: logs.collect() }
     }
 
-    /// The batches that an answer names.
+    /// Reads the batches for a fetch response.
     pub fn read(&self, range: LogRange) -> Vec<Bytes> {
         let Some(log) = self.logs.get(&range.log) else { return Vec::new() };
         log.batches.range(range.from..range.to).map(|(_, batch)| batch.clone()).collect()
@@ -45,7 +44,7 @@ impl Memory {
         self.logs.get_mut(&id).expect("a log is created before it is used")
     }
 
-    /// Carries out an effect on the disk; others come back.
+    /// Executes a disk effect. Returns any other effect as `Err`.
     pub fn carry_out(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
         match effect {
             Effect::Create { log, name } => {
@@ -94,7 +93,7 @@ impl Memory {
     }
 
     fn load(&mut self, log: LogId, from: Offset, max_bytes: u32) -> Arc<[Bytes]> {
-        let mut left = usize::try_from(max_bytes).expect("32 bits fit");
+        let mut left = usize::try_from(max_bytes).expect("u32 should fit in usize");
         let mut loaded = Vec::new();
         for batch in self.log(log).batches.values().filter(|batch| ends(batch) > from) {
             if !loaded.is_empty() && batch.len() > left {
@@ -108,9 +107,9 @@ impl Memory {
 }
 
 fn base(batch: &Bytes) -> Offset {
-    BatchHeader::parse(batch).expect("the core appends good batches").base_offset
+    BatchHeader::parse(batch).expect("the core should append valid batches").base_offset
 }
 
 fn ends(batch: &Bytes) -> Offset {
-    BatchHeader::parse(batch).expect("the core appends good batches").last_offset().next()
+    BatchHeader::parse(batch).expect("the core should append valid batches").last_offset().next()
 }

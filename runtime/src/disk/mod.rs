@@ -1,4 +1,4 @@
-//! What a process keeps over a restart: in memory, or in files.
+//! The storage of a node, in memory or in files.
 
 mod batches;
 mod change;
@@ -23,11 +23,11 @@ pub use worker::save;
 
 use crate::mailbox::Mailbox;
 
-/// How long a port or a directory that is in use is waited for: the processes of a cluster that
-/// was killed end a moment after it, and later if their disk is busy.
+/// How long to wait for a port or directory that is in use. The processes of a killed cluster exit
+/// shortly after it, or later if the disk is busy.
 pub const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Where a process keeps its logs and small files.
+/// Stores the logs and small files of a node.
 pub enum Disk {
     Memory(Memory),
     Files(Box<Files>),
@@ -40,10 +40,10 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// What the next incarnation finds. It is told in `mail` what was done since it asked.
+    /// Returns the state for a new incarnation. Completions of later effects are sent to `mail`.
     ///
     /// # Errors
-    /// A file cannot be read: which, and why.
+    /// Returns an error with the path if a file cannot be read.
     pub fn survived(&mut self, mail: &Mailbox) -> Result<Survived, String> {
         match self {
             Disk::Memory(memory) => Ok(memory.survived()),
@@ -51,7 +51,7 @@ impl Disk {
         }
     }
 
-    /// The batches that an answer names.
+    /// Reads the batches for a fetch response.
     pub fn read(&self, range: LogRange) -> Vec<Bytes> {
         match self {
             Disk::Memory(memory) => memory.read(range),
@@ -59,8 +59,8 @@ impl Disk {
         }
     }
 
-    /// Carries out an effect on the disk, and says what it leads to if that is known at once;
-    /// others come back.
+    /// Executes a disk effect, and returns its result if that is available immediately. Returns any
+    /// other effect as `Err`.
     pub fn carry_out(&mut self, effect: Effect) -> Result<Option<Input>, Effect> {
         match self {
             Disk::Memory(memory) => memory.carry_out(effect),

@@ -1,4 +1,4 @@
-//! One segment of a log: Kafka's batches one after the other, in `BASE.log`.
+//! One segment of a log: consecutive Kafka record batches in `BASE.log`.
 
 use std::fs::File;
 use std::io;
@@ -10,60 +10,60 @@ use bytes::{Bytes, BytesMut};
 use seedlog::ids::Offset;
 use seedlog::record::{BatchHeader, HEADER_BYTES, batches};
 
-use super::batches::{KnownBatches, Unflushed, headers, since, wide};
+use super::batches::{BatchIndex, Unflushed, headers, since, wide};
 use super::content::{SegmentFile, Source, length};
 
-/// A position is remembered every so many bytes. From there on headers are read.
-const INDEXED: u64 = 16 << 10;
-/// Read at once when headers are looked at.
+/// The distance in bytes between entries of the in-memory offset index.
+const INDEX_INTERVAL: u64 = 16 << 10;
+/// The read size for scanning batch headers.
 const BLOCK: usize = 32 << 10;
 
-/// Of the files of a segment.
-const ENDINGS: [&str; 2] = ["batches", "log"];
-/// Of those that a compaction writes, before they are whole.
+/// The file extensions of a segment.
+const EXTENSIONS: [&str; 2] = ["batches", "log"];
+/// The file extensions of a compacted segment that is still being written.
 pub const CLEANED: [&str; 2] = ["batches.cleaned", "log.cleaned"];
 
-/// `00000000000000000042.log`
+/// Returns a file name such as `00000000000000000042.log`.
 pub fn file_name(base: Offset, ending: &str) -> String {
     format!("{:020}.{ending}", base.0)
 }
 
 pub struct Segment {
-    /// By which its files are named. Batches below may be at its begin, and do not count.
+    /// The offset in the file names. The file may start with lower batches, which are ignored.
     pub base: Offset,
     pub file: Arc<SegmentFile>,
-    /// Where the next batch goes.
+    /// The position of the next batch.
     size: u64,
     /// The offset after its last record.
     end: Offset,
     index: Vec<(Offset, u64)>,
     pub unflushed: Unflushed,
-    /// A compaction has written it.
+    /// Whether compaction wrote this segment.
     pub is_clean: bool,
 }
 
-/// What a start finds in a segment.
+/// The contents of a segment at startup.
 pub struct Found {
-    /// What a log has to know of its durable batches.
+    /// The summaries of the durable batches.
     pub essences: Bytes,
-    /// All bytes behind these.
+    /// All bytes after those batches.
     pub rest: Bytes,
 }
 
 impl Segment {
-    /// A new segment. Whatever has its name is left over.
+    /// Creates an empty segment, overwriting any stale files with its name.
     pub fn create(dir: &Path, base: Offset) -> io::Result<Segment> {
-        for ending in ENDINGS {
+        for ending in EXTENSIONS {
             File::create(dir.join(file_name(base, ending)))?;
         }
         Ok(Segment::open(dir, base, base)?.0)
     }
 
-    /// A new segment for what a compaction leaves of others.
+    /// Creates a segment for the output of a compaction.
     pub fn clean(dir: &Path, base: Offset) -> io::Result<Segment> {
         let [known, log] = CLEANED.map(|ending| dir.join(file_name(base, ending)));
         let log = File::options().read(true).write(true).create_new(true).open(log)?;
-        let (known, _) = KnownBatches::open(&known, 0)?;
+        let (known, _) = BatchIndex::open(&known, 0)?;
         Ok(Segment { is_clean: true, ..Segment::new(base, SegmentFile::new(dir, log, known)) })
     }
 
@@ -79,17 +79,17 @@ impl Segment {
         }
     }
 
-    /// Opens a segment, of which batches below `from` do not count.
+    /// Opens a segment, ignoring the batches below `from`.
     pub fn open(dir: &Path, base: Offset, from: Offset) -> io::Result<(Segment, Found)> {
         let log = File::options().read(true).write(true).open(dir.join(file_name(base, "log")))?;
         let size = log.metadata()?.len();
-        let (known, covered) = KnownBatches::open(&dir.join(file_name(base, "batches")), size)?;
+        let (known, covered) = BatchIndex::open(&dir.join(file_name(base, "batches")), size)?;
         let mut segment = Segment::new(base, SegmentFile::new(dir, log, known));
         let rest = segment.file.read(covered.upto, size)?;
         headers(&covered.essences).for_each(|header| segment.count(&header));
         let first = base.max(from);
         let mut below = 0;
-        // What is cut or damaged goes when the log is recovered.
+        // Log recovery removes torn or corrupt batches later.
         for (header, batch) in batches(&rest).map_while(Result::ok) {
             segment.unflushed.add(&batch);
             segment.count(&header);
@@ -100,7 +100,7 @@ impl Segment {
     }
 
     fn count(&mut self, header: &BatchHeader) {
-        if self.index.last().is_none_or(|(_, at)| self.size - at >= INDEXED) {
+        if self.index.last().is_none_or(|(_, at)| self.size - at >= INDEX_INTERVAL) {
             self.index.push((header.base_offset, self.size));
         }
         self.size += wide(header.size());
@@ -130,25 +130,25 @@ impl Segment {
         Ok(())
     }
 
-    /// Goes on with what another segment has between two positions, and with new batches behind
-    /// that. The worker writes them.
+    /// Appends a range of another segment, followed by new batches. The worker writes them later.
     pub fn take(&mut self, old: &Segment, (from, to): (u64, u64), batches: &[Bytes]) {
         let begin = self.size;
         self.index.push((old.base, begin));
         let within = old.index.iter().filter(|(_, at)| (from + 1..to).contains(at));
         self.index.extend(within.map(|(base, at)| (*base, begin + at - from)));
         self.size += to - from;
-        self.file.comes(begin, self.size, Source::Old(Arc::clone(&old.file), from));
+        self.file.add_pending(begin, self.size, Source::Old(Arc::clone(&old.file), from));
         let (begin, mut new) = (self.size, BytesMut::new());
         for batch in batches {
-            self.count(&BatchHeader::parse(batch).expect("the core writes good batches"));
+            self.count(&BatchHeader::parse(batch).expect("the core should write valid batches"));
             new.extend_from_slice(batch);
         }
-        self.file.comes(begin, self.size, Source::New(new.freeze()));
+        self.file.add_pending(begin, self.size, Source::New(new.freeze()));
     }
 
-    /// The position of the first batch that `is_it`, or the end. `near` is not behind that batch.
-    pub fn find(&self, near: Offset, is_it: impl Fn(&BatchHeader) -> bool) -> io::Result<u64> {
+    /// Returns the position of the first batch that matches, or the end of the segment. `near` must
+    /// not be after that batch.
+    pub fn find(&self, near: Offset, matches: impl Fn(&BatchHeader) -> bool) -> io::Result<u64> {
         let before = self.index.partition_point(|(base, _)| *base <= near);
         let mut position = self.index.get(before.saturating_sub(1)).map_or(0, |(_, at)| *at);
         let (mut block, mut from) = (Bytes::new(), position);
@@ -160,7 +160,7 @@ impl Segment {
                 continue;
             }
             let header = BatchHeader::parse_torn(&block[within..]).map_err(io::Error::other)?;
-            if is_it(&header) {
+            if matches(&header) {
                 break;
             }
             position += wide(header.size());
@@ -168,17 +168,17 @@ impl Segment {
         Ok(position)
     }
 
-    /// Where its first batch is.
+    /// Returns the position of the first batch.
     pub fn start(&self) -> io::Result<u64> {
         self.find(self.base, |batch| batch.base_offset >= self.base)
     }
 
-    /// At most so many bytes from a position on.
+    /// Reads up to `most` bytes from a position.
     pub fn read(&self, position: u64, most: usize) -> io::Result<Bytes> {
         self.file.read(position, self.size.min(position.saturating_add(wide(most))))
     }
 
-    /// Ends the segment at a position.
+    /// Truncates the segment at a position.
     pub fn truncate(&mut self, position: u64) -> io::Result<()> {
         self.file.known.cut(position)?;
         self.file.log.set_len(position)?;
@@ -186,7 +186,7 @@ impl Segment {
         let known = self.unflushed.upto();
         self.index.retain(|(_, at)| *at < position);
         self.size = position;
-        // It is appended to from now on.
+        // The segment becomes the active one.
         self.is_clean = false;
         for (_, batch) in batches(&self.file.read(known, position)?).map_while(Result::ok) {
             self.unflushed.add(&batch);
@@ -197,10 +197,10 @@ impl Segment {
 
 /// Removes the files of a segment.
 pub fn remove(dir: &Path, base: Offset) -> io::Result<()> {
-    ENDINGS.iter().try_for_each(|ending| std::fs::remove_file(dir.join(file_name(base, ending))))
+    EXTENSIONS.iter().try_for_each(|ending| std::fs::remove_file(dir.join(file_name(base, ending))))
 }
 
-/// Names the files of a segment anew. That of the batches may be missing.
+/// Renames the files of a segment. The index may be missing.
 pub fn rename(dir: &Path, old: Offset, new: Offset) -> io::Result<()> {
     let path = |base, ending| dir.join(file_name(base, ending));
     match std::fs::rename(path(old, "batches"), path(new, "batches")) {

@@ -1,5 +1,5 @@
-//! One contract for both disks: whatever a log does to them, and whenever the process dies, files
-//! give back what memory has.
+//! Model-based tests: after any log operations and crashes, the file disk must return the same data
+//! as the in-memory disk.
 
 #[cfg(target_os = "linux")]
 mod failures;
@@ -28,7 +28,7 @@ use crate::mailbox::{Mail, Mailbox};
 
 const LOG: LogId = LogId(1);
 
-/// A directory that is gone after the test.
+/// A temporary directory that is removed on drop.
 struct Directory(PathBuf);
 
 impl Directory {
@@ -43,20 +43,20 @@ impl Directory {
         self.0.join("orders-0")
     }
 
-    /// The files of the log, and which they are.
+    /// Returns the files of the log with their inode numbers.
     fn files(&self) -> BTreeMap<PathBuf, u64> {
         let files = std::fs::read_dir(self.log()).unwrap().map(|file| file.unwrap().path());
-        // One that is gone now has another name.
+        // Skip files that were renamed in the meantime.
         files.filter_map(|path| Some((path.clone(), path.metadata().ok()?.ino()))).collect()
     }
 
-    /// The newest file of the log with that ending.
+    /// Returns the newest file of the log with this extension.
     fn newest(&self, ending: &str) -> PathBuf {
         let mut files = self.files().into_keys().rev();
         files.find(|path| path.extension().is_some_and(|found| found == ending)).unwrap()
     }
 
-    /// What a process would leave that dies now.
+    /// Copies the state that a crash at this moment would leave.
     fn copy(&self) -> Directory {
         loop {
             let (copy, files) = (Directory::new(), self.files());
@@ -65,7 +65,7 @@ impl Directory {
             let copied = files.keys().all(|path| {
                 std::fs::copy(path, copy.log().join(path.file_name().unwrap())).is_ok()
             });
-            // Nothing was named anew meanwhile, so that a process could have left just this.
+            // The copy is consistent only if no file was renamed while it was made.
             if copied && self.files() == files {
                 return copy;
             }
@@ -107,7 +107,7 @@ fn fails(mail: &Mail) -> bool {
     matches!(mail, Mail::Input(Input::Lost { .. } | Input::LostFile { .. }))
 }
 
-/// What is stored, by offset.
+/// Returns the stored keys and values by offset.
 fn records(chunks: &[Bytes]) -> BTreeMap<Offset, (Option<Bytes>, Option<Bytes>)> {
     let mut found = BTreeMap::new();
     for (_, batch) in chunks.iter().flat_map(batches).map(Result::unwrap) {
@@ -119,7 +119,7 @@ fn records(chunks: &[Bytes]) -> BTreeMap<Offset, (Option<Bytes>, Option<Bytes>)>
     found
 }
 
-/// A log on both disks.
+/// A log that is written to both disks.
 struct Bench {
     files: Option<Files>,
     directory: Directory,
@@ -127,11 +127,11 @@ struct Bench {
     log: Log,
     mail: Mailbox,
     inbox: mpsc::UnboundedReceiver<Mail>,
-    /// What memory has given for each part that files are still to load.
+    /// The in-memory results of the loads that the file disk has not finished.
     loading: VecDeque<Arc<[Bytes]>>,
     producer: ProducerId,
     sequence: i32,
-    /// Only what is committed is compacted or trimmed, and no log is cut below that.
+    /// Only committed records are compacted or trimmed, and truncation never goes below this.
     committed: Offset,
 }
 
@@ -167,16 +167,16 @@ impl Bench {
         for effect in out.drain() {
             let known = self.memory.carry_out(effect.clone()).unwrap_or_default();
             let found = self.files.as_mut().unwrap().carry_out(effect).unwrap_or_default();
-            assert!(found.is_none(), "the disk does not fail: {found:?}");
+            assert!(found.is_none(), "unexpected disk failure: {found:?}");
             if let Some(Input::Loaded { batches, .. }) = known {
                 self.loading.push_back(batches);
             }
         }
     }
 
-    /// Takes what the disk's thread has done.
-    fn hear(&mut self, mail: Mail) {
-        assert!(!fails(&mail), "the disk does not fail");
+    /// Handles a completion from the disk worker.
+    fn handle(&mut self, mail: Mail) {
+        assert!(!fails(&mail), "unexpected disk failure");
         if let Mail::Input(Input::Loaded { from, batches, .. }) = mail {
             let all = self.loading.pop_front().unwrap();
             assert!(all.starts_with(&batches) && !batches.is_empty());
@@ -186,17 +186,17 @@ impl Bench {
         }
     }
 
-    fn hear_all(&mut self) {
+    fn finish_compaction(&mut self) {
         while self.log.is_compacting() {
             let mail = self.inbox.blocking_recv().unwrap();
-            self.hear(mail);
+            self.handle(mail);
         }
     }
 
     fn append(&mut self, keys: &[u8]) {
         let mut batch = Builder::new().producer(self.producer, ProducerEpoch(0), self.sequence);
         for key in keys {
-            // A compaction reads some segments in parts.
+            // Large records make compaction read a segment in several parts.
             let size = if *key < 16 { 250_000 } else { 40 };
             batch.append(Timestamp(900), Some(&[*key % 5]), Some(&vec![*key; size]));
         }
@@ -206,7 +206,7 @@ impl Bench {
         self.carry_out(&mut out);
     }
 
-    /// An offset so many tenths into the log.
+    /// Returns the offset at the given tenth of the log.
     fn offset(&self, tenths: u8) -> Offset {
         let (start, end) = (self.log.start_offset(), self.log.end_offset());
         start + (end - start) * i64::from(tenths) / 10
@@ -214,7 +214,7 @@ impl Bench {
 
     fn act(&mut self, act: &Act) {
         if let Ok(mail) = self.inbox.try_recv() {
-            self.hear(mail);
+            self.handle(mail);
         }
         let mut out = Effects::new();
         match act {
@@ -222,7 +222,7 @@ impl Bench {
             Act::Truncate(tenths) => {
                 let to = self.offset(*tenths).max(self.committed);
                 self.log.truncate(to, &mut out);
-                // What it sent last is gone: another one goes on.
+                // The producer's last batches are gone, so continue with a new producer.
                 (self.producer, self.sequence) = (ProducerId(self.producer.0 + 1), 0);
             }
             Act::Trim(tenths) => {
@@ -234,14 +234,14 @@ impl Bench {
                 self.log.compact(self.committed, &mut out);
             }
             Act::Flush => self.log.flush(&mut out),
-            Act::Wait => return self.hear_all(),
+            Act::Wait => return self.finish_compaction(),
             Act::Crash => return self.crash(),
             Act::Restart => return self.restart(),
         }
         self.carry_out(&mut out);
     }
 
-    /// Whoever dies now leaves a log without a gap, in which everything is that was to be kept.
+    /// Checks that a crash now leaves a log without gaps that has every retained record.
     fn crash(&self) {
         let copy = self.directory.copy();
         let mut files = Files::open(&copy.0).unwrap();
@@ -258,11 +258,11 @@ impl Bench {
         }
     }
 
-    /// The process dies, and a new one finds the same in files as in memory.
+    /// Restarts, and checks that both disks recover the same log.
     fn restart(&mut self) {
         drop(self.files.take());
         while let Ok(mail) = self.inbox.try_recv() {
-            assert!(!fails(&mail), "the disk does not fail");
+            assert!(!fails(&mail), "unexpected disk failure");
         }
         (self.mail, self.inbox) = mpsc::unbounded_channel();
         self.loading.clear();
@@ -277,7 +277,8 @@ impl Bench {
         };
         let (here, there) = (list(&found), list(&known));
         assert!(here.ends_with(&there), "{here:?} {there:?}");
-        // Files go whole: what was deleted may still be there, and tell of its epoch and producers.
+        // Only whole segments are deleted, so trimmed batches can still affect epochs and
+        // producers.
         let starts = self.log.start_offset()..=known.start_offset();
         assert!(starts.contains(&found.start_offset()), "{starts:?} {}", found.start_offset());
         if here == there && found.start_offset() == known.start_offset() {
@@ -289,7 +290,7 @@ impl Bench {
         self.carry_out(&mut out);
     }
 
-    /// Every batch reads as it was written.
+    /// Checks that every batch reads back unchanged.
     fn check(&self) {
         let batches: Vec<_> = self.log.batches().collect();
         for first in [0, batches.len() / 2] {
@@ -316,7 +317,7 @@ enum Act {
     Trim(u8),
     Compact,
     Flush,
-    /// Until a compaction is over.
+    /// Waits for the compaction to finish.
     Wait,
     Crash,
     Restart,
@@ -335,10 +336,10 @@ fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// A process that dies while it writes leaves a part of a batch, and a disk may grow a file before
-/// it has written it.
+/// A crash during a write leaves a partial batch, and a file system may extend a file before it
+/// writes the data.
 #[test]
-fn what_is_cut_at_the_end_is_gone_and_nothing_else() {
+fn recovery_removes_only_the_torn_tail() {
     for garbage in [&[0; 300][..], &[7; 30], b"\0\0\0\0\0\0\0\x63\0\0\0\x70\0\0\0\x01\x02"] {
         let mut bench = Bench::new();
         (0..5).for_each(|key| bench.append(&[key, key]));
@@ -354,10 +355,10 @@ fn what_is_cut_at_the_end_is_gone_and_nothing_else() {
     }
 }
 
-/// Nobody reads again what was flushed: a start knows it from the file beside it. Without that it
-/// looks at everything, and finds the same.
+/// Startup uses the index instead of reading flushed batches. Without the index, it reads
+/// everything and gets the same result.
 #[test]
-fn what_was_flushed_is_known_and_need_not_be() {
+fn the_index_skips_flushed_batches_and_is_optional() {
     let mut bench = Bench::new();
     (0..20).for_each(|key| bench.append(&[key]));
     bench.act(&Act::Flush);
@@ -378,8 +379,8 @@ fn what_was_flushed_is_known_and_need_not_be() {
     assert_eq!(found(&bench), (read, Offset(20)));
 }
 
-/// Something has each name that a compaction gives, so that it stops there. Whoever dies at that
-/// step leaves the same.
+/// Blocks each file name that compaction uses, so that it fails at that step. A crash at that step
+/// leaves the same files.
 #[test]
 fn a_compaction_that_stops_at_any_step_loses_nothing() {
     let compacted = |taken: Option<&str>| {
@@ -396,13 +397,13 @@ fn a_compaction_that_stops_at_any_step_loses_nothing() {
             names.extend(files.map(|path| path.file_name().unwrap().to_str().unwrap().to_owned()));
             stops = fails(&mail);
             if !stops {
-                bench.hear(mail);
+                bench.handle(mail);
             }
         }
         assert_eq!(stops, taken.is_some());
         taken.iter().for_each(|path| std::fs::remove_dir_all(path).unwrap());
         if bench.directory.files().keys().any(|path| path.to_str().unwrap().ends_with("grows")) {
-            // It may have been half written.
+            // Simulate a partial write.
             let grown = bench.directory.log().join("00000000000000000000.log");
             let mut grown = std::fs::File::options().append(true).open(grown).unwrap();
             std::io::Write::write_all(&mut grown, b"torn").unwrap();
@@ -419,13 +420,13 @@ fn a_compaction_that_stops_at_any_step_loses_nothing() {
 
 #[test]
 fn a_compaction_under_way_leaves_the_next_log_of_that_name_alone() {
-    for heard in 1..16 {
+    for handled in 1..16 {
         let mut bench = Bench::new();
         (0..30).for_each(|key| bench.append(&[key % 15]));
         bench.act(&Act::Compact);
-        for _ in 0..heard {
+        for _ in 0..handled {
             let mail = bench.inbox.blocking_recv().unwrap();
-            bench.hear(mail);
+            bench.handle(mail);
         }
         let mut out = Effects::new();
         out.push(Effect::Remove { log: LOG });
@@ -443,11 +444,11 @@ fn a_directory_belongs_to_one_process_and_to_one_format() {
     let directory = Directory::new();
     let files = Files::open(&directory.0).unwrap();
     let error = Files::open(&directory.0).err().unwrap();
-    assert!(error.contains("another process uses it"), "{error}");
+    assert!(error.contains("in use by another process"), "{error}");
     drop(files);
     std::fs::write(directory.0.join("format"), "2\n").unwrap();
     let error = Files::open(&directory.0).err().unwrap();
-    assert!(error.contains("a newer seedlog wrote it"), "{error}");
+    assert!(error.contains("newer seedlog that wrote it"), "{error}");
 }
 
 proptest! {
@@ -479,7 +480,7 @@ fn a_failed_save_holds_trims_back_until_the_next_start() {
         log.append_as_leader(now(), LeaderEpoch(1), &batch.build(), &mut out).unwrap();
     }
     out.drain().for_each(|effect| drop(files.carry_out(effect)));
-    // No file can take the place of a directory.
+    // A file cannot replace a directory, so the save fails.
     let obstacle = directory.0.join("meta.properties");
     for (fails, first) in [(true, Offset(0)), (false, Offset(7))] {
         if fails {
@@ -489,7 +490,7 @@ fn a_failed_save_holds_trims_back_until_the_next_start() {
         files.carry_out(save).unwrap();
         files.carry_out(Effect::Trim { log: LOG, to: Offset(7) }).unwrap();
         if fails {
-            files.survived(&mail).expect_err("the directory is still there");
+            files.survived(&mail).expect_err("the directory should block the read");
             std::fs::remove_dir(&obstacle).unwrap();
         }
         let (log, _) = recover(&files.survived(&mail).unwrap());

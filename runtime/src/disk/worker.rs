@@ -1,4 +1,4 @@
-//! What takes long on a disk, off the machine's thread and in its order.
+//! The disk worker: a thread that runs slow disk operations in the order they were queued.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -23,7 +23,7 @@ pub enum Job {
         dirty: Dirty,
         mail: Mailbox,
     },
-    /// Flushes what nobody waits for.
+    /// Flushes in the background, and reports only failures.
     Settle {
         log: LogId,
         dirty: Dirty,
@@ -44,34 +44,34 @@ pub enum Job {
         change: Change,
         mail: Mailbox,
     },
-    /// Writes a small file whole.
+    /// Replaces a small file atomically.
     Save {
         file: FileKey,
         path: PathBuf,
         value: Bytes,
-        /// Of the log that it belongs to.
+        /// The directory of the file's log, if it has one.
         place: Option<Weak<LogDir>>,
         mail: Mailbox,
     },
     /// Removes a small file.
     Delete(PathBuf),
-    /// Makes a file durable, or the names in a directory.
+    /// Syncs a file or a directory.
     Sync(PathBuf),
     /// Removes a directory.
     Remove(PathBuf),
-    /// Another incarnation begins, which knows nothing of the failures so far.
+    /// Starts a new incarnation, which clears earlier failures.
     Restart,
-    /// Says that everything before is done.
+    /// Replies once all earlier jobs have finished.
     Reach(Sender<()>),
 }
 
-/// Starts the thread; it ends when nobody is left who could send it a job.
+/// Starts the worker thread. It exits when all senders are dropped.
 pub fn start() -> Sender<Job> {
     let (jobs, queue) = channel();
     std::thread::Builder::new()
         .name("disk".into())
         .spawn(move || work(&queue))
-        .expect("the system gives a thread");
+        .expect("spawning a thread should succeed");
     jobs
 }
 
@@ -83,7 +83,7 @@ fn work(queue: &Receiver<Job>) {
                 let input = flushed(log, &dirty).unwrap_or(Input::Flushed { log, upto });
                 let _ = mail.send(Mail::Input(input));
             }
-            // The system tells a failure once: the next flush of that file would succeed.
+            // The kernel reports a sync error only once, so it must not be dropped here.
             Job::Settle { log, dirty, mail } => {
                 flushed(log, &dirty)
                     .into_iter()
@@ -94,19 +94,19 @@ fn work(queue: &Receiver<Job>) {
                 let input = loaded.map(|batches| Input::Loaded { log, from, batches });
                 let _ = mail.send(Mail::Input(input.unwrap_or_else(|lost| lost)));
             }
-            // The file that is lost may have been all that knew the producers of these batches.
+            // The failed save may have held the only other copy of these batches' producer state.
             Job::Change { change: Change::Trim(_), .. } if has_lost_save => {}
             Job::Change { log, dir, place, change, mail } => {
-                if let Err(error) = place.make(&change) {
+                if let Err(error) = place.apply(&change) {
                     let lost = lost(log, &dir, "changed", &error);
                     let _ = mail.send(Mail::Input(lost));
                 }
             }
             Job::Save { file, path, value, place, mail } => {
-                let is_gone = || place.as_ref().is_some_and(LogDir::is_left);
+                let is_gone = || place.as_ref().is_some_and(LogDir::is_invalid);
                 let saved = if is_gone() { Ok(()) } else { save(&path, &value) };
                 let input = match saved {
-                    // Its log was removed, and another one may have that name by now.
+                    // The log was removed, and another log may have its directory name by now.
                     _ if is_gone() => {
                         let _ = std::fs::remove_file(&path);
                         Input::Saved { file }
@@ -124,7 +124,7 @@ fn work(queue: &Receiver<Job>) {
                 let _ = std::fs::remove_file(&path);
                 let _ = path.parent().map(sync);
             }
-            // What is named there is flushed with its own bytes, or made again.
+            // Errors are ignored: the data is synced by a later flush, or the file is recreated.
             Job::Sync(path) => drop(sync(&path)),
             Job::Remove(path) => {
                 if let Err(error) = std::fs::remove_dir_all(&path) {
@@ -137,7 +137,7 @@ fn work(queue: &Receiver<Job>) {
     }
 }
 
-/// What the machine has to know if a log cannot be flushed.
+/// Flushes segments. Returns the input that reports a failure, if there is one.
 fn flushed(log: LogId, dirty: &Dirty) -> Option<Input> {
     dirty.iter().find_map(|(file, batches)| {
         let flushed = file.log.sync_data().and_then(|()| file.known.flushed(batches));
@@ -150,7 +150,7 @@ fn lost(log: LogId, dir: &Path, done: &str, error: &io::Error) -> Input {
     Input::Lost { log }
 }
 
-/// Gives whole batches.
+/// Reads the complete batches in a range.
 fn load(log: LogId, stored: &Stored) -> Result<Arc<[Bytes]>, Input> {
     let bytes = stored.file.read(stored.from, stored.to);
     let bytes = bytes.map_err(|error| lost(log, &stored.file.dir, "read", &error))?;
@@ -161,7 +161,7 @@ fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Whoever dies meanwhile finds the old file or the new one.
+/// Replaces a file atomically. After a crash, it has either the old or the new contents.
 pub fn save(path: &Path, value: &[u8]) -> io::Result<()> {
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;

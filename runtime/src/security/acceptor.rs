@@ -1,4 +1,4 @@
-//! Lets people in at a listener, once they have said who they are, if they have to.
+//! Accepts connections on a listener and authenticates them if the listener requires it.
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use super::frames::Frames;
 use super::limits::{ConnectionPermit, Limits};
 use super::listeners::{Listener, client_auth};
 use super::mapping::Mapping;
-use super::sasl::{Login, Refused, Rules};
+use super::sasl::{Login, Rejection, Rules};
 use super::stream::{self, Reader, Writer};
 use super::subject::subject;
 use super::tls::{self, explain, is_gone};
@@ -23,32 +23,32 @@ use crate::log::warn;
 use crate::mailbox::Handle;
 use crate::settings::Settings;
 
-/// How long somebody may take to say who he is.
+/// How long a client may take to authenticate.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(30);
-/// Refusals that are told, and within which time: who knocks all day must not fill a disk.
-const TOLD: u32 = 20;
+/// The maximum number of warnings per minute, so that a persistent client cannot fill the disk.
+const MAX_WARNINGS: u32 = 20;
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// The way in at one listener.
+/// The TLS and SASL configuration and the limits of one listener.
 pub struct Acceptor {
     pub server: ServerContext,
     name: Arc<str>,
     tls: Option<TlsAcceptor>,
-    /// The names of those who show a certificate.
+    /// Maps certificate subjects to principal names.
     names: Mapping,
     sasl: Option<Arc<Rules>>,
     pub limits: Arc<Limits>,
-    /// Whether the nodes of the cluster come here, and others elsewhere: they find room always.
-    pub of_nodes: bool,
-    told: Mutex<(Instant, u32)>,
+    /// Whether this listener is only for other nodes, and so exempt from `max.connections`.
+    pub inter_node: bool,
+    warnings: Mutex<(Instant, u32)>,
 }
 
-/// Somebody who was let in.
+/// A connection that has passed authentication.
 pub struct AuthenticatedConnection {
     pub frames: Frames,
     pub write: Writer,
     pub who: Arc<Peer>,
-    /// With a password, which he may have to say again.
+    /// The SASL state, which is kept for re-authentication.
     pub login: Option<Login>,
 }
 
@@ -58,7 +58,7 @@ impl Acceptor {
         listener: &Listener,
         role: Role,
         limits: &Arc<Limits>,
-        of_nodes: bool,
+        inter_node: bool,
     ) -> Result<Acceptor, String> {
         let scope = settings.of(&listener.name);
         let clients = client_auth(settings, listener);
@@ -74,12 +74,12 @@ impl Acceptor {
             tls: encrypted.then(|| tls::acceptor(&scope, clients)).transpose()?,
             sasl: passwords.then(|| Rules::read(&scope, role).map(Arc::new)).transpose()?,
             limits: Arc::clone(limits),
-            of_nodes,
-            told: Mutex::new((Instant::now(), 0)),
+            inter_node,
+            warnings: Mutex::new((Instant::now(), 0)),
         })
     }
 
-    /// Lets somebody in, or says why not.
+    /// Authenticates a new connection. On failure, logs the reason and returns `None`.
     pub async fn accept(
         &self,
         stream: TcpStream,
@@ -93,35 +93,39 @@ impl Acceptor {
             return Some(self.authenticated(frames, write, Principal::anonymous(), from, None));
         }
         let timeout = AUTHENTICATION_TIMEOUT.min(self.limits.idle);
-        let why = match tokio::time::timeout(timeout, self.prove(stream, from, node)).await {
+        let why = match tokio::time::timeout(timeout, self.authenticate(stream, from, node)).await {
             Ok(Ok(authenticated)) => return Some(authenticated),
             Ok(Err(why)) => why?,
-            Err(_) => format!("it has not said who it is within {} ms", timeout.as_millis()),
+            Err(_) => format!("authentication timed out after {} ms", timeout.as_millis()),
         };
         self.warn(from, &why);
         None
     }
 
-    /// Says why somebody is turned away, or was sent off.
+    /// Logs why a connection was rejected or closed, subject to a rate limit.
     pub fn warn(&self, from: IpAddr, why: &str) {
-        let mut told = self.told.lock().expect("no panic while held");
-        if told.0.elapsed() > MINUTE {
-            *told = (Instant::now(), 0);
+        let mut warnings = self.warnings.lock().expect("the lock should not be poisoned");
+        if warnings.0.elapsed() > MINUTE {
+            *warnings = (Instant::now(), 0);
         }
-        told.1 = told.1.saturating_add(1);
+        warnings.1 = warnings.1.saturating_add(1);
         let name = &self.name;
-        match told.1 {
-            ..=TOLD => warn(format_args!("{from} at listener {name}: {why}")),
-            count if count == TOLD + 1 => {
-                warn(format_args!("listener {name}: it turns away more, untold for a minute"));
+        match warnings.1 {
+            ..=MAX_WARNINGS => {
+                warn(format_args!("connection from {from} to listener {name}: {why}"))
+            }
+            count if count == MAX_WARNINGS + 1 => {
+                warn(format_args!(
+                    "listener {name}: suppressing further warnings for up to a minute"
+                ));
             }
             _ => {}
         }
     }
 
-    /// The TLS handshake, and then the password. An error without words is somebody who has gone
-    /// before he said anything, as those do who look whether a port is open.
-    async fn prove(
+    /// Performs the TLS handshake and then SASL. `Err(None)` means that the client disconnected
+    /// without sending anything, as a port check does.
+    async fn authenticate(
         &self,
         stream: TcpStream,
         from: IpAddr,
@@ -135,8 +139,9 @@ impl Acceptor {
                 let stream = stream.map_err(|error| (!is_gone(&error)).then(|| explain(&error)))?;
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
                 if let Some(subject) = certificate.and_then(|certificate| subject(certificate)) {
-                    let none =
-                        || Some(format!("no rule of ssl.principal.mapping.rules fits {subject}"));
+                    let none = || {
+                        Some(format!("no rule in ssl.principal.mapping.rules matches {subject}"))
+                    };
                     principal = Principal::user(self.names.name(&subject).ok_or_else(none)?);
                 }
                 stream::tls(stream)
@@ -161,13 +166,13 @@ impl Acceptor {
         let mut frames = Frames::new(read, self.limits.login);
         let gone = |error: std::io::Error| Some(error.to_string());
         loop {
-            let Some(frame) = frames.next().await else { return Err(frames.wrong()) };
+            let Some(frame) = frames.next().await else { return Err(frames.error()) };
             match login.take(frame, node).await {
-                Ok(answer) => {
-                    write.write_all(&answer).await.map_err(gone)?;
+                Ok(response) => {
+                    write.write_all(&response).await.map_err(gone)?;
                     write.flush().await.map_err(gone)?;
                 }
-                Err(refused) => return Err(Some(self.refuse(refused, &mut write).await)),
+                Err(rejection) => return Err(Some(self.reject(rejection, &mut write).await)),
             }
             if let Some(principal) = login.principal() {
                 return Ok(self.authenticated(frames, write, principal, from, Some(login)));
@@ -175,18 +180,18 @@ impl Acceptor {
         }
     }
 
-    /// Tells somebody that he is not let in, and gives the reason. KIP-306: who guesses passwords
-    /// shall have to wait for that.
-    async fn refuse(&self, Refused { answer, why }: Refused, write: &mut Writer) -> String {
+    /// Sends the error response and returns the reason. The delay slows down password guessing
+    /// (KIP-306).
+    async fn reject(&self, Rejection { response, why }: Rejection, write: &mut Writer) -> String {
         tokio::time::sleep(self.limits.delay).await;
-        // He may have gone.
-        let _ = write.write_all(&answer.unwrap_or_default()).await;
+        // The client may have disconnected.
+        let _ = write.write_all(&response.unwrap_or_default()).await;
         let _ = write.shutdown().await;
         why
     }
 
-    /// Answers somebody who says again who he is (KIP-368).
-    pub async fn renew(
+    /// Handles one step of re-authentication (KIP-368).
+    pub async fn reauthenticate(
         &self,
         login: &mut Login,
         frame: Bytes,
@@ -194,8 +199,8 @@ impl Acceptor {
         write: &mut Writer,
     ) -> Result<Incoming, String> {
         match login.take(frame, node).await {
-            Ok(answer) => Ok(Incoming::with_response(answer)),
-            Err(refused) => Err(self.refuse(refused, write).await),
+            Ok(response) => Ok(Incoming::with_response(response)),
+            Err(rejection) => Err(self.reject(rejection, write).await),
         }
     }
 

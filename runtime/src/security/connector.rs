@@ -1,4 +1,4 @@
-//! How this process comes to others: to the nodes of its cluster, or as a client.
+//! TLS and SASL for outbound connections, of both nodes and clients.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::frames::{Frames, MAX_FRAME};
 use super::listeners::{Listener, Protocol, of_controllers, protocol};
-use super::scram::{Attempt, same};
+use super::scram::{ClientExchange, constant_time_eq};
 use super::stream::{self, Writer};
 use super::tls;
 use crate::credentials::Mechanism;
@@ -28,7 +28,7 @@ pub const CLIENT_ID: &str = "seedlog";
 /// The error that ends an outbound connection.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Kafka's settings of a client that say how it comes to its brokers.
+/// The Kafka client settings that configure TLS and SASL.
 pub const CLIENT_SECURITY_SETTINGS: [&str; 15] = [
     "security.protocol",
     "sasl.mechanism",
@@ -47,14 +47,14 @@ pub const CLIENT_SECURITY_SETTINGS: [&str; 15] = [
     "ssl.enabled.protocols",
 ];
 
-/// A way to others. The default is plain, and says no name.
+/// Opens outbound connections. The default uses neither TLS nor SASL.
 #[derive(Clone, Default)]
 pub struct Connector {
     tls: Option<TlsConnector>,
     login: Option<Identity>,
 }
 
-/// Who this process says that it is.
+/// The SASL credentials of this process.
 #[derive(Clone)]
 struct Identity {
     mechanism: Mechanism,
@@ -63,7 +63,7 @@ struct Identity {
 }
 
 impl Connector {
-    /// That of a client, by its own settings.
+    /// Builds a connector from client settings.
     pub fn of_client(settings: &Settings) -> Result<Connector, String> {
         let given = settings.get("security.protocol");
         let protocol =
@@ -71,27 +71,29 @@ impl Connector {
         Connector::read(settings.of(""), protocol, "sasl.mechanism")
     }
 
-    /// By what a listener speaks; `mechanism` is the setting that says how to log in there.
+    /// Builds a connector for a protocol. `mechanism` names the setting for the SASL mechanism.
     fn read(settings: Scope<'_>, protocol: Protocol, mechanism: &str) -> Result<Connector, String> {
         let tls = protocol.is_encrypted().then(|| tls::connector(&settings)).transpose()?;
         if !protocol.has_passwords() {
             return Ok(Connector { tls, login: None });
         }
         let protocol = protocol.name();
-        let missing = || format!("{protocol} needs a password: say {mechanism}=PLAIN too");
+        let missing = || {
+            format!("{protocol} requires a SASL mechanism; set {mechanism}, for example to PLAIN")
+        };
         let mechanism = settings.get(mechanism).ok_or_else(missing)?.parse(Mechanism::read)?;
         let jaas = settings.jaas(mechanism)?.unwrap_or_default();
         let (name, module) = (settings.jaas_name(mechanism), mechanism.module());
         let missing = || {
             let own = format!("{module} required username=\"..\" password=\"..\";");
-            format!("{protocol} needs a user and a password: say {name}={own}")
+            format!("{protocol} requires a user name and password; set {name}={own}")
         };
         let (user, password) = jaas.own().ok_or_else(missing)?;
         let (user, password) = (user.to_owned(), password.to_owned());
         Ok(Connector { tls, login: Some(Identity { mechanism, user, password }) })
     }
 
-    /// Connects, and logs in if that is asked for. Also gives the time to do that again.
+    /// Connects and authenticates. Also returns when to re-authenticate, if that is required.
     pub async fn open(&self, to: &Endpoint) -> Result<(Frames, Writer, Option<Instant>), Failure> {
         let stream = TcpStream::connect((&*to.host, to.port)).await?;
         stream.set_nodelay(true)?;
@@ -108,8 +110,8 @@ impl Connector {
         Ok((frames, write, again))
     }
 
-    /// Says who this is, if that is asked for, on a connection on which no answer is awaited. Gives
-    /// the time to do it again (KIP-368): well before the proof has expired.
+    /// Authenticates with SASL, if configured. No request may be in flight. Returns when to
+    /// re-authenticate, at 85% of the session lifetime (KIP-368).
     pub async fn log_in(
         &self,
         frames: &mut Frames,
@@ -122,48 +124,59 @@ impl Connector {
     }
 }
 
-/// Sends a request, and gives the answer.
-async fn ask(frames: &mut Frames, write: &mut Writer, request: &[u8]) -> Result<Bytes, Failure> {
+/// Sends a request and returns the response.
+async fn exchange(
+    frames: &mut Frames,
+    write: &mut Writer,
+    request: &[u8],
+) -> Result<Bytes, Failure> {
     write.write_all(request).await?;
     write.flush().await?;
-    let hung_up = "it hangs up on a login: does it want one, and TLS with it (security.protocol)?";
-    frames.next().await.ok_or_else(|| hung_up.into())
+    let closed = "the server closed the connection during SASL authentication; check that \
+         security.protocol matches its listener";
+    frames.next().await.ok_or_else(|| closed.into())
 }
 
 impl Identity {
-    /// Gives the milliseconds for which the proof holds; none if it has no end.
+    /// Authenticates, and returns the session lifetime in milliseconds, or 0 if it is unlimited.
     async fn log_in(&self, frames: &mut Frames, write: &mut Writer) -> Result<u64, Failure> {
         let name = self.mechanism.name();
-        let answer = ask(frames, write, &encode_handshake_request(CLIENT_ID, name)?).await?;
-        if let Some(others) = decode_handshake_response(answer)? {
+        let response = exchange(frames, write, &encode_handshake_request(CLIENT_ID, name)?).await?;
+        if let Some(others) = decode_handshake_response(response)? {
             let others = others.join(", ");
-            return Err(format!("it does not take {name}, but {others} (sasl.mechanism)").into());
+            return Err(format!(
+                "the server does not support {name}; set sasl.mechanism to one of {others}"
+            )
+            .into());
         }
         let Identity { user, password, .. } = self;
         let Mechanism::Scram(mechanism) = self.mechanism else {
             let token = format!("\0{user}\0{password}");
-            let told = decode_authenticate_response(
-                ask(frames, write, &encode_authenticate_request(CLIENT_ID, token.as_bytes())?)
+            let reply = decode_authenticate_response(
+                exchange(frames, write, &encode_authenticate_request(CLIENT_ID, token.as_bytes())?)
                     .await?,
             )??;
-            return Ok(told.1);
+            return Ok(reply.1);
         };
-        let (attempt, first) = Attempt::new(mechanism, user, password);
-        let (told, _) = decode_authenticate_response(
-            ask(frames, write, &encode_authenticate_request(CLIENT_ID, first.as_bytes())?).await?,
+        let (attempt, first) = ClientExchange::new(mechanism, user, password);
+        let (reply, _) = decode_authenticate_response(
+            exchange(frames, write, &encode_authenticate_request(CLIENT_ID, first.as_bytes())?)
+                .await?,
         )??;
-        let (last, expected) = attempt.prove(&told).ok_or("its challenge is none of SCRAM's")?;
+        let (last, expected) =
+            attempt.prove(&reply).ok_or("the server sent an invalid SCRAM challenge")?;
         let own = decode_authenticate_response(
-            ask(frames, write, &encode_authenticate_request(CLIENT_ID, last.as_bytes())?).await?,
+            exchange(frames, write, &encode_authenticate_request(CLIENT_ID, last.as_bytes())?)
+                .await?,
         )??;
         let (own, lifetime) = own;
-        // Who does not know the password is not the server.
-        let is_right = same(&own, expected.as_bytes());
-        if is_right { Ok(lifetime) } else { Err("it does not know the password itself".into()) }
+        // SCRAM also authenticates the server.
+        let is_right = constant_time_eq(&own, expected.as_bytes());
+        if is_right { Ok(lifetime) } else { Err("the server's SCRAM signature is invalid".into()) }
     }
 }
 
-/// The ways of one process: nodes may ask their controllers by another than their brokers.
+/// The connectors of one process. A node can use different ones for brokers and controllers.
 #[derive(Default)]
 pub struct Connectors {
     to_brokers: Connector,
@@ -175,7 +188,7 @@ impl Connectors {
         Connectors { to_brokers: connector, to_controllers: None }
     }
 
-    /// Those of a node: to brokers by the listener that these have for each other, if it is one.
+    /// Builds the connectors of a node. On a broker, `brokers` is the inter-broker listener.
     pub fn of_node(
         settings: &Settings,
         brokers: Option<&Listener>,

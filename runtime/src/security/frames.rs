@@ -9,19 +9,19 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::limits::Limits;
 use super::stream::Reader;
 
-/// Kafka's `socket.request.max.bytes`, and for answers.
+/// The default of Kafka's `socket.request.max.bytes`. It also limits responses.
 pub const MAX_FRAME: usize = 100 << 20;
 const READ_AHEAD: usize = 256 << 10;
 
-/// Reads length-prefixed frames; may be dropped between any two bytes.
+/// Reads length-prefixed frames. Reading is cancel safe.
 pub struct Frames {
     stream: Reader,
     buffer: BytesMut,
-    /// Bytes of a frame.
+    /// The maximum size of a frame.
     pub limit: usize,
-    /// If memory for requests has a limit.
+    /// Set if `queued.max.request.bytes` limits the memory for requests.
     pub limits: Option<Arc<Limits>>,
-    /// That of the newest frame, which it needs until it is answered.
+    /// The memory reserved for the latest frame. It is held until the response is sent.
     pub memory: Option<OwnedSemaphorePermit>,
 }
 
@@ -30,7 +30,7 @@ impl Frames {
         Frames { stream, buffer: BytesMut::new(), limit, limits: None, memory: None }
     }
 
-    /// The next frame without its length; none at the end or if it is garbage.
+    /// Returns the next frame without its length prefix, or `None` on end of stream or an error.
     pub async fn next(&mut self) -> Option<Bytes> {
         loop {
             if let Some(length) = self.buffer.first_chunk() {
@@ -45,7 +45,7 @@ impl Frames {
                     self.buffer.advance(4);
                     return Some(self.buffer.split_to(length).freeze());
                 }
-                // A promise of bytes is not yet bytes.
+                // Do not allocate the announced length before the bytes arrive.
                 self.buffer.reserve((4 + length - self.buffer.len()).min(READ_AHEAD));
             }
             if self.stream.read_buf(&mut self.buffer).await.ok()? == 0 {
@@ -54,17 +54,18 @@ impl Frames {
         }
     }
 
-    /// Why there is no next frame, if that is not the end.
-    pub fn wrong(&self) -> Option<String> {
+    /// Returns why `next` failed, or `None` if the stream simply ended.
+    pub fn error(&self) -> Option<String> {
         let length = i32::from_be_bytes(*self.buffer.first_chunk()?);
         if self.buffer.starts_with(&TLS) {
-            return Some("it speaks TLS, and this listener does not".to_owned());
+            return Some("the client uses TLS, but this listener does not".to_owned());
         }
         let fits = usize::try_from(length).is_ok_and(|length| length <= self.limit);
         let most = self.limit;
-        (!fits).then(|| format!("it sends {length} bytes as one request, and {most} are allowed"))
+        (!fits)
+            .then(|| format!("the request size of {length} bytes is outside the limit of {most}"))
     }
 }
 
-/// How a TLS handshake begins.
+/// The first bytes of a TLS handshake.
 const TLS: [u8; 2] = [0x16, 3];

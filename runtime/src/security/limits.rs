@@ -1,4 +1,4 @@
-//! How many may come, how much they may ask at a time, and how long they may be silent.
+//! Limits on connections, request sizes, request memory and idle time.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,37 +10,37 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::settings::{Scope, Settings};
 
-/// What memory for requests is counted in.
+/// The number of bytes per permit of request memory.
 const UNIT: usize = 1_024;
-/// For a limit that is none.
+/// Stands for an unlimited duration.
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
-/// Takes as many files, and so connections, as the system allows: what a process begins with is
-/// often 1,024.
-pub fn open_files() {
+/// Raises the limit on open files, and so on connections, to the hard limit. The default is often
+/// 1,024.
+pub fn raise_open_file_limit() {
     if let Ok((_, most)) = getrlimit(Resource::RLIMIT_NOFILE) {
-        // It goes on with what it has.
+        // On failure, keep the current limit.
         let _ = setrlimit(Resource::RLIMIT_NOFILE, most, most);
     }
 }
 
-/// The limits of one node, for all of its listeners together.
+/// The limits of one node, shared by all its listeners.
 pub struct Limits {
-    /// Places that are free.
-    places: Arc<Semaphore>,
-    of_an_address: u32,
-    /// For addresses that have a limit of their own.
-    others: BTreeMap<IpAddr, u32>,
-    guests: Mutex<BTreeMap<IpAddr, u32>>,
-    /// Memory for requests, and how much that is.
+    /// The available connection slots (`max.connections`).
+    slots: Arc<Semaphore>,
+    per_address: u32,
+    /// The limits from `max.connections.per.ip.overrides`.
+    overrides: BTreeMap<IpAddr, u32>,
+    connections: Mutex<BTreeMap<IpAddr, u32>>,
+    /// The available request memory, and its total in permits.
     pub(super) memory: Option<(Arc<Semaphore>, u32)>,
-    /// Bytes of a request.
+    /// The maximum size of a request.
     pub request: usize,
-    /// Bytes of a request before it is known who asks.
+    /// The maximum size of a request before authentication.
     pub login: usize,
-    /// How long a connection may be silent.
+    /// How long a connection may be idle.
     pub idle: Duration,
-    /// How long somebody waits who was not let in.
+    /// The delay before the response to a failed authentication.
     pub delay: Duration,
 }
 
@@ -55,10 +55,10 @@ impl Limits {
         });
         let idle: i64 = all.number("connections.max.idle.ms", 600_000)?;
         Ok(Limits {
-            places: Arc::new(Semaphore::new(all.number("max.connections", most)?.min(most))),
-            of_an_address: all.number("max.connections.per.ip", u32::MAX)?,
-            others: overrides(all)?,
-            guests: Mutex::default(),
+            slots: Arc::new(Semaphore::new(all.number("max.connections", most)?.min(most))),
+            per_address: all.number("max.connections.per.ip", u32::MAX)?,
+            overrides: overrides(all)?,
+            connections: Mutex::default(),
             memory,
             request: all.number("socket.request.max.bytes", 100 << 20)?,
             login: all.number("sasl.server.max.receive.size", 512 << 10)?,
@@ -67,39 +67,39 @@ impl Limits {
         })
     }
 
-    /// Waits until there is room for one more.
+    /// Waits for a free connection slot.
     pub async fn free(&self) -> OwnedSemaphorePermit {
-        let places = Arc::clone(&self.places);
-        places.acquire_owned().await.expect("nobody closes it")
+        let slots = Arc::clone(&self.slots);
+        slots.acquire_owned().await.expect("the semaphore is never closed")
     }
 
-    /// Lets one in from an address, unless there are too many of it already.
+    /// Admits a connection. Returns `None` if its address has reached its limit.
     pub fn admit(
         self: &Arc<Self>,
         from: IpAddr,
         free: Option<OwnedSemaphorePermit>,
     ) -> Option<ConnectionPermit> {
-        let most = self.others.get(&from).copied().unwrap_or(self.of_an_address);
-        let mut guests = self.guests.lock().expect("no panic while held");
-        let there = guests.entry(from).or_default();
-        if *there >= most {
+        let most = self.overrides.get(&from).copied().unwrap_or(self.per_address);
+        let mut connections = self.connections.lock().expect("the lock should not be poisoned");
+        let count = connections.entry(from).or_default();
+        if *count >= most {
             return None;
         }
-        *there += 1;
+        *count += 1;
         Some(ConnectionPermit { limits: Arc::clone(self), from, _free: free })
     }
 
-    /// Waits until there is memory for a request of that size, if that has a limit.
+    /// Reserves memory for a request, waiting if needed. Returns `None` if memory is unlimited.
     pub async fn memory(&self, size: usize) -> Option<OwnedSemaphorePermit> {
         let (memory, all) = self.memory.as_ref()?;
-        // One that is larger than all of it takes all.
+        // A request that exceeds the total reserves all of it.
         let units = u32::try_from(size.div_ceil(UNIT)).unwrap_or(u32::MAX).min(*all);
         let memory = Arc::clone(memory).acquire_many_owned(units);
-        Some(memory.await.expect("nobody closes it"))
+        Some(memory.await.expect("the semaphore is never closed"))
     }
 }
 
-/// Addresses with a limit of their own: `127.0.0.1:100,10.0.0.7:5`.
+/// Parses per-address limits such as `127.0.0.1:100,10.0.0.7:5`.
 fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
     let Some(given) = settings.get("max.connections.per.ip.overrides") else {
         return Ok(BTreeMap::new());
@@ -115,7 +115,7 @@ fn overrides(settings: Scope<'_>) -> Result<BTreeMap<IpAddr, u32>, String> {
     })
 }
 
-/// Somebody's place, which is free again when this is dropped.
+/// A connection slot, which is released on drop.
 pub struct ConnectionPermit {
     limits: Arc<Limits>,
     pub from: IpAddr,
@@ -124,11 +124,12 @@ pub struct ConnectionPermit {
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut guests = self.limits.guests.lock().expect("no panic while held");
-        if let Some(there) = guests.get_mut(&self.from) {
-            *there -= 1;
-            if *there == 0 {
-                guests.remove(&self.from);
+        let mut connections =
+            self.limits.connections.lock().expect("the lock should not be poisoned");
+        if let Some(count) = connections.get_mut(&self.from) {
+            *count -= 1;
+            if *count == 0 {
+                connections.remove(&self.from);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Where a node listens, and what is spoken there, as Kafka's settings say it.
+//! Reads a node's listeners and their security protocols from Kafka's settings.
 
 use std::net::{IpAddr, ToSocketAddrs};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::tls::ClientAuth;
 use crate::address::endpoint;
 use crate::settings::Settings;
 
-/// What is spoken on a connection, below Kafka's requests.
+/// The security protocol of a listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
     Plaintext,
@@ -47,13 +47,13 @@ impl Protocol {
     }
 }
 
-/// One of the places where a node listens.
+/// A named address on which a node listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub name: Arc<str>,
     pub protocol: Protocol,
     pub at: Endpoint,
-    /// Where others find it.
+    /// The advertised address.
     pub found: Endpoint,
 }
 
@@ -63,12 +63,12 @@ const PROTOCOLS: &str = "listener.security.protocol.map";
 const CONTROLLERS: &str = "controller.listener.names";
 const BROKERS: &str = "inter.broker.listener.name";
 
-/// The items of a list.
+/// Splits a comma-separated list.
 fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
-/// What a listener speaks. Without a word about it, that is its name.
+/// Returns the security protocol of a listener. If it is not mapped, the listener's name decides.
 pub fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
     let by_name = Protocol::read(name).unwrap_or(Protocol::Plaintext);
     let Some(given) = settings.get(PROTOCOLS) else { return Ok(by_name) };
@@ -79,14 +79,14 @@ pub fn protocol(settings: &Settings, name: &str) -> Result<Protocol, String> {
     given.parse(|list| items(list).find_map(of_this).unwrap_or(Ok(by_name)))
 }
 
-/// The listener by which controllers are found.
+/// Returns the name of the controller listener.
 pub fn of_controllers(settings: &Settings) -> String {
     let named = settings.get(CONTROLLERS);
     let first = named.and_then(|given| items(&given.value).next());
     first.unwrap_or("CONTROLLER").to_owned()
 }
 
-/// Those listeners of a list that are of this role, with their addresses.
+/// Returns the names and addresses in a listener setting that belong to this role.
 fn addresses(settings: &Settings, name: &str, role: Role) -> Result<Vec<(String, String)>, String> {
     let controllers = settings.get(CONTROLLERS).map(|given| &*given.value).unwrap_or_default();
     let is_own =
@@ -101,7 +101,7 @@ fn addresses(settings: &Settings, name: &str, role: Role) -> Result<Vec<(String,
         let own: Vec<_> = all.into_iter().filter(|(name, _)| is_own(name)).collect();
         for (at, (name, _)) in own.iter().enumerate() {
             if own[..at].iter().any(|(other, _)| other == name) {
-                return Err(format!("{name} is there twice"));
+                return Err(format!("listener {name} is listed twice"));
             }
         }
         Ok(own)
@@ -114,22 +114,23 @@ fn address(
     (name, at): &(String, String),
 ) -> Result<Endpoint, String> {
     let read = if at.starts_with(':') {
-        Err(format!("{name}://{at}: say the host, such as 127.0.0.1"))
+        Err(format!("{name}://{at}: the host is missing; add one, such as 127.0.0.1"))
     } else {
         endpoint(at)
     };
-    // What a node listens at by default is right.
+    // The default address is always valid, so the error comes from the setting.
     read.map_err(|why| settings.get(setting).map_or_else(|| why.clone(), |given| given.wrong(&why)))
 }
 
-/// What arguments say in place of the settings.
+/// The command-line options that override listener settings.
 #[derive(Default)]
 pub struct Arguments {
     pub listen: Option<Endpoint>,
     pub advertise: Option<Endpoint>,
 }
 
-/// Where a node listens, and where others find it; at `default`, if nobody says so.
+/// Returns a node's listeners with their advertised addresses. Uses `default` if none is
+/// configured.
 pub fn read(
     settings: &Settings,
     role: Role,
@@ -140,9 +141,11 @@ pub fn read(
     let mut found = addresses(settings, ADVERTISED, role)?;
     let Arguments { listen, advertise } = arguments;
     if own.len() > 1 && (listen.is_some() || advertise.is_some()) {
-        let why =
-            format!("--listen and --advertise speak of one listener, and not of {}", own.len());
-        return Err(format!("{why}: say it in {LISTENERS} and {ADVERTISED}"));
+        let why = format!(
+            "--listen and --advertise require a single listener, but there are {}",
+            own.len()
+        );
+        return Err(format!("{why}; set {LISTENERS} and {ADVERTISED} instead"));
     }
     if own.is_empty() {
         let name = match role {
@@ -151,13 +154,13 @@ pub fn read(
         };
         own.push((name, default.to_string()));
     }
-    // Of one listener it is clear which is meant.
+    // With a single listener, the names do not have to match.
     if let ([(name, _)], [(other, _)]) = (&own[..], &mut found[..]) {
         other.clone_from(name);
     }
     let unknown = found.iter().find(|(name, _)| !own.iter().any(|(own, _)| own == name));
     if let Some((name, _)) = unknown {
-        return Err(format!("{ADVERTISED} has {name}, and {LISTENERS} has not"));
+        return Err(format!("{ADVERTISED} contains {name}, which is not in {LISTENERS}"));
     }
     let listener = |item: &(String, String)| {
         let at = listen.clone().map_or_else(|| address(settings, LISTENERS, item), Ok)?;
@@ -168,7 +171,7 @@ pub fn read(
         {
             let host = &at.host;
             return Err(format!(
-                "nobody finds {host}: say --advertise HOST:PORT too ({ADVERTISED})"
+                "clients cannot connect to {host}; pass --advertise HOST:PORT, or set {ADVERTISED}"
             ));
         }
         let found = found.unwrap_or_else(|| at.clone());
@@ -178,7 +181,7 @@ pub fn read(
     own.iter().map(listener).collect()
 }
 
-/// What the one listener that each broker of `seedlog up` has is called, and what is spoken there.
+/// Returns the name and protocol of the single listener that each broker of `seedlog up` has.
 pub fn of_up(settings: &Settings) -> Result<(String, Protocol), String> {
     let first = addresses(settings, LISTENERS, Role::Broker)?.into_iter().next();
     let name = first.map_or_else(|| "PLAINTEXT".to_owned(), |(name, _)| name);
@@ -186,33 +189,34 @@ pub fn of_up(settings: &Settings) -> Result<(String, Protocol), String> {
     Ok((name, protocol))
 }
 
-/// Which of a broker's listeners the other brokers use.
+/// Returns the index of the inter-broker listener.
 pub fn of_brokers(settings: &Settings, all: &[Listener]) -> Result<usize, String> {
     let by_name = |name: &str| all.iter().position(|listener| &*listener.name == name);
     if let Some(given) = settings.get(BROKERS) {
-        let missing = || given.wrong(format!("{}: {LISTENERS} has none of that name", given.value));
+        let missing =
+            || given.wrong(format!("{} is not a listener name in {LISTENERS}", given.value));
         return by_name(given.value.trim()).ok_or_else(missing);
     }
     let protocol = settings.get("security.inter.broker.protocol");
     let protocol = protocol.map_or("PLAINTEXT", |given| given.value.trim());
     let only = (all.len() == 1).then_some(0);
-    let missing = || format!("say {BROKERS}=NAME: which listener the brokers use among themselves");
+    let missing = || format!("there are several listeners; set {BROKERS}=NAME to choose one");
     by_name(protocol).or(only).ok_or_else(missing)
 }
 
-/// Whether only this machine reaches an address.
+/// Returns whether an address is reachable only from this machine.
 pub fn is_loopback(at: &Endpoint) -> bool {
     let host = at.host.trim_matches(['[', ']']);
     if let Ok(address) = host.parse::<IpAddr>() {
         return address.is_loopback();
     }
-    // A name that nobody knows cannot be listened on, and that is said there.
+    // A name that does not resolve is reported later, when binding fails.
     let found = (host, at.port).to_socket_addrs();
     found.map_or(true, |mut all| all.all(|address| address.ip().is_loopback()))
 }
 
-/// Whether somebody's certificate is asked for. Beside a password it is only if the listener itself
-/// says so (KIP-684).
+/// Returns whether a listener requests client certificates. For SASL_SSL, only the
+/// listener-specific setting counts (KIP-684).
 pub fn client_auth(settings: &Settings, listener: &Listener) -> ClientAuth {
     let scope = settings.of(&listener.name);
     let given = match listener.protocol {
@@ -227,19 +231,18 @@ pub fn client_auth(settings: &Settings, listener: &Listener) -> ClientAuth {
     }
 }
 
-/// Refuses a listener that lets in everybody from everywhere.
+/// Rejects a listener on a non-loopback address that does not authenticate clients.
 pub fn check_open(settings: &Settings, listener: &Listener) -> Result<(), String> {
-    let asks_who = listener.protocol.has_passwords()
+    let authenticates = listener.protocol.has_passwords()
         || client_auth(settings, listener) == ClientAuth::Required;
-    if asks_who || is_loopback(&listener.at) {
+    if authenticates || is_loopback(&listener.at) {
         return Ok(());
     }
     let Listener { name, at, .. } = listener;
     Err(format!(
-        "whoever reaches {at} could read, change and delete everything: listener {name} asks \
-         nobody who he is. Either\n  \
-         ask for a password, with --set listeners=SASL_SSL://{at} (docs/server.md, \"TLS and \
-         passwords\"), or\n  \
-         say --allow-anyone, if only people whom you trust reach that address"
+        "listener {name} on {at} does not authenticate clients, so anyone who can reach it could \
+         read, change and delete all data. Either:\n  enable authentication with --set \
+         listeners=SASL_SSL://{at} (see docs/how-to/run-the-server.md), or\n  pass \
+         --allow-unauthenticated if the network is trusted"
     ))
 }

@@ -1,23 +1,24 @@
-//! Users' names from the subjects of their certificates, by `ssl.principal.mapping.rules`:
-//! `DEFAULT`, which is the subject itself, or `RULE:PATTERN/REPLACEMENT/` with an `L` or a `U`
-//! behind it for small or capital letters. The first rule that fits counts.
+//! Maps certificate subjects to principal names with `ssl.principal.mapping.rules`.
+//!
+//! A rule is `DEFAULT`, which keeps the subject, or `RULE:PATTERN/REPLACEMENT/`, optionally
+//! followed by `L` or `U` for lower or upper case. The first matching rule applies.
 
 use regex_lite::{Captures, Regex};
 
-/// One rule, and what separates it from the next. A slash in a pattern has a backslash before it.
+/// Matches one rule and its separator. A slash in a pattern is escaped with a backslash.
 const RULE: &str = r"^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Letters {
-    AsTheyAre,
-    Small,
-    Capital,
+enum Case {
+    Unchanged,
+    Lower,
+    Upper,
 }
 
 #[derive(Debug)]
 enum Rule {
     Default,
-    Replace { pattern: Regex, by: String, letters: Letters },
+    Replace { pattern: Regex, by: String, case: Case },
 }
 
 #[derive(Debug)]
@@ -31,12 +32,12 @@ impl Default for Mapping {
 
 impl Mapping {
     pub fn read(text: &str) -> Result<Mapping, String> {
-        let one = Regex::new(RULE).expect("it is a pattern");
+        let one = Regex::new(RULE).expect("the regex should be valid");
         let (mut rules, mut rest) = (Vec::new(), text.trim());
         while !rest.is_empty() {
             let found = one.captures(rest).ok_or_else(|| {
                 format!(
-                    "{rest:?}: expected DEFAULT or RULE:PATTERN/REPLACEMENT/, with commas between"
+                    "{rest:?}: expected DEFAULT or RULE:PATTERN/REPLACEMENT/, separated by commas"
                 )
             })?;
             rules.push(rule(&found)?);
@@ -45,16 +46,16 @@ impl Mapping {
         Ok(Mapping(rules))
     }
 
-    /// The user's name, if a rule fits.
+    /// Returns the principal name, or `None` if no rule matches.
     pub fn name(&self, subject: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
             Rule::Default => Some(subject.to_owned()),
-            Rule::Replace { pattern, by, letters } => {
+            Rule::Replace { pattern, by, case } => {
                 let name = expanded(by, &pattern.captures(subject)?);
-                Some(match letters {
-                    Letters::AsTheyAre => name,
-                    Letters::Small => name.to_lowercase(),
-                    Letters::Capital => name.to_uppercase(),
+                Some(match case {
+                    Case::Unchanged => name,
+                    Case::Lower => name.to_lowercase(),
+                    Case::Upper => name.to_uppercase(),
                 })
             }
         })
@@ -68,16 +69,16 @@ fn rule(found: &Captures<'_>) -> Result<Rule, String> {
     }
     let pattern = Regex::new(&format!("^(?:{})$", part(2)));
     let pattern = pattern.map_err(|error| format!("{:?}: {error}", part(2)))?;
-    let letters = match part(4) {
-        "L" => Letters::Small,
-        "U" => Letters::Capital,
-        _ => Letters::AsTheyAre,
+    let case = match part(4) {
+        "L" => Case::Lower,
+        "U" => Case::Upper,
+        _ => Case::Unchanged,
     };
-    // Nothing but a slash needs a backslash there.
-    Ok(Rule::Replace { pattern, by: part(3).replace("\\/", "/"), letters })
+    // Only slashes are escaped in the replacement.
+    Ok(Rule::Replace { pattern, by: part(3).replace("\\/", "/"), case })
 }
 
-/// Puts the groups of a match in the place of `$1` to `$9`. What is no group stays as it is.
+/// Replaces `$1` to `$9` with the captured groups. A reference to a missing group is kept as is.
 fn expanded(by: &str, groups: &Captures<'_>) -> String {
     let (mut out, mut rest) = (String::new(), by);
     while let Some((before, behind)) = rest.split_once('$') {
@@ -116,12 +117,12 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_rule_is_named() {
-        for (rules, said) in
+    fn errors_quote_the_invalid_rule() {
+        for (rules, expected) in
             [("DEFAULT,RULE:a", "\"RULE:a\": expected DEFAULT or RULE:"), ("RULE:(/a/", "\"(\": ")]
         {
-            let wrong = Mapping::read(rules).expect_err("it is none");
-            assert!(wrong.starts_with(said), "{wrong}");
+            let wrong = Mapping::read(rules).expect_err("the rule is invalid");
+            assert!(wrong.starts_with(expected), "{wrong}");
         }
     }
 }

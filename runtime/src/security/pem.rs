@@ -1,4 +1,4 @@
-//! Keys and certificates as text (PEM), under the names of Kafka's key stores and trust stores.
+//! Loads PEM keys and certificates from Kafka's keystore and truststore settings.
 
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -6,20 +6,20 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::settings::Scope;
 
-/// Where systems keep the authorities that everybody trusts.
+/// The usual locations of the system's CA bundle.
 const SYSTEM: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// What a Java key store begins with; the other kind is PKCS12.
+/// The magic number of a JKS keystore. Other binary stores are PKCS12.
 const JKS: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
 
-/// Text, and where it was found.
+/// PEM text and its source, for error messages.
 struct Store {
     text: Vec<u8>,
     place: String,
 }
 
-/// Reads what a file holds, or what stands in the settings themselves.
+/// Reads PEM text from the `inline` settings, or else from the file that `location` names.
 fn store(
     settings: &Scope<'_>,
     location: &str,
@@ -37,13 +37,13 @@ fn store(
     if !text.windows(11).any(|part| part == b"-----BEGIN ") {
         let is_jks = text.starts_with(&JKS);
         if !is_jks && text.first() != Some(&0x30) {
-            return Err(given.wrong(format!("{path}: there is neither a key nor a certificate")));
+            return Err(given.wrong(format!("{path} contains no PEM key or certificate")));
         }
         let kind = if is_jks { "JKS" } else { "PKCS12" };
         let convert = convert(path, is_jks);
         return Err(given.wrong(format!(
-            "{path} is a {kind} store, and only PEM is read here. Make a PEM file of it, and name \
-             that:\n  {convert}"
+            "{path} is a {kind} store, but only PEM is supported. Convert it, and use the PEM \
+             file instead:\n  {convert}"
         )));
     }
     Ok(Some(Store { text, place: format!("{}: {path}", given.place) }))
@@ -52,19 +52,19 @@ fn store(
 fn certificates(store: &Store) -> Result<Vec<CertificateDer<'static>>, String> {
     let found = CertificateDer::pem_slice_iter(&store.text).collect::<Result<Vec<_>, _>>();
     let found = found.map_err(|error| format!("{}: {error}", store.place))?;
-    let missing = || format!("{}: there is no certificate", store.place);
+    let missing = || format!("{}: no certificate found (BEGIN CERTIFICATE)", store.place);
     if found.is_empty() { Err(missing()) } else { Ok(found) }
 }
 
-/// A key, its certificates, and where they stand.
-pub struct Own {
+/// A private key, its certificate chain, and their source.
+pub struct KeyStore {
     pub key: PrivateKeyDer<'static>,
     pub chain: Vec<CertificateDer<'static>>,
     pub place: String,
 }
 
-/// Who this process is.
-pub fn own(settings: &Scope<'_>) -> Result<Option<Own>, String> {
+/// Loads this process's key and certificates, if configured.
+pub fn own(settings: &Scope<'_>) -> Result<Option<KeyStore>, String> {
     let inline = ["ssl.keystore.key", "ssl.keystore.certificate.chain"];
     let convert = |path: &str, is_jks: bool| {
         let pem = |path: &str| format!("openssl pkcs12 -in {path} -nodes -out {path}.pem");
@@ -80,14 +80,14 @@ pub fn own(settings: &Scope<'_>) -> Result<Option<Own>, String> {
     };
     let key = PrivateKeyDer::from_pem_slice(&store.text).map_err(|_| {
         let encrypted = store.text.windows(9).any(|part| part == b"ENCRYPTED");
-        let cure = "its key is encrypted: take that off with `openssl pkey -in FILE -out KEY`";
-        let why = if encrypted { cure } else { "there is no private key (BEGIN PRIVATE KEY)" };
+        let hint = "the key is encrypted; decrypt it with `openssl pkey -in FILE -out KEY`";
+        let why = if encrypted { hint } else { "no private key found (BEGIN PRIVATE KEY)" };
         format!("{}: {why}", store.place)
     })?;
-    Ok(Some(Own { key, chain: certificates(&store)?, place: store.place }))
+    Ok(Some(KeyStore { key, chain: certificates(&store)?, place: store.place }))
 }
 
-/// Whom this process believes; none if nothing is said.
+/// Loads the trusted certificates, if configured.
 pub fn trusted(settings: &Scope<'_>) -> Result<Option<RootCertStore>, String> {
     let inline = ["ssl.truststore.certificates"];
     let convert = |path: &str, _: bool| format!("keytool -list -rfc -keystore {path} > {path}.pem");
@@ -101,7 +101,7 @@ pub fn trusted(settings: &Scope<'_>) -> Result<Option<RootCertStore>, String> {
     Ok(Some(roots))
 }
 
-/// The authorities that the system trusts.
+/// Loads the system's trusted certificates.
 pub fn system() -> RootCertStore {
     let text = SYSTEM.iter().find_map(|path| std::fs::read(path).ok()).unwrap_or_default();
     let mut roots = RootCertStore::empty();

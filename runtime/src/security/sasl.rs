@@ -1,4 +1,4 @@
-//! How whoever connects proves who he is, by PLAIN or SCRAM, and proves it again (KIP-368).
+//! The server side of SASL PLAIN and SCRAM, including re-authentication (KIP-368).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,17 +11,17 @@ use seedlog_wire::sasl::{
 };
 use seedlog_wire::{Head, Role, ServerContext};
 
-use super::scram::{Asked, First, same};
+use super::scram::{Challenge, ClientFirst, constant_time_eq};
 use crate::credentials::{Jaas, Mechanism};
 use crate::mailbox::Handle;
 use crate::settings::Scope;
 
-/// What a listener asks of those who log in.
+/// The SASL configuration of a listener.
 pub struct Rules {
     mechanisms: Vec<Mechanism>,
-    /// The users of PLAIN. Those of SCRAM are in the cluster's metadata.
+    /// The PLAIN users. SCRAM users are stored in the cluster metadata.
     users: Jaas,
-    /// How long a proof holds.
+    /// The session lifetime (`connections.max.reauth.ms`).
     lifetime: Option<Duration>,
 }
 
@@ -31,14 +31,14 @@ impl Rules {
         let listener = settings.listener;
         let Some(enabled) = settings.get(ENABLED) else {
             return Err(format!(
-                "listener {listener} asks for a password: say {ENABLED}=PLAIN too"
+                "listener {listener} uses SASL; set {ENABLED}, for example to PLAIN"
             ));
         };
         let read = |list: &str| list.split(',').map(Mechanism::read).collect::<Result<_, _>>();
         let mechanisms: Vec<Mechanism> = enabled.parse(read)?;
         let is_scram = |mechanism: &Mechanism| *mechanism != Mechanism::Plain;
         if role == Role::Controller && mechanisms.iter().any(is_scram) {
-            let why = "controllers cannot look up passwords that they keep themselves: say PLAIN";
+            let why = "controller listeners do not support SCRAM; use PLAIN";
             return Err(enabled.wrong(why));
         }
         let mut users = Jaas::default();
@@ -47,8 +47,10 @@ impl Rules {
             if !users.has_users() {
                 let name = settings.jaas_name(Mechanism::Plain);
                 let module = Mechanism::Plain.module();
-                let users = "user_ann=\"her password\"";
-                return Err(format!("PLAIN has no users: say {name}={module} required {users};"));
+                let users = "user_ann=\"password\"";
+                return Err(format!(
+                    "SASL/PLAIN has no users; set {name}={module} required {users};"
+                ));
             }
         }
         let lifetime = settings.millis("connections.max.reauth.ms", 0)?;
@@ -56,66 +58,66 @@ impl Rules {
     }
 }
 
-/// Why somebody is not let in, and what he is told.
-pub struct Refused {
-    pub answer: Option<Bytes>,
+/// A failed authentication: the response to send, if any, and the reason to log.
+pub struct Rejection {
+    pub response: Option<Bytes>,
     pub why: String,
 }
 
-impl<T: std::fmt::Display> From<T> for Refused {
+impl<T: std::fmt::Display> From<T> for Rejection {
     fn from(why: T) -> Self {
-        Refused { answer: None, why: why.to_string() }
+        Rejection { response: None, why: why.to_string() }
     }
 }
 
-/// Where a login stands.
+/// The state of a SASL exchange.
 enum Stage {
-    /// The mechanism is to be chosen.
+    /// Waiting for the client to choose a mechanism.
     Open,
-    /// Its first token is to come; in a request of its own or not.
+    /// Waiting for the first token. If `wrapped`, tokens arrive in SaslAuthenticate requests.
     Chosen { mechanism: Mechanism, wrapped: bool },
-    /// A client was told its salt.
-    Asked { user: String, asked: Box<Asked>, wrapped: bool },
+    /// The SCRAM challenge has been sent.
+    Challenge { user: String, challenge: Box<Challenge>, wrapped: bool },
 }
 
-/// The login of one connection, which may come again.
+/// The SASL state of one connection.
 pub struct Login {
     rules: Arc<Rules>,
     server: ServerContext,
     stage: Stage,
-    /// Who it was, and by what.
-    proved: Option<(Principal, Mechanism)>,
-    /// The end of the proof.
+    /// The authenticated principal and its mechanism.
+    authenticated: Option<(Principal, Mechanism)>,
+    /// When the session expires.
     until: Option<Instant>,
 }
 
 impl Login {
     pub fn new(rules: Arc<Rules>, server: ServerContext) -> Self {
-        Login { rules, server, stage: Stage::Open, proved: None, until: None }
+        Login { rules, server, stage: Stage::Open, authenticated: None, until: None }
     }
 
-    /// Who it is, once that is proved.
+    /// Returns the principal once authentication is complete.
     pub fn principal(&self) -> Option<Principal> {
         let is_over = matches!(self.stage, Stage::Open);
-        self.proved.as_ref().filter(|_| is_over).map(|(principal, _)| principal.clone())
+        self.authenticated.as_ref().filter(|_| is_over).map(|(principal, _)| principal.clone())
     }
 
-    /// Whether a frame is meant for this. All are, once the proof has expired: nothing else is
-    /// taken from whoever does not renew it.
+    /// Returns whether a frame must be passed to `take`. After the session expires, all frames
+    /// must, so that only re-authentication is possible.
     pub fn wants(&self, frame: &[u8]) -> bool {
         let has_expired = || self.until.is_some_and(|until| Instant::now() > until);
         !matches!(self.stage, Stage::Open) || is_step(frame) || has_expired()
     }
 
-    /// Takes a frame, and answers it.
-    pub async fn take(&mut self, frame: Bytes, node: &Handle) -> Result<Bytes, Refused> {
+    /// Handles a frame and returns the response.
+    pub async fn take(&mut self, frame: Bytes, node: &Handle) -> Result<Bytes, Rejection> {
         let (head, token) = match &self.stage {
-            Stage::Chosen { wrapped: false, .. } | Stage::Asked { wrapped: false, .. } => {
+            Stage::Chosen { wrapped: false, .. } | Stage::Challenge { wrapped: false, .. } => {
                 (None, frame)
             }
-            Stage::Open | Stage::Chosen { .. } | Stage::Asked { .. } => {
+            Stage::Open | Stage::Chosen { .. } | Stage::Challenge { .. } => {
                 match decode_step(frame, &self.server)? {
-                    Step::Versions(answer) => return Ok(answer),
+                    Step::Versions(response) => return Ok(response),
                     Step::Mechanism { head, name, wrapped } => {
                         return self.choose(head, &name, wrapped);
                     }
@@ -124,16 +126,17 @@ impl Login {
             }
         };
         let done = match std::mem::replace(&mut self.stage, Stage::Open) {
-            Stage::Open => Err("a token before a mechanism was chosen".into()),
+            Stage::Open => Err("received a SASL token before the handshake".into()),
             Stage::Chosen { mechanism: Mechanism::Plain, .. } => {
                 self.plain(&token).map(|user| (Vec::new(), Some((user, Mechanism::Plain))))
             }
-            Stage::Chosen { mechanism: Mechanism::Scram(mechanism), wrapped } => {
-                self.ask(mechanism, &token, wrapped, node).await.map(|told| (told, None))
-            }
-            Stage::Asked { user, asked, .. } => asked.check(&token).map_or_else(
-                || Err(invalid(asked.mechanism())),
-                |own| Ok((own.into(), Some((user, Mechanism::Scram(asked.mechanism()))))),
+            Stage::Chosen { mechanism: Mechanism::Scram(mechanism), wrapped } => self
+                .send_challenge(mechanism, &token, wrapped, node)
+                .await
+                .map(|reply| (reply, None)),
+            Stage::Challenge { user, challenge, .. } => challenge.check(&token).map_or_else(
+                || Err(invalid(challenge.mechanism())),
+                |own| Ok((own.into(), Some((user, Mechanism::Scram(challenge.mechanism()))))),
             ),
         };
         let done = done.and_then(|(token, user)| Ok((token, self.prove(user)?)));
@@ -143,28 +146,31 @@ impl Login {
             }
             (Ok((token, _)), None) => Ok(encode_raw_token(&token)),
             (Err(why), Some(head)) => {
-                Err(Refused { answer: Some(encode_authenticate_error(head, &why)?), why })
+                Err(Rejection { response: Some(encode_authenticate_error(head, &why)?), why })
             }
-            (Err(why), None) => Err(Refused::from(why)),
+            (Err(why), None) => Err(Rejection::from(why)),
         }
     }
 
-    fn choose(&mut self, head: Head, name: &str, wrapped: bool) -> Result<Bytes, Refused> {
+    fn choose(&mut self, head: Head, name: &str, wrapped: bool) -> Result<Bytes, Rejection> {
         let all = &self.rules.mechanisms;
         let names: Vec<&str> = all.iter().map(|mechanism| mechanism.name()).collect();
         let chosen = all.iter().copied().find(|mechanism| mechanism.name() == name);
-        let before = self.proved.as_ref().map(|(_, mechanism)| *mechanism);
-        let answer = encode_handshake_response(head, chosen.is_some(), &names)?;
+        let before = self.authenticated.as_ref().map(|(_, mechanism)| *mechanism);
+        let response = encode_handshake_response(head, chosen.is_some(), &names)?;
         let Some(mechanism) = chosen.filter(|chosen| before.is_none_or(|other| other == *chosen))
         else {
-            let why = format!("it wants SASL mechanism {name:?}; there is {}", names.join(", "));
-            return Err(Refused { answer: Some(answer), why });
+            let why = format!(
+                "the client requested SASL mechanism {name:?}; enabled: {}",
+                names.join(", ")
+            );
+            return Err(Rejection { response: Some(response), why });
         };
         self.stage = Stage::Chosen { mechanism, wrapped };
-        Ok(answer)
+        Ok(response)
     }
 
-    /// The user of a password that is right (RFC 4616).
+    /// Checks a PLAIN token and returns the user name (RFC 4616).
     fn plain(&self, token: &[u8]) -> Result<String, String> {
         const WRONG: &str = "Authentication failed: Invalid username or password";
         let text = std::str::from_utf8(token).map_err(|_| WRONG)?;
@@ -173,8 +179,8 @@ impl Login {
             return Err("Invalid SASL/PLAIN response: expected 3 tokens".to_owned());
         };
         let known = self.rules.users.password(user);
-        // Somebody whom nobody knows takes as long.
-        let right = same(password.as_bytes(), known.unwrap_or_default().as_bytes());
+        // Compare even for an unknown user, so that the timing is the same.
+        let right = constant_time_eq(password.as_bytes(), known.unwrap_or_default().as_bytes());
         if !right || known.is_none() || user.is_empty() {
             return Err(WRONG.to_owned());
         }
@@ -185,38 +191,40 @@ impl Login {
         Ok(user.to_owned())
     }
 
-    /// Tells a client its salt.
-    async fn ask(
+    /// Handles the first SCRAM message and returns the challenge.
+    async fn send_challenge(
         &mut self,
         mechanism: ScramMechanism,
         token: &[u8],
         wrapped: bool,
         node: &Handle,
     ) -> Result<Vec<u8>, String> {
-        let first = First::read(token).ok_or_else(|| invalid(mechanism))?;
+        let first = ClientFirst::read(token).ok_or_else(|| invalid(mechanism))?;
         let credential = node.credential(&first.user, mechanism).await;
         let credential = credential.ok_or_else(|| invalid(mechanism))?;
-        let (asked, told) = Asked::new(mechanism, credential, &first);
-        self.stage = Stage::Asked { user: first.user, asked: Box::new(asked), wrapped };
-        Ok(told.into())
+        let (challenge, reply) = Challenge::new(mechanism, credential, &first);
+        self.stage = Stage::Challenge { user: first.user, challenge: Box::new(challenge), wrapped };
+        Ok(reply.into())
     }
 
-    /// Notes who it is, if that is proved, and gives the time for which that holds.
+    /// Starts the session if the exchange is complete, and returns its lifetime in milliseconds.
     fn prove(&mut self, user: Option<(String, Mechanism)>) -> Result<i64, String> {
         let Some((user, mechanism)) = user else { return Ok(0) };
         let principal = Principal::user(user);
-        if let Some((before, _)) = self.proved.as_ref().filter(|(before, _)| *before != principal) {
+        if let Some((before, _)) =
+            self.authenticated.as_ref().filter(|(before, _)| *before != principal)
+        {
             let change = format!("from {before}: {principal}");
             return Err(format!("Cannot change principals during re-authentication {change}"));
         }
-        self.proved = Some((principal, mechanism));
+        self.authenticated = Some((principal, mechanism));
         self.until = self.rules.lifetime.map(|lifetime| Instant::now() + lifetime);
         let lifetime = self.rules.lifetime.unwrap_or_default().as_millis();
         Ok(i64::try_from(lifetime).unwrap_or(i64::MAX))
     }
 }
 
-/// As Kafka puts it, which does not tell whether there is such a user.
+/// Returns Kafka's error message, which does not reveal whether the user exists.
 fn invalid(mechanism: ScramMechanism) -> String {
     let cause = "due to invalid credentials with SASL mechanism";
     format!("Authentication failed during authentication {cause} {}", mechanism.name())
@@ -226,7 +234,7 @@ fn invalid(mechanism: ScramMechanism) -> String {
 mod tests {
     use tokio::sync::mpsc;
 
-    use super::super::scram::Attempt;
+    use super::super::scram::ClientExchange;
     use super::super::scram::tests::credential;
     use super::*;
     use crate::mailbox::Mail;
@@ -235,13 +243,13 @@ mod tests {
         encode_handshake_request,
     };
 
-    /// A node that knows the password of `ann`: it is `right`.
+    /// Returns a node on which the user `ann` has the password `right`.
     fn node() -> Handle {
         let (mail, mut inbox) = mpsc::unbounded_channel();
         tokio::spawn(async move {
             while let Some(mail) = inbox.recv().await {
-                let Mail::Credential(user, mechanism, answer) = mail else { continue };
-                let _ = answer.send((user == "ann").then(|| credential(mechanism, "right")));
+                let Mail::Credential(user, mechanism, response) = mail else { continue };
+                let _ = response.send((user == "ann").then(|| credential(mechanism, "right")));
             }
         });
         Handle::new(mail)
@@ -257,36 +265,42 @@ mod tests {
         )
     }
 
-    /// What somebody is told who sends a request: as it is framed, both ways.
-    async fn say(login: &mut Login, node: &Handle, request: Bytes) -> Bytes {
-        let answer = login.take(request.slice(4..), node).await;
-        answer.unwrap_or_else(|refused| refused.answer.expect("he is told")).slice(4..)
+    /// Sends a framed request, and returns the response without its length prefix.
+    async fn exchange(login: &mut Login, node: &Handle, request: Bytes) -> Bytes {
+        let response = login.take(request.slice(4..), node).await;
+        response
+            .unwrap_or_else(|rejection| {
+                rejection.response.expect("a rejection should have a response")
+            })
+            .slice(4..)
     }
 
     async fn token(login: &mut Login, node: &Handle, token: &str) -> Result<Bytes, String> {
-        let request = encode_authenticate_request("client", token.as_bytes()).expect("it is short");
-        let told =
-            decode_authenticate_response(say(login, node, request).await).expect("it is an answer");
-        told.map(|(token, _)| token)
+        let request = encode_authenticate_request("client", token.as_bytes())
+            .expect("the request should fit");
+        let reply = decode_authenticate_response(exchange(login, node, request).await)
+            .expect("the response should decode");
+        reply.map(|(token, _)| token)
     }
 
     async fn prove(login: &mut Login, mechanism: Mechanism, user: &str, password: &str) -> bool {
         let node = node();
-        let asked = encode_handshake_request("client", mechanism.name()).expect("it is short");
-        let others =
-            decode_handshake_response(say(login, &node, asked).await).expect("it is an answer");
+        let challenge =
+            encode_handshake_request("client", mechanism.name()).expect("the request should fit");
+        let others = decode_handshake_response(exchange(login, &node, challenge).await)
+            .expect("the response should decode");
         assert_eq!(others, None);
         let Mechanism::Scram(scram) = mechanism else {
             return token(login, &node, &format!("\0{user}\0{password}")).await.is_ok();
         };
-        let (attempt, first) = Attempt::new(scram, user, password);
-        let Ok(told) = token(login, &node, &first).await else { return false };
-        let (last, expected) = attempt.prove(&told).expect("it is a challenge");
+        let (attempt, first) = ClientExchange::new(scram, user, password);
+        let Ok(reply) = token(login, &node, &first).await else { return false };
+        let (last, expected) = attempt.prove(&reply).expect("the challenge should be valid");
         token(login, &node, &last).await.is_ok_and(|own| own == expected)
     }
 
     #[tokio::test]
-    async fn only_the_right_password_proves_who_it_is() {
+    async fn only_the_right_password_authenticates() {
         for mechanism in Mechanism::ALL {
             for (user, password, is_right) in [
                 ("ann", "right", true),
@@ -303,25 +317,27 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_proves_himself_again_stays_who_he_is() {
+    async fn reauthentication_keeps_the_mechanism() {
         let mut login = login();
         assert!(prove(&mut login, Mechanism::Plain, "ann", "right").await);
         assert!(prove(&mut login, Mechanism::Plain, "ann", "right").await);
-        let other =
-            encode_handshake_request("client", "SCRAM-SHA-256").expect("it is short").slice(4..);
-        assert!(login.take(other, &node()).await.is_err(), "by the same mechanism");
+        let other = encode_handshake_request("client", "SCRAM-SHA-256")
+            .expect("the request should fit")
+            .slice(4..);
+        assert!(login.take(other, &node()).await.is_err(), "the mechanism must not change");
         assert!(!login.wants(&[0, 3]) && login.wants(&[0, 17]));
         login.until = Some(Instant::now());
         std::thread::sleep(Duration::from_millis(1));
-        assert!(login.wants(&[0, 3]), "nothing else is taken");
+        assert!(login.wants(&[0, 3]), "an expired session must intercept all requests");
     }
 
     #[tokio::test]
-    async fn an_unknown_mechanism_is_answered_with_all_that_there_are() {
+    async fn an_unknown_mechanism_gets_the_list_of_enabled_ones() {
         let (mut login, node) = (login(), node());
-        let asked = encode_handshake_request("client", "GSSAPI").expect("it is short");
-        let others =
-            decode_handshake_response(say(&mut login, &node, asked).await).expect("an answer");
+        let challenge =
+            encode_handshake_request("client", "GSSAPI").expect("the request should fit");
+        let others = decode_handshake_response(exchange(&mut login, &node, challenge).await)
+            .expect("the response should decode");
         let all = Mechanism::ALL.map(|mechanism| mechanism.name().to_owned());
         assert_eq!(others, Some(all.into()));
     }

@@ -29,7 +29,7 @@ pub fn tls(stream: impl Into<TlsStream<TcpStream>>) -> (Reader, Writer) {
     (Reader::Tls(read), Writer::Tls(write))
 }
 
-/// Does the same with whichever it is.
+/// Applies an expression to the plain or the TLS variant.
 macro_rules! either {
     ($half:ident, $kind:ident, |$stream:ident| $do:expr) => {
         match $half.get_mut() {

@@ -1,8 +1,8 @@
-//! Whom a certificate is about, written as Java and so Kafka write it (RFC 2253): `CN=ann,O=shop`.
+//! Formats the subject of a certificate as Java and Kafka do (RFC 2253): `CN=ann,O=shop`.
 
 use std::fmt::Write as _;
 
-/// The attributes that have a short name, by the bytes of their object ids.
+/// The attributes that have a short name, by encoded object ID.
 const NAMED: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
     (&[0x55, 4, 7], "L"),
@@ -15,19 +15,19 @@ const NAMED: [(&[u8], &str); 9] = [
     (&[0x09, 0x92, 0x26, 0x89, 0x93, 0xf2, 0x2c, 0x64, 1, 1], "UID"),
 ];
 
-/// Before the version of a certificate, which the oldest ones do not have.
+/// The tag of the version field, which version 1 certificates omit.
 const VERSION: u8 = 0xa0;
 /// UTF8String, PrintableString, TeletexString and IA5String.
 const TEXTS: [u8; 4] = [0x0c, 0x13, 0x14, 0x16];
 
-/// One value of DER: its tag, its content, and all of its bytes.
+/// One DER value: its tag, its content, and its complete encoding.
 struct Item<'a> {
     tag: u8,
     content: &'a [u8],
     whole: &'a [u8],
 }
 
-/// Takes the values of a sequence one by one, and ends where there is none.
+/// Iterates over the values of a DER sequence, and stops at invalid input.
 struct Items<'a>(&'a [u8]);
 
 impl<'a> Iterator for Items<'a> {
@@ -35,7 +35,7 @@ impl<'a> Iterator for Items<'a> {
 
     fn next(&mut self) -> Option<Item<'a>> {
         let (&tag, &first) = (self.0.first()?, self.0.get(1)?);
-        // A long length says first how many bytes it has.
+        // In the long form, the first byte is the number of length bytes.
         let more = usize::from(first.saturating_sub(0x80));
         let digits = self.0.get(2..2 + more).filter(|_| more <= 4)?;
         let long = digits.iter().fold(0, |length, digit| length << 8 | usize::from(*digit));
@@ -46,12 +46,12 @@ impl<'a> Iterator for Items<'a> {
     }
 }
 
-/// The subject of a certificate in DER; none if that is garbage.
+/// Returns the subject of a DER certificate, or `None` if it is malformed.
 pub fn subject(certificate: &[u8]) -> Option<String> {
     let certificate = Items(certificate).next()?.content;
     let mut fields = Items(Items(certificate).next()?.content).peekable();
     fields.next_if(|field| field.tag == VERSION);
-    // Behind serial number, algorithm, issuer and validity.
+    // Skip the serial number, algorithm, issuer and validity.
     let names: Vec<Item<'_>> = Items(fields.nth(4)?.content).collect();
     let names = names.iter().rev().map(|name| {
         let parts = Items(name.content).map(|part| attribute(part.content));
@@ -69,11 +69,14 @@ fn attribute(bytes: &[u8]) -> Option<String> {
         return Some(format!("{name}={}", escaped(text)));
     }
     let mut out = name.map_or_else(|| dotted(id), str::to_owned) + "=#";
-    value.whole.iter().for_each(|byte| write!(out, "{byte:02x}").expect("text grows"));
+    value
+        .whole
+        .iter()
+        .for_each(|byte| write!(out, "{byte:02x}").expect("writing to a String cannot fail"));
     Some(out)
 }
 
-/// An object id as numbers.
+/// Formats an object ID in dotted notation.
 fn dotted(id: &[u8]) -> String {
     let (mut numbers, mut number) = (Vec::new(), 0_u64);
     for byte in id {
@@ -82,7 +85,7 @@ fn dotted(id: &[u8]) -> String {
             numbers.push(std::mem::take(&mut number));
         }
     }
-    // The first holds two.
+    // The first number encodes two components.
     let first = numbers.first().copied().unwrap_or_default();
     let top = (first / 40).min(2);
     let rest = numbers.iter().skip(1).map(|number| format!(".{number}"));
@@ -122,8 +125,8 @@ mod tests {
             let mut params = CertificateParams::default();
             params.distinguished_name = DistinguishedName::new();
             names.into_iter().for_each(|(kind, name)| params.distinguished_name.push(kind, name));
-            let key = KeyPair::generate().expect("there is randomness");
-            let certificate = params.self_signed(&key).expect("it is one");
+            let key = KeyPair::generate().expect("key generation should succeed");
+            let certificate = params.self_signed(&key).expect("the value should be valid");
             assert_eq!(subject(certificate.der()).as_deref(), Some(expected));
         }
     }

@@ -1,4 +1,4 @@
-//! TLS at both ends of a connection.
+//! TLS configuration for servers and clients.
 
 use std::sync::Arc;
 
@@ -19,18 +19,18 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::pem;
 use crate::settings::Scope;
 
-#[expect(deprecated, reason = "it builds in seconds; the other has key exchanges that it lacks")]
+#[expect(deprecated, reason = "ring builds in seconds, although it has fewer key exchanges")]
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
-/// The versions that are spoken.
+/// Returns the enabled TLS versions.
 fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
     let read = |list: &str| {
         let version = |name: &str| match name.trim() {
             "TLSv1.2" => Ok(&TLS12),
             "TLSv1.3" => Ok(&TLS13),
-            other => Err(format!("{other} is not spoken here: say TLSv1.2, TLSv1.3 or both")),
+            other => Err(format!("{other} is not supported; use TLSv1.2, TLSv1.3 or both")),
         };
         list.split(',').map(version).collect()
     };
@@ -40,7 +40,7 @@ fn versions(settings: &Scope<'_>) -> Result<Vec<&'static SupportedProtocolVersio
     }
 }
 
-/// Whether clients have to show a certificate.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuth {
     None,
@@ -48,12 +48,12 @@ pub enum ClientAuth {
     Required,
 }
 
-/// TLS for those who come to a listener.
+/// Builds the TLS acceptor of a listener.
 pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor, String> {
     let listener = settings.listener;
     let own = pem::own(settings)?.ok_or_else(|| {
-        let what = "a PEM file with its key and certificate";
-        format!("listener {listener} speaks TLS: say ssl.keystore.location=FILE, {what}")
+        let what = "a PEM file with the key and certificate";
+        format!("listener {listener} uses TLS; set ssl.keystore.location to {what}")
     })?;
     let config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&versions(settings)?)
@@ -62,9 +62,10 @@ pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor
         config.with_no_client_auth()
     } else {
         let trusted = pem::trusted(settings)?.ok_or_else(|| {
-            let what = "a PEM file of who signs their certificates";
+            let what = "a PEM file with the CA of the clients";
             format!(
-                "listener {listener} knows no clients: say ssl.truststore.location=FILE, {what}"
+                "listener {listener} verifies client certificates; set ssl.truststore.location \
+                 to {what}"
             )
         })?;
         let verifier = WebPkiClientVerifier::builder_with_provider(trusted.into(), provider());
@@ -77,11 +78,11 @@ pub fn acceptor(settings: &Scope<'_>, clients: ClientAuth) -> Result<TlsAcceptor
     Ok(Arc::new(config.map_err(|error| format!("{place}: {error}"))?).into())
 }
 
-/// TLS towards a server.
+/// Builds the TLS connector of a client.
 pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
     let roots = pem::trusted(settings)?.unwrap_or_else(pem::system);
     let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider()).build();
-    let missing = "nobody is trusted here: say ssl.truststore.location=FILE, a PEM file";
+    let missing = "no trusted certificates; set ssl.truststore.location to a PEM file";
     let verifier = verifier.map_err(|error| format!("{missing} ({error})"))?;
     let any_name = settings
         .get("ssl.endpoint.identification.algorithm")
@@ -104,7 +105,7 @@ pub fn connector(settings: &Scope<'_>) -> Result<TlsConnector, String> {
     Ok(Arc::new(config).into())
 }
 
-/// Believes a certificate whatever name it is for, if somebody trusted has signed it.
+/// Verifies the certificate chain, but not the host name.
 #[derive(Debug)]
 struct AnyName(Arc<WebPkiServerVerifier>);
 
@@ -119,7 +120,7 @@ impl ServerCertVerifier for AnyName {
     ) -> Result<ServerCertVerified, Error> {
         use CertificateError::{NotValidForName, NotValidForNameContext};
         let checked = self.0.verify_server_cert(certificate, others, name, ocsp, now);
-        // The name is looked at last, when all else is right.
+        // The name is checked last, so a name error means that everything else is valid.
         let is_name = matches!(
             &checked,
             Err(Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
@@ -150,22 +151,25 @@ impl ServerCertVerifier for AnyName {
     }
 }
 
-/// Whether somebody has left, in place of an answer.
+/// Returns whether the error means that the peer closed the connection.
 pub fn is_gone(error: &std::io::Error) -> bool {
     use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
     matches!(error.kind(), ConnectionReset | UnexpectedEof)
 }
 
-/// What a failed handshake means, and what helps.
+/// Describes a failed handshake and its likely cause.
 pub fn explain(error: &std::io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     match cause {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "nobody who is trusted here has signed its certificate (ssl.truststore.location)".into()
+            "the peer's certificate is not signed by a trusted CA; check ssl.truststore.location"
+                .into()
         }
-        Some(Error::InvalidMessage(_)) => "it does not speak TLS".into(),
+        Some(Error::InvalidMessage(_)) => "the peer is not using TLS".into(),
         Some(error) => error.to_string(),
-        None if is_gone(error) => "it hangs up on a TLS handshake: does it speak TLS?".into(),
+        None if is_gone(error) => {
+            "the peer closed the connection during the TLS handshake; check that it uses TLS".into()
+        }
         None => error.to_string(),
     }
 }

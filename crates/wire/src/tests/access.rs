@@ -1,4 +1,4 @@
-//! Requests about access rules and passwords, and their answers.
+//! Sample requests and responses for ACLs and SCRAM credentials.
 
 use seedlog::access::acl::{
     AclFilter, Operation, Pattern, PatternFilter, PatternType, Permission, ResourceType,
@@ -100,8 +100,8 @@ fn known_users(_version: i16) -> Response {
     let credentials = vec![(Some(ScramMechanism::Sha256), 4096), (None, 1)];
     let (error, message) = (ErrorCode::None, None);
     let users = vec![DescribedUser { user: "ann".into(), error, message: None, credentials }];
-    let answer = DescribeUserScramCredentialsResponse { error, message, users };
-    Response::DescribeUserScramCredentials(answer)
+    let response = DescribeUserScramCredentialsResponse { error, message, users };
+    Response::DescribeUserScramCredentials(response)
 }
 
 fn changed(_version: i16) -> Response {

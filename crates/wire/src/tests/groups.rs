@@ -1,4 +1,4 @@
-//! Groups and their offsets.
+//! Samples and tests for groups and committed offsets.
 
 use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use seedlog::message::commit::*;
@@ -252,7 +252,7 @@ fn heartbeat_848(version: i16) -> Request {
     })
 }
 
-fn heartbeat_848_answered(_version: i16) -> Response {
+fn heartbeat_848_response(_version: i16) -> Response {
     Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
         error: ErrorCode::None,
         message: Some("why".into()),
@@ -320,20 +320,20 @@ pub const RESPONSES: &[Sample<Response>] = &[
     (commit_in_transaction_done, 0),
     (fetched, 1),
     (forgotten, 0),
-    (heartbeat_848_answered, 0),
+    (heartbeat_848_response, 0),
     (described_848, 0),
 ];
 
 #[test]
-fn a_refused_fetch_of_offsets_is_told_where_its_version_has_a_place_for_errors() {
+fn offset_fetch_errors_use_the_field_that_the_version_has() {
     for version in 1..=9 {
-        let Response::OffsetFetch(mut refused) = fetched(version) else { panic!("it is one") };
+        let Response::OffsetFetch(mut refused) = fetched(version) else { panic!("wrong API") };
         let group = &mut refused.groups[0];
         (group.error, group.partitions[0].error) =
             (ErrorCode::NotCoordinator, ErrorCode::NotCoordinator);
         let Response::OffsetFetch(read) = over_the_wire(version, &Response::OffsetFetch(refused))
         else {
-            panic!("it is one")
+            panic!("wrong API")
         };
         let group = &read.groups[0];
         let each: Vec<ErrorCode> = group.partitions.iter().map(|each| each.error).collect();
@@ -346,13 +346,13 @@ fn a_refused_fetch_of_offsets_is_told_where_its_version_has_a_place_for_errors()
 }
 
 #[test]
-fn the_oldest_clients_are_told_of_a_coordinator_that_loads_as_of_one_that_is_away() {
+fn old_versions_map_a_loading_coordinator_to_not_available() {
     let (asked, loading) = (topic(0, 1), ErrorCode::CoordinatorLoadInProgress);
     let partitions = vec![(asked, 1, loading)];
     let response = Response::TxnOffsetCommit(TxnOffsetCommitResponse { partitions });
     for version in 0..=5 {
         let Response::TxnOffsetCommit(read) = over_the_wire(version, &response) else {
-            panic!("it is one")
+            panic!("wrong API")
         };
         let known = if version < 2 { ErrorCode::CoordinatorNotAvailable } else { loading };
         assert_eq!(read.partitions[0].2, known, "{version}");
@@ -360,13 +360,13 @@ fn the_oldest_clients_are_told_of_a_coordinator_that_loads_as_of_one_that_is_awa
 }
 
 #[test]
-fn older_clients_are_told_of_a_group_that_is_gone_as_of_a_generation() {
+fn old_versions_map_an_unknown_group_to_illegal_generation() {
     let (asked, gone) = (topic(0, 1), ErrorCode::GroupIdNotFound);
     let response =
         Response::OffsetCommit(OffsetCommitResponse { partitions: vec![(asked, 1, gone)] });
     for version in 2..=9 {
         let Response::OffsetCommit(read) = over_the_wire(version, &response) else {
-            panic!("it is one")
+            panic!("wrong API")
         };
         let known = if version < 9 { ErrorCode::IllegalGeneration } else { gone };
         assert_eq!(read.partitions[0].2, known, "{version}");
@@ -376,16 +376,19 @@ fn older_clients_are_told_of_a_group_that_is_gone_as_of_a_generation() {
 #[test]
 fn an_unknown_group_is_dead_to_older_clients_and_explained_to_newer_ones() {
     for version in 0..=6 {
-        let Response::DescribeGroups(mut answer) = described(version) else { panic!("it is one") };
-        answer.groups[0].error = ErrorCode::GroupIdNotFound;
-        let head = Head { version, correlation: 9, asks: Asks::default() };
-        let bytes = encode_response(head, &Response::DescribeGroups(answer)).expect("it is one");
+        let Response::DescribeGroups(mut response) = described(version) else {
+            panic!("wrong API")
+        };
+        response.groups[0].error = ErrorCode::GroupIdNotFound;
+        let head = Head { version, correlation: 9, extras: Extras::default() };
+        let bytes = encode_response(head, &Response::DescribeGroups(response)).expect("wrong API");
         let text = b"Group group not found.";
         let explained = bytes.windows(text.len()).any(|part| part == text);
         let mut frame = bytes.slice(4..);
-        let row = table::by_api(seedlog::message::Api::DescribeGroups).expect("it is served");
+        let row = table::by_api(seedlog::message::Api::DescribeGroups)
+            .expect("the API should be supported");
         let Ok(Response::DescribeGroups(read)) = (row.read_response)(&mut frame, version) else {
-            panic!("it reads back")
+            panic!("the response should decode")
         };
         let error = if version < 6 { ErrorCode::None } else { ErrorCode::GroupIdNotFound };
         let group = &read.groups[0];
@@ -398,11 +401,12 @@ fn the_oldest_heartbeat_leaves_the_id_to_the_broker() {
     let id = |version| {
         let Request::ConsumerGroupHeartbeat(mut beat) = heartbeat_848(version) else { panic!() };
         (beat.member, beat.member_epoch) = ("".into(), 0);
-        let versions = speaks(68, version);
+        let versions = supports(68, version);
         let beat = Request::ConsumerGroupHeartbeat(beat);
-        let (frame, _) = encode_request(&versions, 9, "client", &beat).expect("it can be written");
+        let (frame, _) =
+            encode_request(&versions, 9, "client", &beat).expect("the write should succeed");
         let Body::Request(read) = decode_request(frame.slice(4..)).expect("good").body else {
-            panic!("it is for the core")
+            panic!("expected a request for the core")
         };
         let Request::ConsumerGroupHeartbeat(read) = &*read else { panic!("{read:?}") };
         read.member.clone()
@@ -412,10 +416,12 @@ fn the_oldest_heartbeat_leaves_the_id_to_the_broker() {
 }
 
 #[test]
-fn a_refused_heartbeat_says_why() {
-    let Response::ConsumerGroupHeartbeat(mut answer) = heartbeat_848_answered(0) else { panic!() };
-    (answer.error, answer.message) = (ErrorCode::UnsupportedAssignor, None);
-    let told = over_the_wire(0, &Response::ConsumerGroupHeartbeat(answer));
-    let Response::ConsumerGroupHeartbeat(told) = told else { panic!() };
-    assert_eq!(told.message.as_deref(), Some("The assignors are uniform and range."));
+fn a_rejected_heartbeat_has_an_error_message() {
+    let Response::ConsumerGroupHeartbeat(mut response) = heartbeat_848_response(0) else {
+        panic!()
+    };
+    (response.error, response.message) = (ErrorCode::UnsupportedAssignor, None);
+    let read = over_the_wire(0, &Response::ConsumerGroupHeartbeat(response));
+    let Response::ConsumerGroupHeartbeat(read) = read else { panic!() };
+    assert_eq!(read.message.as_deref(), Some("The assignors are uniform and range."));
 }

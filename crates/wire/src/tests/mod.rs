@@ -1,4 +1,4 @@
-//! Every version that is served can be written and read back, and no bytes do harm.
+//! Every supported version must round-trip, and malformed bytes must be harmless.
 
 mod access;
 mod groups;
@@ -19,8 +19,8 @@ use super::*;
 
 const HOST: &str = "/192.0.2.1";
 
-/// Another end that knows one API, up to that version.
-fn speaks(api: i16, version: i16) -> Versions {
+/// Returns the versions of a server that supports one API up to `version`.
+fn supports(api: i16, version: i16) -> Versions {
     Versions { newest: vec![(api, version)], directory: None }
 }
 
@@ -35,21 +35,22 @@ fn decode_as(role: Role, frame: Bytes) -> Result<Incoming> {
     super::decode_request(frame, &ServerContext::new(role), &HOST.into(), member_id)
 }
 
-/// Every API, and who serves it.
+/// Returns every API with the role that supports it.
 fn apis() -> impl Iterator<Item = (Role, &'static Row)> {
     let brokers = BROKER.iter().map(|row| (Role::Broker, row));
     brokers.chain(CONTROLLER.iter().map(|row| (Role::Controller, row)))
 }
 
-/// A message as a version can say it, and the first version that says all of it.
+/// A function that builds a message for a version, and the first version that encodes it
+/// losslessly.
 type Sample<T> = (fn(i16) -> T, i16);
 
 fn topic(version: i16, ids_from: i16) -> TopicRef {
     if version < ids_from { TopicRef::Name("orders".into()) } else { TopicRef::Id(Uuid([7; 4])) }
 }
 
-/// A version of an API, with its request, whether that says all of it, and its frame.
-struct Asked {
+/// A sample request in one version, whether that version is lossless, and the encoded frame.
+struct Encoded {
     listener: Role,
     row: &'static Row,
     version: i16,
@@ -58,14 +59,14 @@ struct Asked {
     frame: Bytes,
 }
 
-impl Asked {
+impl Encoded {
     fn read(&self, frame: Bytes) -> Result<Incoming> {
         decode_as(self.listener, frame)
     }
 }
 
-/// Every version of every API.
-fn requests() -> Vec<Asked> {
+/// Returns a sample for every version of every API.
+fn requests() -> Vec<Encoded> {
     let mut all = Vec::new();
     for (listener, row) in apis() {
         let samples = [
@@ -81,42 +82,42 @@ fn requests() -> Vec<Asked> {
         let (request, whole_from) = sample.unwrap_or_else(|| panic!("{:?}", row.api));
         for version in row.from..=row.to {
             let request = request(version);
-            let versions = speaks(row.key, version);
+            let versions = supports(row.key, version);
             let frame = encode_request(&versions, 9, "client", &request);
             let (frame, _) = frame.unwrap_or_else(|e| panic!("{:?} {version}: {e}", row.api));
             let (whole, frame) = (version >= *whole_from, frame.slice(4..));
-            all.push(Asked { listener, row, version, request, whole, frame });
+            all.push(Encoded { listener, row, version, request, whole, frame });
         }
     }
     all
 }
 
 #[test]
-fn every_served_version_of_a_request_is_walked_to_its_end_and_reads_back() {
-    for asked in requests() {
-        let Asked { row, version, whole, ref request, ref frame, .. } = asked;
+fn every_supported_request_version_validates_and_round_trips() {
+    for encoded in requests() {
+        let Encoded { row, version, whole, ref request, ref frame, .. } = encoded;
         let api = row.api;
         let mut walk = Walk::new(&frame[8..], version, (row.request_header)(version) >= 2);
-        walk.header().and_then(|()| walk.body(row.shape)).expect("all is there");
+        walk.header().and_then(|()| walk.body(row.shape)).expect("the walk should succeed");
         assert!(walk.rest().is_empty(), "{api:?} {version}: {:?} is left", walk.rest());
-        let incoming = asked.read(frame.clone());
+        let incoming = encoded.read(frame.clone());
         let incoming = incoming.unwrap_or_else(|e| panic!("{api:?} {version}: {e}"));
-        let Body::Request(back) = incoming.body else { panic!("{api:?} is for the core") };
+        let Body::Request(back) = incoming.body else { panic!("{api:?} should reach the core") };
         assert!(!whole || *back == *request, "{api:?} {version}: {back:?}");
     }
 }
 
-/// What a client of that version reads of an answer.
+/// Encodes a response in a version, and decodes it again.
 fn over_the_wire(version: i16, response: &Response) -> Response {
-    let row = table::by_api(response.api()).expect("it is served");
+    let row = table::by_api(response.api()).expect("the API should be supported");
     let written =
-        encode_response(Head { version, correlation: 9, asks: Asks::default() }, response);
-    let mut frame = written.expect("it can be written").split_off(4);
-    (row.read_response)(&mut frame, version).expect("it can be read")
+        encode_response(Head { version, correlation: 9, extras: Extras::default() }, response);
+    let mut frame = written.expect("the write should succeed").split_off(4);
+    (row.read_response)(&mut frame, version).expect("the read should succeed")
 }
 
 #[test]
-fn every_served_version_of_an_answer_reads_back() {
+fn every_supported_response_version_round_trips() {
     for (_, row) in apis() {
         let samples = [
             responses::RESPONSES,
@@ -132,7 +133,7 @@ fn every_served_version_of_an_answer_reads_back() {
         for version in row.from..=row.to {
             let what = format!("{:?} {version}", row.api);
             let (response, head) =
-                (response(version), Head { version, correlation: 9, asks: Asks::default() });
+                (response(version), Head { version, correlation: 9, extras: Extras::default() });
             let bytes = encode_response(head, &response);
             let mut frame = bytes.unwrap_or_else(|e| panic!("{what}: {e}")).split_off(4);
             assert_eq!(correlation_id(&frame).expect("a header"), 9);
@@ -144,29 +145,32 @@ fn every_served_version_of_an_answer_reads_back() {
     }
 }
 
-/// Who reads all topics leaves these out.
+/// Consumers that subscribe to all topics exclude these.
 #[test]
 fn topics_that_coordinators_keep_their_state_in_are_marked_as_internal() {
     let (sample, _) = responses::RESPONSES
         .iter()
-        .find(|(answer, _)| matches!(answer(1), Response::Metadata(_)))
-        .expect("there is a sample");
+        .find(|(reply, _)| matches!(reply(1), Response::Metadata(_)))
+        .expect("a sample should exist");
     for version in 1..=12 {
         for (name, is_internal) in [("__consumer_offsets", true), ("orders", false)] {
-            let Response::Metadata(mut metadata) = sample(version) else { panic!("just found") };
+            let Response::Metadata(mut metadata) = sample(version) else {
+                panic!("expected Metadata")
+            };
             metadata.topics[0].name = Some(name.into());
-            let head = Head { version, correlation: 9, asks: Asks::default() };
+            let head = Head { version, correlation: 9, extras: Extras::default() };
             let written = encode_response(head, &Response::Metadata(metadata));
-            let mut frame = written.expect("it can be written").split_off(4);
+            let mut frame = written.expect("the write should succeed").split_off(4);
             let header = wire::MetadataResponse::header_version(version);
             decode::<wire::ResponseHeader>(&mut frame, header).expect("a header");
-            let read: wire::MetadataResponse = decode(&mut frame, version).expect("an answer");
+            let read: wire::MetadataResponse =
+                decode(&mut frame, version).expect("the response should decode");
             assert_eq!(read.topics[0].is_internal, is_internal, "{name} {version}");
         }
     }
 }
 
-/// A request of AlterConfigs for one topic, with these values.
+/// Encodes an AlterConfigs request that sets these values on one topic.
 fn alter_configs(version: i16, values: &[(&str, &str)]) -> Bytes {
     use wire::alter_configs_request::{AlterConfigsResource, AlterableConfig};
     let header = wire::RequestHeader::default().with_request_api_key(33);
@@ -179,19 +183,19 @@ fn alter_configs(version: i16, values: &[(&str, &str)]) -> Bytes {
     let topic = topic.with_resource_name(convert::string("orders"));
     let topic = topic.with_configs(values.iter().map(set).collect());
     let request = wire::AlterConfigsRequest::default().with_resources(vec![topic]);
-    ask(&header, &request).expect("it can be written").slice(4..)
+    request_frame(&header, &request).expect("the write should succeed").slice(4..)
 }
 
 #[test]
-fn alter_configs_sets_what_it_names_and_takes_back_the_rest() {
+fn alter_configs_sets_the_given_values_and_resets_the_rest() {
     use seedlog::message::admin::ConfigChange;
     for version in 0..=2 {
         let frame = alter_configs(version, &[("retention.ms", "5"), ("no.such", "1")]);
         for cut in 0..frame.len() {
             assert!(decode_request(frame.slice(..cut)).is_err(), "{version} cut to {cut} bytes");
         }
-        let Incoming { head, body } = decode_request(frame).expect("it is served");
-        let Body::Request(request) = body else { panic!("it is for the core") };
+        let Incoming { head, body } = decode_request(frame).expect("the API should be supported");
+        let Body::Request(request) = body else { panic!("expected a request for the core") };
         let Request::IncrementalAlterConfigs(request) = &*request else { panic!("{request:?}") };
         let changes = &request.resources[0].1;
         let found = |name: &str| {
@@ -201,38 +205,39 @@ fn alter_configs_sets_what_it_names_and_takes_back_the_rest() {
         assert_eq!(found("retention.ms"), [ConfigChange::Set("5".into())]);
         assert_eq!(found("no.such"), [ConfigChange::Set("1".into())]);
         assert_eq!(found(""), [ConfigChange::DeleteOthers]);
-        // The answer is read as AlterConfigs' own.
-        let (answer, _) = responses::RESPONSES
+        // The response must decode as an AlterConfigs response.
+        let (reply, _) = responses::RESPONSES
             .iter()
-            .find(|(answer, _)| matches!(answer(0), Response::IncrementalAlterConfigs(_)))
-            .expect("there is a sample");
-        let mut bytes = encode_response(head, &answer(0)).expect("it can be written").split_off(4);
-        type Answer = wire::AlterConfigsResponse;
-        let header = Answer::header_version(version);
+            .find(|(reply, _)| matches!(reply(0), Response::IncrementalAlterConfigs(_)))
+            .expect("a sample should exist");
+        let mut bytes =
+            encode_response(head, &reply(0)).expect("the write should succeed").split_off(4);
+        type Reply = wire::AlterConfigsResponse;
+        let header = Reply::header_version(version);
         let read = decode::<wire::ResponseHeader>(&mut bytes, header).expect("a header");
         assert_eq!(read.correlation_id, head.correlation);
-        let Response::IncrementalAlterConfigs(sample) = answer(0) else { panic!("by its API") };
-        let answer: Answer = decode(&mut bytes, version).expect("an answer");
+        let Response::IncrementalAlterConfigs(sample) = reply(0) else { panic!("wrong API") };
+        let reply: Reply = decode(&mut bytes, version).expect("the response should decode");
         assert!(bytes.is_empty());
-        let codes: Vec<i16> = answer.responses.iter().map(|one| one.error_code).collect();
+        let codes: Vec<i16> = reply.responses.iter().map(|one| one.error_code).collect();
         let sent: Vec<i16> = sample.resources.iter().map(|one| one.1.code()).collect();
         assert_eq!(codes, sent);
     }
 }
 
 #[test]
-fn a_request_that_is_cut_anywhere_is_refused() {
-    for asked in requests() {
-        for cut in 0..asked.frame.len() {
-            let read = asked.read(asked.frame.slice(..cut));
-            let (api, version) = (asked.row.api, asked.version);
+fn truncated_requests_are_rejected() {
+    for encoded in requests() {
+        for cut in 0..encoded.frame.len() {
+            let read = encoded.read(encoded.frame.slice(..cut));
+            let (api, version) = (encoded.row.api, encoded.version);
             assert!(read.is_err(), "{api:?} {version} cut to {cut} bytes");
         }
     }
 }
 
 #[test]
-fn no_length_anywhere_reserves_what_is_not_there() {
+fn forged_lengths_do_not_allocate() {
     let lengths: [&[u8]; 5] = [
         &[0x7f, 0xff, 0xff, 0xff],
         &[0xff, 0xff, 0xff, 0xfe],
@@ -240,14 +245,14 @@ fn no_length_anywhere_reserves_what_is_not_there() {
         &[0x80, 0x00],
         &[0xff, 0xff, 0xff, 0xff, 0x0f],
     ];
-    for asked in requests() {
-        let frame = &asked.frame;
+    for encoded in requests() {
+        let frame = &encoded.frame;
         for at in 8..frame.len() {
             for length in lengths {
-                // In place of as many bytes, or of one, as a varint would stand there.
+                // Overwrite the same number of bytes, or one byte as a varint would.
                 for end in [at + length.len().min(frame.len() - at), at + 1] {
                     let hostile = [&frame[..at], length, &frame[end..]].concat();
-                    let _ = asked.read(hostile.into());
+                    let _ = encoded.read(hostile.into());
                 }
             }
         }
@@ -255,64 +260,64 @@ fn no_length_anywhere_reserves_what_is_not_there() {
 }
 
 #[test]
-fn a_request_of_more_items_than_it_may_hold_is_refused() {
+fn a_request_with_too_many_items_is_rejected() {
     let ask = |count: usize| {
         let topics = Some(vec![TopicRef::Name("".into()); count]);
         let ask = MetadataRequest { topics, allow_auto_topic_creation: false };
-        let versions = speaks(3, 9);
+        let versions = supports(3, 9);
         let (frame, _) = encode_request(&versions, 1, "client", &Request::Metadata(ask))?;
         decode_request(frame.slice(4..)).map(|_| ())
     };
-    // Each topic counts.
+    // Each topic counts as one item.
     assert!(ask((1 << 18) - 1).is_ok());
-    let refused = ask((1 << 18) + 1).expect_err("too many");
-    assert_eq!(refused.to_string(), "more items than a request may hold");
+    let error = ask((1 << 18) + 1).expect_err("too many");
+    assert_eq!(error.to_string(), "the request has too many items");
 }
 
-fn answered(request: &'static [u8]) -> Bytes {
-    let Body::Response(answer) = decode_request(request.into()).expect("answered").body else {
-        panic!("the broker is not asked")
+fn codec_response(request: &'static [u8]) -> Bytes {
+    let Body::Response(reply) = decode_request(request.into()).expect("answered").body else {
+        panic!("expected a response from the codec")
     };
-    answer
+    reply
 }
 
 #[test]
-fn api_versions_from_the_future_are_answered_in_the_oldest_form() {
-    let answer = answered(&[0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff]);
-    assert_eq!(answer[4..10], [0, 0, 0, 5, 0, 35], "correlation id, then UNSUPPORTED_VERSION");
+fn an_unknown_api_versions_version_gets_a_version_0_response() {
+    let reply = codec_response(&[0, 18, 0, 99, 0, 0, 0, 5, 0xff, 0xff]);
+    assert_eq!(reply[4..10], [0, 0, 0, 5, 0, 35], "correlation id, then UNSUPPORTED_VERSION");
 }
 
 #[test]
-fn features_are_told_where_no_client_stumbles_over_them() {
+fn features_are_sent_only_from_version_4() {
     let name: &[u8] = b"transaction.version";
-    let told = |version: u8| {
+    let occurrences = |version: u8| {
         let ask = [0, 18, 0, version, 0, 0, 0, 5, 0xff, 0xff, 0, 2, b'k', 2, b'1', 0];
-        let Ok(Incoming { body: Body::Response(answer), .. }) =
+        let Ok(Incoming { body: Body::Response(reply), .. }) =
             decode_request(Bytes::copy_from_slice(&ask))
         else {
-            panic!("the broker is not asked")
+            panic!("expected a response from the codec")
         };
-        answer.windows(name.len()).filter(|part| *part == name).count()
+        reply.windows(name.len()).filter(|part| *part == name).count()
     };
-    assert_eq!([told(3), told(4)], [0, 2], "as supported and as finalized");
+    assert_eq!([occurrences(3), occurrences(4)], [0, 2], "as supported and as finalized");
 }
 
 #[test]
-fn a_client_software_name_that_is_none_is_an_invalid_request() {
-    let good = answered(&[0, 18, 0, 3, 0, 0, 0, 5, 0xff, 0xff, 0, 2, b'k', 2, b'1', 0]);
+fn an_invalid_client_software_name_is_rejected() {
+    let good = codec_response(&[0, 18, 0, 3, 0, 0, 0, 5, 0xff, 0xff, 0, 2, b'k', 2, b'1', 0]);
     assert_eq!(good[4..10], [0, 0, 0, 5, 0, 0]);
-    let bad = answered(&[0, 18, 0, 3, 0, 0, 0, 5, 0xff, 0xff, 0, 2, b'-', 2, b'1', 0]);
+    let bad = codec_response(&[0, 18, 0, 3, 0, 0, 0, 5, 0xff, 0xff, 0, 2, b'-', 2, b'1', 0]);
     assert_eq!(bad[4..], [0, 0, 0, 5, 0, 42, 1, 0, 0, 0, 0, 0], "INVALID_REQUEST and no API");
 }
 
 #[test]
-fn a_client_that_asks_what_it_may_do_is_told_in_the_answer_only() {
-    // Metadata 8 of no topic: may topics be made, what may be done with the cluster, and with each.
-    let asks = |cluster, each| {
+fn authorized_operations_are_included_only_on_request() {
+    // Metadata version 8 without topics. The last bytes request the authorized operations.
+    let extras = |cluster, each| {
         let frame = [0, 3, 0, 8, 0, 0, 0, 5, 0xff, 0xff, 0, 0, 0, 0, 0, cluster, each];
         decode_request(Bytes::copy_from_slice(&frame)).expect("good").head
     };
-    assert_eq!(asks(0, 1).asks, Asks { cluster: false, each: true, ..Asks::default() });
+    assert_eq!(extras(0, 1).extras, Extras { cluster: false, each: true, ..Extras::default() });
     let ends_in = |head| {
         let metadata = MetadataResponse {
             cluster_id: "c".into(),
@@ -320,14 +325,14 @@ fn a_client_that_asks_what_it_may_do_is_told_in_the_answer_only() {
             brokers: Vec::new(),
             topics: Vec::new(),
         };
-        let answer = encode_response(head, &Response::Metadata(metadata)).expect("good");
-        i32::from_be_bytes(*answer.last_chunk().expect("long enough"))
+        let reply = encode_response(head, &Response::Metadata(metadata)).expect("good");
+        i32::from_be_bytes(*reply.last_chunk().expect("long enough"))
     };
-    assert_eq!((ends_in(asks(0, 0)), ends_in(asks(1, 0))), (i32::MIN, 8096));
+    assert_eq!((ends_in(extras(0, 0)), ends_in(extras(1, 0))), (i32::MIN, 8096));
 }
 
 #[test]
-fn what_is_only_advertised_is_refused() {
+fn advertised_but_unsupported_versions_are_rejected() {
     let produce_2 = Bytes::from_static(&[0, 0, 0, 2, 0, 0, 0, 5, 0xff, 0xff]);
     assert!(decode_request(produce_2).is_err());
     assert!(decode_request(Bytes::from_static(&[0, 0])).is_err());
@@ -335,11 +340,11 @@ fn what_is_only_advertised_is_refused() {
 
 proptest! {
     #[test]
-    fn garbage_behind_any_header_is_refused_or_read(
+    fn garbage_after_any_header_does_not_panic(
         api in 0..BROKER.len() + CONTROLLER.len(), version in 0..20_i16,
         bytes in proptest::collection::vec(any::<u8>(), 0..200),
     ) {
-        let (listener, row) = apis().nth(api).expect("there are so many");
+        let (listener, row) = apis().nth(api).expect("the index should be in range");
         let (key, version) = (row.key.to_be_bytes(), version.to_be_bytes());
         let header = [&key[..], &version, &[0, 0, 0, 1, 0xff, 0xff]].concat();
         let frame = [&header[..], &bytes].concat();

@@ -1,4 +1,4 @@
-//! What the nodes of a cluster ask each other.
+//! Samples and tests for the APIs between nodes.
 
 use seedlog::ids::{
     BrokerEpoch, Endpoint, LeaderEpoch, Listeners, LogPoint, Offset, PartitionEpoch, PartitionId,
@@ -199,26 +199,26 @@ pub const RESPONSES: &[Sample<Response>] = &[
 ];
 
 #[test]
-fn a_broker_serves_nothing_that_is_for_controllers_and_a_controller_nothing_for_clients() {
-    for asked in requests() {
-        let Asked { listener, row, version, ref frame, .. } = asked;
+fn each_role_accepts_only_its_own_and_forwarded_apis() {
+    for encoded in requests() {
+        let Encoded { listener, row, version, ref frame, .. } = encoded;
         let other = match listener {
             Role::Broker => Role::Controller,
             Role::Controller => Role::Broker,
         };
         let read = decode_as(other, frame.clone());
-        let passed_on = other.rows().any(|served| served.api == row.api);
-        // Fetch is two APIs on the wire, and the newest version is the quorum's.
-        assert_eq!(read.is_ok(), passed_on, "{:?} {version} at a {other:?}", row.api);
-        assert!(!passed_on || other == Role::Controller, "{:?}", row.api);
+        let forwarded = other.rows().any(|served| served.api == row.api);
+        // Brokers and controllers share the Fetch key. Only controllers support its latest version.
+        assert_eq!(read.is_ok(), forwarded, "{:?} {version} at a {other:?}", row.api);
+        assert!(!forwarded || other == Role::Controller, "{:?}", row.api);
     }
 }
 
 #[test]
-fn an_empty_answer_of_the_quorum_has_no_batches() {
-    let Response::QuorumFetch(answer) = fetched(18) else { panic!("it is one") };
+fn an_empty_quorum_fetch_response_has_no_batches() {
+    let Response::QuorumFetch(response) = fetched(18) else { panic!("wrong API") };
     let (batches, diverging, snapshot) = (Vec::new(), None, None);
-    let empty = QuorumFetchResponse { batches, diverging, snapshot, leader: None, ..answer };
+    let empty = QuorumFetchResponse { batches, diverging, snapshot, leader: None, ..response };
     let empty = Response::QuorumFetch(empty);
     assert_eq!(over_the_wire(18, &empty), empty);
 }

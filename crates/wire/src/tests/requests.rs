@@ -1,4 +1,4 @@
-//! A request of each API.
+//! Sample requests for the basic client APIs.
 
 use seedlog::ids::{BrokerEpoch, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId};
 use seedlog::message::Records;

@@ -1,4 +1,4 @@
-//! An answer of each API.
+//! Sample responses for the basic client APIs.
 
 use seedlog::ids::{
     Endpoint, LeaderEpoch, LogPoint, NodeId, Offset, ProducerEpoch, ProducerId, Uuid,

@@ -1,4 +1,4 @@
-//! Requests of operators' tools and their answers.
+//! Samples and tests for the APIs of admin tools.
 
 use seedlog::ids::{Endpoint, LeaderEpoch, Offset, QuorumEpoch};
 use seedlog::message::admin::{
@@ -130,7 +130,7 @@ fn altered_quotas(_version: i16) -> Response {
     Response::AlterClientQuotas(AlterClientQuotasResponse { entries })
 }
 
-fn told_quorum(_version: i16) -> Response {
+fn described_quorum(_version: i16) -> Response {
     let (node, directory) = (NodeId(7), Uuid([7; 4]));
     let replica = QuorumReplica {
         key: ReplicaKey { node, directory },
@@ -190,24 +190,27 @@ pub const RESPONSES: &[Sample<Response>] = &[
     (ongoing, 0),
     (found_quotas, 0),
     (altered_quotas, 0),
-    (told_quorum, 2),
+    (described_quorum, 2),
     (unregistered, 0),
     (found_resources, 1),
     (page, 0),
 ];
 
 #[test]
-fn tokens_are_refused_by_the_connection_itself() {
-    // DescribeDelegationToken 1 of all owners.
-    let ask = [0, 41, 0, 1, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
-    let incoming = decode_request(Bytes::copy_from_slice(&ask)).expect("it is served");
-    let Body::Response(answer) = incoming.body else { panic!("the broker is not asked") };
-    assert_eq!(answer[4..10], [0, 0, 0, 5, 0, 64], "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
-    assert!(decode_request(Bytes::copy_from_slice(&ask[..12])).is_err());
+fn the_codec_rejects_delegation_tokens() {
+    // DescribeDelegationToken version 1, for all owners.
+    let request = [0, 41, 0, 1, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff];
+    let incoming =
+        decode_request(Bytes::copy_from_slice(&request)).expect("the API should be supported");
+    let Body::Response(response) = incoming.body else {
+        panic!("expected a response from the codec")
+    };
+    assert_eq!(response[4..10], [0, 0, 0, 5, 0, 64], "DELEGATION_TOKEN_REQUEST_NOT_ALLOWED");
+    assert!(decode_request(Bytes::copy_from_slice(&request[..12])).is_err());
 }
 
 #[test]
-fn a_special_time_is_one_only_in_versions_that_know_it() {
+fn special_timestamps_require_a_version_that_supports_them() {
     use seedlog::message::offsets::OffsetSpec;
     let read = |time: i64, version| <OffsetSpec as convert::Wire<i64>>::back(time, version);
     assert_eq!((read(-3, 6), read(-3, 7)), (OffsetSpec::Unknown, OffsetSpec::MaxTimestamp));

@@ -1,4 +1,4 @@
-//! Transactions.
+//! Samples and tests for transactions.
 
 use seedlog::ids::{Offset, ProducerEpoch, ProducerId};
 use seedlog::message::produce::InitProducerIdResponse;
@@ -10,7 +10,7 @@ use super::*;
 const ID: ProducerId = ProducerId(4);
 const EPOCH: ProducerEpoch = ProducerEpoch(1);
 
-fn enrol(version: i16) -> Request {
+fn add_partitions(version: i16) -> Request {
     let by_client = version <= transaction::ADDED_BY_CLIENTS;
     let transaction = AddedTransaction {
         transactional_id: "id".into(),
@@ -23,7 +23,7 @@ fn enrol(version: i16) -> Request {
     Request::AddPartitionsToTxn(AddPartitionsToTxnRequest { transactions: vec![transaction] })
 }
 
-fn enrolled(version: i16) -> Response {
+fn partitions_added(version: i16) -> Response {
     let by_client = version <= transaction::ADDED_BY_CLIENTS;
     let partitions = vec![("orders".into(), 1, ErrorCode::InvalidTxnState)];
     let transactions = vec![(if by_client { "" } else { "id" }.into(), partitions)];
@@ -31,7 +31,7 @@ fn enrolled(version: i16) -> Response {
     Response::AddPartitionsToTxn(AddPartitionsToTxnResponse { error, transactions })
 }
 
-fn enrol_group(_version: i16) -> Request {
+fn add_offsets(_version: i16) -> Request {
     Request::AddOffsetsToTxn(AddOffsetsToTxnRequest {
         transactional_id: "id".into(),
         producer_id: ID,
@@ -40,7 +40,7 @@ fn enrol_group(_version: i16) -> Request {
     })
 }
 
-fn group_enrolled(_version: i16) -> Response {
+fn offsets_added(_version: i16) -> Response {
     Response::AddOffsetsToTxn(AddOffsetsToTxnResponse { error: ErrorCode::ProducerFenced })
 }
 
@@ -131,11 +131,18 @@ fn listed(_version: i16) -> Response {
     Response::ListTransactions(ListTransactionsResponse { error, unknown_states, transactions })
 }
 
-pub const REQUESTS: &[Sample<Request>] =
-    &[(enrol, 0), (enrol_group, 0), (end, 0), (mark, 1), (producers, 0), (describe, 0), (list, 0)];
+pub const REQUESTS: &[Sample<Request>] = &[
+    (add_partitions, 0),
+    (add_offsets, 0),
+    (end, 0),
+    (mark, 1),
+    (producers, 0),
+    (describe, 0),
+    (list, 0),
+];
 pub const RESPONSES: &[Sample<Response>] = &[
-    (enrolled, 0),
-    (group_enrolled, 2),
+    (partitions_added, 0),
+    (offsets_added, 2),
     (ended, 5),
     (marked, 1),
     (produced, 0),
@@ -144,23 +151,23 @@ pub const RESPONSES: &[Sample<Response>] = &[
 ];
 
 #[test]
-fn a_fenced_producer_of_an_older_version_is_told_that_its_epoch_is_old() {
+fn old_versions_map_producer_fenced_to_invalid_epoch() {
     let error = ErrorCode::ProducerFenced;
     let partitions = vec![("orders".into(), 1, error)];
     let transactions = vec![("".into(), partitions)];
     let (producer_id, producer_epoch) = (ProducerId::NONE, ProducerEpoch::NONE);
-    let enrolled = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
+    let partitions_added = AddPartitionsToTxnResponse { error: ErrorCode::None, transactions };
     let began = InitProducerIdResponse { error, producer_id, producer_epoch };
     let ended = EndTxnResponse { error, producer_id, producer_epoch };
     for (to, knows_from, response) in [
         (5, 4, Response::InitProducerId(began)),
-        (3, 2, Response::AddPartitionsToTxn(enrolled)),
-        (4, 2, group_enrolled(0)),
+        (3, 2, Response::AddPartitionsToTxn(partitions_added)),
+        (4, 2, offsets_added(0)),
         (5, 2, Response::EndTxn(ended)),
     ] {
         for version in 0..=to {
             let read = over_the_wire(version, &response);
-            let told = if let Response::InitProducerId(read) = &read {
+            let actual = if let Response::InitProducerId(read) = &read {
                 read.error
             } else if let Response::AddPartitionsToTxn(read) = &read {
                 read.transactions[0].1[0].2
@@ -171,14 +178,14 @@ fn a_fenced_producer_of_an_older_version_is_told_that_its_epoch_is_old() {
                 read.error
             };
             let known = if version < knows_from { ErrorCode::InvalidProducerEpoch } else { error };
-            assert_eq!(told, known, "version {version} of {response:?}");
+            assert_eq!(actual, known, "version {version} of {response:?}");
         }
     }
 }
 
 #[test]
 fn a_client_adds_partitions_in_the_newest_version_that_is_for_clients() {
-    let versions = speaks(24, 5);
+    let versions = supports(24, 5);
     let newest = |request| encode_request(&versions, 1, "client", &request).expect("good").1;
-    assert_eq!((newest(enrol(3)), newest(enrol(5))), (3, 5));
+    assert_eq!((newest(add_partitions(3)), newest(add_partitions(5))), (3, 5));
 }

@@ -1,5 +1,4 @@
-//! The console of `seedlog up`: the words that a cluster takes, typed into it or sent by
-//! `seedlog ctl`.
+//! The console of `seedlog up`. Commands come from stdin or from `seedlog ctl`.
 
 mod prompt;
 pub mod socket;
@@ -16,8 +15,8 @@ use crate::cli::terminal::{input_ends, print};
 use crate::cluster::Cluster;
 use crate::services::{SERVICES, Services};
 
-/// As `help` shows them; N is a broker's number.
-pub const WORDS: [&str; 14] = [
+/// The commands, as `help` lists them. `N` is a broker ID.
+pub const COMMANDS: [&str; 14] = [
     "broker list",
     "broker stop N",
     "broker start N",
@@ -34,102 +33,102 @@ pub const WORDS: [&str; 14] = [
     "quit",
 ];
 
-/// Those that a cluster takes.
+/// Returns the commands that are available in a cluster with or without services.
 fn words(with_services: bool) -> impl Iterator<Item = &'static str> {
     let is_of_service = |words: &str| SERVICES.iter().any(|name| words.starts_with(name));
-    WORDS.into_iter().filter(move |words| with_services || !is_of_service(words))
+    COMMANDS.into_iter().filter(move |words| with_services || !is_of_service(words))
 }
 
 fn help(cluster: &Cluster) -> String {
     words(!cluster.services.is_empty()).collect::<Vec<_>>().join(" | ")
 }
 
-/// How long the brokers may take to have everything before the next of them is stopped.
-const CATCHING_UP: Duration = Duration::from_secs(60);
+/// How long a rolling restart waits for replicas to catch up before it stops the next broker.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What came of some words, or why they were refused.
-type Answer = Result<String, String>;
+/// The output of a command, or its error message.
+type Reply = Result<String, String>;
 
-/// Words that wait for their answer.
-struct Asked {
+/// A command line and the channel for its reply.
+struct PendingCommand {
     words: String,
-    answer: oneshot::Sender<Answer>,
+    reply: oneshot::Sender<Reply>,
 }
 
-/// A way to ask the cluster.
+/// Sends commands to the console.
 #[derive(Clone)]
-struct Asker(mpsc::UnboundedSender<Asked>);
+struct CommandSender(mpsc::UnboundedSender<PendingCommand>);
 
-impl Asker {
-    /// The answer will come that way; never, if the cluster ends.
-    fn ask(&self, words: &str) -> oneshot::Receiver<Answer> {
-        let (answer, receiver) = oneshot::channel();
-        let _ = self.0.send(Asked { words: words.to_owned(), answer });
+impl CommandSender {
+    /// Queues a command. The returned channel closes without a reply if the cluster shuts down.
+    fn submit(&self, words: &str) -> oneshot::Receiver<Reply> {
+        let (reply, receiver) = oneshot::channel();
+        let _ = self.0.send(PendingCommand { words: words.to_owned(), reply });
         receiver
     }
 }
 
-/// What a cluster is asked, from wherever it is asked.
+/// The queue of commands from stdin and from the control socket.
 pub struct Console {
-    asker: Asker,
-    asked: mpsc::UnboundedReceiver<Asked>,
-    /// Removed with this.
+    sender: CommandSender,
+    pending: mpsc::UnboundedReceiver<PendingCommand>,
+    /// Removes the socket file on drop.
     _socket: Option<Socket>,
 }
 
 impl Console {
-    /// Takes words from other terminals from now on.
+    /// Creates the console and starts listening on the control socket.
     pub fn open(port: u16) -> Self {
-        let (asker, asked) = mpsc::unbounded_channel();
-        let asker = Asker(asker);
-        Console { _socket: socket::open(port, &asker), asker, asked }
+        let (sender, pending) = mpsc::unbounded_channel();
+        let sender = CommandSender(sender);
+        Console { _socket: socket::open(port, &sender), sender, pending }
     }
 
-    /// Does what is typed and sent, until somebody asks for the end.
+    /// Executes commands until it receives `quit` or `exit`.
     pub async fn serve(mut self, cluster: &mut Cluster) {
         let terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
         let with_services = !cluster.services.is_empty();
-        let open = || Prompt::open(&self.asker, cluster.len(), with_services);
+        let open = || Prompt::open(&self.sender, cluster.len(), with_services);
         let prompt = terminal.then(open).flatten();
         if prompt.is_none() {
-            tokio::spawn(read_lines(self.asker.clone()));
+            tokio::spawn(read_lines(self.sender.clone()));
         }
         loop {
-            let asked = tokio::select! {
-                asked = self.asked.recv() => asked,
+            let pending = tokio::select! {
+                pending = self.pending.recv() => pending,
                 () = cluster.watch() => continue,
             };
-            let Some(Asked { words, answer }) = asked else { return };
-            if is_end(&words) {
-                let _ = answer.send(Ok(String::new()));
+            let Some(PendingCommand { words, reply }) = pending else { return };
+            if is_quit(&words) {
+                let _ = reply.send(Ok(String::new()));
                 return;
             }
-            let _ = answer.send(command(cluster, &words).await);
+            let _ = reply.send(command(cluster, &words).await);
         }
     }
 }
 
-fn is_end(words: &str) -> bool {
+fn is_quit(words: &str) -> bool {
     matches!(words.trim(), "quit" | "exit")
 }
 
-/// Takes the lines of the process's input, one after another.
-async fn read_lines(asker: Asker) {
+/// Executes each line of stdin as a command.
+async fn read_lines(sender: CommandSender) {
     let mut ends = input_ends();
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let Ok(answer) = asker.ask(&line).await else { return };
-        if !print(answer.unwrap_or_else(|refused| refused) + "\n") {
+        let Ok(reply) = sender.submit(&line).await else { return };
+        if !print(reply.unwrap_or_else(|error| error) + "\n") {
             ends = true;
             break;
         }
     }
     if ends {
-        asker.ask("quit");
+        sender.submit("quit");
     }
 }
 
-async fn command(cluster: &mut Cluster, line: &str) -> Answer {
+async fn command(cluster: &mut Cluster, line: &str) -> Reply {
     let words: Vec<&str> = line.split_whitespace().collect();
     match &words[..] {
         [] => Ok(String::new()),
@@ -142,11 +141,11 @@ async fn command(cluster: &mut Cluster, line: &str) -> Answer {
         ["broker", "list"] => Ok(list(cluster)),
         ["broker", what @ ("stop" | "start" | "restart"), which] => {
             let number = which.parse().ok().filter(|number| (1..=cluster.len()).contains(number));
-            let none = || format!("no broker {which}: there are 1 to {}", cluster.len());
+            let none = || format!("no broker {which}: broker IDs are 1 to {}", cluster.len());
             let number = number.ok_or_else(none)?;
             match (*what, cluster.runs(number)) {
-                ("stop", false) => Ok(format!("broker {number} is stopped already")),
-                ("start", true) => Ok(format!("broker {number} is started already")),
+                ("stop", false) => Ok(format!("broker {number} is already stopped")),
+                ("start", true) => Ok(format!("broker {number} is already running")),
                 ("stop", true) => {
                     cluster.stop_broker(number).await;
                     Ok(format!("broker {number} stopped"))
@@ -158,20 +157,20 @@ async fn command(cluster: &mut Cluster, line: &str) -> Answer {
             }
         }
         [name, what @ ("stop" | "start" | "restart")] if SERVICES.contains(name) => {
-            steer(&mut cluster.services, name, what).await
+            control_service(&mut cluster.services, name, what).await
         }
         _ => Err(format!("unknown command; {}", help(cluster))),
     }
 }
 
-/// Does with a service what is done with a broker.
-async fn steer(services: &mut Services, name: &str, what: &str) -> Answer {
+/// Stops, starts or restarts a service.
+async fn control_service(services: &mut Services, name: &str, what: &str) -> Reply {
     if services.is_empty() {
-        return Err(format!("there is no {name} here: start the cluster with --services"));
+        return Err(format!("this cluster has no {name} service; start it with --services"));
     }
     match (what, services.runs(name)) {
-        ("stop", false) => Ok(format!("{name} is stopped already")),
-        ("start", true) => Ok(format!("{name} is started already")),
+        ("stop", false) => Ok(format!("{name} is already stopped")),
+        ("start", true) => Ok(format!("{name} is already running")),
         ("stop", true) => {
             services.stop(name).await;
             Ok(format!("{name} stopped"))
@@ -193,27 +192,27 @@ fn list(cluster: &Cluster) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Stops a broker, if it runs, and starts it.
+/// Stops a broker if it is running, then starts it.
 async fn restart(cluster: &mut Cluster, number: usize) -> Result<(), String> {
     cluster.stop_broker(number).await;
     cluster.start_broker(number).await.map_err(|error| format!("broker {number}: {error}"))
 }
 
-/// Restarts one broker after another, so that each partition keeps a leader: what only one has in
-/// sync has none without it.
-async fn restart_all(cluster: &mut Cluster) -> Answer {
+/// Performs a rolling restart. Waits for replicas to catch up before each stop, because a partition
+/// goes offline when its only in-sync replica stops.
+async fn restart_all(cluster: &mut Cluster) -> Reply {
     for number in 1..=cluster.len() {
         if !cluster.runs(number) {
             restart(cluster, number).await?;
         }
     }
     for number in 1..=cluster.len() {
-        if tokio::time::timeout(CATCHING_UP, caught_up(cluster)).await.is_err() {
+        if tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up(cluster)).await.is_err() {
             let status = cluster.status().await.1;
-            let waited = CATCHING_UP.as_secs();
+            let waited = CATCH_UP_TIMEOUT.as_secs();
             return Err(format!(
-                "not all brokers have caught up within {waited} s, so broker {number} and those \
-                 after it were not restarted:\n{}",
+                "replicas did not catch up within {waited} s, so broker {number} and later \
+                 brokers were not restarted:\n{}",
                 status.trim_end()
             ));
         }
@@ -223,12 +222,12 @@ async fn restart_all(cluster: &mut Cluster) -> Answer {
         return Ok("all brokers restarted".to_owned());
     }
     for name in SERVICES {
-        steer(&mut cluster.services, name, "restart").await?;
+        control_service(&mut cluster.services, name, "restart").await?;
     }
     Ok("all brokers and services restarted".to_owned())
 }
 
-/// Waits until all brokers serve, and have all that they should.
+/// Waits until all brokers are serving and no replica is lagging.
 async fn caught_up(cluster: &Cluster) {
     loop {
         let (all_serve, lines) = cluster.status().await;

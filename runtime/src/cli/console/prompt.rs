@@ -1,4 +1,4 @@
-//! The line that is typed on a terminal, with history and completion.
+//! The interactive prompt, with history and tab completion.
 
 use std::io::stdin;
 use std::thread;
@@ -12,31 +12,30 @@ use rustyline::history::MemHistory;
 use rustyline::validate::Validator;
 use rustyline::{CompletionType, Config, Context, Editor, ExternalPrinter, Helper};
 
-use super::{Asker, is_end, words};
+use super::{CommandSender, is_quit, words};
 use crate::cli::terminal::print;
 use crate::log::warn_above_prompt;
 
-/// A terminal on which a line is typed; as it was before when this is dropped, which may be while
-/// somebody types.
+/// Restores the terminal settings on drop, which can happen while a line is being edited.
 pub struct Prompt(Termios);
 
 impl Prompt {
-    /// Asks what is typed from now on. None where there is nothing to edit on.
-    pub fn open(asker: &Asker, brokers: usize, with_services: bool) -> Option<Prompt> {
+    /// Starts reading commands from the terminal. Returns `None` if line editing is unavailable.
+    pub fn open(sender: &CommandSender, brokers: usize, with_services: bool) -> Option<Prompt> {
         let before = tcgetattr(stdin()).ok()?;
-        // The terminal is another's that has started this one with `&`: reading would stop it.
+        // A background job (started with `&`) would be suspended if it read from the terminal.
         if tcgetpgrp(stdin()).ok()? != getpgrp() {
             return Some(Prompt(before));
         }
-        // Going round the candidates would hold back what the cluster says meanwhile.
+        // Cycling through candidates would block log output until the user picks one.
         let lists = CompletionType::List;
         let config = Config::builder().auto_add_history(true).completion_type(lists).build();
         let mut editor = Editor::with_history(config, MemHistory::new()).ok()?;
-        editor.set_helper(Some(Words { brokers, with_services }));
+        editor.set_helper(Some(Completion { brokers, with_services }));
         let mut printer = editor.create_external_printer().ok()?;
         warn_above_prompt(move |line| printer.print(line).is_ok());
-        let asker = asker.clone();
-        thread::spawn(move || read(editor, &asker));
+        let sender = sender.clone();
+        thread::spawn(move || read(editor, &sender));
         Some(Prompt(before))
     }
 }
@@ -50,31 +49,31 @@ impl Drop for Prompt {
     }
 }
 
-/// Each line is answered before the next is read. Ctrl-C and Ctrl-D end the cluster.
-fn read(mut editor: Editor<Words, MemHistory>, asker: &Asker) {
+/// Reads and executes one command at a time. Ctrl-C and Ctrl-D stop the cluster.
+fn read(mut editor: Editor<Completion, MemHistory>, sender: &CommandSender) {
     while let Ok(line) = editor.readline("seedlog> ") {
         if line.trim().is_empty() {
             continue;
         }
-        let Ok(answer) = asker.ask(&line).blocking_recv() else { return };
-        if is_end(&line) {
+        let Ok(reply) = sender.submit(&line).blocking_recv() else { return };
+        if is_quit(&line) {
             return;
         }
-        if !print(answer.unwrap_or_else(|refused| refused) + "\n") {
+        if !print(reply.unwrap_or_else(|error| error) + "\n") {
             break;
         }
     }
-    asker.ask("quit");
+    sender.submit("quit");
 }
 
-/// Completes the console's words.
-struct Words {
+/// Tab completion for console commands.
+struct Completion {
     brokers: usize,
     with_services: bool,
 }
 
-impl Words {
-    /// What the last word of a line may become.
+impl Completion {
+    /// Returns the completions of the last word in `line`.
     fn next(&self, line: &str) -> Vec<String> {
         let (before, begun) = line.rsplit_once(char::is_whitespace).unwrap_or(("", line));
         let before: Vec<&str> = before.split_whitespace().collect();
@@ -95,7 +94,7 @@ impl Words {
     }
 }
 
-impl Completer for Words {
+impl Completer for Completion {
     type Candidate = String;
 
     fn complete(
@@ -110,20 +109,20 @@ impl Completer for Words {
     }
 }
 
-impl Helper for Words {}
-impl Highlighter for Words {}
-impl Hinter for Words {
+impl Helper for Completion {}
+impl Highlighter for Completion {}
+impl Hinter for Completion {
     type Hint = String;
 }
-impl Validator for Words {}
+impl Validator for Completion {}
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn each_word_is_completed_by_those_before_it() {
-        let mut words = Words { brokers: 3, with_services: false };
+    fn completion_depends_on_the_preceding_words() {
+        let mut words = Completion { brokers: 3, with_services: false };
         for (line, next) in [
             ("", &["broker", "restart", "status", "help", "quit"][..]),
             ("b", &["broker"]),

@@ -1,8 +1,8 @@
-//! The console from another terminal: a socket file beside each `seedlog up`, and `seedlog ctl`,
-//! which writes words to it.
+//! The control socket of `seedlog up`, and its client, `seedlog ctl`.
 //!
-//! One line goes in. Dots come back while the cluster works on it, then `ok` or `refused` on a line
-//! and the answer on the next ones. `quit` is over when the connection is.
+//! The client sends one line. The server sends dots as a keep-alive while it executes the command.
+//! It then sends `ok` or `error` on one line, followed by the output. After `quit`, the
+//! connection closes when the process exits.
 
 use std::fs::{Permissions, remove_file, rename, set_permissions};
 use std::io::{Error, ErrorKind, Result};
@@ -15,28 +15,30 @@ use nix::unistd::geteuid;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 
-use super::{Asker, WORDS, is_end};
+use super::{COMMANDS, CommandSender, is_quit};
 use crate::cli::terminal::print;
 use crate::log::warn;
 
-const BEAT: Duration = Duration::from_secs(1);
-/// How long a cluster may be silent before it counts as stuck; it may take ten seconds to end.
-const SILENCE: Duration = Duration::from_secs(30);
-/// No words are as long.
-const LONGEST: u64 = 1_000;
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long `ctl` waits for any data. Shutdown can take ten seconds, during which none is sent.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum length of a command, in bytes.
+const MAX_COMMAND_BYTES: u64 = 1_000;
+
+const EXAMPLE: &str = "Example:\n  seedlog ctl broker stop 2";
 
 #[derive(Args)]
-#[command(after_help = format!("Words: {}", WORDS.join(" | ")))]
+#[command(after_help = format!("Commands: {}\n\n{EXAMPLE}", COMMANDS.join(" | ")))]
 pub struct CtlArgs {
-    /// The `--port` of the cluster.
+    /// The --port that the cluster was started with.
     #[arg(long, default_value_t = 9092, value_parser = value_parser!(u16).range(1..))]
     port: u16,
-    /// What the cluster shall do.
-    #[arg(required = true)]
+    /// The console command to run.
+    #[arg(required = true, value_name = "COMMAND")]
     words: Vec<String>,
 }
 
-/// The socket file of a cluster, as long as that takes words.
+/// The path of a control socket. The file is removed on drop.
 pub struct Socket(PathBuf);
 
 impl Drop for Socket {
@@ -45,37 +47,40 @@ impl Drop for Socket {
     }
 }
 
-/// Each user has files of their own, so that nobody's leftovers are in another's way.
+/// Returns the socket path. It includes the user ID, so that one user's stale file cannot block
+/// another user.
 fn path(port: u16) -> PathBuf {
     let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
     let folder = runtime.filter(|folder| folder.is_dir()).unwrap_or_else(std::env::temp_dir);
     folder.join(format!("seedlog-{}-{port}.sock", geteuid()))
 }
 
-/// Takes words that way, too. A cluster that cannot goes on without.
-pub(super) fn open(port: u16, asker: &Asker) -> Option<Socket> {
+/// Starts listening on the control socket. On failure, warns and returns `None`.
+pub(super) fn open(port: u16, sender: &CommandSender) -> Option<Socket> {
     let path = path(port);
     let listener = match bind(&path) {
         Ok(listener) => listener,
         Err(error) => {
             let path = path.display();
-            warn(format_args!("{path}: {error}: `seedlog ctl` will not reach this cluster"));
+            warn(format_args!(
+                "cannot listen on {path}: {error}; `seedlog ctl` will not work for this cluster"
+            ));
             return None;
         }
     };
-    let asker = asker.clone();
+    let sender = sender.clone();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(serve(stream, asker.clone()));
+            tokio::spawn(serve(stream, sender.clone()));
         }
     });
     Some(Socket(path))
 }
 
-/// What a process left that was killed is replaced at once by a file that only its user can open.
+/// Binds a socket that only the current user can open, atomically replacing a stale file.
 fn bind(path: &Path) -> Result<UnixListener> {
     if std::os::unix::net::UnixStream::connect(path).is_ok() {
-        return Err(Error::new(ErrorKind::AddrInUse, "another cluster has it"));
+        return Err(Error::new(ErrorKind::AddrInUse, "another cluster is using it"));
     }
     let new = path.with_extension("new");
     let _ = remove_file(&new);
@@ -85,62 +90,65 @@ fn bind(path: &Path) -> Result<UnixListener> {
     Ok(listener)
 }
 
-async fn serve(stream: UnixStream, asker: Asker) {
-    // The file had other permissions for a moment.
+async fn serve(stream: UnixStream, sender: CommandSender) {
+    // The file had default permissions between `bind` and `set_permissions`.
     if !stream.peer_cred().is_ok_and(|peer| peer.uid() == geteuid().as_raw()) {
         return;
     }
     let (read, mut write) = stream.into_split();
     let mut words = String::new();
-    if BufReader::new(read.take(LONGEST)).read_line(&mut words).await.is_err() {
+    if BufReader::new(read.take(MAX_COMMAND_BYTES)).read_line(&mut words).await.is_err() {
         return;
     }
-    let mut answer = asker.ask(&words);
-    let mut beat = tokio::time::interval(BEAT);
-    let answer = loop {
+    let mut reply = sender.submit(&words);
+    let mut keep_alive = tokio::time::interval(KEEP_ALIVE_INTERVAL);
+    let reply = loop {
         tokio::select! {
-            answer = &mut answer => break answer,
-            _ = beat.tick() => if write.write_all(b".").await.is_err() { return },
+            reply = &mut reply => break reply,
+            _ = keep_alive.tick() => if write.write_all(b".").await.is_err() { return },
         }
     };
-    let answer = match answer {
-        Ok(Ok(answer)) => format!("ok\n{answer}"),
-        Ok(Err(refused)) => format!("refused\n{refused}"),
+    let reply = match reply {
+        Ok(Ok(reply)) => format!("ok\n{reply}"),
+        Ok(Err(error)) => format!("refused\n{error}"),
         Err(_) => return,
     };
-    let _ = write.write_all(answer.as_bytes()).await;
-    if is_end(&words) {
-        // Until the process is gone.
+    let _ = write.write_all(reply.as_bytes()).await;
+    if is_quit(&words) {
+        // Keep the connection open until the process exits.
         std::future::pending::<()>().await;
     }
 }
 
-/// `seedlog ctl`
+/// Runs `seedlog ctl`.
 pub async fn ctl(args: CtlArgs) -> std::result::Result<(), String> {
     let path = path(args.port);
     let none = |error: Error| {
         let (port, path) = (args.port, path.display());
-        format!("no `seedlog up --port {port}` of yours takes words ({path}: {error})")
+        format!(
+            "cannot reach `seedlog up --port {port}` ({path}: {error}); check that it is running \
+             as the same user"
+        )
     };
     let mut stream = UnixStream::connect(&path).await.map_err(none)?;
     let words = args.words.join(" ").replace('\n', " ") + "\n";
     stream.write_all(words.as_bytes()).await.map_err(none)?;
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     loop {
-        let read = tokio::time::timeout(SILENCE, stream.read_buf(&mut heard)).await;
-        let silent = |_| format!("the cluster has said nothing for {} s", SILENCE.as_secs());
+        let read = tokio::time::timeout(READ_TIMEOUT, stream.read_buf(&mut received)).await;
+        let silent = |_| format!("the cluster did not respond for {} s", READ_TIMEOUT.as_secs());
         if read.map_err(silent)?.map_err(none)? == 0 {
             break;
         }
     }
-    let heard = String::from_utf8_lossy(&heard);
-    match heard.trim_start_matches('.').split_once('\n') {
+    let received = String::from_utf8_lossy(&received);
+    match received.trim_start_matches('.').split_once('\n') {
         Some(("ok", "")) => Ok(()),
-        Some(("ok", answer)) => {
-            print(format!("{answer}\n"));
+        Some(("ok", reply)) => {
+            print(format!("{reply}\n"));
             Ok(())
         }
-        Some((_, refused)) => Err(refused.to_owned()),
-        None => Err("the cluster ended before it had answered".to_owned()),
+        Some((_, error)) => Err(error.to_owned()),
+        None => Err("the cluster exited before it responded".to_owned()),
     }
 }

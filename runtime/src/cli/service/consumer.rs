@@ -1,7 +1,7 @@
-//! `seedlog consumer`: reads a topic as a member of a group, and gives each record to one caller.
+//! `seedlog consumer`: consumes a topic in a group and delivers each record to one HTTP client.
 //!
-//! It reads ahead only so far. What it has given is committed with the next request: if it dies
-//! before, the next incarnation gives it again.
+//! The prefetch buffer is bounded. Delivered records are committed when the next request arrives.
+//! If the service dies before that, it delivers them again after the restart.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use seedlog::op::{ConsumedRecord, Op, Outcome, Position, Rebalance};
 use serde::Deserialize;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Lines, Service, ServiceHost, connection_context, lines, refused};
+use super::{Lines, Service, ServiceHost, connection_context, error_response, lines};
 use crate::address::{endpoint, endpoints};
 use crate::cli::error::Error;
 use crate::cli::line::Line;
@@ -30,108 +30,115 @@ use crate::entropy::seed;
 use crate::metrics::Metrics;
 use crate::security::CLIENT_ID;
 
-/// Records that wait for a caller; no more are read meanwhile.
-const AHEAD: usize = 1_000;
+/// Maximum number of buffered records.
+const MAX_BUFFERED: usize = 1_000;
 const FETCH_BYTES: u32 = 8 << 20;
 const METADATA_AGE: Duration = Duration::from_secs(2);
-/// How often it looks whether a caller has waited for long enough.
-const BEAT: Duration = Duration::from_millis(100);
-/// Seconds that a caller may wait.
-const LONGEST_WAIT: u64 = 30;
+/// The poll timeout, which is also how often long polls are checked for expiry.
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+/// Maximum value of the `wait` parameter, in seconds.
+const MAX_WAIT_SECONDS: u64 = 30;
+
+const HELP: &str = "\
+Example:
+  curl '127.0.0.1:9096/records?count=10&wait=5'
+
+The response has up to `count` records, one JSON object per line. The request waits up to `wait`
+seconds for the first record. The next request commits these records. If the service restarts
+before that, they are delivered again.";
 
 #[derive(Args)]
-#[command(after_help = "\
-    curl '127.0.0.1:9096/records?count=10&wait=5'\n\n\
-Each record is given once, as a JSON object on a line. The next request says that it is done: if \
-the service is started again before, the record comes again.")]
+#[command(after_help = HELP)]
 pub struct ConsumerArgs {
-    /// Where to serve /records, /healthz, /readyz and /metrics.
+    /// Address on which to serve /records, /healthz, /readyz and /metrics.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9096")]
     #[arg(value_parser = endpoint)]
     listen: Endpoint,
-    /// Listens where others than this machine reach it: it asks nobody who he is.
-    #[arg(long)]
-    allow_anyone: bool,
-    /// Brokers to ask first: host:port,..
+    /// Allow a non-loopback listen address, although the service does not authenticate clients.
+    #[arg(long, alias = "allow-anyone")]
+    allow_unauthenticated: bool,
+    /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]
     bootstrap: Arc<[Endpoint]>,
+    /// Topic to consume.
     #[arg(long, default_value = super::TOPIC)]
     topic: String,
-    /// Several services of one group share the topic's partitions.
+    /// Consumer group. Services in the same group share the topic's partitions.
     #[arg(long, default_value = "seedlog")]
     group: String,
-    /// Its own name in the group: after a crash it has its partitions back at once
-    /// (group.instance.id).
+    /// Static member ID (group.instance.id). With it, a restarted service gets its partitions back
+    /// without a rebalance.
     #[arg(long)]
     instance: Option<String>,
 }
 
-/// What a caller may say behind `/records?`.
+/// The query parameters of `/records`.
 #[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct Wanted {
+struct RecordsQuery {
     count: usize,
-    /// Seconds, for the first record.
+    /// How long to wait for the first record, in seconds.
     wait: u64,
 }
 
-impl Default for Wanted {
+impl Default for RecordsQuery {
     fn default() -> Self {
-        Wanted { count: AHEAD, wait: 5 }
+        RecordsQuery { count: MAX_BUFFERED, wait: 5 }
     }
 }
 
-/// Somebody who waits for records.
-struct Ask {
+/// A pending request for records.
+struct Request {
     count: usize,
     until: Instant,
-    answer: oneshot::Sender<Vec<ConsumedRecord>>,
+    reply: oneshot::Sender<Vec<ConsumedRecord>>,
 }
 
-/// The next offset of each partition that is given or committed.
+/// The next offset to consume, by partition.
 type Offsets = BTreeMap<i32, Offset>;
 
 struct ConsumerService {
     topic: TopicName,
-    /// Those that the group has given to this member.
+    /// The partitions assigned to this member.
     partitions: BTreeSet<i32>,
-    ahead: VecDeque<ConsumedRecord>,
-    asks: VecDeque<Ask>,
-    /// What callers have got since the last commit.
-    given: Offsets,
+    buffer: VecDeque<ConsumedRecord>,
+    requests: VecDeque<Request>,
+    /// Offsets delivered since the last commit.
+    delivered: Offsets,
     poll: CallId,
     count: u64,
 }
 
 impl ConsumerService {
-    /// Goes on reading, unless enough waits already. The group must hear of it all the same.
+    /// Polls for as many records as fit in the buffer. Polls even if the buffer is full, to stay in
+    /// the group.
     fn poll(&mut self, client: &mut Client) {
-        let max_records = AHEAD.saturating_sub(self.ahead.len());
+        let max_records = MAX_BUFFERED.saturating_sub(self.buffer.len());
         self.poll = CallId(client.calls);
-        client.send(Op::Poll { max_records, timeout: BEAT });
+        client.send(Op::Poll { max_records, timeout: POLL_TIMEOUT });
     }
 
-    /// Gives what there is to those who wait, in their order.
-    fn give(&mut self) {
-        self.asks.retain(|ask| !ask.answer.is_closed());
-        while let Some(ask) = self.asks.front() {
-            if self.ahead.is_empty() && ask.until > Instant::now() {
+    /// Delivers buffered records to pending requests, oldest first.
+    fn deliver(&mut self) {
+        self.requests.retain(|request| !request.reply.is_closed());
+        while let Some(request) = self.requests.front() {
+            if self.buffer.is_empty() && request.until > Instant::now() {
                 return;
             }
-            let count = ask.count.min(self.ahead.len());
-            let records: Vec<_> = self.ahead.drain(..count).collect();
+            let count = request.count.min(self.buffer.len());
+            let records: Vec<_> = self.buffer.drain(..count).collect();
             for record in &records {
-                self.given.insert(record.partition, record.offset.next());
+                self.delivered.insert(record.partition, record.offset.next());
             }
-            let ask = self.asks.pop_front().expect("it was just there");
-            let _ = ask.answer.send(records);
+            let request = self.requests.pop_front().expect("the queue should not be empty");
+            let _ = request.reply.send(records);
         }
     }
 
-    /// Whoever asks is done with what was given before.
+    /// Commits the delivered records. A new request acknowledges all earlier deliveries.
     fn commit(&mut self, client: &mut Client) {
-        let given = std::mem::take(&mut self.given).into_iter();
-        let positions = given.map(|(partition, offset)| Position {
+        let delivered = std::mem::take(&mut self.delivered).into_iter();
+        let positions = delivered.map(|(partition, offset)| Position {
             topic: self.topic.clone(),
             partition,
             offset,
@@ -140,7 +147,7 @@ impl ConsumerService {
         });
         let positions: Vec<_> = positions.collect();
         if !positions.is_empty() {
-            // If it fails, the records come again to whoever has their partition next.
+            // If the commit fails, the partition's next owner receives the records again.
             client.send(Op::Commit(Some(positions)));
         }
     }
@@ -153,8 +160,8 @@ impl ConsumerService {
             Rebalance::Revoked(partitions) | Rebalance::Lost(partitions) => {
                 for (_, partition) in partitions {
                     self.partitions.remove(partition);
-                    self.given.remove(partition);
-                    self.ahead.retain(|record| record.partition != *partition);
+                    self.delivered.remove(partition);
+                    self.buffer.retain(|record| record.partition != *partition);
                 }
             }
         }
@@ -162,15 +169,15 @@ impl ConsumerService {
 }
 
 impl Service for ConsumerService {
-    type Ask = Ask;
+    type Request = Request;
 
-    fn asked(&mut self, ask: Ask, client: &mut Client) {
+    fn on_request(&mut self, request: Request, client: &mut Client) {
         self.commit(client);
-        self.asks.push_back(ask);
-        self.give();
+        self.requests.push_back(request);
+        self.deliver();
     }
 
-    fn returned(
+    fn on_outcome(
         &mut self,
         call: CallId,
         outcome: Outcome,
@@ -181,27 +188,28 @@ impl Service for ConsumerService {
         }
         match outcome {
             Outcome::Polled(records) => {
-                self.count += u64::try_from(records.len()).expect("it fits");
-                self.ahead.extend(records.iter().cloned());
+                self.count +=
+                    u64::try_from(records.len()).expect("a record count should fit in u64");
+                self.buffer.extend(records.iter().cloned());
             }
             Outcome::Rebalanced(change) => self.rebalanced(&change),
             Outcome::Failed(error) | Outcome::Unknown(error) => {
                 let unreadable = client.context.unreadable.get();
                 let why = unreadable.map_or_else(|| error.to_string(), ToString::to_string);
-                return Err(format!("topic {} cannot be read on: {why}", self.topic));
+                return Err(format!("cannot continue reading topic {}: {why}", self.topic));
             }
             Outcome::Done | Outcome::Sent { .. } | Outcome::Committed(_) | Outcome::Answered(_) => {
-                panic!("a poll gives records")
+                panic!("unexpected outcome of a poll")
             }
         }
-        self.give();
+        self.deliver();
         self.poll(client);
         Ok(())
     }
 
-    fn hurry(&mut self) {
+    fn begin_shutdown(&mut self) {
         let now = Instant::now();
-        self.asks.iter_mut().for_each(|ask| ask.until = now);
+        self.requests.iter_mut().for_each(|request| request.until = now);
     }
 
     fn status(&self) -> (bool, String) {
@@ -211,14 +219,14 @@ impl Service for ConsumerService {
         }
         let read = self.partitions.iter().map(|partition| format!("{topic}-{partition}"));
         let read: Vec<String> = read.collect();
-        let waiting = self.ahead.len();
+        let waiting = self.buffer.len();
         (true, format!("serving, reads [{}], records that wait: {waiting}", read.join(" ")))
     }
 
     fn metrics(&self) -> Metrics {
         let mut metrics = Metrics::default();
         let name = "kafka_consumer_consumer_fetch_manager_metrics_records_consumed";
-        metrics.count(name, "Records that were read", self.count);
+        metrics.count(name, "Records consumed", self.count);
         metrics
     }
 }
@@ -228,7 +236,7 @@ pub async fn consumer(args: ConsumerArgs) -> Result<(), Error> {
         auto_offset_reset: OffsetReset::Earliest,
         enable_auto_commit: false,
         fetch_max_bytes: FETCH_BYTES,
-        // The topic may be made after this has started.
+        // The topic may be created after the service starts.
         metadata_max_age: METADATA_AGE,
         ..ConsumerConfig::default()
     };
@@ -247,36 +255,38 @@ pub async fn consumer(args: ConsumerArgs) -> Result<(), Error> {
     let mut service = ConsumerService {
         topic: args.topic.into(),
         partitions: BTreeSet::new(),
-        ahead: VecDeque::new(),
-        asks: VecDeque::new(),
-        given: Offsets::new(),
+        buffer: VecDeque::new(),
+        requests: VecDeque::new(),
+        delivered: Offsets::new(),
         poll: CallId(0),
         count: 0,
     };
     client.send(Op::Subscribe(vec![service.topic.clone()]));
     service.poll(&mut client);
     let host = ServiceHost { name: "consumer", listen: args.listen, bootstrap: args.bootstrap };
-    host.check_open(args.allow_anyone)?;
-    let pages = |asker| Router::new().route("/records", get(records)).with_state(asker);
-    Ok(host.run(client, service, pages).await?)
+    host.check_open(args.allow_unauthenticated)?;
+    let routes = |sender| Router::new().route("/records", get(records)).with_state(sender);
+    Ok(host.run(client, service, routes).await?)
 }
 
 async fn records(
-    State(asker): State<mpsc::UnboundedSender<Ask>>,
-    wanted: Result<Query<Wanted>, QueryRejection>,
+    State(sender): State<mpsc::UnboundedSender<Request>>,
+    query: Result<Query<RecordsQuery>, QueryRejection>,
 ) -> Lines {
-    let Wanted { count, wait } = match wanted {
-        Ok(Query(wanted)) => wanted,
-        Err(rejection) => return refused(StatusCode::BAD_REQUEST, &rejection.body_text()),
+    let RecordsQuery { count, wait } = match query {
+        Ok(Query(query)) => query,
+        Err(rejection) => return error_response(StatusCode::BAD_REQUEST, &rejection.body_text()),
     };
-    if !(1..=AHEAD).contains(&count) || wait > LONGEST_WAIT {
-        let why = format!("expected count=1 to {AHEAD} and wait=0 to {LONGEST_WAIT} (seconds)");
-        return refused(StatusCode::BAD_REQUEST, &why);
+    if !(1..=MAX_BUFFERED).contains(&count) || wait > MAX_WAIT_SECONDS {
+        let why = format!(
+            "expected count=1 to {MAX_BUFFERED} and wait=0 to {MAX_WAIT_SECONDS} (seconds)"
+        );
+        return error_response(StatusCode::BAD_REQUEST, &why);
     }
-    let (answer, given) = oneshot::channel();
+    let (reply, delivered) = oneshot::channel();
     let until = Instant::now() + Duration::from_secs(wait);
-    let _ = asker.send(Ask { count, until, answer });
+    let _ = sender.send(Request { count, until, reply });
     let mut text = Vec::new();
-    given.await.unwrap_or_default().iter().for_each(|record| Line::write(record, &mut text));
+    delivered.await.unwrap_or_default().iter().for_each(|record| Line::write(record, &mut text));
     lines(StatusCode::OK, text)
 }

@@ -1,5 +1,4 @@
-//! `seedlog producer` and `seedlog consumer`: a client of the core that others use over HTTP, as a
-//! process of its own.
+//! `seedlog producer` and `seedlog consumer`: HTTP services in front of a Kafka client.
 
 mod consumer;
 mod producer;
@@ -29,41 +28,41 @@ use crate::security::listeners::is_loopback;
 use crate::socket::{ConnectionContext, bind};
 use crate::{http, log};
 
-/// What services write and read unless they are told otherwise.
+/// The default topic.
 const TOPIC: &str = "messages";
-/// For a broker that is asked whether it is there.
-const CONNECT: Duration = Duration::from_millis(300);
-/// For whoever waits for an answer when the service has to end.
+/// Connect timeout of the check that a broker is reachable.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long shutdown waits for HTTP requests in progress.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What stands between the callers of a service and its client.
+/// Translates between HTTP requests and calls to a Kafka client.
 trait Service {
-    /// What callers ask for over HTTP.
-    type Ask;
+    /// A request from an HTTP handler.
+    type Request;
 
-    fn asked(&mut self, ask: Self::Ask, client: &mut Client);
+    fn on_request(&mut self, request: Self::Request, client: &mut Client);
 
-    /// Takes the outcome of a call of the client's.
+    /// Handles the outcome of a client call.
     ///
     /// # Errors
-    /// The client cannot go on, and why.
-    fn returned(
+    /// Returns the reason if the client cannot continue.
+    fn on_outcome(
         &mut self,
         call: CallId,
         outcome: Outcome,
         client: &mut Client,
     ) -> Result<(), String>;
 
-    /// Lets nobody wait any longer for what may still come.
-    fn hurry(&mut self) {}
+    /// Ends all long polls, so that shutdown is not delayed.
+    fn begin_shutdown(&mut self) {}
 
-    /// Whether it serves, and what it does, in words.
+    /// Returns whether the service is ready, and its status line.
     fn status(&self) -> (bool, String);
 
     fn metrics(&self) -> Metrics;
 }
 
-/// Where a service listens, and the brokers that it needs.
+/// The name, listen address and bootstrap brokers of a service.
 struct ServiceHost {
     name: &'static str,
     listen: Endpoint,
@@ -71,102 +70,103 @@ struct ServiceHost {
 }
 
 impl ServiceHost {
-    /// Refuses to listen where anybody comes from anywhere, unless that is wanted.
-    fn check_open(&self, allow_anyone: bool) -> Result<(), Error> {
-        if !allow_anyone && !is_loopback(&self.listen) {
+    /// Rejects a non-loopback address, unless `--allow-unauthenticated` is set.
+    fn check_open(&self, allow_unauthenticated: bool) -> Result<(), Error> {
+        if !allow_unauthenticated && !is_loopback(&self.listen) {
             return Err(Error::Usage(format!(
-                "whoever reaches {} could read and write: say --allow-anyone, if only people whom \
-                 you trust reach that address",
+                "{} is not a loopback address, and this service does not authenticate clients; \
+                 listen on 127.0.0.1, or pass --allow-unauthenticated if the network is trusted",
                 self.listen
             )));
         }
         Ok(())
     }
 
-    /// Runs a service until it is told to end.
+    /// Runs a service until shutdown.
     async fn run<S: Service>(
         self,
         mut client: Client,
         mut service: S,
-        pages: impl FnOnce(mpsc::UnboundedSender<S::Ask>) -> Router,
+        routes: impl FnOnce(mpsc::UnboundedSender<S::Request>) -> Router,
     ) -> Result<(), String> {
-        log::speak_as(self.name.to_owned());
+        log::set_node_name(self.name.to_owned());
         let listener = bind(&self.listen).await?;
         let (mail, mut inbox) = mpsc::unbounded_channel();
-        let (asker, mut asks) = mpsc::unbounded_channel();
+        let (sender, mut requests) = mpsc::unbounded_channel();
         let (stop, stopped) = oneshot::channel::<()>();
-        let pages = http::pages(Handle::new(mail)).merge(pages(asker));
-        let server = axum::serve(listener, pages).with_graceful_shutdown(async {
+        let routes = http::pages(Handle::new(mail)).merge(routes(sender));
+        let server = axum::serve(listener, routes).with_graceful_shutdown(async {
             let _ = stopped.await;
         });
         let mut server = tokio::spawn(server.into_future());
         print(format!("{}: http://{}\n", self.name, self.listen));
         let mut control = ControlInput::listen()?;
-        let (mut stop, mut farewell) = (Some(stop), None);
-        let late = tokio::time::sleep(Duration::MAX);
-        tokio::pin!(late);
+        let (mut stop, mut close_call) = (Some(stop), None);
+        let deadline = tokio::time::sleep(Duration::MAX);
+        tokio::pin!(deadline);
         loop {
             tokio::select! {
-                asked = control.asked(), if stop.is_some() => match asked {
+                input = control.next_status_request(), if stop.is_some() => match input {
                     Ok(()) => {
-                        let judged = judge(Arc::clone(&self.bootstrap), service.status());
-                        tokio::spawn(async { print(judged.await.1 + "\n") });
+                        let ready = check_readiness(Arc::clone(&self.bootstrap), service.status());
+                        tokio::spawn(async { print(ready.await.1 + "\n") });
                     }
                     Err(End::Orphaned) => return Ok(()),
                     Err(End::Requested) => {
-                        // Whoever has asked still gets an answer.
-                        service.hurry();
+                        // Requests in progress still get a response.
+                        service.begin_shutdown();
                         drop(stop.take());
-                        late.as_mut().reset(tokio::time::Instant::now() + SHUTDOWN_TIMEOUT);
+                        deadline.as_mut().reset(tokio::time::Instant::now() + SHUTDOWN_TIMEOUT);
                     }
                 },
-                () = &mut late => return Ok(()),
-                _ = &mut server, if farewell.is_none() => {
-                    farewell = Some(CallId(client.calls));
+                () = &mut deadline => return Ok(()),
+                _ = &mut server, if close_call.is_none() => {
+                    close_call = Some(CallId(client.calls));
                     client.send(Op::Close);
                 }
                 Some(mail) = inbox.recv() => {
-                    if let Mail::Inspect(answer) = mail {
-                        let judged = judge(Arc::clone(&self.bootstrap), service.status());
-                        tokio::spawn(async { answer.send(judged.await) });
-                    } else if let Mail::Measure(answer) = mail {
-                        let _ = answer.send(service.metrics());
+                    if let Mail::Inspect(reply) = mail {
+                        let ready = check_readiness(Arc::clone(&self.bootstrap), service.status());
+                        tokio::spawn(async { reply.send(ready.await) });
+                    } else if let Mail::Measure(reply) = mail {
+                        let _ = reply.send(service.metrics());
                     }
                 }
-                Some(ask) = asks.recv() => service.asked(ask, &mut client),
-                (call, outcome) = client.outcome() => match farewell {
+                Some(request) = requests.recv() => service.on_request(request, &mut client),
+                (call, outcome) = client.outcome() => match close_call {
                     Some(last) if call == last => return Ok(()),
                     Some(_) => {}
-                    None => service.returned(call, outcome, &mut client)?,
+                    None => service.on_outcome(call, outcome, &mut client)?,
                 },
             }
         }
     }
 }
 
-/// What a service says of itself, unless there is no broker to serve with.
-async fn judge(bootstrap: Arc<[Endpoint]>, told: (bool, String)) -> (bool, String) {
+/// Returns the service's own status, or "not ready" if no bootstrap broker is reachable.
+async fn check_readiness(bootstrap: Arc<[Endpoint]>, status: (bool, String)) -> (bool, String) {
     for at in &*bootstrap {
         let connect = TcpStream::connect((&*at.host, at.port));
-        if matches!(tokio::time::timeout(CONNECT, connect).await, Ok(Ok(_))) {
-            return told;
+        if matches!(tokio::time::timeout(CONNECT_TIMEOUT, connect).await, Ok(Ok(_))) {
+            return status;
         }
     }
     (false, "reaches no broker".to_owned())
 }
 
-/// A client that goes on whatever becomes of its brokers, and says so only if that lasts.
+/// Returns the connection settings of a service. Its client keeps reconnecting, and warns only
+/// about lasting failures.
 fn connection_context() -> ConnectionContext {
     ConnectionContext { compression: Some(Compression::None), ..ConnectionContext::default() }
 }
 
-/// Lines, each of which is a JSON object.
+/// An HTTP response with a JSON Lines body.
 type Lines = (StatusCode, [(HeaderName, &'static str); 1], Vec<u8>);
 
 fn lines(status: StatusCode, lines: Vec<u8>) -> Lines {
     (status, [(header::CONTENT_TYPE, "application/x-ndjson")], lines)
 }
 
-fn refused(status: StatusCode, why: &str) -> Lines {
+fn error_response(status: StatusCode, why: &str) -> Lines {
     lines(status, format!("{}\n", json!({ "error": why })).into_bytes())
 }

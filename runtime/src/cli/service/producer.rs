@@ -1,4 +1,4 @@
-//! `seedlog producer`: takes records over HTTP, and answers once all replicas in sync have them.
+//! `seedlog producer`: accepts records over HTTP, and responds once all in-sync replicas have them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,46 +20,50 @@ use seedlog::op::{Op, Outcome, SendRecord};
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Lines, Service, ServiceHost, connection_context, lines, refused};
+use super::{Lines, Service, ServiceHost, connection_context, error_response, lines};
 use crate::address::{endpoint, endpoints};
 use crate::cli::error::Error;
 use crate::cli::line::Line;
-use crate::cli::tools::refusal;
+use crate::cli::tools::explain_error;
 use crate::client::Client;
 use crate::entropy::seed;
 use crate::metrics::Metrics;
 use crate::security::CLIENT_ID;
 
-/// Bytes of a request.
-const MOST: usize = 8 << 20;
-/// For the replicas of a record.
+/// Maximum size of a request body.
+const MAX_BODY_BYTES: usize = 8 << 20;
+/// The producer's `delivery.timeout.ms`.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
+const HELP: &str = "\
+Example:
+  curl -d '{\"key\": \"ann\", \"value\": \"seat 1\"}' 127.0.0.1:9095/produce
+
+The request body has one or more JSON records, in the format of `seedlog produce --json`. The
+response has one line per record, with its partition and offset or an error.";
+
 #[derive(Args)]
-#[command(after_help = "\
-    curl -d '{\"key\": \"ann\", \"value\": \"seat 1\"}' 127.0.0.1:9095/produce\n\n\
-A request has one record or more, each a JSON object as `seedlog produce --json` takes it. Each \
-is answered with its partition and offset, or with an error.")]
+#[command(after_help = HELP)]
 pub struct ProducerArgs {
-    /// Where to serve /produce, /healthz, /readyz and /metrics.
+    /// Address on which to serve /produce, /healthz, /readyz and /metrics.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9095")]
     #[arg(value_parser = endpoint)]
     listen: Endpoint,
-    /// Listens where others than this machine reach it: it asks nobody who he is.
-    #[arg(long)]
-    allow_anyone: bool,
-    /// Brokers to ask first: host:port,..
+    /// Allow a non-loopback listen address, although the service does not authenticate clients.
+    #[arg(long, alias = "allow-anyone")]
+    allow_unauthenticated: bool,
+    /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, default_value = "127.0.0.1:9092", value_parser = endpoints)]
     bootstrap: Arc<[Endpoint]>,
-    /// Where records go that name no topic.
+    /// Topic for records that do not name one.
     #[arg(long, default_value = super::TOPIC)]
     topic: String,
 }
 
-/// A record, and who waits for its outcome.
-struct Ask {
+/// A record to send, and the channel for its outcome.
+struct Request {
     record: SendRecord,
-    answer: oneshot::Sender<Outcome>,
+    reply: oneshot::Sender<Outcome>,
 }
 
 #[derive(Default)]
@@ -70,19 +74,19 @@ struct ProducerService {
 }
 
 impl Service for ProducerService {
-    type Ask = Ask;
+    type Request = Request;
 
-    fn asked(&mut self, Ask { record, answer }: Ask, client: &mut Client) {
-        self.waiting.insert(CallId(client.calls), answer);
+    fn on_request(&mut self, Request { record, reply }: Request, client: &mut Client) {
+        self.waiting.insert(CallId(client.calls), reply);
         client.send(Op::Send(record));
     }
 
-    fn returned(&mut self, call: CallId, outcome: Outcome, _: &mut Client) -> Result<(), String> {
+    fn on_outcome(&mut self, call: CallId, outcome: Outcome, _: &mut Client) -> Result<(), String> {
         let done = matches!(outcome, Outcome::Sent { .. });
         *(if done { &mut self.acknowledged } else { &mut self.failed }) += 1;
-        if let Some(answer) = self.waiting.remove(&call) {
-            // It is written, whether or not somebody still wants to know.
-            let _ = answer.send(outcome);
+        if let Some(reply) = self.waiting.remove(&call) {
+            // The HTTP client may have disconnected. That does not affect the record.
+            let _ = reply.send(outcome);
         }
         Ok(())
     }
@@ -121,64 +125,68 @@ pub async fn producer(args: ProducerArgs) -> Result<(), Error> {
     let client = Client::run_in(connection_context(), start);
     let topic: TopicName = args.topic.into();
     let host = ServiceHost { name: "producer", listen: args.listen, bootstrap: args.bootstrap };
-    host.check_open(args.allow_anyone)?;
-    let pages = |asker| {
-        let produce = post(produce).layer(DefaultBodyLimit::max(MOST));
-        Router::new().route("/produce", produce).with_state((topic, asker))
+    host.check_open(args.allow_unauthenticated)?;
+    let routes = |sender| {
+        let produce = post(produce).layer(DefaultBodyLimit::max(MAX_BODY_BYTES));
+        Router::new().route("/produce", produce).with_state((topic, sender))
     };
-    Ok(host.run(client, ProducerService::default(), pages).await?)
+    Ok(host.run(client, ProducerService::default(), routes).await?)
 }
 
-/// Sends what is in a request, or nothing of it if something there is no record.
+/// Handles `POST /produce`. Sends nothing if any record in the body is invalid.
 async fn produce(
-    State((topic, asker)): State<(TopicName, mpsc::UnboundedSender<Ask>)>,
+    State((topic, sender)): State<(TopicName, mpsc::UnboundedSender<Request>)>,
     body: Result<Bytes, BytesRejection>,
 ) -> Lines {
     let body = match body {
         Ok(body) => body,
         Err(rejection) if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE => {
-            let why = format!("a request has {} MiB at most: send several", MOST >> 20);
-            return refused(StatusCode::PAYLOAD_TOO_LARGE, &why);
+            let why = format!(
+                "the request body exceeds {} MiB; split it into several requests",
+                MAX_BODY_BYTES >> 20
+            );
+            return error_response(StatusCode::PAYLOAD_TOO_LARGE, &why);
         }
-        Err(rejection) => return refused(rejection.status(), &rejection.body_text()),
+        Err(rejection) => return error_response(rejection.status(), &rejection.body_text()),
     };
     let records = match Line::read_all(&body, &topic) {
         Ok(records) if records.is_empty() => {
-            let why = "there is no record: send JSON objects such as {\"value\": \"seat 1\"}";
-            return refused(StatusCode::BAD_REQUEST, why);
+            let why =
+                "the request has no records; send JSON objects such as {\"value\": \"seat 1\"}";
+            return error_response(StatusCode::BAD_REQUEST, why);
         }
         Ok(records) => records,
-        Err(wrong) => {
-            return refused(StatusCode::BAD_REQUEST, &format!("{wrong}; nothing was sent"));
+        Err(error) => {
+            return error_response(StatusCode::BAD_REQUEST, &format!("{error}; nothing was sent"));
         }
     };
-    // All of them are on their way before the first is waited for.
-    let sent: Vec<_> = records.into_iter().map(|record| send(record, &asker)).collect();
-    let (mut status, mut answers) = (StatusCode::OK, Vec::new());
+    // Send all records before waiting, so that they can be batched.
+    let sent: Vec<_> = records.into_iter().map(|record| send(record, &sender)).collect();
+    let (mut status, mut results) = (StatusCode::OK, Vec::new());
     for (topic, outcome) in sent {
         let outcome = outcome.await.unwrap_or(Outcome::Unknown(ErrorCode::RequestTimedOut));
-        let (of_record, answer) = describe(&topic, &outcome);
+        let (of_record, reply) = describe(&topic, &outcome);
         if status == StatusCode::OK {
             status = of_record;
         }
-        answers.extend(format!("{answer}\n").into_bytes());
+        results.extend(format!("{reply}\n").into_bytes());
     }
-    lines(status, answers)
+    lines(status, results)
 }
 
 fn send(
     record: SendRecord,
-    asker: &mpsc::UnboundedSender<Ask>,
+    sender: &mpsc::UnboundedSender<Request>,
 ) -> (TopicName, oneshot::Receiver<Outcome>) {
-    let (answer, outcome) = oneshot::channel();
+    let (reply, outcome) = oneshot::channel();
     let topic = record.topic.clone();
-    let _ = asker.send(Ask { record, answer });
+    let _ = sender.send(Request { record, reply });
     (topic, outcome)
 }
 
-/// What has become of a record, for whoever sent it.
+/// Returns the HTTP status and the JSON result for one record.
 fn describe(topic: &str, outcome: &Outcome) -> (StatusCode, Value) {
-    let (error, doubt) = match outcome {
+    let (error, caveat) = match outcome {
         Outcome::Sent { partition, offset, timestamp } => {
             let host = json!({
                 "topic": topic,
@@ -189,20 +197,20 @@ fn describe(topic: &str, outcome: &Outcome) -> (StatusCode, Value) {
             return (StatusCode::OK, host);
         }
         Outcome::Failed(error) => (*error, ""),
-        Outcome::Unknown(error) => (*error, "; it may be written all the same"),
+        Outcome::Unknown(error) => (*error, "; the record may still have been written"),
         Outcome::Done
         | Outcome::Polled(_)
         | Outcome::Rebalanced(_)
         | Outcome::Committed(_)
-        | Outcome::Answered(_) => panic!("a producer sends or fails"),
+        | Outcome::Answered(_) => panic!("unexpected outcome of a send"),
     };
-    let why = refusal("the record", error, None) + doubt;
+    let why = explain_error("the record", error, None) + caveat;
     (status_of(error), json!({ "topic": topic, "error": why }))
 }
 
-/// Whose fault it is: that of whoever sent the record, or the cluster's, who may be asked again.
+/// Maps an error to 4xx if the record is at fault, or to 503 if a retry may succeed.
 fn status_of(error: ErrorCode) -> StatusCode {
-    const WRONG: [ErrorCode; 4] = [
+    const CLIENT_ERRORS: [ErrorCode; 4] = [
         ErrorCode::InvalidTopicException,
         ErrorCode::UnknownTopicOrPartition,
         ErrorCode::InvalidTimestamp,
@@ -210,7 +218,7 @@ fn status_of(error: ErrorCode) -> StatusCode {
     ];
     if error == ErrorCode::MessageTooLarge {
         StatusCode::PAYLOAD_TOO_LARGE
-    } else if WRONG.contains(&error) {
+    } else if CLIENT_ERRORS.contains(&error) {
         StatusCode::BAD_REQUEST
     } else if error == ErrorCode::TopicAuthorizationFailed {
         StatusCode::FORBIDDEN

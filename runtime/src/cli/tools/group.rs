@@ -9,10 +9,10 @@ use seedlog::message::group::{DeleteGroupsRequest, ListGroupsRequest};
 use seedlog::message::offsets::OffsetSpec;
 use serde_json::{Value, json};
 
-use super::lookup::{Group, Offsets, committed, find, listed};
+use super::lookup::{Group, Offsets, committed, find, list_offsets};
 use super::reset::{ResetArgs, reset};
 use super::table::{NONE, Table, or_none, printable};
-use super::{Admin, Report, Server, ask};
+use super::{Admin, Report, Server, request};
 use crate::cli::error::Error;
 
 #[derive(Args)]
@@ -25,24 +25,25 @@ pub struct GroupArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Lists all groups.
+    /// List all groups.
     List,
-    /// Shows members, committed offsets, and how far these are behind.
+    /// Show the members, committed offsets and lag of groups.
     Describe {
-        /// Without any, all groups.
+        /// Groups to describe (default: all groups).
         #[arg(value_name = "GROUP")]
         names: Vec<String>,
     },
-    /// Deletes groups without members, with their committed offsets.
+    /// Delete empty groups and their committed offsets.
     Delete {
+        /// Groups to delete.
         #[arg(required = true, value_name = "GROUP")]
         names: Vec<String>,
     },
-    /// Commits other offsets for a group without members; shows them only, without --execute.
+    /// Reset the committed offsets of an empty group. This is a dry run unless you pass --execute.
     ResetOffsets(ResetArgs),
 }
 
-/// `seedlog group`
+/// Runs `seedlog group`.
 pub async fn group(args: GroupArgs) -> Result<(), Error> {
     let GroupArgs { server, command } = args;
     let mut admin = server.connect()?;
@@ -52,8 +53,8 @@ pub async fn group(args: GroupArgs) -> Result<(), Error> {
         Command::Delete { names } => {
             let one = |name: String| DeleteGroupsRequest { groups: vec![name.into()] };
             let mut report = Report::new("groups");
-            for answer in ask!(admin, each DeleteGroups(names.into_iter().map(one))) {
-                for (name, error) in answer.groups {
+            for response in request!(admin, each DeleteGroups(names.into_iter().map(one))) {
+                for (name, error) in response.groups {
                     report.add(&name, error, None, "deleted");
                 }
             }
@@ -66,9 +67,10 @@ pub async fn group(args: GroupArgs) -> Result<(), Error> {
 
 async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
     let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
-    let answer = ask!(admin, ListGroups(request));
-    // One that moves from broker to broker may be listed twice.
-    let groups: BTreeMap<_, _> = answer.groups.iter().map(|group| (&group.group, group)).collect();
+    let response = request!(admin, ListGroups(request));
+    // A group can be listed twice while its coordinator moves.
+    let groups: BTreeMap<_, _> =
+        response.groups.iter().map(|group| (&group.group, group)).collect();
     let mut table = Table::new(["GROUP", "TYPE", "PROTOCOL", "STATE"]);
     let mut documents = Vec::new();
     for (name, group) in groups {
@@ -92,8 +94,8 @@ async fn describe(
 ) -> Result<(), String> {
     if names.is_empty() {
         let request = ListGroupsRequest { states: Vec::new(), types: Vec::new() };
-        let all = ask!(admin, ListGroups(request)).groups;
-        // Others, such as share groups, have no offsets of this kind.
+        let all = request!(admin, ListGroups(request)).groups;
+        // Other types, such as share groups, have no committed offsets.
         let ours = all
             .iter()
             .filter(|group| ["classic", "consumer"].contains(&&*group.kind.to_lowercase()));
@@ -109,27 +111,27 @@ async fn describe(
         };
         let committed = committed(admin, &name).await?;
         let held = group.members.iter().flat_map(|member| member.partitions.iter().cloned());
-        let places: BTreeSet<_> = committed.keys().cloned().chain(held).collect();
-        let ends = listed(admin, places.clone(), OffsetSpec::Latest).await?;
-        let (text, document) = described(&name, &group, &places, &committed, &ends);
+        let partitions: BTreeSet<_> = committed.keys().cloned().chain(held).collect();
+        let ends = list_offsets(admin, partitions.clone(), OffsetSpec::Latest).await?;
+        let (text, document) = described(&name, &group, &partitions, &committed, &ends);
         report.text += &text;
         report.documents.push(document);
     }
     report.end(server)
 }
 
-/// A group for people, and as a document.
+/// Formats a group as text and as JSON.
 fn described(
     name: &str,
     group: &Group,
-    places: &BTreeSet<(TopicName, i32)>,
+    partitions: &BTreeSet<(TopicName, i32)>,
     committed: &Offsets,
     ends: &Offsets,
 ) -> (String, Value) {
     let heads = ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST"];
     let mut table = Table::new(heads);
     let mut offsets = Vec::new();
-    for place in places {
+    for place in partitions {
         let member = group.members.iter().find(|member| member.partitions.contains(place));
         let (committed, end) = (committed.get(place), ends.get(place));
         let lag = committed.zip(end).map(|(committed, end)| end - committed);

@@ -11,12 +11,12 @@ use seedlog::message::fetch::Isolation;
 use seedlog::message::group::DescribeGroupsRequest;
 use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
 
-use super::refusal::refusal;
+use super::errors::explain_error;
 use super::table::printable;
-use super::topic::known;
-use super::{Admin, ask};
+use super::topic::fetch_topics;
+use super::{Admin, request};
 
-/// A group of either protocol.
+/// A group that uses the classic or the consumer protocol.
 pub struct Group {
     /// `classic` or `consumer`
     pub kind: &'static str,
@@ -33,20 +33,20 @@ pub struct Member {
     pub partitions: Vec<(TopicName, i32)>,
 }
 
-/// Asks for a group by each protocol; none if neither has it.
+/// Describes a group, trying both protocols. Returns `None` if it does not exist.
 pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String> {
     let request = DescribeGroupsRequest { groups: vec![name.into()] };
-    let answer = ask!(admin, DescribeGroups(request)).groups.pop();
-    // Older brokers know an unknown group as a dead one.
-    let answer = answer.filter(|group| &*group.state != "Dead" || !group.error.is_ok());
-    match answer {
+    let response = request!(admin, DescribeGroups(request)).groups.pop();
+    // Older brokers report an unknown group as `Dead`.
+    let response = response.filter(|group| &*group.state != "Dead" || !group.error.is_ok());
+    match response {
         Some(group) if group.error.is_ok() => {
             let member = |member: &seedlog::message::group::DescribedMember| Member {
                 id: member.member.to_string(),
                 instance: member.instance.as_ref().map(ToString::to_string),
                 client: member.client_id.to_string(),
                 host: member.client_host.to_string(),
-                // Other applications than consumers have a form of their own.
+                // Other protocol types, such as Connect, use their own assignment format.
                 partitions: decode_assignment(&member.assignment).unwrap_or_default(),
             };
             return Ok(Some(Group {
@@ -57,13 +57,13 @@ pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String
             }));
         }
         Some(group) if group.error != ErrorCode::GroupIdNotFound => {
-            return Err(refusal(&format!("group {}", printable(name)), group.error, None));
+            return Err(explain_error(&format!("group {}", printable(name)), group.error, None));
         }
         Some(_) | None => {}
     }
     let request = ConsumerGroupDescribeRequest { groups: vec![name.into()] };
-    let answer = ask!(admin, ConsumerGroupDescribe(request)).groups.pop();
-    let Some(group) = answer.filter(|group| group.error.is_ok()) else { return Ok(None) };
+    let response = request!(admin, ConsumerGroupDescribe(request)).groups.pop();
+    let Some(group) = response.filter(|group| group.error.is_ok()) else { return Ok(None) };
     let member = |member: &seedlog::message::consumer_group::DescribedConsumerMember| {
         let of = |(_, topic, partitions): &(_, TopicName, Vec<i32>)| {
             partitions.iter().map(|partition| (topic.clone(), *partition)).collect::<Vec<_>>()
@@ -88,13 +88,13 @@ pub async fn find(admin: &mut Admin, name: &str) -> Result<Option<Group>, String
 pub type Offsets = BTreeMap<(TopicName, i32), i64>;
 
 pub async fn committed(admin: &mut Admin, group: &str) -> Result<Offsets, String> {
-    let asked = OffsetFetchGroup { group: group.into(), member: None, partitions: None };
-    let request = OffsetFetchRequest { groups: vec![asked], require_stable: false };
-    let Some(answer) = ask!(admin, OffsetFetch(request)).groups.pop() else {
+    let query = OffsetFetchGroup { group: group.into(), member: None, partitions: None };
+    let request = OffsetFetchRequest { groups: vec![query], require_stable: false };
+    let Some(response) = request!(admin, OffsetFetch(request)).groups.pop() else {
         return Ok(Offsets::new());
     };
-    if !answer.error.is_ok() && answer.error != ErrorCode::GroupIdNotFound {
-        return Err(refusal(&format!("group {}", printable(group)), answer.error, None));
+    if !response.error.is_ok() && response.error != ErrorCode::GroupIdNotFound {
+        return Err(explain_error(&format!("group {}", printable(group)), response.error, None));
     }
     let one = |found: &seedlog::message::commit::FetchedOffset| match &found.topic {
         TopicRef::Name(topic) if found.offset != Offset::NONE => {
@@ -102,11 +102,11 @@ pub async fn committed(admin: &mut Admin, group: &str) -> Result<Offsets, String
         }
         TopicRef::Name(_) | TopicRef::Id(_) => None,
     };
-    Ok(answer.partitions.iter().filter_map(one).collect())
+    Ok(response.partitions.iter().filter_map(one).collect())
 }
 
-/// Asks the leaders of partitions. Those without a leader, and those that are gone, have no offset.
-pub async fn listed(
+/// Fetches offsets from the partition leaders. Omits deleted and leaderless partitions.
+pub async fn list_offsets(
     admin: &mut Admin,
     places: impl IntoIterator<Item = (TopicName, i32)>,
     spec: OffsetSpec,
@@ -117,7 +117,7 @@ pub async fn listed(
         return Ok(Offsets::new());
     }
     let mut partitions = Vec::new();
-    for topic in known(admin, Some(names.into_iter().collect())).await? {
+    for topic in fetch_topics(admin, Some(names.into_iter().collect())).await? {
         let Some(name) = topic.name else { continue };
         for partition in topic.partitions {
             let index = partition.partition;
@@ -136,11 +136,11 @@ pub async fn listed(
     }
     let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
     let mut offsets = Offsets::new();
-    for found in ask!(admin, ListOffsets(request)).partitions {
+    for found in request!(admin, ListOffsets(request)).partitions {
         let TopicRef::Name(topic) = found.topic else { continue };
         if !found.error.is_ok() {
             let place = format!("{topic}-{}", found.partition);
-            return Err(refusal(&place, found.error, None));
+            return Err(explain_error(&place, found.error, None));
         }
         if found.offset != Offset::NONE {
             offsets.insert((topic, found.partition), found.offset.0);

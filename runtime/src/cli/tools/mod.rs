@@ -1,14 +1,14 @@
-//! What operators do to a cluster: `seedlog topic`, `seedlog group` and `seedlog txn`. The core's
-//! admin client asks the brokers, be they of this project or Apache Kafka's.
+//! The admin commands: `seedlog topic`, `seedlog group` and `seedlog txn`. They use the core's
+//! admin client, and work with both seedlog and Apache Kafka.
 //!
 //! - `topic`, `group`, `reset`, `txn`: the commands;
 //! - `lookup`: the group and offset queries that `group` and `reset` share;
-//! - `refusal`: an error of Kafka's, what it means and what helps;
-//! - `table`: lines and columns for people.
+//! - `errors`: explanations and fixes for Kafka error codes;
+//! - `table`: table output.
 
+mod errors;
 mod group;
 mod lookup;
-mod refusal;
 mod reset;
 mod table;
 mod topic;
@@ -26,8 +26,8 @@ use seedlog::op::{Op, Outcome};
 use seedlog::time::Duration;
 use serde_json::{Value, json};
 
+pub use self::errors::explain_error;
 pub use self::group::{GroupArgs, group};
-pub use self::refusal::refusal;
 use self::table::printable;
 pub use self::topic::{TopicArgs, topic};
 pub use self::txn::{TxnArgs, txn};
@@ -37,16 +37,16 @@ use crate::cli::error::Error;
 use crate::cli::terminal::print;
 use crate::client::Client;
 
-/// Whom to ask, and how to answer.
+/// Connection and output options shared by the admin commands.
 #[derive(Args)]
 struct Server {
-    /// Brokers to ask first: host:port,..
+    /// Bootstrap brokers, as a comma-separated list of HOST:PORT.
     #[arg(long, global = true, default_value = "127.0.0.1:9092", value_parser = endpoints)]
     bootstrap: Arc<[Endpoint]>,
-    /// Prints one JSON document.
+    /// Print the result as one JSON document.
     #[arg(long, global = true)]
     json: bool,
-    /// How long the cluster may take for an answer.
+    /// How long to wait for a response from the cluster.
     #[arg(long, global = true, default_value_t = 20, value_name = "SECONDS")]
     #[arg(value_parser = value_parser!(u64).range(1..=3_600))]
     timeout: u64,
@@ -57,10 +57,10 @@ struct Server {
 impl Server {
     fn connect(&self) -> Result<Admin, Error> {
         let timeout = Duration::from_secs(self.timeout);
-        let asked: Vec<String> = self.bootstrap.iter().map(ToString::to_string).collect();
+        let bootstrap: Vec<String> = self.bootstrap.iter().map(ToString::to_string).collect();
         let (connector, _) = self.file.gather(&[], AdminConfig::NAMES)?;
         let client = Client::admin(&self.bootstrap, connector, timeout, true);
-        Ok(Admin { client, timeout, asked: asked.join(",") })
+        Ok(Admin { client, timeout, bootstrap: bootstrap.join(",") })
     }
 
     fn show(&self, document: &Value, text: String) {
@@ -68,28 +68,28 @@ impl Server {
     }
 }
 
-/// A cluster, through an admin client.
+/// An admin client for one cluster.
 struct Admin {
     client: Client,
     timeout: Duration,
-    /// Where it was looked for.
-    asked: String,
+    /// The bootstrap list, for error messages.
+    bootstrap: String,
 }
 
 impl Admin {
-    /// Asks everything at once. Gives the answers in the order of the requests.
-    async fn ask_all(&mut self, requests: Vec<Request>) -> Result<Vec<Response>, String> {
-        let mut answers = BTreeMap::new();
+    /// Sends all requests concurrently. Returns the responses in request order.
+    async fn send_all(&mut self, requests: Vec<Request>) -> Result<Vec<Response>, String> {
+        let mut responses = BTreeMap::new();
         let count = requests.len();
         let changes = requests.iter().any(is_change);
         for request in requests {
             self.client.send(Op::Admin(request));
         }
-        while answers.len() < count {
+        while responses.len() < count {
             let (call, outcome) = self.client.outcome().await;
-            let (error, doubt) = match outcome {
+            let (error, uncertain) = match outcome {
                 Outcome::Answered(response) => {
-                    answers.insert(call, Arc::unwrap_or_clone(response));
+                    responses.insert(call, Arc::unwrap_or_clone(response));
                     continue;
                 }
                 Outcome::Failed(error) => (error, false),
@@ -98,19 +98,19 @@ impl Admin {
                 | Outcome::Sent { .. }
                 | Outcome::Polled(_)
                 | Outcome::Rebalanced(_)
-                | Outcome::Committed(_) => panic!("an admin client answers or fails"),
+                | Outcome::Committed(_) => panic!("unexpected outcome of an admin call"),
             };
             if error != ErrorCode::RequestTimedOut {
-                return Err(refusal(&self.asked, error, None));
+                return Err(explain_error(&self.bootstrap, error, None));
             }
-            let (asked, waited) = (&self.asked, self.timeout.as_secs());
-            let doubt = if doubt { "; it may have been done all the same" } else { "" };
+            let (bootstrap, waited) = (&self.bootstrap, self.timeout.as_secs());
+            let uncertain = if uncertain { "; the change may still have been applied" } else { "" };
             return Err(format!(
-                "no answer from {asked} within {waited} s (--timeout); look whether the brokers \
-                 are there and run{doubt}"
+                "no response from {bootstrap} within {waited} s; check --bootstrap and that the \
+                 brokers are running, or raise --timeout{uncertain}"
             ));
         }
-        Ok(answers.into_values().collect())
+        Ok(responses.into_values().collect())
     }
 }
 
@@ -127,40 +127,42 @@ fn is_change(request: &Request) -> bool {
     )
 }
 
-/// Asks an [`Admin`] one request, or `each` of several at once. Gives the answers, which have the
-/// same name.
-macro_rules! ask {
+/// Sends one request with an [`Admin`], or with `each`, several concurrently. Evaluates to the
+/// response or responses, unwrapped from the variant `$api`.
+macro_rules! request {
     ($admin:expr, $api:ident($request:expr)) => {
-        $crate::cli::tools::ask!($admin, each $api([$request])).pop().expect("one answer a request")
+        $crate::cli::tools::request!($admin, each $api([$request]))
+            .pop()
+            .expect("each request should have a response")
     };
     ($admin:expr, each $api:ident($requests:expr)) => {{
         let requests = $requests.into_iter().map(seedlog::message::Request::$api).collect();
-        let answers = $admin.ask_all(requests).await?.into_iter().map(|answer| {
-            let seedlog::message::Response::$api(answer) = answer else {
-                panic!("a client matches answers to requests")
+        let responses = $admin.send_all(requests).await?.into_iter().map(|response| {
+            let seedlog::message::Response::$api(response) = response else {
+                panic!("the response type should match the request")
             };
-            answer
+            response
         });
-        answers.collect::<Vec<_>>()
+        responses.collect::<Vec<_>>()
     }};
 }
-use ask;
+use request;
 
-/// What became of several things that were to be changed, one by one.
+/// Collects the results of an operation on several resources.
 struct Report {
-    /// What they are, as a key in JSON.
+    /// The JSON key under which the results are listed.
     key: &'static str,
     documents: Vec<Value>,
     text: String,
-    refused: Vec<String>,
+    errors: Vec<String>,
 }
 
 impl Report {
     fn new(key: &'static str) -> Self {
-        Report { key, documents: Vec::new(), text: String::new(), refused: Vec::new() }
+        Report { key, documents: Vec::new(), text: String::new(), errors: Vec::new() }
     }
 
-    /// Takes what became of one; `done` is said if there is no error.
+    /// Adds the result for one resource. `done` is the text to print on success.
     fn add(&mut self, name: &str, error: ErrorCode, message: Option<&str>, done: &str) {
         let mut document = json!({ "name": name, "error": null });
         let name = printable(name);
@@ -169,13 +171,13 @@ impl Report {
         } else {
             document["error"] = json!(error.name());
             document["message"] = json!(message);
-            self.refused.push(refusal(&name, error, message));
+            self.errors.push(explain_error(&name, error, message));
         }
         self.documents.push(document);
     }
 
     fn end(self, server: &Server) -> Result<(), String> {
         server.show(&json!({ self.key: self.documents }), self.text);
-        if self.refused.is_empty() { Ok(()) } else { Err(self.refused.join("\nseedlog: ")) }
+        if self.errors.is_empty() { Ok(()) } else { Err(self.errors.join("\nseedlog: ")) }
     }
 }

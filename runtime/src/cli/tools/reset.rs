@@ -11,53 +11,53 @@ use seedlog::message::offsets::OffsetSpec;
 use seedlog::time::{Timestamp, millis};
 use serde_json::json;
 
-use super::lookup::{Offsets, committed, find, listed};
-use super::refusal::refusal;
+use super::errors::explain_error;
+use super::lookup::{Offsets, committed, find, list_offsets};
 use super::table::{Table, or_none, printable};
-use super::topic::known;
-use super::{Admin, Server, ask};
+use super::topic::fetch_topics;
+use super::{Admin, Server, request};
 use crate::log::warn;
 
 #[derive(Args)]
 #[command(group = ArgGroup::new("scope").required(true))]
 #[command(group = ArgGroup::new("target").required(true))]
 pub struct ResetArgs {
-    /// It may be a new one, with --topic.
+    /// The group to reset. With --topic, it does not have to exist yet.
     group: String,
-    /// A topic, or some partitions of it: `orders:0,2`; may be given again.
+    /// Reset a topic, or only some of its partitions, such as `orders:0,2` (repeatable).
     #[arg(long = "topic", group = "scope", value_name = "TOPIC[:N,..]", value_parser = part)]
-    topics: Vec<Part>,
-    /// Every partition that the group has committed an offset of.
+    topics: Vec<TopicSelection>,
+    /// Reset every partition for which the group has a committed offset.
     #[arg(long, group = "scope")]
     all_topics: bool,
-    /// To the oldest record.
+    /// Reset to the earliest offset.
     #[arg(long, group = "target")]
     to_earliest: bool,
-    /// Behind the newest record.
+    /// Reset to the end of the log.
     #[arg(long, group = "target")]
     to_latest: bool,
-    /// To that offset, or the nearest that there is.
+    /// Reset to this offset, or to the nearest one if it is out of range.
     #[arg(long, group = "target", value_name = "N", value_parser = value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// To the first record of that time or later: `2026-12-24T18:30:00`, in UTC.
+    /// Reset to the first record at or after this UTC time, such as `2026-12-24T18:30:00`.
     #[arg(long, group = "target", value_name = "TIME", value_parser = time)]
     to_datetime: Option<Timestamp>,
-    /// So many records on from where it is, or back with `-N`.
+    /// Move the committed offset forward by N, or backward if N is negative.
     #[arg(long, group = "target", value_name = "N", allow_hyphen_values = true)]
     shift_by: Option<i64>,
-    /// Commits the offsets. Without it they are only shown.
+    /// Commit the new offsets. Without this flag, they are only printed.
     #[arg(long)]
     execute: bool,
 }
 
 /// A topic, or some partitions of it.
 #[derive(Clone)]
-struct Part {
+struct TopicSelection {
     topic: String,
     partitions: Option<Vec<i32>>,
 }
 
-fn part(text: &str) -> Result<Part, String> {
+fn part(text: &str) -> Result<TopicSelection, String> {
     let (topic, partitions) = match text.split_once(':') {
         Some((topic, partitions)) => (topic, Some(partitions)),
         None => (text, None),
@@ -65,7 +65,7 @@ fn part(text: &str) -> Result<Part, String> {
     let wrong = || format!("{text:?}: expected a topic such as orders, or orders:0,2");
     let number = |part: &str| part.parse().ok().filter(|number| *number >= 0).ok_or_else(wrong);
     let partitions = partitions.map(|partitions| partitions.split(',').map(number).collect());
-    Ok(Part { topic: topic.to_owned(), partitions: partitions.transpose()? })
+    Ok(TopicSelection { topic: topic.to_owned(), partitions: partitions.transpose()? })
 }
 
 fn time(text: &str) -> Result<Timestamp, String> {
@@ -81,18 +81,18 @@ pub async fn reset(admin: &mut Admin, server: &Server, args: ResetArgs) -> Resul
         && (!found.members.is_empty() || !["Empty", "Dead"].contains(&&*found.state))
     {
         return Err(format!(
-            "group {group}: it is in use ({}, members: {}), and they would go on from where they \
-             are; stop its members first",
+            "group {group} is active ({}, members: {}), so its offsets cannot be reset; stop its \
+             members first",
             found.state,
             found.members.len()
         ));
     }
     if found.is_none() && args.all_topics {
-        return Err(refusal(&format!("group {group}"), ErrorCode::GroupIdNotFound, None));
+        return Err(explain_error(&format!("group {group}"), ErrorCode::GroupIdNotFound, None));
     }
     let committed = committed(admin, &args.group).await?;
-    let places = places(admin, &args, &committed).await?;
-    let new = targets(admin, &args, &places, &committed).await?;
+    let selected = selected(admin, &args, &committed).await?;
+    let new = targets(admin, &args, &selected, &committed).await?;
     let mut table = Table::new(["TOPIC", "PARTITION", "COMMITTED", "NEW"]);
     let mut documents = Vec::new();
     for ((topic, partition), new) in &new {
@@ -111,15 +111,15 @@ pub async fn reset(admin: &mut Admin, server: &Server, args: ResetArgs) -> Resul
     let document = json!({ "group": args.group, "executed": args.execute, "offsets": documents });
     server.show(&document, table.text());
     if !args.execute {
-        warn("nothing is changed yet: --execute commits these offsets");
+        warn("dry run: no offsets were changed; pass --execute to commit them");
     }
     Ok(())
 }
 
 type TopicPartitions = BTreeSet<(TopicName, i32)>;
 
-/// The partitions that are meant, all of which exist.
-async fn places(
+/// Returns the selected partitions. Fails if a named topic or partition does not exist.
+async fn selected(
     admin: &mut Admin,
     args: &ResetArgs,
     committed: &Offsets,
@@ -128,62 +128,66 @@ async fn places(
         return Ok(committed.keys().cloned().collect());
     }
     let names = args.topics.iter().map(|part| part.topic.clone()).collect();
-    let topics = known(admin, Some(names)).await?;
-    let mut places = TopicPartitions::new();
+    let topics = fetch_topics(admin, Some(names)).await?;
+    let mut selected = TopicPartitions::new();
     for part in &args.topics {
         let topic = topics.iter().find(|topic| topic.name.as_deref() == Some(&part.topic));
         let error = topic.map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
         let there = topic.map_or(&[][..], |topic| &topic.partitions);
         if !error.is_ok() {
-            return Err(refusal(&format!("topic {}", printable(&part.topic)), error, None));
+            return Err(explain_error(&format!("topic {}", printable(&part.topic)), error, None));
         }
         let all = || there.iter().map(|partition| partition.partition).collect();
         for index in part.partitions.clone().unwrap_or_else(all) {
             if !there.iter().any(|partition| partition.partition == index) {
                 let (topic, count) = (&part.topic, there.len());
                 return Err(format!(
-                    "topic {topic} has no partition {index}, only {count} from 0 on"
+                    "topic {topic} has no partition {index} (partition count: {count}, numbered \
+                     from 0)"
                 ));
             }
-            places.insert((part.topic.as_str().into(), index));
+            selected.insert((part.topic.as_str().into(), index));
         }
     }
-    Ok(places)
+    Ok(selected)
 }
 
-/// Where the group shall go on in each partition.
+/// Returns the new offset of each partition.
 async fn targets(
     admin: &mut Admin,
     args: &ResetArgs,
-    places: &TopicPartitions,
+    selected: &TopicPartitions,
     committed: &Offsets,
 ) -> Result<Offsets, String> {
-    let first = listed(admin, places.clone(), OffsetSpec::Earliest).await?;
-    let last = listed(admin, places.clone(), OffsetSpec::Latest).await?;
+    let first = list_offsets(admin, selected.clone(), OffsetSpec::Earliest).await?;
+    let last = list_offsets(admin, selected.clone(), OffsetSpec::Latest).await?;
     let at = match args.to_datetime {
-        Some(time) => listed(admin, places.clone(), OffsetSpec::At(time)).await?,
+        Some(time) => list_offsets(admin, selected.clone(), OffsetSpec::At(time)).await?,
         None => Offsets::new(),
     };
     let target = |place: &(TopicName, i32)| {
         let name = format!("{}-{}", place.0, place.1);
         let bounds = first.get(place).zip(last.get(place));
         let (first, last) = bounds.ok_or_else(|| {
-            format!("{name} has no leader at present, or is gone: leave it out, or try again later")
+            format!("{name} has no leader or was deleted; exclude it, or retry later")
         })?;
         let wanted = if args.to_earliest {
             *first
         } else if let Some(shift) = args.shift_by {
             let now = committed.get(place).ok_or_else(|| {
-                format!("{name}: the group has no offset there that could be shifted")
+                format!(
+                    "{name}: the group has no committed offset to shift; use --to-offset instead"
+                )
             })?;
             now.saturating_add(shift)
         } else {
-            // Behind the newest record, unless something else is asked for and there.
+            // Use the end of the log for `--to-latest`, and if no record is as new as
+            // `--to-datetime`.
             args.to_offset.or(at.get(place).copied()).unwrap_or(*last)
         };
         Ok((place.clone(), wanted.clamp(*first, *last)))
     };
-    places.iter().map(target).collect()
+    selected.iter().map(target).collect()
 }
 
 async fn commit(admin: &mut Admin, group: &str, offsets: &Offsets) -> Result<(), String> {
@@ -197,10 +201,12 @@ async fn commit(admin: &mut Admin, group: &str, offsets: &Offsets) -> Result<(),
     let committer =
         Committer { group: group.into(), member: "".into(), instance: None, generation: -1 };
     let partitions = offsets.iter().map(partition).collect();
-    let answer = ask!(admin, OffsetCommit(OffsetCommitRequest { committer, partitions }));
-    let refused = answer.partitions.iter().find(|(_, _, error)| !error.is_ok());
+    let response = request!(admin, OffsetCommit(OffsetCommitRequest { committer, partitions }));
+    let refused = response.partitions.iter().find(|(_, _, error)| !error.is_ok());
     match refused {
-        Some((_, _, error)) => Err(refusal(&format!("group {}", printable(group)), *error, None)),
+        Some((_, _, error)) => {
+            Err(explain_error(&format!("group {}", printable(group)), *error, None))
+        }
         None => Ok(()),
     }
 }
@@ -210,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_and_times_are_read_as_kafkas_tools_read_them() {
+    fn topics_and_times_parse_as_in_kafkas_tools() {
         let read = |text| part(text).map(|part| (part.topic, part.partitions));
         assert_eq!(read("orders"), Ok(("orders".to_owned(), None)));
         assert_eq!(read("orders:0,2"), Ok(("orders".to_owned(), Some(vec![0, 2]))));

@@ -1,16 +1,16 @@
-//! Columns that line up, whatever the cells hold.
+//! Aligned text tables that are safe to print on a terminal.
 
 use unicode_width::UnicodeWidthStr;
 
-/// Lines of cells below their heads.
+/// A table with `N` columns and a header row.
 pub struct Table<const N: usize> {
-    heads: [&'static str; N],
+    headers: [&'static str; N],
     lines: Vec<[String; N]>,
 }
 
 impl<const N: usize> Table<N> {
-    pub fn new(heads: [&'static str; N]) -> Self {
-        Table { heads, lines: Vec::new() }
+    pub fn new(headers: [&'static str; N]) -> Self {
+        Table { headers, lines: Vec::new() }
     }
 
     pub fn add(&mut self, cells: [String; N]) {
@@ -21,12 +21,12 @@ impl<const N: usize> Table<N> {
         self.lines.is_empty()
     }
 
-    /// Numbers stand on the right of their column.
+    /// Renders the table. Numeric columns are right-aligned.
     pub fn text(&self) -> String {
         let column = |at: usize| self.lines.iter().map(move |line| line[at].as_str());
         let widths: [usize; N] = std::array::from_fn(|at| {
             let widest = column(at).map(UnicodeWidthStr::width).max();
-            widest.unwrap_or(0).max(self.heads[at].width())
+            widest.unwrap_or(0).max(self.headers[at].width())
         });
         let is_number = |cell: &str| cell.parse::<i128>().is_ok();
         let numbers: [bool; N] = std::array::from_fn(|at| {
@@ -43,20 +43,19 @@ impl<const N: usize> Table<N> {
             format!("{}\n", line.trim_end())
         };
         let lines = self.lines.iter().map(|cells| line(cells.each_ref().map(String::as_str)));
-        [line(self.heads)].into_iter().chain(lines).collect()
+        [line(self.headers)].into_iter().chain(lines).collect()
     }
 }
 
 /// A cell without a value.
 pub const NONE: &str = "-";
 
-/// The value of a cell that may lack one.
+/// Formats an optional cell value.
 pub fn or_none(value: Option<impl ToString>) -> String {
     value.map_or(NONE.to_owned(), |value| value.to_string())
 }
 
-/// Text in which everything is escaped that moves the cursor, colours the terminal, hides, or turns
-/// around what stands beside it.
+/// Escapes control characters, invisible characters and bidirectional overrides.
 pub fn printable(text: &str) -> String {
     let mut out = String::new();
     for c in text.chars() {
@@ -78,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_line_up_and_nothing_moves_the_cursor() {
+    fn columns_are_aligned_and_control_characters_are_escaped() {
         let mut table = Table::new(["NAME", "SIZE", "OWNER"]);
         for (name, size, owner) in
             [("a", "1", "x"), ("日本", "10", "\u{1b}[2J"), ("b\nc", NONE, "\u{202e}é")]

@@ -15,7 +15,7 @@ use seedlog::message::metadata::{MetadataRequest, TopicInfo};
 use serde_json::{Value, json};
 
 use super::table::{NONE, Table, or_none, printable};
-use super::{Admin, Report, Server, ask};
+use super::{Admin, Report, Server, request};
 use crate::cli::error::Error;
 
 #[derive(Args)]
@@ -28,45 +28,48 @@ pub struct TopicArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Makes topics.
+    /// Create topics.
     Create {
+        /// Topics to create.
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
-        /// How many partitions each has; without it, as the brokers are set.
+        /// Number of partitions (default: the brokers' num.partitions).
         #[arg(long, value_parser = value_parser!(i32).range(1..))]
         partitions: Option<i32>,
-        /// How many brokers have each partition; without it, as the brokers are set.
+        /// Number of replicas per partition (default: the brokers' default.replication.factor).
         #[arg(long, value_parser = value_parser!(i16).range(1..))]
         replication_factor: Option<i16>,
-        /// A setting of the topic by Kafka's name: `retention.ms=60000`; may be given again.
+        /// Set a topic setting, such as `retention.ms=60000` (repeatable).
         #[arg(long = "set", value_name = "NAME=VALUE", value_parser = setting)]
         settings: Vec<(Arc<str>, Arc<str>)>,
     },
-    /// Lists all topics.
+    /// List all topics.
     List,
-    /// Shows who has which partition, and the settings that are no defaults.
+    /// Show the leader, replicas and ISR of each partition, and non-default settings.
     Describe {
-        /// Without any, all topics.
+        /// Topics to describe (default: all topics).
         #[arg(value_name = "TOPIC")]
         names: Vec<String>,
     },
-    /// Changes settings, or adds partitions.
+    /// Change topic settings or add partitions.
     #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
     Alter {
+        /// Topics to change.
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
-        /// How many partitions there shall be: more than now.
+        /// New total number of partitions. It must be higher than the current number.
         #[arg(long, group = "change", value_parser = value_parser!(i32).range(1..))]
         partitions: Option<i32>,
-        /// A setting by Kafka's name: `retention.ms=60000`; may be given again.
+        /// Set a topic setting, such as `retention.ms=60000` (repeatable).
         #[arg(long = "set", group = "change", value_name = "NAME=VALUE", value_parser = setting)]
         settings: Vec<(Arc<str>, Arc<str>)>,
-        /// A setting that shall be the default again; may be given again.
+        /// Reset a topic setting to its default (repeatable).
         #[arg(long = "delete", group = "change", value_name = "NAME")]
         deleted: Vec<String>,
     },
-    /// Deletes topics with all their records.
+    /// Delete topics and all their records.
     Delete {
+        /// Topics to delete.
         #[arg(required = true, value_name = "TOPIC")]
         names: Vec<String>,
     },
@@ -77,7 +80,7 @@ fn setting(text: &str) -> Result<(Arc<str>, Arc<str>), String> {
     Ok((name.trim().into(), value.into()))
 }
 
-/// `seedlog topic`
+/// Runs `seedlog topic`.
 pub async fn topic(args: TopicArgs) -> Result<(), Error> {
     let TopicArgs { server, command } = args;
     let mut admin = server.connect()?;
@@ -95,9 +98,9 @@ pub async fn topic(args: TopicArgs) -> Result<(), Error> {
             let topics = names.into_iter().map(topic).collect();
             let (timeout, validate_only) = (admin.timeout, false);
             let request = CreateTopicsRequest { timeout, validate_only, topics };
-            let answer = ask!(admin, CreateTopics(request));
+            let response = request!(admin, CreateTopics(request));
             let mut report = Report::new("topics");
-            for topic in answer.topics {
+            for topic in response.topics {
                 let (partitions, replicas) = (topic.num_partitions, topic.replication_factor);
                 let done =
                     format!("created, partitions: {partitions}, replication factor: {replicas}");
@@ -116,9 +119,9 @@ pub async fn topic(args: TopicArgs) -> Result<(), Error> {
         Command::Delete { names } => {
             let topics = names.iter().map(|name| TopicRef::Name(name.as_str().into())).collect();
             let request = DeleteTopicsRequest { timeout: admin.timeout, topics };
-            let answer = ask!(admin, DeleteTopics(request));
+            let response = request!(admin, DeleteTopics(request));
             let mut report = Report::new("topics");
-            for topic in answer.topics {
+            for topic in response.topics {
                 let name = topic.name.unwrap_or_default();
                 report.add(&name, topic.error, None, "deleted");
             }
@@ -128,15 +131,15 @@ pub async fn topic(args: TopicArgs) -> Result<(), Error> {
     Ok(result?)
 }
 
-/// What any broker knows of these topics, or of all, by name.
-pub async fn known(
+/// Fetches the metadata of the given topics, or of all topics, sorted by name.
+pub async fn fetch_topics(
     admin: &mut Admin,
     names: Option<Vec<String>>,
 ) -> Result<Vec<TopicInfo>, String> {
     let by_name = |name: String| TopicRef::Name(name.into());
     let topics = names.map(|names| names.into_iter().map(by_name).collect());
     let request = MetadataRequest { topics, allow_auto_topic_creation: false };
-    let mut topics = ask!(admin, Metadata(request)).topics;
+    let mut topics = request!(admin, Metadata(request)).topics;
     topics.sort_by(|one, other| one.name.cmp(&other.name));
     for topic in &mut topics {
         topic.partitions.sort_by_key(|partition| partition.partition);
@@ -148,13 +151,13 @@ fn replicas(topic: &TopicInfo) -> usize {
     topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
 }
 
-/// As Kafka's tools write it.
+/// Formats the topic ID as Kafka's tools do.
 fn id(topic: &TopicInfo) -> String {
     BASE64.encode(topic.id.to_bytes())
 }
 
 async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
-    let topics = known(admin, None).await?;
+    let topics = fetch_topics(admin, None).await?;
     let mut table = Table::new(["TOPIC", "PARTITIONS", "REPLICAS"]);
     let mut documents = Vec::new();
     for topic in &topics {
@@ -173,13 +176,13 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
 }
 
 async fn describe(admin: &mut Admin, server: &Server, names: Vec<String>) -> Result<(), String> {
-    let topics = known(admin, Some(names).filter(|names| !names.is_empty())).await?;
+    let topics = fetch_topics(admin, Some(names).filter(|names| !names.is_empty())).await?;
     let there = |topic: &&TopicInfo| topic.error.is_ok() && topic.name.is_some();
     let names = topics.iter().filter(there).filter_map(|topic| topic.name.clone());
     let resources: Vec<_> = names.map(|name| (ConfigResource::Topic(name), None)).collect();
     let configs = match resources.len() {
         0 => Vec::new(),
-        _ => ask!(admin, DescribeConfigs(DescribeConfigsRequest { resources })).resources,
+        _ => request!(admin, DescribeConfigs(DescribeConfigsRequest { resources })).resources,
     };
     let mut report = Report::new("topics");
     for topic in &topics {
@@ -199,7 +202,7 @@ async fn describe(admin: &mut Admin, server: &Server, names: Vec<String>) -> Res
     report.end(server)
 }
 
-/// A topic for people, and as a document.
+/// Formats a topic as text and as JSON.
 fn described(topic: &TopicInfo, configs: &[&ConfigEntry]) -> (String, Value) {
     let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<i32>>();
     let joined = |nodes: &[NodeId]| {
@@ -253,21 +256,23 @@ async fn alter(
     changes: Vec<AlterConfig>,
 ) -> Result<(), String> {
     let mut report = Report::new("topics");
-    let mut refused: Vec<String> = Vec::new();
+    let mut failed: Vec<String> = Vec::new();
     if !changes.is_empty() {
         let one = |name: &String| (ConfigResource::Topic(name.as_str().into()), changes.clone());
         let resources = names.iter().map(one).collect();
         let request = AlterConfigsRequest { validate_only: false, resources };
-        for (resource, error, message) in ask!(admin, IncrementalAlterConfigs(request)).resources {
+        for (resource, error, message) in
+            request!(admin, IncrementalAlterConfigs(request)).resources
+        {
             let ConfigResource::Topic(name) = resource else { continue };
             if !error.is_ok() {
-                refused.push(name.to_string());
+                failed.push(name.to_string());
             }
             report.add(&name, error, message.as_deref(), "settings changed");
         }
     }
-    // Who was refused one thing has the other as it was.
-    let names = names.iter().filter(|name| !refused.contains(name));
+    // Do not add partitions to a topic whose settings change failed.
+    let names = names.iter().filter(|name| !failed.contains(name));
     if let Some(count) = partitions {
         let more = |name: &String| CreatePartitionsTopic {
             name: name.as_str().into(),
@@ -276,7 +281,7 @@ async fn alter(
         };
         let (timeout, validate_only, topics) = (admin.timeout, false, names.map(more).collect());
         let request = CreatePartitionsRequest { timeout, validate_only, topics };
-        for (name, error, message) in ask!(admin, CreatePartitions(request)).topics {
+        for (name, error, message) in request!(admin, CreatePartitions(request)).topics {
             let done = format!("partitions: {count}");
             report.add(&name, error, message.as_deref(), &done);
         }

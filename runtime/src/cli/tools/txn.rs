@@ -12,10 +12,10 @@ use seedlog::message::transaction::{
 use seedlog::time::Timestamp;
 use serde_json::{Value, json};
 
-use super::refusal::refusal;
+use super::errors::explain_error;
 use super::table::{NONE, Table, or_none, printable};
-use super::topic::known;
-use super::{Admin, Report, Server, ask};
+use super::topic::fetch_topics;
+use super::{Admin, Report, Server, request};
 use crate::cli::error::Error;
 
 #[derive(Args)]
@@ -28,35 +28,37 @@ pub struct TxnArgs {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Lists transactional ids, or the transactions that are open in a topic.
+    /// List transactional IDs, or the open transactions in a topic.
     List {
-        /// Shows what is open there, and whether its coordinator knows of it.
+        /// List the open transactions in this topic, and flag the hanging ones.
         #[arg(long)]
         topic: Option<String>,
     },
-    /// Shows the last transaction of transactional ids.
+    /// Show the latest transaction of each transactional ID.
     Describe {
+        /// Transactional IDs to describe.
         #[arg(required = true, value_name = "TRANSACTIONAL_ID")]
         ids: Vec<String>,
     },
-    /// Ends a transaction in one partition that its coordinator does not end.
+    /// Abort a hanging transaction in one partition.
     ///
-    /// Such a one hangs, and holds back all who read committed records only: `seedlog txn list
-    /// --topic` shows it. Do not abort one that its producer still writes.
+    /// A transaction hangs if it is open in a partition but its coordinator does not track it. It
+    /// blocks all read_committed consumers of that partition. Find it with `seedlog txn list
+    /// --topic TOPIC`. Do not abort a transaction that a producer is still using.
     Abort {
-        /// Where it was written.
+        /// Topic that contains the transaction.
         #[arg(long)]
         topic: String,
-        /// The number of the partition.
+        /// Partition that contains the transaction.
         #[arg(long, value_name = "N", value_parser = value_parser!(i32).range(0..))]
         partition: i32,
-        /// Of the transaction's first record.
+        /// Offset of the transaction's first record.
         #[arg(long, value_name = "N", value_parser = value_parser!(i64).range(0..))]
         start_offset: i64,
     },
 }
 
-/// `seedlog txn`
+/// Runs `seedlog txn`.
 pub async fn txn(args: TxnArgs) -> Result<(), Error> {
     let TxnArgs { server, command } = args;
     let mut admin = server.connect()?;
@@ -71,7 +73,7 @@ pub async fn txn(args: TxnArgs) -> Result<(), Error> {
     Ok(result?)
 }
 
-/// A time as text; a number where no calendar has it.
+/// Formats a timestamp as RFC 3339, or as a number if it is out of range.
 fn time(time: Timestamp) -> String {
     const LAST: u64 = 253_402_300_799_999;
     match u64::try_from(time.0) {
@@ -83,16 +85,16 @@ fn time(time: Timestamp) -> String {
     }
 }
 
-/// Transactional ids with their producers and states; of some producers, or of all.
+/// Lists transactional IDs with their producer IDs and states. An empty filter matches all.
 async fn ids(
     admin: &mut Admin,
     producer_ids: Vec<ProducerId>,
 ) -> Result<BTreeMap<String, (ProducerId, String)>, String> {
     let (states, longer_than, pattern) = (Vec::new(), None, None);
     let request = ListTransactionsRequest { states, producer_ids, longer_than, pattern };
-    let answer = ask!(admin, ListTransactions(request));
-    // One that moves from broker to broker may be listed twice.
-    let ids = answer.transactions.iter();
+    let response = request!(admin, ListTransactions(request));
+    // An ID can be listed twice while its coordinator moves.
+    let ids = response.transactions.iter();
     Ok(ids.map(|(id, producer, state)| (id.to_string(), (*producer, state.to_string()))).collect())
 }
 
@@ -107,15 +109,15 @@ async fn list(admin: &mut Admin, server: &Server) -> Result<(), String> {
     Ok(())
 }
 
-/// What coordinators say of transactional ids.
+/// Fetches the state of transactional IDs from their coordinators.
 async fn transactions(
     admin: &mut Admin,
     ids: impl IntoIterator<Item = &String>,
 ) -> Result<Vec<DescribedTransaction>, String> {
     let one =
         |id: &String| DescribeTransactionsRequest { transactional_ids: vec![id.as_str().into()] };
-    let answers = ask!(admin, each DescribeTransactions(ids.into_iter().map(one)));
-    Ok(answers.into_iter().flat_map(|answer| answer.transactions).collect())
+    let responses = request!(admin, each DescribeTransactions(ids.into_iter().map(one)));
+    Ok(responses.into_iter().flat_map(|response| response.transactions).collect())
 }
 
 async fn describe(admin: &mut Admin, server: &Server, ids: &[String]) -> Result<(), String> {
@@ -163,26 +165,31 @@ async fn describe(admin: &mut Admin, server: &Server, ids: &[String]) -> Result<
 /// A transaction that is open in a partition.
 type Open = (i32, ActiveProducer);
 
-/// What the partitions' leaders know of producers with an open transaction.
+/// Fetches the producers that have an open transaction from the partition leaders.
 async fn open(admin: &mut Admin, topic: &str, only: Option<i32>) -> Result<Vec<Open>, String> {
     let name: TopicName = topic.into();
     let mut partitions = Vec::new();
-    for found in known(admin, Some(vec![topic.to_owned()])).await? {
+    for found in fetch_topics(admin, Some(vec![topic.to_owned()])).await? {
         if !found.error.is_ok() {
-            return Err(refusal(&format!("topic {}", printable(topic)), found.error, None));
+            return Err(explain_error(&format!("topic {}", printable(topic)), found.error, None));
         }
         let led = found.partitions.iter().filter(|partition| partition.leader != NodeId::NONE);
         partitions.extend(led.map(|partition| (name.clone(), partition.partition)));
     }
     partitions.retain(|(_, partition)| only.is_none_or(|only| only == *partition));
     if partitions.is_empty() {
-        return Err(format!("topic {topic} has no such partition with a leader"));
+        return Err(format!(
+            "topic {topic}: the partition does not exist or has no leader; check with `seedlog \
+             topic describe`"
+        ));
     }
     let mut open = Vec::new();
     let request = DescribeProducersRequest { partitions };
-    for (topic, partition, error, producers) in ask!(admin, DescribeProducers(request)).partitions {
+    for (topic, partition, error, producers) in
+        request!(admin, DescribeProducers(request)).partitions
+    {
         if !error.is_ok() {
-            return Err(refusal(&format!("{topic}-{partition}"), error, None));
+            return Err(explain_error(&format!("{topic}-{partition}"), error, None));
         }
         let producers = producers.into_iter();
         let writing = producers.filter(|producer| producer.transaction_start != Offset::NONE);
@@ -195,13 +202,13 @@ async fn list_open(admin: &mut Admin, server: &Server, topic: &str) -> Result<()
     let before = open(admin, topic, None).await?;
     let producers: BTreeSet<ProducerId> =
         before.iter().map(|(_, producer)| producer.producer_id).collect();
-    // No producers would mean all.
+    // An empty filter would match all producers.
     let ids = match producers.len() {
         0 => BTreeMap::new(),
         _ => ids(admin, producers.into_iter().collect()).await?,
     };
-    let known = transactions(admin, ids.keys()).await?;
-    // What its coordinator does not know hangs, unless it has ended meanwhile.
+    let tracked = transactions(admin, ids.keys()).await?;
+    // A transaction that its coordinator does not track is hanging, unless it has just ended.
     let after = if before.is_empty() { Vec::new() } else { open(admin, topic, None).await? };
     let heads = [
         "PARTITION",
@@ -220,7 +227,7 @@ async fn list_open(admin: &mut Admin, server: &Server, topic: &str) -> Result<()
         if !after.iter().any(still) {
             continue;
         }
-        let own = known.iter().find(|found| found.producer_id == producer.producer_id);
+        let own = tracked.iter().find(|found| found.producer_id == producer.producer_id);
         let writes = |found: &&DescribedTransaction| {
             found.partitions.iter().any(|(name, index)| &**name == topic && index == partition)
         };
@@ -261,23 +268,24 @@ async fn abort(
     let found = open.iter().find(|(_, producer)| producer.transaction_start == start);
     let Some((_, producer)) = found else {
         return Err(format!(
-            "{place}: no open transaction begins at offset {start}; \
-             `seedlog txn list --topic {topic}` shows what is open"
+            "{place}: no open transaction begins at offset {start}; run `seedlog txn list \
+             --topic {topic}` to see the open ones"
         ));
     };
     let marker = TxnMarker {
         producer_id: producer.producer_id,
         producer_epoch: producer.producer_epoch,
         commit: false,
-        // As Kafka's tool says it where no marker was written yet.
+        // Kafka's tool also uses epoch 0 if no marker has been written yet.
         coordinator_epoch: producer.coordinator_epoch.max(0),
         partitions: vec![(TopicRef::Name(topic.into()), partition)],
         version: TransactionVersion::V1,
     };
-    let answer = ask!(admin, WriteTxnMarkers(WriteTxnMarkersRequest { markers: vec![marker] }));
+    let response =
+        request!(admin, WriteTxnMarkers(WriteTxnMarkersRequest { markers: vec![marker] }));
     let mut report = Report::new("partitions");
-    for (_, _, error) in answer.markers.iter().flat_map(|marker| &marker.partitions) {
-        report.add(&place, *error, None, &format!("aborted from offset {start} on"));
+    for (_, _, error) in response.markers.iter().flat_map(|marker| &marker.partitions) {
+        report.add(&place, *error, None, &format!("aborted the transaction at offset {start}"));
     }
     report.end(server)
 }

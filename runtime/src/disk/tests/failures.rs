@@ -1,6 +1,6 @@
-//! Disks that fail. One process meets each fault on the simulated disk and in files: it is told the
-//! same there, and has the same records once the disk works again.
-#![expect(clippy::wildcard_enum_match_arm, reason = "the process looks at what its disk says")]
+//! Disk failures. Each fault is injected into the simulated disk and into real files. The process
+//! must see the same errors, and have the same records after the disk is repaired.
+#![expect(clippy::wildcard_enum_match_arm, reason = "the test process handles only disk inputs")]
 
 #[path = "../../../tests/own_disk.rs"]
 mod own_disk;
@@ -27,36 +27,36 @@ use crate::mailbox::{Clock, Mail};
 use crate::metrics::Metrics;
 use crate::node::{Network, Node, View};
 
-/// What the process is asked; any other number: to append so many batches at once.
+/// Commands for the process. Any other call ID appends that many batches.
 const FLUSH: CallId = CallId(100);
 const SAVE: CallId = CallId(101);
 const READ: CallId = CallId(102);
 
-/// The first batch of several, so that a later one may fit where it does not.
+/// The size of the first batch of an append, so that a later batch can fit where it does not.
 const LARGE: usize = 16 << 10;
-/// Root may write where others may not.
+/// The user ID of `nobody`. Root would bypass file permissions.
 const NOBODY: u32 = 65_534;
-/// A file that takes all the room.
+/// The file that fills the disk.
 const FILLER: &str = "filler";
-/// The batch that is damaged.
-const ROTTEN: Offset = Offset(5);
+/// The offset of the batch to corrupt.
+const CORRUPTED: Offset = Offset(5);
 
-/// What became of a process and its records.
+/// The errors that a process received, and the records that it kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Story {
-    told: Vec<Input>,
-    /// The offsets that can be read, at last.
+struct Observed {
+    errors: Vec<Input>,
+    /// The offsets that are readable at the end.
     kept: Vec<i64>,
 }
 
-/// A process with a log, which stops when its disk fails, as a broker does.
+/// A process with one log. Like a broker, it halts when its disk fails.
 #[derive(Clone)]
-struct Keeper {
+struct LogProcess {
     log: Log,
-    story: Arc<Mutex<Story>>,
+    observed: Arc<Mutex<Observed>>,
 }
 
-impl Keeper {
+impl LogProcess {
     fn append(&mut self, now: Now, count: u64, out: &mut Effects) {
         for number in 0..count {
             let value = vec![7; if number == 0 { LARGE } else { 40 }];
@@ -78,8 +78,8 @@ impl Keeper {
     fn loaded(&self, batches: &[Bytes], out: &mut Effects) {
         let bases = batches.iter().map(|batch| BatchHeader::parse_torn(batch).unwrap().base_offset);
         let whole = bases.clone().zip(batches).filter(|(_, batch)| verify(batch).is_ok());
-        self.story.lock().unwrap().kept.extend(whole.map(|(base, _)| base.0));
-        self.load(bases.last().expect("one at least").next(), out);
+        self.observed.lock().unwrap().kept.extend(whole.map(|(base, _)| base.0));
+        self.load(bases.last().expect("a load should return a batch").next(), out);
     }
 }
 
@@ -87,7 +87,7 @@ fn done(call: CallId, out: &mut Effects) {
     out.push(Effect::Return { call, outcome: Outcome::Done });
 }
 
-impl Machine for Keeper {
+impl Machine for LogProcess {
     fn step(&mut self, now: Now, input: Input, out: &mut Effects) {
         match input {
             Input::Call { call: FLUSH, .. } => {
@@ -106,7 +106,7 @@ impl Machine for Keeper {
             Input::Saved { file: FileKey::CleanShutdown } => done(SAVE, out),
             Input::Loaded { batches, .. } => self.loaded(&batches, out),
             Input::Lost { .. } | Input::LostFile { .. } => {
-                self.story.lock().unwrap().told.push(input);
+                self.observed.lock().unwrap().errors.push(input);
                 out.push(Effect::Halt);
             }
             _ => {}
@@ -118,11 +118,11 @@ impl Machine for Keeper {
     }
 }
 
-impl world::Node for Keeper {
-    type Config = Arc<Mutex<Story>>;
+impl world::Node for LogProcess {
+    type Config = Arc<Mutex<Observed>>;
 
     fn start(
-        story: &Self::Config,
+        observed: &Self::Config,
         _: [u8; 32],
         now: Now,
         survived: Survived,
@@ -131,31 +131,31 @@ impl world::Node for Keeper {
         let log = match &survived.logs[..] {
             [] => Log::create(LOG, name(), config(), out),
             [log] => Log::recover(LOG, log, &survived, config(), now, out),
-            _ => panic!("it has one log"),
+            _ => panic!("expected at most one log"),
         };
-        Keeper { log, story: Arc::clone(story) }
+        LogProcess { log, observed: Arc::clone(observed) }
     }
 }
 
-/// A disk with the process on it.
+/// Runs the process on one kind of disk.
 trait Bench {
     fn start(&mut self);
-    /// Waits for the answer, or until the process has stopped.
-    fn ask(&mut self, call: CallId);
-    /// Kills the process, if it runs.
+    /// Sends a command, and waits until it completes or the process halts.
+    fn call(&mut self, call: CallId);
+    /// Kills the process if it is running.
     fn kill(&mut self);
-    fn mend(&mut self);
+    fn repair(&mut self);
 }
 
 struct Simulated {
-    world: World<Keeper>,
+    world: World<LogProcess>,
     process: ProcessId,
 }
 
 impl Simulated {
-    fn new(story: &Arc<Mutex<Story>>) -> Self {
+    fn new(observed: &Arc<Mutex<Observed>>) -> Self {
         let mut world = World::new(Seed(1), WorldConfig::default());
-        let process = world.add("keeper", Arc::clone(story));
+        let process = world.add("keeper", Arc::clone(observed));
         Simulated { world, process }
     }
 
@@ -172,7 +172,7 @@ impl Simulated {
     }
 
     fn rot(&mut self) {
-        assert!(self.world.rot(self.process, LOG, Some(ROTTEN)));
+        assert!(self.world.rot(self.process, LOG, Some(CORRUPTED)));
     }
 }
 
@@ -181,7 +181,7 @@ impl Bench for Simulated {
         self.world.start(self.process, &mut ());
     }
 
-    fn ask(&mut self, call: CallId) {
+    fn call(&mut self, call: CallId) {
         self.world.call(self.process, call, Arc::new(Op::Flush));
         self.world.run_for(Duration::from_millis(50), &mut ());
     }
@@ -190,35 +190,35 @@ impl Bench for Simulated {
         self.world.crash(self.process, &mut ());
     }
 
-    fn mend(&mut self) {
+    fn repair(&mut self) {
         self.world.fill_disk(self.process, false);
     }
 }
 
 struct InFiles<'a> {
     directory: &'a Directory,
-    story: Arc<Mutex<Story>>,
+    observed: Arc<Mutex<Observed>>,
     threads: Runtime,
     node: Option<Running>,
 }
 
 struct Running {
     mail: Mailbox,
-    answers: mpsc::UnboundedReceiver<(CallId, Outcome)>,
+    outcomes: mpsc::UnboundedReceiver<(CallId, Outcome)>,
     ends: JoinHandle<Disk>,
 }
 
 impl<'a> InFiles<'a> {
-    fn new(directory: &'a Directory, story: &Arc<Mutex<Story>>) -> Self {
+    fn new(directory: &'a Directory, observed: &Arc<Mutex<Observed>>) -> Self {
         let threads = Threads::new_current_thread().enable_time().build().unwrap();
-        InFiles { directory, story: Arc::clone(story), threads, node: None }
+        InFiles { directory, observed: Arc::clone(observed), threads, node: None }
     }
 }
 
 impl Bench for InFiles<'_> {
     fn start(&mut self) {
         let (mail, inbox) = mpsc::unbounded_channel();
-        let (returns, answers) = mpsc::unbounded_channel();
+        let (returns, outcomes) = mpsc::unbounded_channel();
         let mut disk = Disk::Files(Box::new(Files::open(&self.directory.0).unwrap()));
         let survived = disk.survived(&mail).unwrap();
         let view = View {
@@ -229,30 +229,31 @@ impl Bench for InFiles<'_> {
         };
         let network = Network::Process(Arc::default());
         let node = Node::new(mail.clone(), disk, network, Clock::start(), view, returns);
-        let story = Arc::clone(&self.story);
-        let start = move |now, out: &mut _| -> Keeper {
-            world::Node::start(&story, [0; 32], now, survived, out)
+        let observed = Arc::clone(&self.observed);
+        let start = move |now, out: &mut _| -> LogProcess {
+            world::Node::start(&observed, [0; 32], now, survived, out)
         };
         let ends = self.threads.spawn(async { node.run(start, inbox).await.0 });
-        self.node = Some(Running { mail, answers, ends });
+        self.node = Some(Running { mail, outcomes, ends });
     }
 
-    fn ask(&mut self, call: CallId) {
-        let Running { mail, answers, .. } = self.node.as_mut().expect("it was started");
+    fn call(&mut self, call: CallId) {
+        let Running { mail, outcomes, .. } =
+            self.node.as_mut().expect("the process should be running");
         let _ = mail.send(Mail::Input(Input::Call { call, op: Arc::new(Op::Flush) }));
         self.threads.block_on(async {
-            while answers.recv().await.is_some_and(|(answered, _)| answered != call) {}
+            while outcomes.recv().await.is_some_and(|(completed, _)| completed != call) {}
         });
     }
 
     fn kill(&mut self) {
         if let Some(Running { mail, ends, .. }) = self.node.take() {
             let _ = mail.send(Mail::Stop);
-            drop(self.threads.block_on(ends).expect("no panic"));
+            drop(self.threads.block_on(ends).expect("no thread should panic"));
         }
     }
 
-    fn mend(&mut self) {
+    fn repair(&mut self) {
         self.directory.allow(0o755);
         for dir in self.directory.both() {
             for file in fs::read_dir(dir).unwrap().map(|file| file.unwrap()) {
@@ -264,9 +265,9 @@ impl Bench for InFiles<'_> {
     }
 }
 
-/// Faults.
+/// Fault injection.
 impl Directory {
-    /// With that of the log.
+    /// Returns the data directory and the log directory.
     fn both(&self) -> [PathBuf; 2] {
         [self.0.clone(), self.0.join("orders-0")]
     }
@@ -277,7 +278,7 @@ impl Directory {
         }
     }
 
-    /// What is written next, a segment or a small file, goes to a device instead.
+    /// Redirects the next segment and the next small file to a device.
     fn divert(&self, device: &str) {
         symlink(device, self.0.join("orders-0/00000000000000000007.log")).unwrap();
         symlink(device, self.0.join(".kafka_cleanshutdown.new")).unwrap();
@@ -298,34 +299,34 @@ impl Directory {
         let mut bytes = fs::read(&log).unwrap();
         let stored = Bytes::copy_from_slice(&bytes);
         let upto = batches(&stored).map(|batch| batch.unwrap());
-        let upto = upto.take_while(|(header, _)| header.base_offset <= ROTTEN);
+        let upto = upto.take_while(|(header, _)| header.base_offset <= CORRUPTED);
         let end: usize = upto.map(|(_, batch)| batch.len()).sum();
         bytes[end - 10] ^= 4;
         fs::write(log, bytes).unwrap();
     }
 }
 
-/// Where the files are.
+/// Where the files are stored.
 #[derive(Clone, Copy)]
 enum Location {
     Anywhere,
     SmallDisk,
-    /// In a directory of somebody who is not root.
-    Nobodys,
+    /// A directory that is accessed as a user other than root.
+    Unprivileged,
 }
 
 impl Location {
-    /// Goes there with the calling thread, or says why not.
+    /// Sets up the location for the calling thread. Returns the reason if that is not possible.
     fn enter(self, directory: &Directory) -> Result<(), String> {
         match self {
             Location::Anywhere => {}
             Location::SmallDisk => mount_small(&directory.0, "256k")?,
-            Location::Nobodys if Uid::effective().is_root() => {
+            Location::Unprivileged if Uid::effective().is_root() => {
                 fs::create_dir(&directory.0).unwrap();
                 chown(&directory.0, Some(NOBODY), None).unwrap();
                 setfsuid(NOBODY.into());
             }
-            Location::Nobodys => {}
+            Location::Unprivileged => {}
         }
         Ok(())
     }
@@ -335,12 +336,12 @@ struct Case {
     what: &'static str,
     place: Location,
     before: &'static [CallId],
-    /// Whether the process dies before the disk fails.
+    /// Whether the process is killed before the fault.
     dies: bool,
     simulated: fn(&mut Simulated),
     in_files: fn(&Directory),
     then: &'static [CallId],
-    told: Option<Input>,
+    errors: Option<Input>,
     kept: &'static [i64],
 }
 
@@ -353,7 +354,7 @@ const USUAL: Case = Case {
     simulated: |_| {},
     in_files: |_| {},
     then: &[],
-    told: None,
+    errors: None,
     kept: &[0, 1, 2, 3, 4, 5, 6],
 };
 const LOST: Option<Input> = Some(Input::Lost { log: LOG });
@@ -364,10 +365,10 @@ const FULL: Case = Case {
     simulated: Simulated::fill,
     in_files: |directory| directory.divert("/dev/full"),
     then: &[CallId(3)],
-    told: LOST,
+    errors: LOST,
     ..USUAL
 };
-/// Nothing is mapped at the begin of a process's memory: reads and writes there are EIO.
+/// Address 0 of a process is not mapped, so reads and writes there fail with EIO.
 const BROKEN: Case = Case {
     what: "EIO",
     simulated: Simulated::fail,
@@ -376,7 +377,7 @@ const BROKEN: Case = Case {
 };
 const READ_ONLY: Case = Case {
     what: "read-only",
-    place: Location::Nobodys,
+    place: Location::Unprivileged,
     in_files: |directory| directory.allow(0o555),
     ..FULL
 };
@@ -391,7 +392,7 @@ const ROT: Case = Case {
 
 const CASES: &[Case] = &[
     FULL,
-    Case { what: "full, for a small file", then: &[SAVE], told: LOST_FILE, ..FULL },
+    Case { what: "full, for a small file", then: &[SAVE], errors: LOST_FILE, ..FULL },
     Case {
         what: "full, but for a small batch behind a large one",
         place: Location::SmallDisk,
@@ -402,16 +403,16 @@ const CASES: &[Case] = &[
         ..FULL
     },
     BROKEN,
-    Case { what: "EIO, for a small file", then: &[SAVE], told: LOST_FILE, ..BROKEN },
+    Case { what: "EIO, for a small file", then: &[SAVE], errors: LOST_FILE, ..BROKEN },
     Case {
         what: "no flush",
-        // It takes what is written, and has no flush.
+        // `/dev/null` accepts writes but fails `fsync`.
         in_files: |directory| directory.divert("/dev/null"),
         then: &[CallId(3), FLUSH],
         ..BROKEN
     },
     READ_ONLY,
-    Case { what: "read-only, for a small file", then: &[SAVE], told: LOST_FILE, ..READ_ONLY },
+    Case { what: "read-only, for a small file", then: &[SAVE], errors: LOST_FILE, ..READ_ONLY },
     Case {
         what: "a torn tail",
         before: &[CallId(4), FLUSH, CallId(1)],
@@ -423,7 +424,7 @@ const CASES: &[Case] = &[
     },
     ROT,
     Case {
-        // Nobody looks at it again, and what is behind it stays.
+        // Recovery does not validate flushed batches, so the later ones are kept.
         what: "a flipped bit in what was flushed",
         before: &[CallId(7), FLUSH, SAVE],
         kept: &[0, 1, 2, 3, 4, 6],
@@ -438,58 +439,59 @@ const CASES: &[Case] = &[
 ];
 
 impl Case {
-    fn check<B: Bench>(&self, mut bench: B, fault: impl Fn(&mut B), story: &Mutex<Story>) {
+    fn check<B: Bench>(&self, mut bench: B, fault: impl Fn(&mut B), observed: &Mutex<Observed>) {
         bench.start();
-        self.before.iter().for_each(|call| bench.ask(*call));
+        self.before.iter().for_each(|call| bench.call(*call));
         if self.dies {
             bench.kill();
         }
         fault(&mut bench);
-        self.then.iter().for_each(|call| bench.ask(*call));
+        self.then.iter().for_each(|call| bench.call(*call));
         bench.kill();
-        bench.mend();
+        bench.repair();
         bench.start();
-        bench.ask(READ);
+        bench.call(READ);
         bench.kill();
         let expected =
-            Story { told: self.told.iter().cloned().collect(), kept: self.kept.to_vec() };
-        assert_eq!(*story.lock().unwrap(), expected, "{}", self.what);
+            Observed { errors: self.errors.iter().cloned().collect(), kept: self.kept.to_vec() };
+        assert_eq!(*observed.lock().unwrap(), expected, "{}", self.what);
     }
 }
 
 #[test]
-fn a_disk_that_fails_ends_in_files_as_in_the_simulator() {
+fn disk_faults_behave_the_same_in_files_and_in_the_simulator() {
     for case in CASES {
-        let story = Arc::default();
-        case.check(Simulated::new(&story), case.simulated, &story);
-        let (story, directory) = (Arc::default(), Directory::new());
+        let observed = Arc::default();
+        case.check(Simulated::new(&observed), case.simulated, &observed);
+        let (observed, directory) = (Arc::default(), Directory::new());
         let in_files = || {
             if let Err(why) = case.place.enter(&directory) {
-                // The harness keeps what a passing test prints.
+                // Write directly to stderr, because the test harness captures `eprintln!`.
                 let _ = writeln!(std::io::stderr(), "skipped: {}: {why}", case.what);
                 return;
             }
-            let bench = InFiles::new(&directory, &story);
-            case.check(bench, |bench| (case.in_files)(bench.directory), &story);
+            let bench = InFiles::new(&directory, &observed);
+            case.check(bench, |bench| (case.in_files)(bench.directory), &observed);
         };
-        // What it may and sees ends with the thread.
+        // The mount and the user ID apply only to this thread.
         std::thread::scope(|scope| scope.spawn(in_files).join().unwrap());
     }
 }
 
-/// In the simulator whatever is stored can be read, and removed.
+/// These faults exist only with real files. The simulator can always read and delete its data.
 #[test]
-fn what_cannot_be_read_or_removed_ends_the_process_too() {
+fn read_and_delete_errors_are_reported_as_disk_failures() {
     let directory = Directory::new();
     let (mail, mut inbox) = mpsc::unbounded_channel();
     let mut files = Files::open(&directory.0).unwrap();
     let (survived, mut out) = (files.survived(&mail).unwrap(), Effects::new());
-    let mut keeper: Keeper =
+    let mut process_under_test: LogProcess =
         world::Node::start(&Arc::default(), [0; 32], now(), survived, &mut out);
-    keeper.append(now(), 1, &mut out);
+    process_under_test.append(now(), 1, &mut out);
     out.drain().for_each(|effect| assert_eq!(files.carry_out(effect).unwrap_or_default(), None));
-    let (from, to) = (Offset::ZERO, keeper.log.end_offset());
-    let range = LogRange { log: LOG, from, to, bytes: keeper.log.size().try_into().unwrap() };
+    let (from, to) = (Offset::ZERO, process_under_test.log.end_offset());
+    let range =
+        LogRange { log: LOG, from, to, bytes: process_under_test.log.size().try_into().unwrap() };
     assert_eq!(files.read(range).len(), 1);
     let log = fs::File::options().write(true).open(directory.newest("log")).unwrap();
     log.set_len(100).unwrap();
@@ -502,20 +504,20 @@ fn what_cannot_be_read_or_removed_ends_the_process_too() {
     assert_eq!(files.carry_out(delete), Ok(LOST_FILE));
 }
 
-/// A full disk takes the name of a file and nothing of what is in it.
+/// On a full disk, creating a file can succeed although writing to it fails.
 #[test]
-fn a_log_that_could_not_be_made_is_in_nobodys_way() {
-    let (story, directory) = (Arc::default(), Directory::new());
+fn a_partly_created_log_directory_is_reused() {
+    let (observed, directory) = (Arc::default(), Directory::new());
     let log = directory.0.join("orders-0");
     fs::create_dir_all(&log).unwrap();
     fs::File::create(log.join("partition.metadata")).unwrap();
-    let mut bench = InFiles::new(&directory, &story);
+    let mut bench = InFiles::new(&directory, &observed);
     bench.start();
-    bench.ask(CallId(2));
+    bench.call(CallId(2));
     bench.kill();
     bench.start();
-    bench.ask(READ);
-    assert_eq!(story.lock().unwrap().kept, [0, 1]);
+    bench.call(READ);
+    assert_eq!(observed.lock().unwrap().kept, [0, 1]);
 }
 
 #[test]

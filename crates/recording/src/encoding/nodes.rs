@@ -1,4 +1,4 @@
-//! What the nodes of a cluster ask each other.
+//! The messages between nodes, and those of the external store.
 
 use seedlog::message::cluster::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,

@@ -1,4 +1,4 @@
-//! What operators and their tools ask.
+//! The messages of admin APIs.
 
 use seedlog::config::known::Kind;
 use seedlog::message::admin::{
@@ -20,9 +20,9 @@ use seedlog::message::quota::{
     DescribeClientQuotasResponse, QuotaChange, QuotaFilter, QuotaNames,
 };
 
-use super::{Form, Result, Sink, Source, enums, structs};
+use super::{Recordable, Result, Sink, Source, enums, structs};
 
-impl Form for DescribeQuorumRequest {
+impl Recordable for DescribeQuorumRequest {
     fn write(&self, _: &mut Sink) {}
     fn read(_: &mut Source) -> Result<Self> {
         Ok(DescribeQuorumRequest)

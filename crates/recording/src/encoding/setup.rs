@@ -1,5 +1,5 @@
-//! What a server is started with. Its settings go by Kafka's names, each with its value: another
-//! release may have other defaults.
+//! The configuration of a server. Every setting is stored by its Kafka name with its value, because
+//! defaults can differ between releases.
 
 use seedlog::broker::BrokerSetup;
 use seedlog::config::{
@@ -8,9 +8,9 @@ use seedlog::config::{
 use seedlog::controller::ControllerSetup;
 use seedlog::defect::Defects;
 
-use super::{Form, Result, Sink, Source, Unreadable, structs};
+use super::{Recordable, Result, Sink, Source, Unreadable, structs};
 
-/// In the place of passwords.
+/// The placeholder that replaces passwords.
 const HIDDEN: &str = "hidden";
 
 fn is_secret(name: &str) -> bool {
@@ -19,7 +19,7 @@ fn is_secret(name: &str) -> bool {
 
 macro_rules! settings {
     ($($config:ident),*) => {$(
-        impl Form for $config {
+        impl Recordable for $config {
             fn write(&self, to: &mut Sink) {
                 let names = $config::all_names().into_iter();
                 let pairs = names.filter_map(|name| {
@@ -44,8 +44,8 @@ structs! {
     Voter { key, endpoint }
 }
 
-/// A real server has no defects.
-impl Form for ServerConfig {
+/// Defects are not stored, because a real server has none.
+impl Recordable for ServerConfig {
     fn write(&self, to: &mut Sink) {
         let ServerConfig {
             node,
@@ -67,13 +67,13 @@ impl Form for ServerConfig {
     }
     fn read(from: &mut Source) -> Result<Self> {
         Ok(ServerConfig {
-            node: Form::read(from)?,
-            cluster_id: Form::read(from)?,
-            endpoint: Form::read(from)?,
-            listeners: Form::read(from)?,
-            rack: Form::read(from)?,
-            voters: Form::read(from)?,
-            quorum: Form::read(from)?,
+            node: Recordable::read(from)?,
+            cluster_id: Recordable::read(from)?,
+            endpoint: Recordable::read(from)?,
+            listeners: Recordable::read(from)?,
+            rack: Recordable::read(from)?,
+            voters: Recordable::read(from)?,
+            quorum: Recordable::read(from)?,
             defects: Defects::NONE,
         })
     }

@@ -1,4 +1,4 @@
-//! What members of groups ask.
+//! The messages of consumer groups.
 
 use seedlog::message::consumer_group::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,

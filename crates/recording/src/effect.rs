@@ -1,49 +1,49 @@
-//! What a step has done, in a few bytes an effect: enough to tell whether it is the same again.
+//! Effects as a recording stores them: five bytes each, enough to detect a difference on replay.
 
 use seedlog::machine::Effect;
 use seedlog::op::Outcome;
 use seedlog::record::crc32c;
 
-use crate::form::{Form, Result, Sink, Source};
+use crate::encoding::{Recordable, Result, Sink, Source};
 
-/// An effect, as a recording keeps it.
+/// The kind and checksum of an effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Did {
+pub struct RecordedEffect {
     kind: u8,
-    /// A sum over all that it says.
+    /// The CRC-32C of the effect's fields.
     sum: u32,
 }
 
-impl Did {
-    /// The effects of a step, but for its notes: they change nothing, and another release may make
-    /// others. The sums are those of a recording in that format.
+impl RecordedEffect {
+    /// Summarizes the effects of a step, with the checksums of the given recording format. Notes
+    /// are skipped, because they do not affect behavior and can differ between releases.
     #[must_use]
-    pub fn all(effects: &[Effect], format: u32) -> Vec<Did> {
-        let mut said = Sink { bytes: Vec::new(), format };
-        let did = effects.iter().filter_map(|effect| {
-            said.bytes.clear();
-            let kind = write(effect, &mut said)?;
-            Some(Did { kind, sum: crc32c(&said.bytes) })
+    pub fn all(effects: &[Effect], format: u32) -> Vec<RecordedEffect> {
+        let mut fields = Sink { bytes: Vec::new(), format };
+        let recorded = effects.iter().filter_map(|effect| {
+            fields.bytes.clear();
+            let kind = write(effect, &mut fields)?;
+            Some(RecordedEffect { kind, sum: crc32c(&fields.bytes) })
         });
-        did.collect()
+        recorded.collect()
     }
 }
 
-impl Form for Did {
+impl Recordable for RecordedEffect {
     fn write(&self, to: &mut Sink) {
         to.bytes.push(self.kind);
         self.sum.to_be_bytes().write(to);
     }
     fn read(from: &mut Source) -> Result<Self> {
-        let [kind, sum @ ..]: [u8; 5] = Form::read(from)?;
-        Ok(Did { kind, sum: u32::from_be_bytes(sum) })
+        let [kind, sum @ ..]: [u8; 5] = Recordable::read(from)?;
+        Ok(RecordedEffect { kind, sum: u32::from_be_bytes(sum) })
     }
 }
 
-/// The kinds of effects, each with its number for good.
+/// Assigns each kind of effect a number, which must never change.
 macro_rules! kinds {
     ($($number:literal $kind:ident { $($field:ident),* })*) => {
-        /// Writes all that an effect says, and gives its kind; none if it is a note.
+        /// Writes the fields of an effect and returns its kind. Returns `None` for a note.
         fn write(effect: &Effect, to: &mut Sink) -> Option<u8> {
             match effect {
                 $(Effect::$kind { $($field),* } => {
@@ -52,7 +52,7 @@ macro_rules! kinds {
                 })*
                 Effect::Return { call, outcome } => {
                     call.write(to);
-                    // A server returns from its shutdown only.
+                    // The only call that a server returns from is its shutdown.
                     (*outcome == Outcome::Done).write(to);
                     Some(RETURN)
                 }
@@ -60,14 +60,14 @@ macro_rules! kinds {
             }
         }
 
-        impl Did {
-            /// What kind of effect it was.
+        impl RecordedEffect {
+            /// Returns the name of the effect's kind.
             #[must_use]
             pub fn name(self) -> &'static str {
                 match self.kind {
                     $($number => stringify!($kind),)*
                     RETURN => "Return",
-                    _ => "an effect that is not known here",
+                    _ => "an unknown effect",
                 }
             }
         }

@@ -1,4 +1,4 @@
-//! Who may do what.
+//! ACLs and SCRAM credentials.
 
 use seedlog::access::acl::{
     AclFilter, Operation, Pattern, PatternFilter, PatternType, Permission, ResourceType,
@@ -11,18 +11,18 @@ use seedlog::message::access::{
     DescribeUserScramCredentialsResponse, DescribedUser, ScramUpsertion,
 };
 
-use super::{Form, Result, Sink, Source, Unreadable, enums, structs};
+use super::{Recordable, Result, Sink, Source, Unreadable, enums, structs};
 
-/// Enums that have Kafka's numbers.
+/// Implements the encoding for enums that have Kafka codes.
 macro_rules! numbered {
     ($($name:ident),*) => {$(
-        impl Form for $name {
+        impl Recordable for $name {
             fn write(&self, to: &mut Sink) {
                 self.code().write(to);
             }
             fn read(from: &mut Source) -> Result<Self> {
-                let code = Form::read(from)?;
-                let unknown = || Unreadable::new(format!("{code} is no {}", stringify!($name)));
+                let code = Recordable::read(from)?;
+                let unknown = || Unreadable::new(format!("unknown {} {code}", stringify!($name)));
                 $name::from_code(code).ok_or_else(unknown)
             }
         }

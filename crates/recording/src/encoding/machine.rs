@@ -1,4 +1,4 @@
-//! What crosses a machine's edge, but for the messages themselves.
+//! The inputs of a machine and the ID types, except for message bodies.
 
 use seedlog::access::{Peer, Principal};
 use seedlog::error::ErrorCode;
@@ -12,7 +12,7 @@ use seedlog::message::{Request, Response};
 use seedlog::op::Op;
 use seedlog::time::Timestamp;
 
-use super::{Form, Result, Sink, Source, enums, structs, wrapped};
+use super::{Recordable, Result, Sink, Source, enums, structs, wrapped};
 
 wrapped!(
     BrokerEpoch,
@@ -30,8 +30,8 @@ wrapped!(
     Timestamp
 );
 
-/// The owner of the connection stands in its highest bits: this way both make a small number.
-impl Form for ConnId {
+/// The highest bits identify the connection's owner. Rotating them keeps the varint short.
+impl Recordable for ConnId {
     fn write(&self, to: &mut Sink) {
         self.0.rotate_left(8).write(to);
     }
@@ -40,28 +40,28 @@ impl Form for ConnId {
     }
 }
 
-impl Form for Uuid {
+impl Recordable for Uuid {
     fn write(&self, to: &mut Sink) {
         self.to_bytes().write(to);
     }
     fn read(from: &mut Source) -> Result<Self> {
-        Form::read(from).map(Uuid::from_bytes)
+        Recordable::read(from).map(Uuid::from_bytes)
     }
 }
 
-impl Form for ErrorCode {
+impl Recordable for ErrorCode {
     fn write(&self, to: &mut Sink) {
         self.code().write(to);
     }
     fn read(from: &mut Source) -> Result<Self> {
-        Form::read(from).map(ErrorCode::from_code)
+        Recordable::read(from).map(ErrorCode::from_code)
     }
 }
 
-/// A server is asked for nothing else.
-impl Form for Op {
+/// `Close` is the only call that a server receives.
+impl Recordable for Op {
     fn write(&self, _: &mut Sink) {
-        assert_eq!(*self, Op::Close, "only clients are asked for that");
+        assert_eq!(*self, Op::Close, "a server should receive only Close");
     }
     fn read(_: &mut Source) -> Result<Self> {
         Ok(Op::Close)
@@ -93,7 +93,7 @@ enums! {
     }
 }
 
-/// Requests and responses, which have the same numbers.
+/// Implements the encoding for requests and responses, which share their variant numbers.
 macro_rules! apis {
     ($($number:literal $api:ident),* $(,)?) => {
         enums! {

@@ -1,9 +1,9 @@
-//! How values of the core are written in a recording: field after field, without names.
+//! The encoding of the core's values in a recording: field by field, without names.
 //!
-//! Each type is listed here once more, since the order of its fields is what keeps old recordings
-//! readable: one that is missing in a list does not compile. What is added to the core comes last
-//! in its list, with the format that first has it, `field [2]`, and raises [`crate::FORMAT`]. Older
-//! recordings are read without it. A variant keeps its number for good.
+//! Each type lists its fields here, because their order keeps old recordings readable. A missing
+//! field is a compile error. To add a field, append it to its list with the first format that has
+//! it, as in `field [2]`, and increase [`crate::FORMAT`]. Older recordings are read with the
+//! field's default. The number of an enum variant must never change.
 
 mod access;
 mod admin;
@@ -20,7 +20,7 @@ use bytes::Bytes;
 use seedlog::record::varint;
 use seedlog::time::Duration;
 
-/// Bytes that are no value of the type that they should be.
+/// The error for a recording that cannot be read or replayed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Unreadable(String);
@@ -33,15 +33,17 @@ impl Unreadable {
 
 pub type Result<T> = std::result::Result<T, Unreadable>;
 
-/// A value of the core, as bytes.
-pub trait Form: Sized {
+/// A value that can be stored in a recording.
+pub trait Recordable: Sized {
     fn write(&self, to: &mut Sink);
+    /// Decodes a value.
+    ///
     /// # Errors
-    /// The bytes are no such value.
+    /// Returns an error if the bytes are not a valid encoding.
     fn read(from: &mut Source) -> Result<Self>;
 }
 
-/// Takes values, in some format.
+/// A buffer to which values are written in a given format.
 #[derive(Debug)]
 pub struct Sink {
     pub bytes: Vec<u8>,
@@ -59,7 +61,7 @@ impl Sink {
     }
 }
 
-/// Gives values back, in the order in which they were written.
+/// A cursor that reads values in the order in which they were written.
 #[derive(Debug)]
 pub struct Source {
     bytes: Bytes,
@@ -79,7 +81,7 @@ impl Source {
     }
 
     fn number(&mut self) -> Result<i64> {
-        let cut = || Unreadable::new("a number is cut off");
+        let cut = || Unreadable::new("truncated number");
         varint::read(&self.bytes, &mut self.at).ok_or_else(cut)
     }
 
@@ -89,7 +91,7 @@ impl Source {
 
     fn take(&mut self, length: usize) -> Result<Bytes> {
         let end = self.at.checked_add(length).filter(|end| *end <= self.bytes.len());
-        let end = end.ok_or_else(|| Unreadable::new("bytes are cut off"))?;
+        let end = end.ok_or_else(|| Unreadable::new("truncated byte string"))?;
         let taken = self.bytes.slice(self.at..end);
         self.at = end;
         Ok(taken)
@@ -101,16 +103,16 @@ impl Source {
     }
 }
 
-/// Structs, each with its fields in the order in which they are written.
+/// Implements the encoding for structs, with the fields in the listed order.
 macro_rules! structs {
     ($($name:ident { $($field:ident $([$since:literal])?),* $(,)? })*) => {$(
-        impl $crate::form::Form for $name {
-            fn write(&self, to: &mut $crate::form::Sink) {
+        impl $crate::encoding::Recordable for $name {
+            fn write(&self, to: &mut $crate::encoding::Sink) {
                 let $name { $($field),* } = self;
-                $($crate::form::written!(to, $field $(, $since)?);)*
+                $($crate::encoding::written!(to, $field $(, $since)?);)*
             }
-            fn read(from: &mut $crate::form::Source) -> $crate::form::Result<Self> {
-                Ok($name { $($field: $crate::form::taken!(from $(, $since)?)),* })
+            fn read(from: &mut $crate::encoding::Source) -> $crate::encoding::Result<Self> {
+                Ok($name { $($field: $crate::encoding::taken!(from $(, $since)?)),* })
             }
         }
     )*};
@@ -119,11 +121,11 @@ pub(crate) use structs;
 
 macro_rules! written {
     ($to:ident, $field:ident) => {
-        $crate::form::Form::write($field, $to)
+        $crate::encoding::Recordable::write($field, $to)
     };
     ($to:ident, $field:ident, $since:literal) => {
         if $to.format >= $since {
-            $crate::form::Form::write($field, $to)
+            $crate::encoding::Recordable::write($field, $to)
         }
     };
 }
@@ -131,40 +133,44 @@ pub(crate) use written;
 
 macro_rules! taken {
     ($from:ident) => {
-        $crate::form::Form::read($from)?
+        $crate::encoding::Recordable::read($from)?
     };
     ($from:ident, $since:literal) => {
-        if $from.format >= $since { $crate::form::Form::read($from)? } else { Default::default() }
+        if $from.format >= $since {
+            $crate::encoding::Recordable::read($from)?
+        } else {
+            Default::default()
+        }
     };
 }
 pub(crate) use taken;
 
-/// Enums, with the number of each variant.
+/// Implements the encoding for enums, with the listed variant numbers.
 macro_rules! enums {
     ($($name:ident { $(
         $number:literal $variant:ident $({ $($field:ident),* })? $(($($part:ident),*))?
     ),* $(,)? })*) => {$(
-        impl $crate::form::Form for $name {
-            fn write(&self, to: &mut $crate::form::Sink) {
+        impl $crate::encoding::Recordable for $name {
+            fn write(&self, to: &mut $crate::encoding::Sink) {
                 match self {$(
                     $name::$variant $({ $($field),* })? $(($($part),*))? => {
                         to.bytes.push($number);
-                        $($($crate::form::Form::write($field, to);)*)?
-                        $($($crate::form::Form::write($part, to);)*)?
+                        $($($crate::encoding::Recordable::write($field, to);)*)?
+                        $($($crate::encoding::Recordable::write($part, to);)*)?
                     }
                 )*}
             }
-            fn read(from: &mut $crate::form::Source) -> $crate::form::Result<Self> {
+            fn read(from: &mut $crate::encoding::Source) -> $crate::encoding::Result<Self> {
                 match from.byte()? {
                     $($number => {
-                        $($(let $part = $crate::form::Form::read(from)?;)*)?
+                        $($(let $part = $crate::encoding::Recordable::read(from)?;)*)?
                         Ok($name::$variant
-                            $({ $($field: $crate::form::Form::read(from)?),* })?
+                            $({ $($field: $crate::encoding::Recordable::read(from)?),* })?
                             $(($($part),*))?)
                     })*
                     other => {
-                        let what = format!("{other} is no {}", stringify!($name));
-                        Err($crate::form::Unreadable::new(what))
+                        let what = format!("unknown {} {other}", stringify!($name));
+                        Err($crate::encoding::Unreadable::new(what))
                     }
                 }
             }
@@ -173,15 +179,15 @@ macro_rules! enums {
 }
 pub(crate) use enums;
 
-/// Types around one value.
+/// Implements the encoding for newtypes.
 macro_rules! wrapped {
     ($($name:ident),* $(,)?) => {$(
-        impl $crate::form::Form for $name {
-            fn write(&self, to: &mut $crate::form::Sink) {
-                $crate::form::Form::write(&self.0, to);
+        impl $crate::encoding::Recordable for $name {
+            fn write(&self, to: &mut $crate::encoding::Sink) {
+                $crate::encoding::Recordable::write(&self.0, to);
             }
-            fn read(from: &mut $crate::form::Source) -> $crate::form::Result<Self> {
-                Ok($name($crate::form::Form::read(from)?))
+            fn read(from: &mut $crate::encoding::Source) -> $crate::encoding::Result<Self> {
+                Ok($name($crate::encoding::Recordable::read(from)?))
             }
         }
     )*};
@@ -190,7 +196,7 @@ use wrapped;
 
 macro_rules! numbers {
     ($($number:ty),*) => {$(
-        impl Form for $number {
+        impl Recordable for $number {
             fn write(&self, to: &mut Sink) {
                 to.number((*self).into());
             }
@@ -203,7 +209,7 @@ macro_rules! numbers {
 }
 numbers!(i8, i16, u16, i32, u32);
 
-impl Form for i64 {
+impl Recordable for i64 {
     fn write(&self, to: &mut Sink) {
         to.number(*self);
     }
@@ -212,7 +218,7 @@ impl Form for i64 {
     }
 }
 
-impl Form for u64 {
+impl Recordable for u64 {
     fn write(&self, to: &mut Sink) {
         to.number(self.cast_signed());
     }
@@ -221,7 +227,7 @@ impl Form for u64 {
     }
 }
 
-impl Form for usize {
+impl Recordable for usize {
     fn write(&self, to: &mut Sink) {
         u64::try_from(*self).expect("64 bits hold any length").write(to);
     }
@@ -230,7 +236,7 @@ impl Form for usize {
     }
 }
 
-impl Form for bool {
+impl Recordable for bool {
     fn write(&self, to: &mut Sink) {
         to.bytes.push(u8::from(*self));
     }
@@ -239,20 +245,20 @@ impl Form for bool {
     }
 }
 
-impl Form for Duration {
+impl Recordable for Duration {
     fn write(&self, to: &mut Sink) {
         self.as_secs().write(to);
         self.subsec_nanos().write(to);
     }
     fn read(from: &mut Source) -> Result<Self> {
-        let (seconds, nanos) = Form::read(from)?;
+        let (seconds, nanos) = Recordable::read(from)?;
         let rest = Duration::from_nanos(u32::into(nanos));
         let whole = Duration::from_secs(seconds).checked_add(rest);
         whole.ok_or_else(|| Unreadable::new("a duration is too long"))
     }
 }
 
-impl Form for Bytes {
+impl Recordable for Bytes {
     fn write(&self, to: &mut Sink) {
         to.run(self);
     }
@@ -261,17 +267,17 @@ impl Form for Bytes {
     }
 }
 
-impl Form for String {
+impl Recordable for String {
     fn write(&self, to: &mut Sink) {
         to.run(self.as_bytes());
     }
     fn read(from: &mut Source) -> Result<Self> {
         let text = String::from_utf8(from.run()?.into());
-        text.map_err(|_| Unreadable::new("a text is not UTF-8"))
+        text.map_err(|_| Unreadable::new("a string is not valid UTF-8"))
     }
 }
 
-impl Form for Arc<str> {
+impl Recordable for Arc<str> {
     fn write(&self, to: &mut Sink) {
         to.run(self.as_bytes());
     }
@@ -280,16 +286,16 @@ impl Form for Arc<str> {
     }
 }
 
-impl<const N: usize> Form for [u8; N] {
+impl<const N: usize> Recordable for [u8; N] {
     fn write(&self, to: &mut Sink) {
         to.bytes.extend_from_slice(self);
     }
     fn read(from: &mut Source) -> Result<Self> {
-        Ok(from.take(N)?[..].try_into().expect("so many were taken"))
+        Ok(from.take(N)?[..].try_into().expect("the length should be N"))
     }
 }
 
-impl<T: Form> Form for Option<T> {
+impl<T: Recordable> Recordable for Option<T> {
     fn write(&self, to: &mut Sink) {
         self.is_some().write(to);
         self.iter().for_each(|value| value.write(to));
@@ -299,18 +305,18 @@ impl<T: Form> Form for Option<T> {
     }
 }
 
-impl<T: Form> Form for Vec<T> {
+impl<T: Recordable> Recordable for Vec<T> {
     fn write(&self, to: &mut Sink) {
         self.len().write(to);
         self.iter().for_each(|value| value.write(to));
     }
     fn read(from: &mut Source) -> Result<Self> {
-        // Nothing is reserved for what is only promised.
+        // Do not allocate from the declared length, which may be corrupt.
         (0..usize::read(from)?).map(|_| T::read(from)).collect()
     }
 }
 
-impl<T: Form> Form for Arc<[T]> {
+impl<T: Recordable> Recordable for Arc<[T]> {
     fn write(&self, to: &mut Sink) {
         self.len().write(to);
         self.iter().for_each(|value| value.write(to));
@@ -320,7 +326,7 @@ impl<T: Form> Form for Arc<[T]> {
     }
 }
 
-impl<T: Form> Form for Arc<T> {
+impl<T: Recordable> Recordable for Arc<T> {
     fn write(&self, to: &mut Sink) {
         T::write(self, to);
     }
@@ -329,7 +335,7 @@ impl<T: Form> Form for Arc<T> {
     }
 }
 
-impl<K: Form + Ord, V: Form> Form for BTreeMap<K, V> {
+impl<K: Recordable + Ord, V: Recordable> Recordable for BTreeMap<K, V> {
     fn write(&self, to: &mut Sink) {
         self.len().write(to);
         for (key, value) in self {
@@ -338,13 +344,13 @@ impl<K: Form + Ord, V: Form> Form for BTreeMap<K, V> {
         }
     }
     fn read(from: &mut Source) -> Result<Self> {
-        (0..usize::read(from)?).map(|_| Form::read(from)).collect()
+        (0..usize::read(from)?).map(|_| Recordable::read(from)).collect()
     }
 }
 
 macro_rules! tuples {
     ($(($($part:ident $at:tt),*))*) => {$(
-        impl<$($part: Form),*> Form for ($($part,)*) {
+        impl<$($part: Recordable),*> Recordable for ($($part,)*) {
             fn write(&self, to: &mut Sink) {
                 $(self.$at.write(to);)*
             }

@@ -1,4 +1,4 @@
-//! What producers and consumers ask, and replicas, which fetch as they do.
+//! The messages of producers, consumers and follower replicas.
 
 use seedlog::message::commit::{
     CommittedPartition, Committer, FetchedGroup, FetchedOffset, OffsetCommitRequest,
