@@ -1,7 +1,7 @@
-//! Services that are built on this project, as processes beside their brokers, and both are killed
-//! throughout. Here each record has one copy; `accounts` has the ledger.
+//! Runs services built on seedlog while they and their brokers are killed repeatedly. This module
+//! checks exactly-once copying, and `accounts` checks the ledger.
 //!
-//! `SEEDLOG_TEST_STORM=300` lets it go on for so many seconds.
+//! Set `SEEDLOG_TEST_STORM=300` to run for that many seconds.
 
 use std::io::Write;
 use std::path::Path;
@@ -12,28 +12,28 @@ use std::time::{Duration, Instant};
 
 use crate::data::seedlog;
 use crate::processes::{Nodes, REPLICAS};
-use crate::storm::{chosen, kill, lasts};
-use crate::support::{BRISK, Talker, run, skipped};
-use crate::transactions::Over;
+use crate::storm::{duration, kill, random_index};
+use crate::support::{FAST_SETTINGS, TestProcess, run, skipped};
+use crate::transactions::SetOnDrop;
 
 const SECONDS: u64 = 25;
-/// From one kill to the next, of brokers as of services.
+/// The interval between kills, for both brokers and services.
 const PACE: Duration = Duration::from_secs(3);
-/// How long nothing may come once nobody is killed any more.
+/// How long to wait for progress after the last kill.
 const TIMEOUT: Duration = Duration::from_secs(90);
 const COPIERS: usize = 3;
-/// The keys of the records that are copied.
+/// The number of distinct record keys.
 const CUSTOMERS: usize = 20;
 
-/// Kills a broker of three, and waits until it serves again.
+/// Kills one of three brokers, and waits until it is serving again.
 pub type Replace<'a> = &'a mut (dyn FnMut(usize) + Send);
 
-/// A process of a service, if they are built: Cargo puts them beside `seedlog`. Whoever is started
-/// after a kill takes the place of its predecessor at once, by its `group.instance.id`.
+/// Returns the command for a service, or `None` if Cargo has not built it next to `seedlog`. A
+/// restarted process replaces its predecessor immediately, through its `group.instance.id`.
 pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> {
     let program = Path::new(env!("CARGO_BIN_EXE_seedlog")).with_file_name(service);
     if !program.exists() {
-        skipped(&format!("there is no {service}: build it with cargo build --workspace"));
+        skipped(&format!("the {service} service is missing; run cargo build --workspace"));
         return None;
     }
     let (mut member, name) = (Command::new(program), format!("{service}-{number}"));
@@ -42,26 +42,26 @@ pub fn member(service: &str, bootstrap: &str, number: usize) -> Option<Command> 
     Some(member)
 }
 
-/// Makes topics that any broker can be missing from.
+/// Creates topics that tolerate the loss of any one broker.
 pub fn create(bootstrap: &str, topics: &[&str]) {
     let kept = ["--partitions", "6", "--replication-factor", "3", "--set", "min.insync.replicas=2"];
     let args = [&["topic", "create", "--bootstrap", bootstrap], topics, &kept].concat();
     run(env!("CARGO_BIN_EXE_seedlog"), &args, "");
 }
 
-/// Kills brokers and members, one of each after the other, as long as the storm lasts. Says how
-/// many.
+/// Kills brokers and group members, one of each at a time, for the duration of the test. Returns
+/// how many of each were killed.
 pub fn storm(
     replace: Replace<'_>,
-    members: &mut [Talker],
-    start: impl Fn(usize) -> Talker,
+    members: &mut [TestProcess],
+    start: impl Fn(usize) -> TestProcess,
 ) -> [usize; 2] {
-    let (started, storm) = (Instant::now(), lasts(SECONDS));
+    let (started, storm) = (Instant::now(), duration(SECONDS));
     let each = |of: usize, seed: u32, replace: &mut dyn FnMut(usize)| {
-        let (mut kills, mut chance) = (0, std::process::id() ^ seed);
+        let (mut kills, mut rng) = (0, std::process::id() ^ seed);
         while started.elapsed() < storm {
             thread::sleep(PACE);
-            replace(chosen(&mut chance, of));
+            replace(random_index(&mut rng, of));
             kills += 1;
         }
         kills
@@ -72,35 +72,38 @@ pub fn storm(
             kill(&mut members[number]);
             members[number] = start(number);
         });
-        [brokers.join().expect("brokers start again"), members]
+        [brokers.join().expect("brokers should restart"), members]
     })
 }
 
-/// Sends each customer numbers in turn, with the time, until it is over. Says how many.
+/// Sends numbered, timestamped records for each customer until `over` is set. Returns the count.
 fn send(bootstrap: &str, started: Instant, over: &AtomicBool) -> usize {
     let mut producer = seedlog();
     producer.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
     producer.args(["--key-separator", ":"]);
-    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("it starts");
+    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the process should start");
     let (mut input, mut sent) = (producer.stdin.take().expect("piped"), 0);
     while !over.load(Ordering::Relaxed) {
         let now = started.elapsed().as_millis();
         for customer in 0..CUSTOMERS {
-            writeln!(input, "{customer}:{sent} {now}").expect("it reads");
+            writeln!(input, "{customer}:{sent} {now}").expect("I/O should succeed");
             sent += 1;
         }
         thread::sleep(Duration::from_millis(20));
     }
     drop(input);
-    assert!(producer.wait().expect("it ends").success(), "all are acknowledged");
+    assert!(
+        producer.wait().expect("the process should exit").success(),
+        "some records were not acknowledged"
+    );
     sent
 }
 
-/// What was read of the copies.
+/// The records read from the output topic.
 struct Copies {
-    /// The numbers of each customer, in their order.
+    /// The numbers for each customer, in the order read.
     numbers: Vec<Vec<usize>>,
-    /// The longest time until a record had its copy.
+    /// The highest end-to-end latency.
     slowest: Duration,
 }
 
@@ -111,7 +114,7 @@ fn read(
 ) -> Copies {
     let mut copies = Copies { numbers: vec![Vec::new(); CUSTOMERS], slowest: Duration::ZERO };
     for line in lines {
-        let line = line.expect("text");
+        let line = line.expect("valid UTF-8");
         let fields: Vec<&str> = line.split('\t').collect();
         let [_, _, customer, value] = fields[..] else { panic!("{line:?}") };
         let (number, sent) = value.split_once(' ').expect("a number and a time");
@@ -124,7 +127,7 @@ fn read(
     copies
 }
 
-/// Waits until all are there, and a little longer for any that come twice.
+/// Waits for all records, and a little longer for any duplicates.
 fn settle(seen: &AtomicUsize, sent: usize) {
     let (mut last, mut since) = (0, Instant::now());
     while last < sent && since.elapsed() < TIMEOUT {
@@ -143,34 +146,36 @@ pub fn each_record_has_one_copy(bootstrap: &str, replace: Replace<'_>) {
         return;
     }
     create(bootstrap, &["orders", "copies"]);
-    let start =
-        |number| Talker::start(&mut member("copy", bootstrap, number).expect("it is there"));
-    let mut copiers: Vec<Talker> = (0..COPIERS).map(start).collect();
+    let start = |number| {
+        TestProcess::start(&mut member("copy", bootstrap, number).expect("it should exist"))
+    };
+    let mut copiers: Vec<TestProcess> = (0..COPIERS).map(start).collect();
     let (started, over, seen) = (Instant::now(), AtomicBool::new(false), AtomicUsize::new(0));
     let (kills, sent, copies) = thread::scope(|scope| {
         let mut reader = seedlog();
         reader.args(["consume", "--topic", "copies", "--from-beginning", "--bootstrap", bootstrap]);
-        let mut reader = Talker::start(reader.args(["--set", "isolation.level=read_committed"]));
-        let lines = reader.says.take().expect("piped");
+        let mut reader =
+            TestProcess::start(reader.args(["--set", "isolation.level=read_committed"]));
+        let lines = reader.stdout.take().expect("piped");
         let reading = scope.spawn(|| read(lines, started, &seen));
-        let until = Over(&over);
+        let until = SetOnDrop(&over);
         let sender = scope.spawn(|| send(bootstrap, started, &over));
         let kills = storm(replace, &mut copiers, start);
         drop(until);
-        let sent = sender.join().expect("all are sent");
+        let sent = sender.join().expect("the sender should not panic");
         settle(&seen, sent);
         drop(reader);
-        (kills, sent, reading.join().expect("all can be read"))
+        (kills, sent, reading.join().expect("the reader should not panic"))
     });
     let [brokers, members] = kills;
     println!(
-        "{sent} records, {brokers} brokers and {members} copiers killed; the slowest copy took {:?}",
+        "{sent} records, {brokers} brokers and {members} copiers killed; slowest copy: {:?}",
         copies.slowest
     );
     for (customer, numbers) in copies.numbers.iter().enumerate() {
         let expected = (customer..sent).step_by(CUSTOMERS);
         let wrong = expected.clone().zip(numbers).find(|(expected, number)| expected != *number);
-        assert_eq!(wrong, None, "customer {customer}: each number once, and in order");
+        assert_eq!(wrong, None, "customer {customer}: duplicate, missing or reordered record");
         assert_eq!(numbers.len(), expected.count(), "customer {customer}");
     }
 }
@@ -178,7 +183,7 @@ pub fn each_record_has_one_copy(bootstrap: &str, replace: Replace<'_>) {
 #[test]
 fn each_record_has_one_copy_whichever_brokers_and_copiers_are_killed() {
     let nodes = Nodes::new("copied");
-    let settings = [BRISK, REPLICAS].concat();
+    let settings = [FAST_SETTINGS, REPLICAS].concat();
     let _controller = nodes.controller(&settings);
     let mut brokers = nodes.brokers(&settings);
     let bootstrap = nodes.bootstrap();

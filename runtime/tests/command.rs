@@ -1,17 +1,17 @@
-//! The command line: what a user has got wrong is said in one line, and ends the process.
+//! The command line: a usage error is reported in one line and ends the process.
 
 use std::fs::File;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::support::{Talker, cluster, free_ports};
+use crate::support::{TestProcess, cluster, free_ports};
 
-/// What every cluster says first.
+/// The first line that a cluster writes to stderr.
 const IN_MEMORY: &str =
-    "seedlog: records are kept in memory, and are gone when this process ends\n";
+    "seedlog: records are stored in memory and lost on exit; use --data DIR to keep them\n";
 
-/// A port that nobody listens on.
-const NOBODY: &str = "127.0.0.1:1";
+/// An address on which nothing listens.
+const CLOSED_PORT: &str = "127.0.0.1:1";
 
 fn seedlog(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog"));
@@ -19,13 +19,13 @@ fn seedlog(args: &[&str]) -> Command {
     command
 }
 
-/// What it says and how it ends, which it does within that time.
+/// Runs a command, checks that it exits in time, and returns its exit code and stderr.
 fn ends(command: &mut Command, within: Duration) -> (Option<i32>, String) {
     let started = Instant::now();
-    let Output { status, stderr, .. } = command.output().expect("it starts");
-    let said = String::from_utf8(stderr).expect("text");
-    assert!(started.elapsed() < within, "{:?}: {said}", started.elapsed());
-    (status.code(), said)
+    let Output { status, stderr, .. } = command.output().expect("the process should start");
+    let message = String::from_utf8(stderr).expect("valid UTF-8");
+    assert!(started.elapsed() < within, "{:?}: {message}", started.elapsed());
+    (status.code(), message)
 }
 
 fn soon(command: &mut Command) -> (Option<i32>, String) {
@@ -33,47 +33,53 @@ fn soon(command: &mut Command) -> (Option<i32>, String) {
 }
 
 #[test]
-fn a_setting_that_is_none_is_a_usage_error_that_says_how_to_mend_it() {
+fn an_invalid_setting_is_a_usage_error_with_a_fix() {
     let table = [
         ("foo", "'foo' for '--set <NAME=VALUE>': expected NAME=VALUE"),
         ("num.partition=3", "unknown setting; did you mean \"num.partitions\"?"),
         ("log.retention.ms=soon", "expected"),
         ("num.partitions=no", "num.partitions = \"no\": expected a number"),
-        ("offsets.topic.replication.factor=5", "there are 3 replicas at most"),
-        ("transaction.state.log.min.isr=5", "transaction.state.log.min.isr = 5: there are 3"),
+        ("offsets.topic.replication.factor=5", "at most 3 replicas are available"),
+        ("transaction.state.log.min.isr=5", "transaction.state.log.min.isr = 5: at most 3"),
     ];
-    for (setting, said) in table {
+    for (setting, message) in table {
         let (code, error) = soon(&mut seedlog(&["up", "--set", setting]));
         assert_eq!(code, Some(2), "{error}");
-        assert!(error.contains(said), "{error}");
+        assert!(error.contains(message), "{error}");
     }
     for client in ["produce", "consume"] {
-        let mistake = ["--topic", "t", "--set", "retry.backof.ms=1"];
-        let (code, error) = soon(&mut seedlog(&[&[client][..], &mistake].concat()));
+        let misspelled = ["--topic", "t", "--set", "retry.backof.ms=1"];
+        let (code, error) = soon(&mut seedlog(&[&[client][..], &misspelled].concat()));
         assert_eq!(code, Some(2), "{error}");
         assert!(error.contains("did you mean \"retry.backoff.ms\"?"), "{error}");
         let (code, error) = soon(&mut seedlog(&[client, "--topic", "t", "--bootstrap", "here"]));
         assert_eq!(code, Some(2), "{error}");
         assert!(error.contains("\"here\": expected host:port"), "{error}");
     }
-    let help = seedlog(&["up", "--help"]).output().expect("it starts").stdout;
-    assert!(String::from_utf8(help).expect("text").contains("offsets.retention.minutes"));
+    let help = seedlog(&["up", "--help"]).output().expect("the process should start").stdout;
+    assert!(String::from_utf8(help).expect("valid UTF-8").contains("offsets.retention.minutes"));
 }
 
 #[test]
-fn where_nobody_answers_the_clients_say_so_once_and_end() {
-    let refused = format!("seedlog: {NOBODY}: Connection refused (os error 111)\n");
-    let idle = ["--bootstrap", NOBODY, "--topic", "t", "--idle-seconds", "2"];
-    let (code, said) = soon(&mut seedlog(&[&["consume"][..], &idle].concat()));
+fn clients_report_an_unreachable_broker_once_and_exit() {
+    let refused = format!("seedlog: {CLOSED_PORT}: Connection refused (os error 111)\n");
+    let idle = ["--bootstrap", CLOSED_PORT, "--topic", "t", "--idle-seconds", "2"];
+    let (code, message) = soon(&mut seedlog(&[&["consume"][..], &idle].concat()));
     assert_eq!(code, Some(1));
-    assert_eq!(said, format!("{refused}seedlog: no broker answers\n"));
-    let brief = ["--bootstrap", NOBODY, "--topic", "t", "--set", "delivery.timeout.ms=2000"];
+    assert_eq!(
+        message,
+        format!(
+            "{refused}seedlog: no broker responded; check --bootstrap and that the cluster is \
+         running\n"
+        )
+    );
+    let brief = ["--bootstrap", CLOSED_PORT, "--topic", "t", "--set", "delivery.timeout.ms=2000"];
     let mut producer = seedlog(&[&["produce"][..], &brief].concat());
-    // Its input does not end.
-    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("it starts");
+    // Keep stdin open, so that only the error can end the process.
+    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the process should start");
     let mut input = producer.stdin.take().expect("piped");
-    std::io::Write::write_all(&mut input, b"a\nb\n").expect("it reads");
-    let output = producer.wait_with_output().expect("it ends");
+    std::io::Write::write_all(&mut input, b"a\nb\n").expect("I/O should succeed");
+    let output = producer.wait_with_output().expect("the process should exit");
     drop(input);
     assert_eq!(output.status.code(), Some(1));
     let gave_up = "seedlog: 2 records were not acknowledged: REQUEST_TIMED_OUT\n";
@@ -81,102 +87,103 @@ fn where_nobody_answers_the_clients_say_so_once_and_end() {
 }
 
 #[test]
-fn a_topic_whose_name_is_none_fails_at_once() {
+fn an_invalid_topic_name_fails_immediately() {
     let (_cluster, bootstrap) = cluster();
     let at = ["--bootstrap", &bootstrap, "--topic", "bad name!"];
     let mut producer =
-        Talker::start(seedlog(&[&["produce"][..], &at].concat()).stderr(Stdio::inherit()));
-    producer.tell("a");
-    assert_eq!(producer.process.wait().expect("it ends").code(), Some(1));
-    let (code, said) = soon(&mut seedlog(&[&["consume"][..], &at].concat()));
+        TestProcess::start(seedlog(&[&["produce"][..], &at].concat()).stderr(Stdio::inherit()));
+    producer.send_line("a");
+    assert_eq!(producer.process.wait().expect("the process should exit").code(), Some(1));
+    let (code, message) = soon(&mut seedlog(&[&["consume"][..], &at].concat()));
     assert_eq!(code, Some(1));
-    assert_eq!(said, "seedlog: no topic \"bad name!\": INVALID_TOPIC_EXCEPTION\n");
+    assert_eq!(message, "seedlog: cannot read topic \"bad name!\": INVALID_TOPIC_EXCEPTION\n");
 }
 
 #[test]
-fn the_end_of_its_output_stops_the_cluster_and_a_full_disk_is_an_error() {
+fn a_closed_stdout_stops_the_cluster_and_a_full_disk_is_an_error() {
     let up = || {
         let port = free_ports(1).to_string();
         seedlog(&["up", "--brokers", "1", "--port", &port])
     };
-    // Its input stays open, or it would end for that.
-    let mut cluster = up().stdin(Stdio::piped()).spawn().expect("it starts");
+    // Keep stdin open, because closing it would also stop the cluster.
+    let mut cluster = up().stdin(Stdio::piped()).spawn().expect("the process should start");
     let input = cluster.stdin.take();
     drop(cluster.stdout.take());
-    let output = cluster.wait_with_output().expect("it ends");
+    let output = cluster.wait_with_output().expect("the process should exit");
     drop(input);
     assert_eq!(output.status.code(), Some(0));
     assert_eq!(String::from_utf8_lossy(&output.stderr), IN_MEMORY);
-    let full = File::options().write(true).open("/dev/full").expect("Linux has one");
-    let (code, said) = soon(up().stdout(full));
+    let full = File::options().write(true).open("/dev/full").expect("/dev/full should exist");
+    let (code, message) = soon(up().stdout(full));
     assert_eq!(code, Some(2));
-    let trouble = said.strip_prefix(IN_MEMORY).expect("that first");
-    assert!(trouble.starts_with("seedlog: the output cannot be written: "), "{said}");
+    let trouble = message.strip_prefix(IN_MEMORY).expect("the storage notice should come first");
+    assert!(trouble.starts_with("seedlog: cannot write to stdout: "), "{message}");
 }
 
 #[test]
-fn the_log_is_json_and_tells_what_nodes_do_if_asked() {
+fn the_log_option_selects_json_and_node_events() {
     for more in [&[][..], &["--processes"]] {
         let port = free_ports(1).to_string();
         let mut command = seedlog(&["up", "--brokers", "1", "--port", &port, "--log", "json,info"]);
-        let mut cluster = Talker::start(command.args(more));
+        let mut cluster = TestProcess::start(command.args(more));
         cluster.next();
-        cluster.tell("quit");
+        cluster.send_line("quit");
         let mut log = String::new();
         let mut stderr = cluster.process.stderr.take().expect("piped");
-        std::io::Read::read_to_string(&mut stderr, &mut log).expect("text");
+        std::io::Read::read_to_string(&mut stderr, &mut log).expect("valid UTF-8");
         let line = |line: &str| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"));
         let lines: Vec<serde_json::Value> = log.lines().map(line).collect();
         let has = |level: &str, node: Option<&str>, message: &str| {
             lines.iter().any(|line| {
-                let said = line["message"].as_str().is_some_and(|said| said.starts_with(message));
-                said && line["level"] == level && line["node"].as_str() == node
+                let found = line["message"].as_str().is_some_and(|text| text.starts_with(message));
+                found && line["level"] == level && line["node"].as_str() == node
             })
         };
-        assert!(has("WARN", None, "records are kept in "), "{log}");
+        assert!(has("WARN", None, "records are stored in "), "{log}");
         assert!(has("INFO", Some("broker 1"), "Registered { "), "{log}");
         assert!(lines.iter().all(|line| line["timestamp"].is_string()), "{log}");
     }
-    let (code, said) = soon(seedlog(&["up"]).env("SEEDLOG_LOG", "jsn"));
+    let (code, message) = soon(seedlog(&["up"]).env("SEEDLOG_LOG", "jsn"));
     assert_eq!(code, Some(2));
-    assert!(said.contains("SEEDLOG_LOG: \"jsn\": expected text or json"), "{said}");
+    assert!(message.contains("SEEDLOG_LOG: \"jsn\": expected text or json"), "{message}");
 }
 
 #[test]
-fn the_console_says_what_is_so_already() {
+fn the_console_reports_redundant_and_invalid_commands() {
     let (mut cluster, _) = cluster();
-    for (command, answer) in [
-        ("broker start 1", "broker 1 is started already"),
+    for (command, response) in [
+        ("broker start 1", "broker 1 is already running"),
         ("broker stop 2", "broker 2 stopped"),
-        ("broker stop 2", "broker 2 is stopped already"),
+        ("broker stop 2", "broker 2 is already stopped"),
         ("broker start 2", "broker 2 started"),
-        ("broker start 2", "broker 2 is started already"),
-        ("broker stop 4", "no broker 4: there are 1 to 3"),
-        ("producer stop", "there is no producer here: start the cluster with --services"),
+        ("broker start 2", "broker 2 is already running"),
+        ("broker stop 4", "no broker 4: broker IDs are 1 to 3"),
+        ("producer stop", "this cluster has no producer service; start it with --services"),
     ] {
-        cluster.tell(command);
-        assert_eq!(cluster.next(), answer);
+        cluster.send_line(command);
+        assert_eq!(cluster.next(), response);
     }
-    cluster.tell("status");
+    cluster.send_line("status");
     for broker in 1..4 {
         let line = cluster.next();
         assert!(line.starts_with(&format!("broker {broker} 127.0.0.1:")), "{line}");
     }
-    cluster.tell("help");
+    cluster.send_line("help");
     let help = cluster.next();
     let commands = ["broker stop N", "broker start N", "status", "help", "quit"];
     assert!(commands.iter().all(|command| help.contains(command)), "{help}");
-    cluster.tell("quit");
-    assert_eq!(cluster.process.wait().expect("it ends").code(), Some(0));
+    cluster.send_line("quit");
+    assert_eq!(cluster.process.wait().expect("the process should exit").code(), Some(0));
 }
 
-/// What was released is taken still: every flag, and every setting with the value that the released
-/// scenario gives it. Each line ends with the one thing that is wrong with it.
+/// Every released flag, and every setting with its value in the released scenario, is still
+/// accepted. Each command line ends with one deliberate error.
 #[test]
-fn released_command_lines_are_taken() {
+fn released_command_lines_are_accepted() {
     const KEYS: &str = include_str!("../../tests/released/language/keys.toml");
     let settings = |section: &str| -> Vec<String> {
-        let (_, rest) = KEYS.split_once(&format!("\n[{section}]\n")).expect("it has the section");
+        let (_, rest) =
+            KEYS.split_once(&format!("\n[{section}]\n")).expect("the section should exist");
         let lines = rest.lines().take_while(|line| !line.is_empty());
         lines.map(|line| format!("--set={}", line.replace(" = ", "=").replace('"', ""))).collect()
     };
@@ -185,7 +192,7 @@ fn released_command_lines_are_taken() {
             "up",
             "broker",
             "--brokers 3 --port 9092 --controllers 3 --set offsets.topic.replication.factor=5",
-            "there are 3 replicas at most",
+            "at most 3 replicas are available",
         ),
         (
             "produce",
@@ -203,9 +210,10 @@ fn released_command_lines_are_taken() {
     for (command, section, flags, wrong) in table {
         let settings = settings(section);
         assert!(settings.len() > 15, "{settings:?}");
-        let (code, said) = soon(seedlog(&[command]).args(settings).args(flags.split_whitespace()));
-        assert_eq!(code, Some(2), "{said}");
-        assert!(said.contains(wrong), "{said}");
+        let (code, message) =
+            soon(seedlog(&[command]).args(settings).args(flags.split_whitespace()));
+        assert_eq!(code, Some(2), "{message}");
+        assert!(message.contains(wrong), "{message}");
         assert_eq!(soon(&mut seedlog(&[command, "--help"])).0, Some(0));
     }
     let both = ["up", "--in-process", "--services"];

@@ -1,4 +1,6 @@
-"""Produces and consumes with confluent-kafka while a leader is stopped; speaks to the test by lines."""
+"""Produces and consumes with confluent-kafka while a leader is stopped. Exchanges lines with the
+test on stdin and stdout.
+"""
 import sys
 import time
 

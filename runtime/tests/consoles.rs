@@ -1,19 +1,19 @@
-//! What people look at and type gives them what Apache Kafka gives: the pages of AKHQ and kafka-ui,
-//! and Kafka's own command line tools. `peers.rs` asks Apache Kafka the same.
+//! The pages of AKHQ and kafka-ui, and Kafka's command-line tools, show the same with seedlog as
+//! with Apache Kafka. `peers.rs` checks the expected output against Apache Kafka.
 
-use crate::peers::{Asker, seedlog_answers_like_kafka};
+use crate::peers::{ClientProgram, assert_matches_kafka};
 
 pub const PAGES: &str = include_str!("peers/consoles.txt");
 pub const TOOLS: &str = include_str!("peers/tools.txt");
 
 #[test]
-fn the_pages_of_consoles_show_what_they_show_of_kafka() {
-    let Some(asker) = Asker::java("Consoles") else { return };
-    seedlog_answers_like_kafka(1, &asker, PAGES);
+fn web_consoles_show_the_same_as_with_kafka() {
+    let Some(program) = ClientProgram::java("Consoles") else { return };
+    assert_matches_kafka(1, &program, PAGES);
 }
 
 #[test]
-fn kafkas_own_tools_say_what_they_say_to_kafka() {
-    let Some(asker) = Asker::java("Tools") else { return };
-    seedlog_answers_like_kafka(1, &asker, TOOLS);
+fn kafkas_tools_print_the_same_as_with_kafka() {
+    let Some(program) = ClientProgram::java("Tools") else { return };
+    assert_matches_kafka(1, &program, TOOLS);
 }

@@ -1,4 +1,4 @@
-//! `seedlog up --data`: whatever ends it, what was acknowledged is there afterwards.
+//! `seedlog up --data`: acknowledged records survive any kind of shutdown.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Talker, free_ports};
+use crate::support::{TestProcess, free_ports};
 
-/// A directory that is gone after the test.
+/// A temporary directory that is removed on drop.
 pub struct Directory(pub PathBuf);
 
 impl Directory {
@@ -29,11 +29,11 @@ pub fn seedlog() -> Command {
     Command::new(env!("CARGO_BIN_EXE_seedlog"))
 }
 
-pub fn up(data: &Path, port: u16, more: &[&str]) -> (Talker, String) {
+pub fn up(data: &Path, port: u16, more: &[&str]) -> (TestProcess, String) {
     let port = port.to_string();
     let mut command = seedlog();
     command.args(["up", "--port", &port, "--data"]).arg(data).args(more).stderr(Stdio::null());
-    let mut cluster = Talker::start(&mut command);
+    let mut cluster = TestProcess::start(&mut command);
     let line = cluster.next();
     (cluster, line.strip_prefix("bootstrap: ").expect("the first line").to_owned())
 }
@@ -41,30 +41,33 @@ pub fn up(data: &Path, port: u16, more: &[&str]) -> (Talker, String) {
 fn produce(bootstrap: &str, lines: &str) {
     let mut command = seedlog();
     command.args(["produce", "--topic", "orders", "--bootstrap", bootstrap]);
-    let mut producer = command.stdin(Stdio::piped()).spawn().expect("it starts");
+    let mut producer = command.stdin(Stdio::piped()).spawn().expect("the process should start");
     let mut input = producer.stdin.take().expect("piped");
-    input.write_all(lines.as_bytes()).expect("it reads");
+    input.write_all(lines.as_bytes()).expect("I/O should succeed");
     drop(input);
-    assert!(producer.wait().expect("it ends").success(), "all are acknowledged");
+    assert!(
+        producer.wait().expect("the process should exit").success(),
+        "some records were not acknowledged"
+    );
 }
 
-/// The values of the topic, in their order.
+/// Returns the values in the topic, in order.
 fn consumed(bootstrap: &str, count: usize) -> Vec<String> {
     let mut command = seedlog();
     command.args(["consume", "--topic", "orders", "--from-beginning", "--bootstrap", bootstrap]);
     command.args(["--idle-seconds", "20", "--count", &count.to_string()]);
-    let output = command.output().expect("it starts").stdout;
-    let text = String::from_utf8(output).expect("text");
+    let output = command.output().expect("the process should start").stdout;
+    let text = String::from_utf8(output).expect("valid UTF-8");
     let values = text.lines().map(|line| line.rsplit('\t').next().unwrap_or_default().to_owned());
     values.collect()
 }
 
 #[test]
-fn what_was_acknowledged_is_there_whatever_ended_it() {
+fn acknowledged_records_survive_any_shutdown() {
     let data = Directory::new("data");
     let port = free_ports(3);
     let mut sent = Vec::new();
-    // One process and many take turns at the directory.
+    // In-process and multi-process clusters take turns with the same directory.
     let apart = &["--processes"][..];
     let ends = ["kill", "quit", "terminate", "kill", "kill"];
     for (end, more) in ends.into_iter().zip([&[], apart, apart, apart, &[]]) {
@@ -79,29 +82,29 @@ fn what_was_acknowledged_is_there_whatever_ended_it() {
         produce(&bootstrap, &text);
         sent.extend(lines);
         match end {
-            "kill" => cluster.process.kill().expect("it runs"),
-            "quit" => cluster.tell("quit"),
+            "kill" => cluster.process.kill().expect("the process should be running"),
+            "quit" => cluster.send_line("quit"),
             _ => {
                 let id = cluster.process.id().to_string();
-                assert!(Command::new("kill").arg(id).status().expect("it is there").success());
+                assert!(Command::new("kill").arg(id).status().expect("it should exist").success());
             }
         }
-        cluster.process.wait().expect("it ends");
+        cluster.process.wait().expect("the process should exit");
     }
     let (_cluster, bootstrap) = up(&data.0, port, &[]);
     assert_eq!(consumed(&bootstrap, sent.len()), sent);
 }
 
-/// As the broker of a cluster that was killed does, which ends a moment later.
+/// The broker of a killed cluster holds its port for a moment, like this.
 #[test]
 fn a_port_that_is_about_to_be_free_is_waited_for() {
     let (data, port) = (Directory::new("port"), free_ports(1));
-    let held = TcpListener::bind(("127.0.0.1", port)).expect("it is free");
-    let room = data.0.clone();
-    let starting = thread::spawn(move || up(&room, port, &["--brokers", "1"]).1);
+    let held = TcpListener::bind(("127.0.0.1", port)).expect("the port should be free");
+    let dir = data.0.clone();
+    let starting = thread::spawn(move || up(&dir, port, &["--brokers", "1"]).1);
     thread::sleep(Duration::from_millis(700));
     drop(held);
-    assert_eq!(starting.join().expect("it serves"), format!("127.0.0.1:{port}"));
+    assert_eq!(starting.join().expect("the cluster should start"), format!("127.0.0.1:{port}"));
 }
 
 fn consumed_if_any(bootstrap: &str, sent: &[String]) -> Vec<String> {
@@ -109,22 +112,22 @@ fn consumed_if_any(bootstrap: &str, sent: &[String]) -> Vec<String> {
 }
 
 fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir(to).expect("it is new");
+    std::fs::create_dir(to).expect("the directory should be created");
     for entry in std::fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("it can be read");
+        let entry = entry.expect("the read should succeed");
         let (path, copied) = (entry.path(), to.join(entry.file_name()));
         if path.is_dir() {
             copy(&path, &copied);
         } else {
-            std::fs::copy(&path, &copied).expect("it is copied");
+            std::fs::copy(&path, &copied).expect("the copy should succeed");
         }
     }
 }
 
-/// `released/data-N` was written when `N` was the newest format, and is never changed: whatever
-/// people have kept opens in every later release.
+/// `released/data-N` was written when `N` was the latest format. It never changes, because every
+/// later release must open it.
 #[test]
-fn what_was_kept_by_an_earlier_release_is_there() {
+fn a_released_data_directory_still_opens() {
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/data-1");
     let data = Directory::new("released");
     copy(&released, &data.0);
@@ -134,17 +137,17 @@ fn what_was_kept_by_an_earlier_release_is_there() {
     assert_eq!(kept, ["four", "one", "three", "two"]);
     let mut command = seedlog();
     command.args(["group", "describe", "billing", "--json", "--bootstrap", &bootstrap]);
-    let output = command.output().expect("it starts").stdout;
+    let output = command.output().expect("the process should start").stdout;
     let groups: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
     let offsets = groups["groups"][0]["offsets"].as_array().expect("a list");
-    let told: Vec<_> = offsets.iter().map(|it| (&it["committed"], &it["end"])).collect();
-    assert_eq!(told, [(&1.into(), &1.into()), (&1.into(), &3.into())]);
+    let actual: Vec<_> = offsets.iter().map(|it| (&it["committed"], &it["end"])).collect();
+    assert_eq!(actual, [(&1.into(), &1.into()), (&1.into(), &3.into())]);
     produce(&bootstrap, "five\n");
     assert_eq!(consumed(&bootstrap, 5).len(), 5);
 }
 
 #[test]
-fn a_directory_that_does_not_fit_is_refused_with_the_reason() {
+fn an_incompatible_directory_is_rejected_with_the_reason() {
     let data = Directory::new("refused");
     let port = free_ports(3);
     let (cluster, bootstrap) = up(&data.0, port, &[]);
@@ -153,23 +156,23 @@ fn a_directory_that_does_not_fit_is_refused_with_the_reason() {
         let mut command = seedlog();
         let port = free_ports(3).to_string();
         command.args(["up", "--port", &port, "--data"]).arg(&data.0).args(more);
-        let output = command.stdin(Stdio::null()).output().expect("it starts");
+        let output = command.stdin(Stdio::null()).output().expect("the process should start");
         assert_eq!(output.status.code(), Some(1));
-        String::from_utf8(output.stderr).expect("text")
+        String::from_utf8(output.stderr).expect("valid UTF-8")
     };
     let error = refused(&[]);
-    assert!(error.contains("another process uses it"), "{error}");
+    assert!(error.contains("in use by another process"), "{error}");
     drop(cluster);
     let error = refused(&["--controllers", "3"]);
-    assert!(error.contains("was made with --controllers 1"), "{error}");
+    assert!(error.contains("was created with --controllers 1"), "{error}");
     let error = refused(&["--brokers", "2"]);
     assert!(error.contains("start it with --brokers 3 or more"), "{error}");
-    std::fs::remove_dir_all(data.0.join("controller-1")).expect("it is there");
+    std::fs::remove_dir_all(data.0.join("controller-1")).expect("it should exist");
     let error = refused(&[]);
-    assert!(error.contains("without which the records would be removed"), "{error}");
-    std::fs::remove_dir_all(&data.0).expect("it is there");
-    std::fs::write(&data.0, "a file").expect("it can be written");
+    assert!(error.contains("starting would delete the records"), "{error}");
+    std::fs::remove_dir_all(&data.0).expect("it should exist");
+    std::fs::write(&data.0, "a file").expect("the write should succeed");
     let error = refused(&[]);
-    std::fs::remove_file(&data.0).expect("it is there");
+    std::fs::remove_file(&data.0).expect("it should exist");
     assert!(error.contains("seedlog-refused"), "{error}");
 }

@@ -1,4 +1,4 @@
-//! Nodes whose disks fail, in processes.
+//! Disk failures in nodes that run as processes.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -10,32 +10,38 @@ use std::time::{Duration, Instant};
 use crate::data::{Directory, seedlog};
 use crate::own_disk::mount_small;
 use crate::processes::{Nodes, REPLICAS, consumed};
-use crate::support::{BRISK, Talker, free_ports, skipped};
+use crate::support::{FAST_SETTINGS, TestProcess, free_ports, skipped};
 
 const DISK: &str = "40m";
-/// What somebody else keeps there at first.
+/// The size of the file that initially occupies most of the disk.
 const TAKEN: usize = 36 << 20;
-/// Records of a kilobyte, more than there is room for then.
+/// The number of 1 kB records per round, which is more than the remaining space.
 const ROUND: usize = 6_000;
 
-/// Numbers, each with so many zeros in front that it takes a kilobyte.
+/// Produces numbers, each padded with zeros to 1 kB.
 fn produce(bootstrap: &str, numbers: std::ops::Range<usize>) {
     let mut command = seedlog();
     command.args(["produce", "--topic", "orders", "--set", "acks=all", "--bootstrap", bootstrap]);
-    let mut producer =
-        command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().expect("it starts");
+    let mut producer = command
+        .stdin(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .expect("the process should start");
     let lines = numbers.fold(String::new(), |mut lines, number| {
         let _ = writeln!(lines, "{number:01000}");
         lines
     });
-    producer.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("it reads");
-    assert!(producer.wait().expect("it ends").success(), "all are acknowledged");
+    producer.stdin.take().expect("piped").write_all(lines.as_bytes()).expect("I/O should succeed");
+    assert!(
+        producer.wait().expect("the process should exit").success(),
+        "some records were not acknowledged"
+    );
 }
 
 fn has_all(bootstrap: &str, count: usize) {
     let mut found: Vec<usize> = consumed(bootstrap, count).into_values().flatten().collect();
     found.sort_unstable();
-    assert!(found.iter().copied().eq(0..count), "{} of {count} are there", found.len());
+    assert!(found.iter().copied().eq(0..count), "found {} of {count} records", found.len());
 }
 
 fn fills_up(nodes: &Nodes) {
@@ -44,12 +50,12 @@ fn fills_up(nodes: &Nodes) {
         return skipped(&why);
     }
     let taken = own.join("taken");
-    fs::write(&taken, vec![0; TAKEN]).expect("there is room");
-    let settings = [BRISK, REPLICAS].concat();
+    fs::write(&taken, vec![0; TAKEN]).expect("the disk should have space");
+    let settings = [FAST_SETTINGS, REPLICAS].concat();
     let _controller = nodes.controller(&settings);
-    let said = nodes.data.0.join("said");
-    let complaints = File::create(&said).expect("the directory is there");
-    let mut full = Talker::start(nodes.command("broker", 0, &settings).stderr(complaints));
+    let log = nodes.data.0.join("said");
+    let stderr = File::create(&log).expect("the directory is there");
+    let mut full = TestProcess::start(nodes.command("broker", 0, &settings).stderr(stderr));
     let others = [1, 2].map(|index| (index, nodes.start("broker", index, &settings)));
     nodes.serves(0, &mut full);
     let mut others = others.map(|(index, mut broker)| {
@@ -58,54 +64,60 @@ fn fills_up(nodes: &Nodes) {
     });
 
     produce(&nodes.bootstrap(), 0..ROUND);
-    assert_eq!(full.process.wait().expect("it ends").code(), Some(1));
-    let said = fs::read_to_string(said).expect("text");
+    assert_eq!(full.process.wait().expect("the process should exit").code(), Some(1));
+    let log = fs::read_to_string(log).expect("valid UTF-8");
     let own = own.display().to_string();
     let names_file = |line: &str| line.contains(&own) && line.contains("No space left on device");
-    assert!(said.lines().any(names_file), "{said}");
-    assert!(said.contains("its disk has failed; start it again once that works"), "{said}");
+    assert!(log.lines().any(names_file), "{log}");
+    assert!(log.contains("its disk has failed; restart the node after fixing the disk"), "{log}");
     produce(&nodes.bootstrap(), ROUND..2 * ROUND);
     has_all(&nodes.bootstrap(), 2 * ROUND);
 
     let mut early = nodes.start("broker", 0, &settings);
-    assert_eq!(early.process.wait().expect("it ends").code(), Some(1), "there is no room yet");
-    fs::remove_file(taken).expect("it is there");
+    assert_eq!(
+        early.process.wait().expect("the process should exit").code(),
+        Some(1),
+        "the disk is still full"
+    );
+    fs::remove_file(taken).expect("it should exist");
     let mut back = nodes.start("broker", 0, &settings);
     nodes.serves(0, &mut back);
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while {
-        back.tell("status");
+        back.send_line("status");
         back.next().contains("behind in")
     } {
-        assert!(Instant::now() < patience, "it catches up");
+        assert!(Instant::now() < deadline, "the broker did not catch up");
         thread::sleep(Duration::from_millis(100));
     }
     for other in &mut others {
-        other.tell("quit");
-        other.process.wait().expect("it ends");
+        other.send_line("quit");
+        other.process.wait().expect("the process should exit");
     }
     has_all(&nodes.at(0), 2 * ROUND);
 }
 
 #[test]
-fn a_broker_on_a_full_disk_stops_and_has_everything_once_there_is_room() {
+fn a_broker_stops_on_a_full_disk_and_catches_up_later() {
     let nodes = Nodes::new("full");
-    // The disk and whoever uses it end with the thread.
-    thread::scope(|scope| scope.spawn(|| fills_up(&nodes)).join().expect("it is as it says"));
+    // The mount is private to the thread and its child processes.
+    thread::scope(|scope| {
+        scope.spawn(|| fills_up(&nodes)).join().expect("the test thread should not panic")
+    });
 }
 
-/// Brokers without a controller only wait, and say nothing of it.
+/// Brokers without a controller wait silently, so the controller must report the failure.
 #[test]
-fn a_controller_whose_disk_has_failed_says_so() {
+fn a_controller_reports_a_failed_disk() {
     let data = Directory::new("voiceless");
-    // Where it writes down whom it votes for.
+    // Block the file in which the controller stores its vote.
     let obstacle = data.0.join("controller-1/quorum-state.new");
-    fs::create_dir_all(obstacle).expect("it is new");
+    fs::create_dir_all(obstacle).expect("the directory should be created");
     let mut command = seedlog();
     command.args(["up", "--brokers", "1", "--port", &free_ports(1).to_string(), "--data"]);
-    let mut cluster = Talker::start(command.arg(&data.0).stderr(Stdio::piped()));
-    let complaints = BufReader::new(cluster.process.stderr.take().expect("piped"));
-    let cure = "its disk has failed; end this cluster and start it again";
-    let said = format!("seedlog: controller 1 has stopped: {cure}");
-    assert!(complaints.lines().any(|line| line.expect("text") == said));
+    let mut cluster = TestProcess::start(command.arg(&data.0).stderr(Stdio::piped()));
+    let stderr = BufReader::new(cluster.process.stderr.take().expect("piped"));
+    let hint = "its disk has failed; restart the cluster";
+    let log = format!("seedlog: controller 1 stopped: {hint}");
+    assert!(stderr.lines().any(|line| line.expect("valid UTF-8") == log));
 }

@@ -1,24 +1,28 @@
-//! Groups go on while brokers stop.
+//! Consumer groups survive broker restarts.
 
 use std::process::Stdio;
 
-use crate::peers::Asker;
-use crate::support::{BRISK, Talker, cluster_apart, cluster_set, obey};
+use crate::peers::ClientProgram;
+use crate::support::{
+    FAST_SETTINGS, TestProcess, cluster_of_processes, cluster_set, follow_requests,
+};
 
-/// Members of both protocols keep what they hold, and committed offsets and an open transaction
-/// are kept, while each broker in turn is stopped, and so each coordinator.
-fn survives(asker: Option<Asker>, start: fn() -> (Talker, String)) {
-    let Some(asker) = asker else { return };
+/// Stops each broker, and so each coordinator, in turn. Members of both protocols must keep their
+/// assignments, and committed offsets and an open transaction must survive.
+fn survives(program: Option<ClientProgram>, start: fn() -> (TestProcess, String)) {
+    let Some(program) = program else { return };
     let (mut cluster, bootstrap) = start();
-    obey(&mut cluster, &mut [asker.start(&bootstrap, "", &[])]);
+    follow_requests(&mut cluster, &mut [program.start(&bootstrap, "", &[])]);
 }
 
 #[test]
 fn confluent_kafkas_groups_survive_the_stop_of_their_coordinators() {
-    survives(Asker::confluent("survive.py"), || cluster_set(BRISK, Stdio::inherit()));
+    survives(ClientProgram::confluent("survive.py"), || {
+        cluster_set(FAST_SETTINGS, Stdio::inherit())
+    });
 }
 
 #[test]
 fn the_java_clients_groups_survive_the_stop_of_their_coordinators() {
-    survives(Asker::java("Survive"), || cluster_apart(BRISK));
+    survives(ClientProgram::java("Survive"), || cluster_of_processes(FAST_SETTINGS));
 }

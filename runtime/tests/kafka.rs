@@ -1,7 +1,7 @@
-//! An Apache Kafka beside seedlog, and what the scripts that stop brokers find there.
+//! Runs Apache Kafka, to check that the test programs get the same results there.
 //!
-//! Maven fetches it; `SEEDLOG_TEST_KAFKA=host:port,..` names one that runs for the tests that stop
-//! nothing.
+//! `scripts/install-test-tools` downloads the jars. For tests that stop no brokers, set
+//! `SEEDLOG_TEST_KAFKA=host:port,..` to use a running cluster instead.
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -10,16 +10,18 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use crate::peers::{Asker, jars, room};
-use crate::support::{BRISK, Brokers, Talker, free_ports, obey, skipped, succeeds};
+use crate::peers::{ClientProgram, jars, scratch_dir};
+use crate::support::{
+    Brokers, FAST_SETTINGS, TestProcess, follow_requests, free_ports, skipped, succeeds,
+};
 use crate::transactions::{PACED, each_output_once};
 use crate::{accounts, applications, connect, load, streams};
 
-const KAFKA_HERE: &str = "SEEDLOG_TEST_KAFKA";
-/// Any id of 16 bytes in base64.
+const EXTERNAL_KAFKA: &str = "SEEDLOG_TEST_KAFKA";
+/// An arbitrary 16-byte ID in base64.
 const CLUSTER_ID: &str = "c2VlZGxvZy1wZWVycy0tMQ";
 
-/// An Apache Kafka; what was started here ends when this is dropped.
+/// An Apache Kafka cluster. Nodes that the test started are killed on drop.
 pub struct Kafka {
     pub bootstrap: String,
     nodes: Vec<Node>,
@@ -27,14 +29,14 @@ pub struct Kafka {
 
 struct Node {
     port: u16,
-    room: PathBuf,
+    dir: PathBuf,
     process: Child,
 }
 
 impl Kafka {
-    /// One that runs already, or one of a single node.
+    /// Returns the cluster in `SEEDLOG_TEST_KAFKA`, or starts one with a single node.
     pub fn find() -> Option<Kafka> {
-        if let Ok(bootstrap) = std::env::var(KAFKA_HERE) {
+        if let Ok(bootstrap) = std::env::var(EXTERNAL_KAFKA) {
             return Some(Kafka { bootstrap, nodes: Vec::new() });
         }
         Kafka::start(1)
@@ -44,16 +46,16 @@ impl Kafka {
         let jars = jars()?;
         let port = free_ports(nodes * 2);
         let start = |number| {
-            let room = room().join(format!("kafka-{}", port + number));
-            let _ = fs::remove_dir_all(&room);
-            fs::create_dir_all(&room).expect("the room is ours");
-            let settings = room.join("server.properties").display().to_string();
-            let written = fs::write(&settings, properties(number, nodes, port, &room));
-            written.expect("the room is ours");
+            let dir = scratch_dir().join(format!("kafka-{}", port + number));
+            let _ = fs::remove_dir_all(&dir);
+            fs::create_dir_all(&dir).expect("the directory should be writable");
+            let settings = dir.join("server.properties").display().to_string();
+            let written = fs::write(&settings, properties(number, nodes, port, &dir));
+            written.expect("the directory should be writable");
             let format = ["format", "-t", CLUSTER_ID, "-c", &settings];
             let storage = [&["-cp", jars, "kafka.tools.StorageTool"][..], &format].concat();
-            assert!(succeeds("java", &storage), "a new Kafka can be formatted");
-            Node { port: port + number, process: spawn(jars, &room), room }
+            assert!(succeeds("java", &storage), "formatting the storage failed");
+            Node { port: port + number, process: spawn(jars, &dir), dir }
         };
         let nodes: Vec<Node> = (0..nodes).map(start).collect();
         let bootstrap = nodes.iter().map(|node| format!("127.0.0.1:{}", node.port));
@@ -64,12 +66,12 @@ impl Kafka {
 }
 
 impl Kafka {
-    /// Kills a node, and waits until it serves again over what it has left.
+    /// Kills a node, restarts it with its data, and waits until it is listening.
     fn replace(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         // SIGKILL
-        node.process.kill().expect("it runs");
-        node.process.wait().expect("it ends");
+        node.process.kill().expect("the process should be running");
+        node.process.wait().expect("the process should exit");
         Brokers::start(self, index + 1);
     }
 }
@@ -83,7 +85,7 @@ impl Brokers for Kafka {
 
     fn start(&mut self, broker: usize) {
         let node = &mut self.nodes[broker - 1];
-        node.process = spawn(jars().expect("it ran before"), &node.room);
+        node.process = spawn(jars().expect("the jars should be installed"), &node.dir);
         node.wait();
     }
 }
@@ -93,30 +95,30 @@ impl Drop for Kafka {
         for node in &mut self.nodes {
             let _ = node.process.kill();
             let _ = node.process.wait();
-            let _ = fs::remove_dir_all(&node.room);
+            let _ = fs::remove_dir_all(&node.dir);
         }
     }
 }
 
 impl Node {
     fn wait(&self) {
-        let patience = Instant::now() + Duration::from_secs(120);
+        let deadline = Instant::now() + Duration::from_secs(120);
         while TcpStream::connect(("127.0.0.1", self.port)).is_err() {
-            assert!(Instant::now() < patience, "Kafka serves");
+            assert!(Instant::now() < deadline, "Kafka did not start");
             thread::sleep(Duration::from_millis(200));
         }
     }
 }
 
-fn spawn(jars: &str, room: &Path) -> Child {
+fn spawn(jars: &str, dir: &Path) -> Child {
     let mut kafka = Command::new("java");
-    kafka.args(["-Xmx512m", "-cp", jars, "kafka.Kafka"]).arg(room.join("server.properties"));
+    kafka.args(["-Xmx512m", "-cp", jars, "kafka.Kafka"]).arg(dir.join("server.properties"));
     kafka.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     kafka.spawn().expect("Java starts")
 }
 
-/// Of the node of that index: brokers listen from the first port on, controllers behind them.
-fn properties(index: u16, nodes: u16, first: u16, room: &Path) -> String {
+/// Returns the settings of a node. Brokers use consecutive ports from `first`, then controllers.
+fn properties(index: u16, nodes: u16, first: u16, dir: &Path) -> String {
     let voters = (0..nodes).map(|node| format!("{}@127.0.0.1:{}", node + 1, first + nodes + node));
     let (port, controller) = (first + index, first + nodes + index);
     format!(
@@ -136,32 +138,41 @@ fn properties(index: u16, nodes: u16, first: u16, room: &Path) -> String {
          {}\n",
         index + 1,
         voters.collect::<Vec<_>>().join(","),
-        room.join("log").display(),
+        dir.join("log").display(),
         nodes.min(2),
-        BRISK.join("\n")
+        FAST_SETTINGS.join("\n")
     )
 }
 
-/// Both clients at once, and each with groups, transactions and a pipeline: a Kafka takes longer
-/// to stop and to start than all that they ask of it.
+/// Runs both clients at once, each with groups, transactions and a pipeline, because restarting
+/// Kafka takes longer than the workloads.
 #[test]
-#[ignore = "minutes, and all about Apache Kafka: run it after changes of the scripts"]
+#[ignore = "takes minutes and tests only Apache Kafka; run it after changing tests/peers"]
 fn apache_kafkas_groups_and_pipelines_survive_the_same() {
     let clients = [
-        (Asker::confluent("survive.py"), Asker::confluent("pipeline.py"), "confluent-"),
-        (Asker::java("Survive"), Asker::java("Pipeline"), "java-"),
+        (
+            ClientProgram::confluent("survive.py"),
+            ClientProgram::confluent("pipeline.py"),
+            "confluent-",
+        ),
+        (ClientProgram::java("Survive"), ClientProgram::java("Pipeline"), "java-"),
     ];
     let found = clients
         .into_iter()
         .filter_map(|(groups, pipeline, prefix)| Some((groups?, pipeline?, prefix)));
-    let clients: Vec<(Asker, Asker, &str)> = found.collect();
-    if clients.is_empty() || std::env::var(KAFKA_HERE).is_ok() {
-        return skipped("no Apache Kafka whose brokers may be stopped");
+    let clients: Vec<(ClientProgram, ClientProgram, &str)> = found.collect();
+    if clients.is_empty() {
+        return;
+    }
+    if std::env::var(EXTERNAL_KAFKA).is_ok() {
+        return skipped("this test stops brokers, so it cannot use SEEDLOG_TEST_KAFKA");
     }
     let Some(mut kafka) = Kafka::start(3) else { return };
     let bootstrap = kafka.bootstrap.clone();
-    let start = |(groups, _, prefix): &(Asker, Asker, &str)| groups.start(&bootstrap, prefix, &[]);
-    let mut groups: Vec<Talker> = clients.iter().map(start).collect();
+    let start = |(groups, _, prefix): &(ClientProgram, ClientProgram, &str)| {
+        groups.start(&bootstrap, prefix, &[])
+    };
+    let mut groups: Vec<TestProcess> = clients.iter().map(start).collect();
     let (outputs, first) = mpsc::channel();
     thread::scope(|scope| {
         for (_, pipeline, prefix) in &clients {
@@ -173,24 +184,23 @@ fn apache_kafkas_groups_and_pipelines_survive_the_same() {
             });
         }
         drop(outputs);
-        // Brokers stop while outputs come.
+        // Start stopping brokers only once the pipelines produce output.
         for _ in &clients {
             first.recv().expect("a pipeline runs");
         }
-        obey(&mut kafka, &mut groups);
+        follow_requests(&mut kafka, &mut groups);
     });
 }
 
-/// What is built on the Java client finds the same there as in `load.rs`, `streams.rs` and
-/// `connect.rs`.
+/// Runs the applications of `load.rs`, `streams.rs` and `connect.rs` against Apache Kafka.
 #[test]
-#[ignore = "minutes, and all about Apache Kafka: run it after changes of the scripts"]
+#[ignore = "takes minutes and tests only Apache Kafka; run it after changing tests/peers"]
 fn apache_kafka_carries_the_same_applications() {
     let Some(kafka) = Kafka::find() else { return };
     let bootstrap = &kafka.bootstrap;
-    let try_with = |class, work: fn(&Asker, &str)| {
-        if let Some(asker) = Asker::java(class) {
-            work(&asker, bootstrap);
+    let try_with = |class, work: fn(&ClientProgram, &str)| {
+        if let Some(program) = ClientProgram::java(class) {
+            work(&program, bootstrap);
         }
     };
     thread::scope(|scope| {
@@ -200,9 +210,9 @@ fn apache_kafka_carries_the_same_applications() {
     });
 }
 
-/// What is built on this project finds the same there as in `applications.rs` and `accounts.rs`.
+/// Runs the services of `applications.rs` and `accounts.rs` against Apache Kafka.
 #[test]
-#[ignore = "minutes, since a Kafka takes long to start: run it after changes of the services' core"]
+#[ignore = "takes minutes because Kafka starts slowly; run it after changing the services"]
 fn apache_kafka_and_services_may_be_killed_too() {
     for survives in
         [applications::each_record_has_one_copy, accounts::accounts_hold_what_was_accepted]

@@ -1,17 +1,17 @@
-//! A producer with default settings may send as fast as it can, in transactions too.
+//! A producer with default settings can send at full speed, also in transactions.
 
 use std::process::Stdio;
 
-use crate::peers::Asker;
-use crate::support::{BRISK, cluster_set};
+use crate::peers::ClientProgram;
+use crate::support::{FAST_SETTINGS, cluster_set};
 
-pub fn is_carried(asker: &Asker, bootstrap: &str) {
-    asker.holds(bootstrap, "load-", &[]);
+pub fn is_carried(program: &ClientProgram, bootstrap: &str) {
+    program.assert_succeeds(bootstrap, "load-", &[]);
 }
 
 #[test]
 fn transactions_of_a_fast_producer_are_read_whole_and_in_order() {
-    let Some(asker) = Asker::java("Load") else { return };
-    let (_cluster, bootstrap) = cluster_set(BRISK, Stdio::inherit());
-    is_carried(&asker, &bootstrap);
+    let Some(program) = ClientProgram::java("Load") else { return };
+    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    is_carried(&program, &bootstrap);
 }

@@ -1,4 +1,7 @@
-//! The commands of `seedlog` as processes, on loopback.
+//! End-to-end tests that run `seedlog` as a process on the loopback interface.
+//!
+//! Some tests need other programs, which `scripts/install-test-tools` installs. A test that lacks
+//! one prints a `skipped:` line to stderr and passes.
 
 mod access;
 mod accounts;
@@ -7,14 +10,15 @@ mod command;
 mod connect;
 mod console;
 mod consoles;
-mod crowd;
 mod data;
+mod duplicates;
 #[cfg(target_os = "linux")]
 mod failing_disks;
 mod groups;
 mod hostile;
 mod kafka;
 mod load;
+mod many_clients;
 mod mirror;
 #[cfg(target_os = "linux")]
 mod own_disk;
@@ -30,4 +34,3 @@ mod streams;
 mod support;
 mod tools;
 mod transactions;
-mod twice;

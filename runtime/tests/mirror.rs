@@ -1,16 +1,16 @@
-//! MirrorMaker 2 brings topics, their settings and the places of groups from Apache Kafka to
-//! seedlog and back.
+//! MirrorMaker 2 replicates topics, their settings and group offsets from Apache Kafka to seedlog
+//! and back.
 
 use std::process::Stdio;
 
 use crate::kafka::Kafka;
-use crate::peers::Asker;
-use crate::support::{BRISK, cluster_set};
+use crate::peers::ClientProgram;
+use crate::support::{FAST_SETTINGS, cluster_set};
 
 #[test]
 fn mirror_maker_goes_from_kafka_to_seedlog_and_back() {
-    let Some(asker) = Asker::java("Mirror") else { return };
+    let Some(program) = ClientProgram::java("Mirror") else { return };
     let Some(kafka) = Kafka::find() else { return };
-    let (_cluster, bootstrap) = cluster_set(BRISK, Stdio::inherit());
-    asker.holds(&kafka.bootstrap, "mirror-", &[&bootstrap]);
+    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
+    program.assert_succeeds(&kafka.bootstrap, "mirror-", &[&bootstrap]);
 }

@@ -1,4 +1,4 @@
-//! A disk that only a test sees.
+//! A small file system that is private to one test.
 
 use std::path::Path;
 
@@ -7,19 +7,19 @@ use nix::sched::{CloneFlags, unshare};
 
 const NOTHING: Option<&str> = None;
 
-/// Puts a small disk in the place of a directory, for the calling thread and what it starts. It is
-/// gone with the last of them, however they end.
+/// Mounts a small tmpfs on a directory, for the calling thread and its child processes. It is
+/// unmounted when the last of them exits.
 ///
 /// # Errors
-/// Why this may not be: it takes root.
+/// Returns an error if mounting is not permitted. It requires root.
 pub fn mount_small(at: &Path, size: &str) -> Result<(), String> {
     let mounted = || {
         unshare(CloneFlags::CLONE_NEWNS)?;
-        // Otherwise everybody would see it.
+        // Keep the mount from propagating to other namespaces.
         mount(NOTHING, "/", NOTHING, MsFlags::MS_REC | MsFlags::MS_PRIVATE, NOTHING)?;
         let size = format!("size={size}");
         mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), Some(size.as_str()))
     };
     std::fs::create_dir_all(at).map_err(|error| error.to_string())?;
-    mounted().map_err(|error| format!("no disk can be mounted here ({error})"))
+    mounted().map_err(|error| format!("cannot mount a tmpfs ({error}); run the test as root"))
 }

@@ -1,8 +1,7 @@
-//! The same questions, put by stock clients to `seedlog up` and to Apache Kafka, get the same
-//! answers.
+//! Stock clients get the same results from `seedlog up` as from Apache Kafka.
 //!
-//! `peers/confluent.txt` and `peers/java.txt` hold what Apache Kafka answered. With `--ignored` it
-//! is asked again, where Maven can fetch it or `SEEDLOG_TEST_KAFKA=host:port,..` names one.
+//! `peers/confluent.txt` and `peers/java.txt` hold the results from Apache Kafka. An ignored test
+//! checks them again, using the downloaded jars or the cluster in `SEEDLOG_TEST_KAFKA`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,46 +11,46 @@ use std::{fs, thread};
 
 use crate::consoles::{PAGES, TOOLS};
 use crate::kafka::Kafka;
-use crate::support::{BRISK, Talker, cluster_of, installs, lacks, python, run, skipped, succeeds};
+use crate::support::{
+    FAST_SETTINGS, TestProcess, cluster_of, python, run, skipped_without, succeeds, test_tool,
+};
 
 const CONFLUENT: &str = include_str!("peers/confluent.txt");
 const JAVA: &str = include_str!("peers/java.txt");
 
-fn here() -> PathBuf {
+fn sources_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers")
 }
 
-pub fn room() -> PathBuf {
+/// Returns the directory for compiled classes and the files of test programs.
+pub fn scratch_dir() -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join("peers")
 }
 
-/// Where the jars are, once Maven has fetched them; each test that has none says so.
+/// Returns the class path of the Apache Kafka jars, or reports that they or the JDK are missing.
 pub fn jars() -> Option<&'static str> {
-    static JARS: OnceLock<Result<String, String>> = OnceLock::new();
-    let fetch = || {
+    static JARS: OnceLock<Result<String, &str>> = OnceLock::new();
+    let find = || {
         if !succeeds("javac", &["-version"]) {
-            return Err("there is no JDK here".to_owned());
+            return Err("a JDK");
         }
-        let (jars, pom) = (room().join("jars"), here().join("pom.xml"));
-        let (to, pom) =
-            (format!("-DoutputDirectory={}", jars.display()), pom.display().to_string());
-        // Holds what was fetched: the list may have grown since.
-        let (done, list) = (jars.join("done"), include_str!("peers/pom.xml"));
-        if fs::read_to_string(&done).ok().as_deref() != Some(list) {
-            if !installs("mvn", &["-q", "-B", "-f", &pom, "dependency:copy-dependencies", &to]) {
-                return Err(lacks("jar of Apache Kafka", "Maven"));
-            }
-            fs::write(done, list).expect("the room is ours");
+        // The install script copies pom.xml there after a complete download of that version.
+        let jars = test_tool("jars");
+        let installed = fs::read_to_string(jars.join("pom.xml")).ok();
+        if installed.as_deref() != Some(include_str!("peers/pom.xml")) {
+            return Err("Apache Kafka");
         }
         Ok(format!("{}/*", jars.display()))
     };
-    JARS.get_or_init(fetch).as_ref().map_err(|why| skipped(why)).ok().map(String::as_str)
+    JARS.get_or_init(find).as_deref().inspect_err(|tool| skipped_without(tool)).ok()
 }
 
-/// Where the scripts for Java are, compiled, beside the jars.
+/// Compiles the Java programs once, and returns the class path.
 fn classes(jars: &str) -> String {
-    let classes = room().join("classes").display().to_string();
-    let files = fs::read_dir(here()).expect("it is there").map(|file| file.expect("read").path());
+    let classes = scratch_dir().join("classes").display().to_string();
+    let files = fs::read_dir(sources_dir())
+        .expect("it should exist")
+        .map(|file| file.expect("read").path());
     let sources = files.filter(|file| file.extension().is_some_and(|ending| ending == "java"));
     let sources: Vec<String> = sources.map(|file| file.display().to_string()).collect();
     let sources: Vec<&str> = sources.iter().map(String::as_str).collect();
@@ -63,93 +62,96 @@ fn classes(jars: &str) -> String {
     classpath
 }
 
-/// A client and the script that it runs.
-pub struct Asker {
+/// A test program in `peers/` that uses a stock client.
+pub struct ClientProgram {
     program: String,
     args: Vec<String>,
 }
 
-impl Asker {
-    /// A script of confluent-kafka's.
-    pub fn confluent(script: &str) -> Option<Asker> {
-        let script = here().join(script).display().to_string();
-        // -B: leaves nothing beside the scripts.
-        Some(Asker { program: python()?, args: vec!["-B".to_owned(), script] })
+impl ClientProgram {
+    /// Returns a Python program that uses confluent-kafka, or `None` if that is not installed.
+    pub fn confluent(script: &str) -> Option<ClientProgram> {
+        let script = sources_dir().join(script).display().to_string();
+        // -B keeps Python from writing bytecode into the source tree.
+        Some(ClientProgram { program: python()?, args: vec!["-B".to_owned(), script] })
     }
 
-    /// A class of the Java client's.
-    pub fn java(class: &str) -> Option<Asker> {
+    /// Returns a Java program, or `None` if the JDK or the jars are not installed.
+    pub fn java(class: &str) -> Option<ClientProgram> {
         let quiet = "-Dorg.apache.logging.log4j.level=OFF";
         let args = ["-Xmx256m", "-XX:TieredStopAtLevel=1", quiet, "-cp", &classes(jars()?), class];
-        Some(Asker { program: "java".to_owned(), args: args.map(str::to_owned).to_vec() })
+        Some(ClientProgram { program: "java".to_owned(), args: args.map(str::to_owned).to_vec() })
     }
 
-    /// The lines that it prints: question and answer.
-    fn ask(&self, bootstrap: &str) -> Vec<(String, String)> {
+    /// Runs the program, and returns the name and result in each line of its output.
+    fn results(&self, bootstrap: &str) -> Vec<(String, String)> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).expect("after 1970");
         let prefix = format!("answers-{}-", now.as_micros());
         let args: Vec<&str> = self.args.iter().map(String::as_str).collect();
         lines(&run(&self.program, &[&args[..], &[bootstrap, &prefix]].concat(), ""))
     }
 
-    /// Runs it to its end, which says whether all was well.
-    pub fn holds(&self, bootstrap: &str, prefix: &str, more: &[&str]) {
-        let ended = self.start(bootstrap, prefix, more).process.wait().expect("it ends");
+    /// Runs the program, and asserts that it succeeds.
+    pub fn assert_succeeds(&self, bootstrap: &str, prefix: &str, more: &[&str]) {
+        let ended =
+            self.start(bootstrap, prefix, more).process.wait().expect("the process should exit");
         assert!(ended.success(), "{:?} {more:?}", self.args.last());
     }
 
-    /// Starts it, to be talked to; the prefix tells apart what several make in a cluster.
-    pub fn start(&self, bootstrap: &str, prefix: &str, more: &[&str]) -> Talker {
+    /// Starts the program. `prefix` keeps its topics and groups apart from those of other programs.
+    pub fn start(&self, bootstrap: &str, prefix: &str, more: &[&str]) -> TestProcess {
         let mut command = Command::new(&self.program);
-        Talker::start(command.args(&self.args).args([bootstrap, prefix]).args(more))
+        TestProcess::start(command.args(&self.args).args([bootstrap, prefix]).args(more))
     }
 }
 
 fn lines(text: &str) -> Vec<(String, String)> {
     let line = |line: &str| {
-        let (what, answer) = line.split_once(": ").expect("a question and an answer");
-        (what.to_owned(), answer.to_owned())
+        let (what, response) = line.split_once(": ").expect("a line should be `name: result`");
+        (what.to_owned(), response.to_owned())
     };
     text.lines().map(line).collect()
 }
 
-fn same(theirs: &[(String, String)], ours: &[(String, String)]) {
+fn assert_same(theirs: &[(String, String)], ours: &[(String, String)]) {
     let differ: Vec<_> = theirs.iter().zip(ours).filter(|(theirs, ours)| theirs != ours).collect();
     assert!(differ.is_empty(), "{differ:#?}");
     assert_eq!(theirs.len(), ours.len());
 }
 
-/// A cluster of so many brokers gives the answers of a Kafka.
-pub fn seedlog_answers_like_kafka(brokers: u16, asker: &Asker, kafkas: &str) {
-    let (_cluster, bootstrap) = cluster_of(brokers, &[], BRISK, Stdio::inherit());
-    same(&lines(kafkas), &asker.ask(&bootstrap));
+/// Asserts that a seedlog cluster gives the results that were recorded from Apache Kafka.
+pub fn assert_matches_kafka(brokers: u16, program: &ClientProgram, expected: &str) {
+    let (_cluster, bootstrap) = cluster_of(brokers, &[], FAST_SETTINGS, Stdio::inherit());
+    assert_same(&lines(expected), &program.results(&bootstrap));
 }
 
 #[test]
-fn confluent_kafka_gets_kafkas_answers() {
-    let Some(asker) = Asker::confluent("answers.py") else { return };
-    seedlog_answers_like_kafka(3, &asker, CONFLUENT);
+fn confluent_kafka_gets_the_same_results_as_from_kafka() {
+    let Some(program) = ClientProgram::confluent("answers.py") else { return };
+    assert_matches_kafka(3, &program, CONFLUENT);
 }
 
 #[test]
-fn the_java_client_gets_kafkas_answers() {
-    let Some(asker) = Asker::java("Answers") else { return };
-    seedlog_answers_like_kafka(3, &asker, JAVA);
+fn the_java_client_gets_the_same_results_as_from_kafka() {
+    let Some(program) = ClientProgram::java("Answers") else { return };
+    assert_matches_kafka(3, &program, JAVA);
 }
 
 #[test]
-#[ignore = "a minute, and all about Apache Kafka: run it after changes of the scripts"]
-fn apache_kafka_still_gives_the_answers_that_were_recorded() {
+#[ignore = "takes a minute and tests only Apache Kafka; run it after changing tests/peers"]
+fn apache_kafka_still_gives_the_recorded_results() {
     let Some(kafka) = Kafka::find() else { return };
     thread::scope(|scope| {
-        for (asker, answers) in [
-            (Asker::confluent("answers.py"), CONFLUENT),
-            (Asker::java("Answers"), JAVA),
-            (Asker::java("Consoles"), PAGES),
-            (Asker::java("Tools"), TOOLS),
+        for (program, expected) in [
+            (ClientProgram::confluent("answers.py"), CONFLUENT),
+            (ClientProgram::java("Answers"), JAVA),
+            (ClientProgram::java("Consoles"), PAGES),
+            (ClientProgram::java("Tools"), TOOLS),
         ] {
             let bootstrap = &kafka.bootstrap;
-            scope.spawn(move || asker.map(|asker| same(&lines(answers), &asker.ask(bootstrap))));
+            scope.spawn(move || {
+                program.map(|program| assert_same(&lines(expected), &program.results(bootstrap)))
+            });
         }
     });
 }

@@ -1,4 +1,4 @@
-//! Who may come to a broker's listeners: certificates, passwords, and guards against too much.
+//! Listener security: TLS, SASL and timeouts.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -17,33 +17,33 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use ring::pbkdf2::{PBKDF2_HMAC_SHA256, PBKDF2_HMAC_SHA512, derive};
 
 use crate::data::{Directory, seedlog};
-use crate::support::{BRISK, Talker, free_ports, kcat, python, run};
+use crate::support::{FAST_SETTINGS, TestProcess, free_ports, kcat, python, run};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
-/// The listeners of the broker, from its first port on, and that of its controller.
+/// The broker's listeners in port order, followed by the controller's listener.
 const NAMES: [&str; 6] = ["INSIDE", "SASL_SSL", "SSL", "EXPIRED", "MISNAMED", "CONTROLLER"];
 
-/// A broker with a listener of each kind, its keys, and those of its clients.
+/// A broker with one listener of each kind, and the keys of the broker and its clients.
 struct Secure {
-    room: Directory,
+    dir: Directory,
     port: u16,
-    nodes: Vec<Talker>,
+    nodes: Vec<TestProcess>,
 }
 
 fn authority(name: &str) -> CertifiedIssuer<'static, KeyPair> {
-    let mut params = CertificateParams::new([]).expect("it has no names");
+    let mut params = CertificateParams::new([]).expect("the parameters should be valid");
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().expect("there is randomness");
-    CertifiedIssuer::self_signed(params, key).expect("it is one")
+    let key = KeyPair::generate().expect("key generation should succeed");
+    CertifiedIssuer::self_signed(params, key).expect("the value should be valid")
 }
 
 impl Secure {
     fn start(name: &str, settings: &str) -> Secure {
-        let room = Directory::new(name);
-        std::fs::create_dir(&room.0).expect("it is new");
-        let mut secure = Secure { room, port: free_ports(6), nodes: Vec::new() };
+        let dir = Directory::new(name);
+        std::fs::create_dir(&dir.0).expect("the directory should be created");
+        let mut secure = Secure { dir, port: free_ports(6), nodes: Vec::new() };
         let (own, other) = (authority("own"), authority("other"));
         secure.write("ca.pem", &own.pem());
         secure.write("other.pem", &other.pem());
@@ -59,7 +59,7 @@ impl Secure {
         });
         let all = NAMES[..5].iter().map(|name| format!("{name}://{}", secure.at(name)));
         let (all, controller) = (all.collect::<Vec<_>>().join(","), secure.at("CONTROLLER"));
-        let path = |name| secure.room.0.join(name).display().to_string();
+        let path = |name| secure.dir.0.join(name).display().to_string();
         let text = format!(
             "controller.quorum.voters=9@{controller}\n\
              listeners={all}\ninter.broker.listener.name=INSIDE\n\
@@ -75,30 +75,30 @@ impl Secure {
             path("misnamed.pem"),
             path("server.pem"),
             path("ca.pem"),
-            BRISK.join("\n"),
+            FAST_SETTINGS.join("\n"),
         );
         let file = secure.write("server.properties", &text);
-        for (kind, id, said) in
+        for (kind, id, message) in
             [("controller", "9", "controller 9"), ("broker", "1", "bootstrap: ")]
         {
             let mut command = seedlog();
             command.args([kind, "--id", id, "--config"]).arg(&file);
-            command.arg("--data").arg(secure.room.0.join(id)).stderr(Stdio::null());
-            let mut node = Talker::start(&mut command);
+            command.arg("--data").arg(secure.dir.0.join(id)).stderr(Stdio::null());
+            let mut node = TestProcess::start(&mut command);
             let line = node.next();
-            assert!(line.starts_with(said), "{line}");
+            assert!(line.starts_with(message), "{line}");
             secure.nodes.push(node);
         }
         secure
     }
 
     fn write(&self, name: &str, text: &str) -> PathBuf {
-        let path = self.room.0.join(name);
-        std::fs::write(&path, text).expect("it is written");
+        let path = self.dir.0.join(name);
+        std::fs::write(&path, text).expect("the write should succeed");
         path
     }
 
-    /// Makes a key, and a certificate of it for this machine.
+    /// Writes a key and a certificate for localhost.
     fn certify(
         &self,
         name: &str,
@@ -106,29 +106,29 @@ impl Secure {
         change: impl FnOnce(&mut CertificateParams),
     ) {
         let names = ["localhost".to_owned(), "127.0.0.1".to_owned()];
-        let mut params = CertificateParams::new(names).expect("they are names");
+        let mut params = CertificateParams::new(names).expect("the names should be valid");
         params.distinguished_name = rcgen::DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
         change(&mut params);
-        let key = KeyPair::generate().expect("there is randomness");
-        let certificate = params.signed_by(&key, by).expect("it is one");
+        let key = KeyPair::generate().expect("key generation should succeed");
+        let certificate = params.signed_by(&key, by).expect("the value should be valid");
         self.write(name, &format!("{}{}", key.serialize_pem(), certificate.pem()));
     }
 
-    /// Where a listener is.
+    /// Returns the address of a listener.
     fn at(&self, name: &str) -> String {
-        let at = NAMES.iter().position(|other| *other == name).expect("it is one of them");
-        format!("127.0.0.1:{}", self.port + u16::try_from(at).expect("one of four"))
+        let at = NAMES.iter().position(|other| *other == name).expect("the listener should exist");
+        format!("127.0.0.1:{}", self.port + u16::try_from(at).expect("the index should fit"))
     }
 
-    /// The settings of a client, in which `@` stands for the directory of the keys.
+    /// Writes a client settings file. `@` stands for the directory with the keys.
     fn client(&self, name: &str, settings: &[&str]) -> String {
-        let keys = format!("{}/", self.room.0.display());
+        let keys = format!("{}/", self.dir.0.display());
         let path = self.write(name, &settings.join("\n").replace('@', &keys));
         path.display().to_string()
     }
 
-    /// Gives a user a password for a mechanism, by its number, as `kafka-configs.sh` does.
+    /// Creates a SCRAM credential, as `kafka-configs.sh` does. `mechanism` is Kafka's code.
     fn add_user(&self, name: &str, password: &str, mechanism: i8) {
         const ROUNDS: i32 = 4_096;
         let (algorithm, length) = match mechanism {
@@ -145,33 +145,35 @@ impl Secure {
             .with_salt(salt.to_vec().into())
             .with_salted_password(salted.into());
         let mut request = BytesMut::new();
-        // Its length comes first.
+        // Reserve space for the length prefix.
         request.put_i32(0);
         let header = RequestHeader::default().with_request_api_key(51);
-        header.encode(&mut request, 2).expect("it is one");
+        header.encode(&mut request, 2).expect("the value should be valid");
         let body = AlterUserScramCredentialsRequest::default().with_upsertions(vec![user]);
-        body.encode(&mut request, 0).expect("it is one");
-        let length = i32::try_from(request.len() - 4).expect("it is short");
+        body.encode(&mut request, 0).expect("the value should be valid");
+        let length = i32::try_from(request.len() - 4).expect("the request should fit");
         request[..4].copy_from_slice(&length.to_be_bytes());
-        let mut stream = TcpStream::connect(self.at("INSIDE")).expect("it listens");
-        stream.write_all(&request).expect("it reads");
+        let mut stream =
+            TcpStream::connect(self.at("INSIDE")).expect("the connection should be open");
+        stream.write_all(&request).expect("I/O should succeed");
         let mut length = [0; 4];
-        stream.read_exact(&mut length).expect("it answers");
-        let mut answer = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
-        stream.read_exact(&mut answer).expect("a whole answer");
-        // Behind a header of five bytes.
-        let mut answer = Bytes::from(answer).slice(5..);
-        let answer = AlterUserScramCredentialsResponse::decode(&mut answer, 0).expect("it is one");
-        assert!(answer.results.iter().all(|result| result.error_code == 0), "{answer:?}");
+        stream.read_exact(&mut length).expect("a response should arrive");
+        let mut response = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
+        stream.read_exact(&mut response).expect("the response should be complete");
+        // Skip the five-byte response header.
+        let mut response = Bytes::from(response).slice(5..);
+        let response = AlterUserScramCredentialsResponse::decode(&mut response, 0)
+            .expect("the value should be valid");
+        assert!(response.results.iter().all(|result| result.error_code == 0), "{response:?}");
     }
 
-    /// The exit code of a tool, and what it says.
+    /// Runs `seedlog topic list`, and returns its exit code and output.
     fn tool(&self, listener: &str, config: &str) -> (Option<i32>, String) {
-        let (at, patience) = (self.at(listener), ["--timeout", "3"]);
+        let (at, timeout) = (self.at(listener), ["--timeout", "3"]);
         let args = ["topic", "list", "--bootstrap", &at, "--config", config];
-        let output = seedlog().args(args).args(patience).output().expect("it starts");
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.code(), String::from_utf8(said).expect("text"))
+        let output = seedlog().args(args).args(timeout).output().expect("the process should start");
+        let message = [output.stdout, output.stderr].concat();
+        (output.status.code(), String::from_utf8(message).expect("valid UTF-8"))
     }
 }
 
@@ -183,7 +185,7 @@ fn jaas(user: &str, password: &str) -> String {
     format!("sasl.jaas.config={PLAIN} required username=\"{user}\" password=\"{password}\";")
 }
 
-/// A client's settings for a password that the cluster keeps.
+/// Returns the client settings for SCRAM.
 fn scram(mechanism: &str, user: &str, password: &str) -> Vec<String> {
     let module = PLAIN.replace("plain.Plain", "scram.Scram");
     let jaas = jaas(user, password).replace(PLAIN, &module);
@@ -191,24 +193,24 @@ fn scram(mechanism: &str, user: &str, password: &str) -> Vec<String> {
 }
 
 #[test]
-fn clients_come_in_with_their_password_or_certificate_and_with_nothing_else() {
+fn only_valid_passwords_and_certificates_authenticate() {
     let secure = Secure::start("secure", "");
-    (1..3).for_each(|mechanism| secure.add_user("bob", "his secret", mechanism));
+    (1..3).for_each(|mechanism| secure.add_user("bob", "top secret", mechanism));
     let (right, wrong) = (jaas("ann", "secret"), jaas("ann", "guessed"));
     let unproved = Some("invalid credentials with SASL mechanism SCRAM");
     let mutual = ["security.protocol=SSL", TRUST, "ssl.keystore.location=@ann.pem"];
     let by = |settings: &[&str]| -> Vec<String> {
         settings.iter().map(|setting| (*setting).to_owned()).collect()
     };
-    // Of each: the listener, the client's settings, and what is wrong with them.
+    // Each row has the listener, the client's settings, and the expected error.
     let table = [
         ("SASL_SSL", by(&[SASL_SSL, BY_PLAIN, TRUST, &right]), None),
         ("SSL", by(&mutual), None),
         ("INSIDE", by(&[]), None),
-        ("SASL_SSL", scram("SCRAM-SHA-256", "bob", "his secret"), None),
-        ("SASL_SSL", scram("SCRAM-SHA-512", "bob", "his secret"), None),
+        ("SASL_SSL", scram("SCRAM-SHA-256", "bob", "top secret"), None),
+        ("SASL_SSL", scram("SCRAM-SHA-512", "bob", "top secret"), None),
         ("SASL_SSL", scram("SCRAM-SHA-256", "bob", "guessed"), unproved),
-        ("SASL_SSL", scram("SCRAM-SHA-512", "eve", "his secret"), unproved),
+        ("SASL_SSL", scram("SCRAM-SHA-512", "eve", "top secret"), unproved),
         (
             "SASL_SSL",
             by(&[SASL_SSL, BY_PLAIN, TRUST, &wrong]),
@@ -217,35 +219,39 @@ fn clients_come_in_with_their_password_or_certificate_and_with_nothing_else() {
         (
             "SASL_SSL",
             by(&[SASL_SSL, BY_PLAIN, "ssl.truststore.location=@other.pem", &right]),
-            Some("nobody who is trusted here has signed its certificate"),
+            Some("certificate is not signed by a trusted CA"),
         ),
-        ("SASL_SSL", by(&["sasl.mechanism=PLAIN"]), Some("it hangs up at the first request")),
-        ("INSIDE", by(&[SASL_SSL, BY_PLAIN, TRUST, &right]), Some("does it speak TLS?")),
+        (
+            "SASL_SSL",
+            by(&["sasl.mechanism=PLAIN"]),
+            Some("the connection was closed at the first request"),
+        ),
+        ("INSIDE", by(&[SASL_SSL, BY_PLAIN, TRUST, &right]), Some("check that it uses TLS")),
         ("EXPIRED", by(&mutual[..2]), Some("certificate expired")),
         ("MISNAMED", by(&mutual[..2]), Some("not valid for name")),
         ("MISNAMED", by(&[mutual[0], TRUST, "ssl.endpoint.identification.algorithm="]), None),
-        ("SSL", by(&mutual[..2]), Some("it hangs up at the first request")),
+        ("SSL", by(&mutual[..2]), Some("the connection was closed at the first request")),
     ];
     thread::scope(|scope| {
-        for (number, (listener, settings, said)) in table.iter().enumerate() {
+        for (number, (listener, settings, message)) in table.iter().enumerate() {
             let secure = &secure;
             scope.spawn(move || {
                 let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
                 let config = secure.client(&format!("{number}.properties"), &settings);
                 let (code, output) = secure.tool(listener, &config);
-                assert_eq!(code, Some(i32::from(said.is_some())), "{number}: {output}");
-                let is_told = said.is_none_or(|said| output.contains(said));
-                assert!(is_told && !output.contains("secret"), "{number}: {output}");
+                assert_eq!(code, Some(i32::from(message.is_some())), "{number}: {output}");
+                let is_reported = message.is_none_or(|message| output.contains(message));
+                assert!(is_reported && !output.contains("secret"), "{number}: {output}");
             });
         }
     });
 }
 
 #[test]
-fn kcat_is_told_the_address_of_the_listener_by_which_it_comes() {
+fn kcat_gets_the_address_of_the_listener_that_it_uses() {
     let Some(kcat) = kcat() else { return };
     let secure = Secure::start("kcat", "");
-    let (at, ca) = (secure.at("SASL_SSL"), secure.room.0.join("ca.pem").display().to_string());
+    let (at, ca) = (secure.at("SASL_SSL"), secure.dir.0.join("ca.pem").display().to_string());
     let ca = format!("ssl.ca.location={ca}");
     let login = |password: &str| {
         ["security.protocol=SASL_SSL".to_owned(), ca.clone()]
@@ -273,57 +279,62 @@ fn kcat_is_told_the_address_of_the_listener_by_which_it_comes() {
     assert!(listed.contains(&format!("broker 1 at {inside}")), "{listed}");
     let mut guesser = Command::new(kcat);
     let guesser = guesser.args(["-L", "-m", "1", "-b", &at]).args(login("guessed"));
-    let output = guesser.output().expect("it starts");
-    let said = String::from_utf8(output.stderr).expect("text");
-    assert!(!output.status.success() && said.contains("Invalid username or password"), "{said}");
+    let output = guesser.output().expect("the process should start");
+    let message = String::from_utf8(output.stderr).expect("valid UTF-8");
+    assert!(
+        !output.status.success() && message.contains("Invalid username or password"),
+        "{message}"
+    );
 }
 
-/// Not kcat: that of Debian has a librdkafka before 2.6.1, whose SCRAM Apache Kafka refuses too.
+/// This test cannot use kcat. Debian's build has a librdkafka before 2.6.1, whose SCRAM exchange
+/// Apache Kafka also rejects.
 #[test]
-fn confluent_kafka_logs_in_with_a_password_that_the_cluster_keeps() {
-    const ASK: &str = "import sys\n\
+fn confluent_kafka_authenticates_with_scram() {
+    const SCRIPT: &str = "import sys\n\
         from confluent_kafka.admin import AdminClient\n\
         client = AdminClient(dict(setting.split('=', 1) for setting in sys.argv[1:]))\n\
         print(len(client.list_topics(timeout=10).brokers))";
     let Some(python) = python() else { return };
     let secure = Secure::start("confluent", "");
     for (number, mechanism) in (1..).zip(["SCRAM-SHA-256", "SCRAM-SHA-512"]) {
-        secure.add_user("bob", "his secret", number);
+        secure.add_user("bob", "top secret", number);
         let at = format!("bootstrap.servers={}", secure.at("SASL_SSL"));
-        let ca = format!("ssl.ca.location={}", secure.room.0.join("ca.pem").display());
+        let ca = format!("ssl.ca.location={}", secure.dir.0.join("ca.pem").display());
         let mechanism = format!("sasl.mechanism={mechanism}");
-        let who = ["sasl.username=bob", "sasl.password=his secret"];
-        let settings = [&["-c", ASK, SASL_SSL, &at, &ca, &mechanism][..], &who].concat();
+        let who = ["sasl.username=bob", "sasl.password=top secret"];
+        let settings = [&["-c", SCRIPT, SASL_SSL, &at, &ca, &mechanism][..], &who].concat();
         assert_eq!(run(&python, &settings, ""), "1\n");
     }
 }
 
-/// Whether the other end hangs up, which it does within that time.
-fn hangs_up(stream: &mut TcpStream, within: Duration) -> bool {
-    stream.set_read_timeout(Some(within)).expect("a socket has a timeout");
+/// Returns whether the server closes the connection within the given time.
+fn is_closed(stream: &mut TcpStream, within: Duration) -> bool {
+    stream.set_read_timeout(Some(within)).expect("setting a timeout should succeed");
     let mut rest = Vec::new();
     let read = stream.read_to_end(&mut rest);
     read.is_ok_and(|_| true) || stream.take_error().is_ok_and(|error| error.is_some())
 }
 
 #[test]
-fn who_does_not_end_his_handshake_is_sent_off_and_keeps_nobody_waiting() {
+fn stalled_handshakes_time_out_without_blocking_other_clients() {
     let secure = Secure::start("handshake", "connections.max.idle.ms=1500");
     let hello = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3];
     let started = Instant::now();
     let mut half: Vec<TcpStream> = (0..50)
         .map(|number| {
             let listener = NAMES[number % 3];
-            let mut stream = TcpStream::connect(secure.at(listener)).expect("it listens");
+            let mut stream =
+                TcpStream::connect(secure.at(listener)).expect("the connection should be open");
             let bytes = if listener == "INSIDE" { &[0, 0][..] } else { &hello };
-            stream.write_all(bytes).expect("it reads");
+            stream.write_all(bytes).expect("I/O should succeed");
             stream
         })
         .collect();
     let config =
         secure.client("a.properties", &[SASL_SSL, BY_PLAIN, TRUST, &jaas("ann", "secret")]);
     assert_eq!(secure.tool("SASL_SSL", &config).0, Some(0));
-    let patience = Duration::from_secs(10);
-    assert!(half.iter_mut().all(|stream| hangs_up(stream, patience)));
-    assert!(started.elapsed() < patience, "{:?}", started.elapsed());
+    let timeout = Duration::from_secs(10);
+    assert!(half.iter_mut().all(|stream| is_closed(stream, timeout)));
+    assert!(started.elapsed() < timeout, "{:?}", started.elapsed());
 }

@@ -1,15 +1,14 @@
-//! Clients that know nothing of seedlog: Debian's kcat and Python's confluent-kafka against
-//! `seedlog up`. Where they cannot be installed, a test says so and passes.
+//! Runs kcat and Python's confluent-kafka against `seedlog up`.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Talker, cluster, kcat, python, run};
+use crate::support::{TestProcess, cluster, kcat, python, run};
 
 #[test]
-fn kcat_reads_back_what_it_was_told_is_stored() {
+fn kcat_reads_back_acknowledged_records() {
     let Some(kcat) = kcat() else { return };
     let (_cluster, bootstrap) = cluster();
     let mut expected = String::new();
@@ -20,7 +19,7 @@ fn kcat_reads_back_what_it_was_told_is_stored() {
         run(kcat, &[&to[..], &all[..]].concat(), &lines);
         expected.extend((0..50).map(|i| format!("k{i} {codec}-{i} codec=x\n")));
     }
-    // -Z: an empty value is null, which has length -1.
+    // With -Z, an empty value is sent as null, which has length -1.
     run(kcat, &["-P", "-b", &bootstrap, "-t", "orders", "-K:", "-Z"], "gone:\n");
     expected.push_str("gone  \n");
     let from = ["-C", "-b", &bootstrap, "-t", "orders", "-o", "beginning", "-e", "-q"];
@@ -35,41 +34,44 @@ fn kcat_loses_and_repeats_nothing_while_its_leader_stops() {
     let Some(kcat) = kcat() else { return };
     let (mut cluster, bootstrap) = cluster();
     let lines: Vec<String> = (0..600).map(|i| format!("spend {i}")).collect();
-    // The topic's only partition has a leader before the run begins.
+    // Create the topic first, so that its only partition has a leader.
     run(kcat, &["-P", "-b", &bootstrap, "-t", "spends"], "first\n");
     let listed = run(kcat, &["-L", "-b", &bootstrap, "-t", "spends"], "");
     let leader = listed.lines().find_map(|line| {
         let leader = line.trim().strip_prefix("partition 0, leader ")?;
         leader.split(',').next()
     });
-    let leader = leader.expect("kcat names the leader");
+    let leader = leader.expect("kcat should list the leader");
     let mut producer = Command::new(kcat);
     producer.args(["-P", "-E", "-b", &bootstrap, "-t", "spends", "-X", "acks=all"]);
     producer.args(["-X", "enable.idempotence=true", "-X", "linger.ms=2"]);
-    let mut producer = Talker::start(&mut producer);
-    let said = AtomicUsize::new(0);
+    let mut producer = TestProcess::start(&mut producer);
+    let sent = AtomicUsize::new(0);
     thread::scope(|scope| {
         scope.spawn(|| {
             for line in &lines {
-                producer.tell(line);
-                said.fetch_add(1, Ordering::Relaxed);
+                producer.send_line(line);
+                sent.fetch_add(1, Ordering::Relaxed);
                 thread::sleep(Duration::from_millis(5));
             }
-            producer.hears = None;
+            producer.stdin = None;
         });
-        while said.load(Ordering::Relaxed) < 200 {
+        while sent.load(Ordering::Relaxed) < 200 {
             thread::sleep(Duration::from_millis(1));
         }
-        cluster.tell(&format!("broker stop {leader}"));
+        cluster.send_line(&format!("broker stop {leader}"));
         assert_eq!(cluster.next(), format!("broker {leader} stopped"));
-        assert!(said.load(Ordering::Relaxed) < lines.len(), "the run goes on");
+        assert!(
+            sent.load(Ordering::Relaxed) < lines.len(),
+            "the producer finished before the stop"
+        );
     });
-    // It ends when nothing is left unanswered.
-    assert!(producer.process.wait().expect("it ends").success());
+    // kcat exits once all records are acknowledged.
+    assert!(producer.process.wait().expect("the process should exit").success());
     let from = ["-C", "-b", &bootstrap, "-t", "spends", "-o", "beginning", "-e", "-q"];
     let read = run(kcat, &from, "");
     let expected = ["first".to_owned()].into_iter().chain(lines);
-    assert!(read.lines().eq(expected), "in order and once: {read}");
+    assert!(read.lines().eq(expected), "duplicate, missing or reordered records: {read}");
 }
 
 #[test]
@@ -97,7 +99,7 @@ fn confluent_kafka_loses_and_repeats_nothing_while_leaders_stop() {
     let Some(python) = python() else { return };
     let (mut cluster, bootstrap) = cluster();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/confluent.py");
-    let mut client = Talker::start(Command::new(python).args([script, &bootstrap]));
+    let mut client = TestProcess::start(Command::new(python).args([script, &bootstrap]));
     let mut stopped = 0;
     loop {
         let line = client.next();
@@ -105,20 +107,20 @@ fn confluent_kafka_loses_and_repeats_nothing_while_leaders_stop() {
         match &words[..] {
             ["stop", leader] => {
                 stopped += 1;
-                cluster.tell(&format!("broker stop {leader}"));
+                cluster.send_line(&format!("broker stop {leader}"));
                 assert_eq!(cluster.next(), format!("broker {leader} stopped"));
             }
             ["start", leader] => {
-                cluster.tell(&format!("broker start {leader}"));
+                cluster.send_line(&format!("broker start {leader}"));
                 assert_eq!(cluster.next(), format!("broker {leader} started"));
-                client.tell("started");
+                client.send_line("started");
             }
             ["done"] => break,
             other => panic!("{other:?}"),
         }
     }
     assert_eq!(stopped, 2);
-    assert!(client.process.wait().expect("it ends").success());
+    assert!(client.process.wait().expect("the process should exit").success());
 }
 
 #[test]
@@ -143,17 +145,17 @@ fn the_cores_own_clients_speak_the_same_protocol() {
         &[&["consume"][..], &at, &["--from-beginning", "--count", "5000"]].concat(),
         "",
     );
-    assert!(read == whole, "what was compressed reads back");
-    cluster.tell("status");
+    assert!(read == whole, "compressed records should read back");
+    cluster.send_line("status");
     let status: Vec<String> = (0..3).map(|_| cluster.next()).collect();
     assert!(status.iter().all(|line| line.contains("serving")), "{status:?}");
-    cluster.tell("nonsense");
+    cluster.send_line("nonsense");
     assert!(cluster.next().starts_with("unknown command"));
 }
 
 #[test]
-fn the_end_of_its_input_stops_the_cluster() {
+fn closing_stdin_stops_the_cluster() {
     let (mut cluster, _) = cluster();
-    cluster.hears = None;
-    assert!(cluster.process.wait().expect("it ends").success());
+    cluster.stdin = None;
+    assert!(cluster.process.wait().expect("the process should exit").success());
 }

@@ -1,23 +1,23 @@
-//! Five brokers as processes, killed one after the other and all at once, while a stock client
-//! writes records and transactions. What it was told is true, and goes on to be.
+//! Kills five broker processes, one at a time and all at once, while a stock client writes records
+//! and transactions. Every acknowledgement must hold.
 //!
-//! `SEEDLOG_TEST_STORM=600` lets it go on for so many seconds.
+//! Set `SEEDLOG_TEST_STORM=600` to run for that many seconds.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use seedlog::ids::Offset;
 
-use crate::peers::Asker;
+use crate::duplicates::{headers, sent_again};
+use crate::peers::ClientProgram;
 use crate::processes::Nodes;
-use crate::support::Talker;
-use crate::twice::{headers, sent_again};
+use crate::support::TestProcess;
 
 const BROKERS: u16 = 5;
 const SECONDS: u64 = 60;
-/// From one kill to the next.
+/// The interval between kills.
 const PACE: Duration = Duration::from_secs(4);
-/// Every so many turns all brokers and the controller end at once.
+/// All brokers and the controller are killed together once in this many turns.
 const ALL: u32 = 6;
 
 const SETTINGS: &[&str] = &[
@@ -27,51 +27,53 @@ const SETTINGS: &[&str] = &[
     "min.insync.replicas=2",
 ];
 
-/// How long a storm lasts.
-pub fn lasts(seconds: u64) -> Duration {
-    let said = std::env::var("SEEDLOG_TEST_STORM").map(|text| text.parse().expect("a number"));
-    Duration::from_secs(said.unwrap_or(seconds))
+/// Returns the test duration: `SEEDLOG_TEST_STORM`, or else `seconds`.
+pub fn duration(seconds: u64) -> Duration {
+    let configured =
+        std::env::var("SEEDLOG_TEST_STORM").map(|text| text.parse().expect("a number"));
+    Duration::from_secs(configured.unwrap_or(seconds))
 }
 
-/// The next one to kill, of so many.
-pub fn chosen(chance: &mut u32, of: usize) -> usize {
-    *chance = chance.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-    usize::try_from(*chance >> 16).expect("16 bits") % of
+/// Returns a pseudo-random index below `of`.
+pub fn random_index(rng: &mut u32, of: usize) -> usize {
+    *rng = rng.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+    usize::try_from(*rng >> 16).expect("16 bits") % of
 }
 
-pub fn kill(node: &mut Talker) {
+pub fn kill(node: &mut TestProcess) {
     // SIGKILL
-    node.process.kill().expect("it runs");
-    node.process.wait().expect("it ends");
+    node.process.kill().expect("the process should be running");
+    node.process.wait().expect("the process should exit");
 }
 
-/// Takes `PARTITION: 3,9 4,10` where the records at 3 and 4 are there again at 9 and 10.
-fn judge(nodes: &Nodes, twice: &str) {
-    let (partition, twice) = twice.split_once(": ").expect("a partition comes first");
+/// Checks a report of duplicates. `PARTITION: 3,9 4,10` means that the records at offsets 3 and 4
+/// appear again at 9 and 10.
+fn check_duplicates(nodes: &Nodes, duplicates: &str) {
+    let (partition, duplicates) = duplicates.split_once(": ").expect("a partition comes first");
     let offset = |text: &str| Offset(text.parse().expect("an offset"));
     let copies = |text: &str| text.split(',').map(offset).collect();
-    let twice: Vec<Vec<Offset>> = twice.split_whitespace().map(copies).collect();
+    let duplicates: Vec<Vec<Offset>> = duplicates.split_whitespace().map(copies).collect();
     let logs = nodes.replicas(partition).map(|place| headers(&place));
-    // The others may still have to catch up.
+    // Use the most advanced replica, because the others may be lagging.
     let log = logs.max_by_key(|log| log.last().map(|last| (last.leader_epoch, last.base_offset)));
-    match sent_again(&log.expect("it has replicas"), &twice) {
+    match sent_again(&log.expect("the partition should have a replica"), &duplicates) {
         Ok(batches) => {
             batches.iter().for_each(|copies| println!("{partition}, sent again: {copies:?}"));
         }
-        Err(batches) => panic!("{partition}: a broker should not have taken all of {batches:?}"),
+        Err(batches) => panic!("{partition}: the broker should have rejected one of {batches:?}"),
     }
 }
 
 #[test]
-fn nothing_is_lost_doubled_or_torn_for_a_stock_client_whichever_processes_are_killed() {
-    let Some(asker) = Asker::confluent("storm.py") else { return };
-    let storm = lasts(SECONDS);
+fn process_kills_cause_no_loss_duplicates_or_partial_transactions() {
+    let Some(program) = ClientProgram::confluent("storm.py") else { return };
+    let storm = duration(SECONDS);
     let nodes = Nodes::of(BROKERS, "stock-storm");
     let mut controller = nodes.controller(SETTINGS);
     let mut brokers = nodes.brokers(SETTINGS);
-    let mut client = asker.start(&nodes.bootstrap(), "", &[]);
+    let mut client = program.start(&nodes.bootstrap(), "", &[]);
     assert_eq!(client.next(), "writing");
-    let (started, mut turn, mut chance) = (Instant::now(), 0, std::process::id());
+    let (started, mut turn, mut rng) = (Instant::now(), 0, std::process::id());
     while started.elapsed() < storm {
         thread::sleep(PACE);
         turn += 1;
@@ -81,16 +83,16 @@ fn nothing_is_lost_doubled_or_torn_for_a_stock_client_whichever_processes_are_ki
             brokers = nodes.brokers(SETTINGS);
             continue;
         }
-        let index = chosen(&mut chance, brokers.len());
-        client.tell("killed");
+        let index = random_index(&mut rng, brokers.len());
+        client.send_line("killed");
         nodes.replace(index, &mut brokers[index], SETTINGS);
     }
-    client.tell("over");
+    client.send_line("over");
     let mut line = client.next();
-    while let Some(twice) = line.strip_prefix("twice in ") {
-        judge(&nodes, twice);
+    while let Some(duplicates) = line.strip_prefix("twice in ") {
+        check_duplicates(&nodes, duplicates);
         line = client.next();
     }
     println!("{line}");
-    assert!(client.process.wait().expect("it ends").success());
+    assert!(client.process.wait().expect("the process should exit").success());
 }

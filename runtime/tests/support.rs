@@ -1,19 +1,19 @@
-//! Processes that the tests talk to: a cluster, and clients that may have to be installed first.
+//! Helpers that start clusters and client processes, and find the installed test tools.
 
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::TcpListener;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Far longer than any process of a test lives.
+/// Much longer than any process of a test should run.
 const STUCK: Duration = Duration::from_secs(600);
 
-/// Kills a process that is stuck, so that its test fails and does not wait for ever. To be dropped
-/// when the process has ended.
+/// Kills a stuck process, so that its test fails instead of hanging. Drop it after the process
+/// exits.
 struct Watchdog {
     _alive: mpsc::Sender<()>,
 }
@@ -30,68 +30,78 @@ impl Watchdog {
     }
 }
 
-/// A process that speaks in lines; ended when dropped.
-pub struct Talker {
+/// A child process with line-based stdin and stdout. It is killed on drop.
+pub struct TestProcess {
     pub process: Child,
-    pub says: Option<Lines<BufReader<ChildStdout>>>,
-    pub hears: Option<ChildStdin>,
+    pub stdout: Option<Lines<BufReader<ChildStdout>>>,
+    pub stdin: Option<ChildStdin>,
     _watchdog: Watchdog,
 }
 
-impl Talker {
-    pub fn start(command: &mut Command) -> Talker {
-        let mut process =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it starts");
-        let says = process.stdout.take().map(|says| BufReader::new(says).lines());
-        let hears = process.stdin.take();
-        Talker { _watchdog: Watchdog::of(&process), process, says, hears }
+/// The name under which `pages.rs` imports [`TestProcess`].
+pub type Talker = TestProcess;
+
+impl TestProcess {
+    pub fn start(command: &mut Command) -> TestProcess {
+        let mut process = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .expect("the process should start");
+        let stdout = process.stdout.take().map(|stdout| BufReader::new(stdout).lines());
+        let stdin = process.stdin.take();
+        TestProcess { _watchdog: Watchdog::of(&process), process, stdout, stdin }
     }
 
-    pub fn tell(&mut self, line: &str) {
-        let hears = self.hears.as_mut().expect("piped");
-        writeln!(hears, "{line}").expect("it listens");
+    pub fn send_line(&mut self, line: &str) {
+        let stdin = self.stdin.as_mut().expect("piped");
+        writeln!(stdin, "{line}").expect("the connection should be open");
     }
 
     pub fn next(&mut self) -> String {
-        let says = self.says.as_mut().expect("piped");
-        says.next().expect("it goes on").expect("it speaks text")
+        let stdout = self.stdout.as_mut().expect("piped");
+        stdout
+            .next()
+            .expect("the process should print another line")
+            .expect("the output should be UTF-8")
     }
 }
 
-/// A cluster whose brokers, from 1 on, are stopped and started.
+/// A cluster whose brokers can be stopped and started. Brokers are numbered from 1.
 pub trait Brokers {
     fn stop(&mut self, broker: usize);
     fn start(&mut self, broker: usize);
 }
 
-/// A cluster of seedlog's, by the commands that it takes.
-impl Brokers for Talker {
-    /// Once all that run have caught up, as whoever restarts brokers in turn waits for: what only
-    /// one has in sync has no leader without it.
+/// Controls a `seedlog up` process through its console.
+impl Brokers for TestProcess {
+    /// Waits for all running brokers to catch up first, as a rolling restart does. A partition goes
+    /// offline when its only in-sync replica stops.
     fn stop(&mut self, broker: usize) {
-        let patience = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_secs(60);
         while {
-            self.tell("status");
+            self.send_line("status");
             let brokers: Vec<String> = (0..3).map(|_| self.next()).collect();
             brokers.iter().any(|line| line.contains(": starting") || line.contains(", behind in "))
         } {
-            assert!(Instant::now() < patience, "brokers catch up");
+            assert!(Instant::now() < deadline, "the brokers did not catch up");
             thread::sleep(Duration::from_millis(100));
         }
-        self.tell(&format!("broker stop {broker}"));
+        self.send_line(&format!("broker stop {broker}"));
         assert_eq!(self.next(), format!("broker {broker} stopped"));
     }
 
     fn start(&mut self, broker: usize) {
-        self.tell(&format!("broker start {broker}"));
+        self.send_line(&format!("broker start {broker}"));
         assert_eq!(self.next(), format!("broker {broker} started"));
     }
 }
 
-/// Does with the cluster what the clients say, once all of them say it, until they say `end`.
-pub fn obey(cluster: &mut dyn Brokers, clients: &mut [Talker]) {
+/// Stops and starts brokers as the clients request, once all have requested it, until they send
+/// `end`.
+pub fn follow_requests(cluster: &mut dyn Brokers, clients: &mut [TestProcess]) {
     loop {
-        let lines: Vec<String> = clients.iter_mut().map(Talker::next).collect();
+        let lines: Vec<String> = clients.iter_mut().map(TestProcess::next).collect();
         assert!(lines.iter().all(|line| *line == lines[0]), "{lines:?}");
         let words: Vec<&str> = lines[0].split(' ').collect();
         match &words[..] {
@@ -99,17 +109,17 @@ pub fn obey(cluster: &mut dyn Brokers, clients: &mut [Talker]) {
             ["broker", "start", broker] => cluster.start(broker.parse().expect("a number")),
             _ => assert_eq!(words, ["end"]),
         }
-        clients.iter_mut().for_each(|client| client.tell("done"));
+        clients.iter_mut().for_each(|client| client.send_line("done"));
         if words == ["end"] {
             break;
         }
     }
     for client in clients {
-        assert!(client.process.wait().expect("it ends").success());
+        assert!(client.process.wait().expect("the process should exit").success());
     }
 }
 
-impl Drop for Talker {
+impl Drop for TestProcess {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -118,8 +128,8 @@ impl Drop for Talker {
 
 static TURN: AtomicU16 = AtomicU16::new(0);
 
-/// Keeps no client waiting longer than it must.
-pub const BRISK: &[&str] = &[
+/// Settings that shorten timeouts and delays, to keep tests fast.
+pub const FAST_SETTINGS: &[&str] = &[
     "broker.heartbeat.interval.ms=500",
     "broker.session.timeout.ms=2000",
     "group.initial.rebalance.delay.ms=0",
@@ -127,51 +137,51 @@ pub const BRISK: &[&str] = &[
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=500",
 ];
 
-/// A cluster of three, and its bootstrap list. What it complains of goes to `complaints`.
-pub fn cluster_with(complaints: Stdio) -> (Talker, String) {
-    cluster_set(&[], complaints)
+/// Starts three brokers, and returns the process and the bootstrap list.
+pub fn cluster_with(stderr: Stdio) -> (TestProcess, String) {
+    cluster_set(&[], stderr)
 }
 
-/// The first of some ports in a row, below those that the system gives to clients: a client that
-/// dials a stopped broker must not end up on its port.
+/// Returns the first of `count` consecutive free ports. They are below the ephemeral range, so that
+/// a connection to a stopped broker cannot take the port as its source port.
 pub fn free_ports(count: u16) -> u16 {
     let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let first = u16::try_from(std::process::id() % 1_000).expect("below a thousand") * 10;
+    let first = u16::try_from(std::process::id() % 1_000).expect("the value should fit") * 10;
     let turn = TURN.fetch_add(1, Ordering::Relaxed);
     (0..100)
         .map(|step| 20_000 + (first + turn * 10 + step * 100) % 10_000)
         .find(|port| (0..count).all(|next| free(port + next)))
-        .expect("there are free ports")
+        .expect("a port should be free")
 }
 
-pub fn cluster_set(settings: &[&str], complaints: Stdio) -> (Talker, String) {
-    cluster_of(3, &[], settings, complaints)
+pub fn cluster_set(settings: &[&str], stderr: Stdio) -> (TestProcess, String) {
+    cluster_of(3, &[], settings, stderr)
 }
 
-/// A process for each of its nodes.
-pub fn cluster_apart(settings: &[&str]) -> (Talker, String) {
+/// Starts three brokers, with each node in its own process.
+pub fn cluster_of_processes(settings: &[&str]) -> (TestProcess, String) {
     cluster_of(3, &["--processes"], settings, Stdio::inherit())
 }
 
-/// As many controllers as brokers.
+/// Starts a cluster with `nodes` brokers and as many controllers.
 pub fn cluster_of(
     nodes: u16,
     flags: &[&str],
     settings: &[&str],
-    complaints: Stdio,
-) -> (Talker, String) {
+    stderr: Stdio,
+) -> (TestProcess, String) {
     let (port, count) = (free_ports(nodes).to_string(), nodes.to_string());
     let mut command = Command::new(env!("CARGO_BIN_EXE_seedlog"));
     command.args(["up", "--brokers", &count, "--controllers", &count, "--port", &port]);
     command.args(flags);
     command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-    let mut cluster = Talker::start(command.stderr(complaints));
+    let mut cluster = TestProcess::start(command.stderr(stderr));
     let line = cluster.next();
     let bootstrap = line.strip_prefix("bootstrap: ").expect("the first line").to_owned();
     (cluster, bootstrap)
 }
 
-pub fn cluster() -> (Talker, String) {
+pub fn cluster() -> (TestProcess, String) {
     cluster_with(Stdio::inherit())
 }
 
@@ -181,62 +191,55 @@ pub fn succeeds(program: &str, args: &[&str]) -> bool {
     command.status().is_ok_and(|status| status.success())
 }
 
-/// Forbids the tests to install what they lack.
-const NO_INSTALL: &str = "SEEDLOG_TEST_NO_INSTALL";
-
-/// A step of an installation: whether it may be taken, and succeeds.
-pub fn installs(program: &str, args: &[&str]) -> bool {
-    std::env::var_os(NO_INSTALL).is_none() && succeeds(program, args)
+/// Returns a path in the directory that `scripts/install-test-tools` fills.
+pub fn test_tool(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("test-tools").join(name)
 }
 
-/// Why a test is skipped that lacks something.
-pub fn lacks(what: &str, installer: &str) -> String {
-    match std::env::var_os(NO_INSTALL) {
-        Some(_) => format!("there is no {what} here, and {NO_INSTALL} is set"),
-        None => format!("there is no {what} here, and {installer} cannot install it"),
-    }
-}
-
-/// Says why on the process's own standard error: the test harness keeps what a passing test prints.
+/// Reports a skipped test. Writes directly to stderr, because the test harness captures
+/// `eprintln!`.
 pub fn skipped(why: &str) {
-    let _ = writeln!(std::io::stderr(), "skipped: {why}");
+    // One write, so that the output of parallel tests cannot split the line.
+    let _ = std::io::stderr().write_all(format!("skipped: {why}\n").as_bytes());
 }
 
+/// Reports a test that is skipped because a tool is not installed.
+pub fn skipped_without(tool: &str) {
+    skipped(&format!("{tool} is missing; run scripts/install-test-tools"));
+}
+
+/// Returns the kcat program, or reports that it is missing.
 pub fn kcat() -> Option<&'static str> {
-    let installed = || succeeds("kcat", &["-V"]);
-    let install =
-        || installs("apt-get", &["update"]) && installs("apt-get", &["install", "-y", "kcat"]);
-    if installed() || (install() && installed()) {
+    if succeeds("kcat", &["-V"]) {
         return Some("kcat");
     }
-    skipped(&lacks("kcat", "apt-get"));
+    skipped_without("kcat");
     None
 }
 
-/// A Python that has confluent-kafka, in an environment of its own if need be.
+/// Returns a Python interpreter that has confluent-kafka, or reports that it is missing.
 pub fn python() -> Option<String> {
-    let import = ["-c", "import confluent_kafka"];
-    if succeeds("python3", &import) {
-        return Some("python3".to_owned());
+    let candidates = [test_tool("venv/bin/python3").display().to_string(), "python3".to_owned()];
+    let has_client = |python: &String| succeeds(python, &["-c", "import confluent_kafka"]);
+    let found = candidates.into_iter().find(has_client);
+    if found.is_none() {
+        skipped_without("confluent-kafka for Python");
     }
-    let room = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("confluent");
-    let python = room.join("bin/python3").display().to_string();
-    let made = || installs("python3", &["-m", "venv", &room.display().to_string()]);
-    let install = || installs(&python, &["-m", "pip", "install", "-q", "confluent-kafka"]);
-    if succeeds(&python, &import) || (made() && install() && succeeds(&python, &import)) {
-        return Some(python);
-    }
-    skipped(&lacks("confluent-kafka for Python", "pip"));
-    None
+    found
 }
 
 pub fn run(program: &str, args: &[&str], input: &str) -> String {
     let mut command = Command::new(program);
     command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut process = command.spawn().expect("it starts");
+    let mut process = command.spawn().expect("the process should start");
     let _watchdog = Watchdog::of(&process);
-    process.stdin.take().expect("piped").write_all(input.as_bytes()).expect("it reads its input");
-    let output = process.wait_with_output().expect("it ends");
+    process
+        .stdin
+        .take()
+        .expect("piped")
+        .write_all(input.as_bytes())
+        .expect("stdin should be writable");
+    let output = process.wait_with_output().expect("the process should exit");
     assert!(output.status.success(), "{program} {args:?}");
-    String::from_utf8(output.stdout).expect("text")
+    String::from_utf8(output.stdout).expect("valid UTF-8")
 }

@@ -1,52 +1,54 @@
-//! The tools of operators do the same to a cluster of seedlog's and to Apache Kafka, and see there
-//! what Kafka's own tools see.
+//! The admin commands behave the same with seedlog and Apache Kafka, and report the same as Kafka's
+//! own tools.
 
 use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
 use crate::kafka::Kafka;
-use crate::peers::{Asker, jars};
-use crate::support::{BRISK, Talker, cluster_set, run};
+use crate::peers::{ClientProgram, jars};
+use crate::support::{FAST_SETTINGS, TestProcess, cluster_set, run};
 
 const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
-/// A cluster that is not the tests' alone, maybe: all names begin in a way of their own.
+/// A cluster that may be shared, so all names have a unique prefix.
 struct Cluster<'a> {
     bootstrap: &'a str,
     prefix: String,
 }
 
 impl Cluster<'_> {
-    /// `@` begins a name.
+    /// Splits a command line into arguments. `@` stands for the prefix.
     fn args(&self, line: &str) -> Vec<String> {
         let args = line.split(' ').map(|arg| arg.replace('@', &self.prefix));
         args.chain(["--bootstrap".to_owned(), self.bootstrap.to_owned()]).collect()
     }
 
-    /// The exit code of a tool, and what it says on stdout and on stderr.
+    /// Runs a command, and returns its exit code, stdout and stderr.
     fn tool(&self, line: &str) -> (i32, String, String) {
-        let output = Command::new(SEEDLOG).args(self.args(line)).output().expect("it starts");
-        let text = |bytes| String::from_utf8(bytes).expect("text").replace(&self.prefix, "@");
+        let output =
+            Command::new(SEEDLOG).args(self.args(line)).output().expect("the process should start");
+        let text =
+            |bytes| String::from_utf8(bytes).expect("valid UTF-8").replace(&self.prefix, "@");
         (output.status.code().expect("no signal"), text(output.stdout), text(output.stderr))
     }
 
-    /// What a tool has done.
+    /// Runs a command that must succeed, and returns its stdout.
     fn done(&self, line: &str) -> String {
-        let (code, said, complaint) = self.tool(line);
-        assert_eq!(code, 0, "{line}: {said}{complaint}");
-        said
+        let (code, message, stderr) = self.tool(line);
+        assert_eq!(code, 0, "{line}: {message}{stderr}");
+        message
     }
 
     fn json(&self, line: &str) -> Value {
         serde_json::from_str(&self.done(&format!("{line} --json"))).expect("one document")
     }
 
-    /// What a tool complains of that refuses.
-    fn refused(&self, line: &str, with: &str) {
-        let (code, said, complaint) = self.tool(line);
-        assert_eq!(code, 1, "{line}: {said}");
-        assert!(complaint.contains(with), "{line}: {complaint}");
+    /// Runs a command that must fail with an error that contains `with`.
+    fn fails(&self, line: &str, with: &str) {
+        let (code, message, stderr) = self.tool(line);
+        assert_eq!(code, 1, "{line}: {message}");
+        assert!(stderr.contains(with), "{line}: {stderr}");
     }
 
     fn produce(&self, input: &str) {
@@ -54,20 +56,20 @@ impl Cluster<'_> {
         run(SEEDLOG, &args.iter().map(String::as_str).collect::<Vec<_>>(), input);
     }
 
-    /// What a tool of Kafka's prints, word by word.
+    /// Runs one of Kafka's tools, and returns the words of each line of output.
     fn kafkas(&self, tool: &str, line: &str) -> Option<Vec<Vec<String>>> {
         let class = format!("org.apache.kafka.tools.{tool}");
         let line = line.replace('@', &self.prefix);
         let quiet = "-Dorg.apache.logging.log4j.level=OFF";
         let mut args = vec![quiet, "-cp", jars()?, &class, "--bootstrap-server", self.bootstrap];
         args.extend(line.split(' '));
-        let said = run("java", &args, "").replace(&self.prefix, "@");
+        let message = run("java", &args, "").replace(&self.prefix, "@");
         let words = |line: &str| line.split_whitespace().map(str::to_owned).collect();
-        Some(said.lines().map(words).collect())
+        Some(message.lines().map(words).collect())
     }
 }
 
-/// A line that `consume --json` prints, but for the time.
+/// Returns the expected `consume --json` line for a record.
 fn line(offset: i64, value: &Value, headers: &Value) -> Value {
     json!({
         "topic": "@t", "partition": 1, "offset": offset, "timestamp": 5, "key": "k",
@@ -78,15 +80,12 @@ fn line(offset: i64, value: &Value, headers: &Value) -> Value {
 fn topics_and_records(at: &Cluster<'_>) {
     let create = "topic create @t --partitions 2 --replication-factor 1 --set retention.ms=-1";
     assert_eq!(at.done(create), "@t: created, partitions: 2, replication factor: 1\n");
-    at.refused(
-        create,
-        "seedlog: @t: TOPIC_ALREADY_EXISTS: there is a topic of that name; `seedlog",
-    );
-    at.refused("topic create @many --replication-factor 9", "@many: INVALID_REPLICATION_FACTOR");
-    at.refused("topic alter @t --set retention.ms=soon", "@t: INVALID_CONFIG");
-    at.refused("topic alter @t --partitions 1", "@t: INVALID_PARTITIONS");
-    at.refused("topic describe @none", "@none: UNKNOWN_TOPIC_OR_PARTITION");
-    // The retention stays: with any other, Kafka soon deletes the records, which are of 1970.
+    at.fails(create, "seedlog: @t: TOPIC_ALREADY_EXISTS: the topic already exists; use `seedlog");
+    at.fails("topic create @many --replication-factor 9", "@many: INVALID_REPLICATION_FACTOR");
+    at.fails("topic alter @t --set retention.ms=soon", "@t: INVALID_CONFIG");
+    at.fails("topic alter @t --partitions 1", "@t: INVALID_PARTITIONS");
+    at.fails("topic describe @none", "@none: UNKNOWN_TOPIC_OR_PARTITION");
+    // Keep the unlimited retention. The records are dated 1970, so Kafka would delete them.
     at.done("topic alter @t --set delete.retention.ms=5000");
     at.done("topic alter @t --partitions 3 --delete delete.retention.ms --set segment.ms=100000");
     assert!(at.done("topic list").lines().any(|line| line.split_whitespace().eq(["@t", "3", "1"])));
@@ -98,12 +97,14 @@ fn topics_and_records(at: &Cluster<'_>) {
         (0..).zip(&values).map(|(offset, (value, headers))| line(offset, value, headers)).collect();
     at.produce(&lines.iter().map(|line| format!("{line}\n")).collect::<String>());
     let read = at.done("consume --topic @t --from-beginning --count 2 --idle-seconds 20 --json");
-    let read: Vec<Value> =
-        read.lines().map(|line| serde_json::from_str(line).expect("an object a line")).collect();
+    let read: Vec<Value> = read
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("each line should be JSON"))
+        .collect();
     assert_eq!(read, lines);
 }
 
-/// Who has which partition, as Kafka's tool sees it.
+/// Compares the leaders and replicas with the output of Kafka's tool.
 fn topics_as_kafka_sees_them(at: &Cluster<'_>) {
     let topic = at.json("topic describe @t")["topics"][0].clone();
     assert_eq!(topic["configs"]["segment.ms"], "100000");
@@ -127,11 +128,11 @@ fn topics_as_kafka_sees_them(at: &Cluster<'_>) {
 
 fn groups(at: &Cluster<'_>) {
     let reset = |how: &str| format!("group reset-offsets @g --topic @t:0,1 {how}");
-    at.refused("group describe @g", "@g: GROUP_ID_NOT_FOUND: there is no such group");
+    at.fails("group describe @g", "@g: GROUP_ID_NOT_FOUND: the group does not exist");
     let (code, table, hint) = at.tool(&reset("--to-latest"));
     assert_eq!((code, table.lines().count()), (0, 3), "{table}");
     assert!(hint.contains("--execute"), "{hint}");
-    at.refused("group describe @g", "GROUP_ID_NOT_FOUND");
+    at.fails("group describe @g", "GROUP_ID_NOT_FOUND");
     let new = |how: &str| at.json(&reset(how))["offsets"][1]["new"].clone();
     assert_eq!(new("--to-latest --execute"), 2);
     assert_eq!(new("--shift-by -1 --execute"), 1);
@@ -139,7 +140,7 @@ fn groups(at: &Cluster<'_>) {
         (new("--to-offset 9"), new("--to-earliest"), new("--shift-by 1")),
         (json!(2), json!(0), json!(2))
     );
-    // Both records are of 1970.
+    // Both records are dated 1970.
     assert_eq!(new("--to-datetime 1970-01-01T00:00:00"), 0);
     assert_eq!(new("--to-datetime 2026-01-01T00:00:00"), 2);
     let group = at.json("group describe @g")["groups"][0].clone();
@@ -149,19 +150,19 @@ fn groups(at: &Cluster<'_>) {
     });
     assert_eq!(group["offsets"][1], offset);
     assert!(at.done("group list").lines().any(|line| line.starts_with("@g ")));
-    if let Some(member) = Asker::confluent("member.py") {
+    if let Some(member) = ClientProgram::confluent("member.py") {
         in_use(at, &member);
     }
     assert_eq!(at.done("group delete @g"), "@g: deleted\n");
-    at.refused("group delete @g", "GROUP_ID_NOT_FOUND");
+    at.fails("group delete @g", "GROUP_ID_NOT_FOUND");
 }
 
-/// What a member holds is shown as Kafka's tool shows it, and not reset.
-fn in_use(at: &Cluster<'_>, member: &Asker) {
+/// An active group is described as by Kafka's tool, and cannot be reset or deleted.
+fn in_use(at: &Cluster<'_>, member: &ClientProgram) {
     let mut member = member.start(at.bootstrap, &at.prefix, &["g", "t"]);
     assert_eq!(member.next(), "holds 3");
-    at.refused("group reset-offsets @g --all-topics --to-latest", "stop its members first");
-    at.refused("group delete @g", "NON_EMPTY_GROUP: the group has members; stop them first");
+    at.fails("group reset-offsets @g --all-topics --to-latest", "stop its members first");
+    at.fails("group delete @g", "NON_EMPTY_GROUP: the group has members; stop them first");
     let group = at.json("group describe @g")["groups"][0].clone();
     assert_eq!(group["members"][0]["partitions"].as_array().map(Vec::len), Some(3));
     let Some(lines) = at.kafkas("consumer.group.ConsumerGroupCommand", "--describe --group @g")
@@ -182,14 +183,14 @@ fn in_use(at: &Cluster<'_>, member: &Asker) {
     let own = group["offsets"].as_array().expect("a list").iter();
     let own: Vec<_> = own.map(|offset| keys.map(|key| text(&offset[key]))).collect();
     assert_eq!(theirs, own);
-    member.tell("end");
-    assert!(member.process.wait().expect("it ends").success());
+    member.send_line("end");
+    assert!(member.process.wait().expect("the process should exit").success());
 }
 
-/// A transaction that its producer leaves open is seen, and ended from outside.
+/// A transaction that its producer leaves open can be listed and aborted.
 fn transactions(at: &Cluster<'_>) {
-    let Some(writer) = Asker::confluent("open.py") else { return };
-    let mut writer: Talker = writer.start(at.bootstrap, &at.prefix, &["x", "t"]);
+    let Some(writer) = ClientProgram::confluent("open.py") else { return };
+    let mut writer: TestProcess = writer.start(at.bootstrap, &at.prefix, &["x", "t"]);
     assert_eq!(writer.next(), "open");
     assert!(
         at.done("txn list").lines().any(|line| line.starts_with("@x ") && line.contains("Ongoing"))
@@ -201,17 +202,17 @@ fn transactions(at: &Cluster<'_>) {
         let own = keys.map(|key| transaction[key].to_string().replace('"', ""));
         assert_eq!(lines[1][2..7], own, "{lines:?}");
     }
-    at.refused("txn describe @none", "@none: TRANSACTIONAL_ID_NOT_FOUND");
+    at.fails("txn describe @none", "@none: TRANSACTIONAL_ID_NOT_FOUND");
     let open = || at.json("txn list --topic @t")["open"].as_array().expect("a list").clone();
-    let [found] = &open()[..] else { panic!("one is open") };
+    let [found] = &open()[..] else { panic!("expected one open transaction") };
     assert_eq!(
         (&found["partition"], &found["id"], &found["state"]),
         (&json!(2), &json!("@x"), &json!("Ongoing"))
     );
     assert_eq!(found["producer_id"], transaction["producer_id"]);
     let abort = |start| format!("txn abort --topic @t --partition 2 --start-offset {start}");
-    at.refused(&abort(7), "no open transaction begins at offset 7");
-    assert_eq!(at.done(&abort(0)), "@t-2: aborted from offset 0 on\n");
+    at.fails(&abort(7), "no open transaction begins at offset 7");
+    assert_eq!(at.done(&abort(0)), "@t-2: aborted the transaction at offset 0\n");
     assert_eq!(open(), [Value::Null; 0]);
 }
 
@@ -227,7 +228,7 @@ fn all_tools(bootstrap: &str) {
 
 #[test]
 fn the_tools_work_on_a_cluster_of_seedlogs() {
-    let (_cluster, bootstrap) = cluster_set(BRISK, Stdio::inherit());
+    let (_cluster, bootstrap) = cluster_set(FAST_SETTINGS, Stdio::inherit());
     all_tools(&bootstrap);
 }
 
@@ -239,26 +240,27 @@ fn the_tools_work_on_apache_kafka() {
 }
 
 #[test]
-fn wrong_usage_and_a_silent_server_end_soon_and_say_so() {
+fn usage_errors_and_timeouts_are_reported() {
     let code = |line: &str| {
-        let output = Command::new(SEEDLOG).args(line.split(' ')).output().expect("it starts");
-        (output.status.code(), String::from_utf8(output.stderr).expect("text"))
+        let output =
+            Command::new(SEEDLOG).args(line.split(' ')).output().expect("the process should start");
+        (output.status.code(), String::from_utf8(output.stderr).expect("valid UTF-8"))
     };
-    for (line, said) in [
+    for (line, message) in [
         ("topic alter t", "--partitions"),
         ("topic create t --set a", "expected NAME=VALUE"),
         ("group reset-offsets g --topic t", "--to-earliest"),
         ("group reset-offsets g --all-topics --to-latest --shift-by 1", "cannot be used with"),
         ("txn abort --topic t", "--start-offset"),
     ] {
-        let (code, complaint) = code(line);
-        assert_eq!(code, Some(2), "{complaint}");
-        assert!(complaint.contains(said), "{complaint}");
+        let (code, stderr) = code(line);
+        assert_eq!(code, Some(2), "{stderr}");
+        assert!(stderr.contains(message), "{stderr}");
     }
-    // Takes connections, and never says a word.
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("there are free ports");
-    let address = silent.local_addr().expect("it is bound");
-    let (code, complaint) = code(&format!("topic list --timeout 1 --bootstrap {address}"));
+    // A server that accepts connections but never responds.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port should be free");
+    let address = silent.local_addr().expect("the socket should be bound");
+    let (code, stderr) = code(&format!("topic list --timeout 1 --bootstrap {address}"));
     assert_eq!(code, Some(1));
-    assert!(complaint.contains(&format!("no answer from {address} within 1 s")), "{complaint}");
+    assert!(stderr.contains(&format!("no response from {address} within 1 s")), "{stderr}");
 }

@@ -1,4 +1,5 @@
-//! A pipeline of transactions, whose brokers and processes stop throughout, gives each output once.
+//! A transactional pipeline produces each output exactly once while its brokers and workers are
+//! stopped repeatedly.
 
 use std::process::Stdio;
 use std::sync::Mutex;
@@ -6,26 +7,26 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::peers::Asker;
-use crate::support::{BRISK, Brokers, Talker, cluster_apart, cluster_set};
+use crate::peers::ClientProgram;
+use crate::support::{Brokers, FAST_SETTINGS, TestProcess, cluster_of_processes, cluster_set};
 
-/// Two processes of the pipeline; one that ends is started again.
+/// Two worker processes, which are restarted when they exit.
 struct Workers<'a> {
-    start: &'a (dyn Fn(usize) -> Talker + Sync),
-    running: [Mutex<Talker>; 2],
+    start: &'a (dyn Fn(usize) -> TestProcess + Sync),
+    running: [Mutex<TestProcess>; 2],
     over: AtomicBool,
 }
 
 impl Workers<'_> {
     fn kill(&self, which: usize) {
-        let _ = self.running[which].lock().expect("no panic").process.kill();
+        let _ = self.running[which].lock().expect("no thread should panic").process.kill();
     }
 
     fn keep_up(&self) {
         while !self.over.load(Ordering::Relaxed) {
             for (which, worker) in self.running.iter().enumerate() {
-                let mut worker = worker.lock().expect("no panic");
-                if worker.process.try_wait().expect("it is ours").is_some() {
+                let mut worker = worker.lock().expect("no thread should panic");
+                if worker.process.try_wait().expect("the child should be waitable").is_some() {
                     *worker = (self.start)(which);
                 }
             }
@@ -34,29 +35,28 @@ impl Workers<'_> {
     }
 }
 
-/// How much is copied: how many records there are, how many of them come in a second, and how many
-/// a transaction takes at most.
+/// The number of input records, their rate per second, and the maximum per transaction.
 pub struct Load {
     records: &'static str,
     per_second: &'static str,
     batch: &'static str,
 }
 
-/// As fast as they can be written.
+/// Writes the input at full speed.
 const WHOLE: Load = Load { records: "100000", per_second: "0", batch: "250" };
-/// For as long as slow brokers stop and start.
+/// Writes the input slowly enough to outlast the restarts of slow brokers.
 pub const PACED: Load = Load { records: "6000", per_second: "80", batch: "10" };
 
-/// Runs a pipeline to its end. As outputs come, its processes are killed in turn, and in the turns
-/// between `disturb` is called: with which turn it is, and without one once all outputs are there.
+/// Runs a pipeline to completion. As output arrives, each turn either kills a worker or calls
+/// `disturb` with the turn's number. `disturb(None)` is called once all output has arrived.
 pub fn each_output_once(
-    asker: &Asker,
+    program: &ClientProgram,
     bootstrap: &str,
     prefix: &str,
     load: &Load,
     mut disturb: impl FnMut(Option<usize>),
 ) {
-    let talk = |more: &[&str]| asker.start(bootstrap, prefix, more);
+    let talk = |more: &[&str]| program.start(bootstrap, prefix, more);
     let mut filler = talk(&["fill", load.records, load.per_second]);
     assert_eq!(filler.next(), "created");
     let start = |which: usize| talk(&["copy", load.batch, &format!("worker-{which}")]);
@@ -66,8 +66,8 @@ pub fn each_output_once(
     let (mut turns, mut kills) = (0, 0);
     thread::scope(|scope| {
         scope.spawn(|| workers.keep_up());
-        // Ends the other thread, whatever becomes of this one.
-        let over = Over(&workers.over);
+        // Stops the other thread even if this one panics.
+        let over = SetOnDrop(&workers.over);
         loop {
             match &*watcher.next() {
                 "end" => break,
@@ -82,21 +82,21 @@ pub fn each_output_once(
                     turns += 1;
                 }
             }
-            watcher.tell("done");
+            watcher.send_line("done");
         }
         drop(over);
     });
-    assert!(kills >= 5, "{kills} processes were killed");
-    assert!(watcher.process.wait().expect("it ends").success());
+    assert!(kills >= 5, "only {kills} processes were killed");
+    assert!(watcher.process.wait().expect("the process should exit").success());
     assert_eq!(filler.next(), "filled");
 }
 
-/// Stops and starts each broker in turn, too.
-fn while_brokers_stop(asker: Option<Asker>, start: fn() -> (Talker, String)) {
-    let Some(asker) = asker else { return };
+/// Runs the pipeline while each broker in turn is also stopped and restarted.
+fn while_brokers_stop(program: Option<ClientProgram>, start: fn() -> (TestProcess, String)) {
+    let Some(program) = program else { return };
     let (mut cluster, bootstrap) = start();
     let mut down = None;
-    each_output_once(&asker, &bootstrap, "", &WHOLE, |turn| {
+    each_output_once(&program, &bootstrap, "", &WHOLE, |turn| {
         if let Some(broker) = down.take() {
             cluster.start(broker);
         } else if let Some(turn) = turn {
@@ -107,10 +107,10 @@ fn while_brokers_stop(asker: Option<Asker>, start: fn() -> (Talker, String)) {
     });
 }
 
-/// Says that it is over when it is dropped.
-pub struct Over<'a>(pub &'a AtomicBool);
+/// Sets a flag on drop.
+pub struct SetOnDrop<'a>(pub &'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for SetOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -118,10 +118,14 @@ impl Drop for Over<'_> {
 
 #[test]
 fn confluent_kafkas_pipeline_gives_each_output_once_while_all_of_it_stops_in_turn() {
-    while_brokers_stop(Asker::confluent("pipeline.py"), || cluster_apart(BRISK));
+    while_brokers_stop(ClientProgram::confluent("pipeline.py"), || {
+        cluster_of_processes(FAST_SETTINGS)
+    });
 }
 
 #[test]
 fn the_java_clients_pipeline_gives_each_output_once_while_all_of_it_stops_in_turn() {
-    while_brokers_stop(Asker::java("Pipeline"), || cluster_set(BRISK, Stdio::inherit()));
+    while_brokers_stop(ClientProgram::java("Pipeline"), || {
+        cluster_set(FAST_SETTINGS, Stdio::inherit())
+    });
 }

@@ -10,12 +10,16 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.common.serialization.*;
 
-/** Asks a cluster what applications ask, with Kafka's own client, and prints the answers: error codes, offsets, values. */
+/**
+ * Makes typical application calls with the Java client, and prints the results: error codes,
+ * offsets and values.
+ */
 public class Answers {
     static String servers, prefix;
     static Admin admin;
 
-    // Every script's main thread comes here first. When it fails, the threads of its clients must not keep the process alive.
+    // Every program loads this class first. If its main thread fails, client threads must not keep
+    // the process alive.
     static {
         Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
@@ -25,14 +29,14 @@ public class Answers {
 
     static String name(String topic) { return prefix + topic; }
 
-    /** What a thread answers, in its order. */
+    /** The output lines of the current thread, in order. */
     static final ThreadLocal<List<String>> lines = ThreadLocal.withInitial(ArrayList::new);
 
     static void say(String what, Object answer) { lines.get().add(what + ": " + answer); }
 
     interface Step { void run() throws Exception; }
 
-    /** Runs all at once; their answers come in the order of the steps. */
+    /** Runs the steps concurrently, and prints their results in step order. */
     static void together(Step... steps) throws Exception {
         var pool = Executors.newCachedThreadPool();
         var running = new ArrayList<Future<List<String>>>();
@@ -45,7 +49,7 @@ public class Answers {
         for (var answers : running) lines.get().addAll(answers.get());
     }
 
-    /** An error's number, or the name of one that only the client knows. */
+    /** Returns the error code, or the exception's name for a client-side error. */
     static Object number(Throwable error) {
         for (Throwable cause = error; cause != null; cause = cause.getCause()) {
             int number = Errors.forException(cause).code();
@@ -54,7 +58,7 @@ public class Answers {
         return error.getClass().getSimpleName();
     }
 
-    /** 0, or the number of what a call throws. */
+    /** Returns 0, or the code of the error that the call throws. */
     static Object thrown(Step call) {
         try {
             call.run();
@@ -66,7 +70,7 @@ public class Answers {
         }
     }
 
-    /** 0, or the error's number. */
+    /** Returns 0, or the error code of the future. */
     static Object code(KafkaFuture<?> future) throws Exception {
         try {
             future.get();
@@ -117,7 +121,7 @@ public class Answers {
         say("grow", code(admin.createPartitions(Map.of(name("b"), NewPartitions.increaseTo(3))).all()));
         say("grow to fewer", code(admin.createPartitions(Map.of(name("b"), NewPartitions.increaseTo(1))).all()));
         say("grow what is not there", code(admin.createPartitions(Map.of(name("nowhere"), NewPartitions.increaseTo(2))).all()));
-        // Brokers hear of the topic, and of its growth, a little later.
+        // The topic and its new partitions take a moment to reach all brokers.
         for (int i = 0; i < 1_200 && !code(described().get(name("b"))).equals(0); i++) Thread.sleep(50);
         for (int i = 0; i < 1_200 && described().get(name("b")).get().partitions().size() < 3; i++) Thread.sleep(50);
         var described = described();
@@ -180,7 +184,7 @@ public class Answers {
 
     static void produce() throws Exception {
         say("produce with acks=0", send("a", 0, "k", 3, 1, "acks", "0", "enable.idempotence", false));
-        // Nobody tells when unacknowledged records are there.
+        // With acks=0, nothing signals when the records have been written.
         for (int i = 0; i < 1_200 && end("a") < 3; i++) Thread.sleep(50);
         say("produce with acks=1", send("a", 0, "k", 3, 1, "acks", "1", "enable.idempotence", false));
         for (String codec : List.of("none", "gzip", "snappy", "lz4", "zstd"))

@@ -5,7 +5,10 @@ import java.util.*;
 import java.util.stream.IntStream;
 import org.apache.kafka.connect.cli.ConnectDistributed;
 
-/** A worker of Kafka Connect copies a file into a topic and the topic into another file, each line once; it stops and goes on: BOOTSTRAP PREFIX FOLDER PORT */
+/**
+ * A Kafka Connect worker copies a file to a topic and the topic to another file, exactly once and
+ * across a restart. Usage: BOOTSTRAP PREFIX FOLDER PORT
+ */
 public class Connect {
     static final HttpClient http = HttpClient.newHttpClient();
     static String rest;
@@ -17,7 +20,7 @@ public class Connect {
     }
 
     static void connector(String name, String settings) throws Exception {
-        // A worker that has just started still joins its group.
+        // A worker that has just started may still be joining its group.
         var answer = ask("PUT", "/connectors/" + name + "/config", "{" + settings + "}");
         for (int i = 0; i < 100 && answer.statusCode() >= 409; i++) {
             Thread.sleep(200);
@@ -34,7 +37,7 @@ public class Connect {
             settings.put(topic + ".storage.topic", Answers.name(topic));
             settings.put(topic + ".storage.replication.factor", "1");
         }
-        // What a source writes and how far it has read are one transaction.
+        // A source writes its records and its offsets in one transaction.
         settings.put("exactly.once.source.support", "enabled");
         settings.put("scheduled.rebalance.max.delay.ms", "0");
         settings.put("plugin.discovery", "service_load");

@@ -6,13 +6,13 @@ import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.quota.*;
 
-/** Asks what the pages of AKHQ and kafka-ui ask, and prints what they would show. */
+/** Makes the calls behind the pages of AKHQ and kafka-ui, and prints what the pages would show. */
 public class Consoles {
     static Admin admin() { return Answers.admin; }
 
     interface Page { Object show() throws Exception; }
 
-    /** What a page shows, or the number of the error that it shows instead. */
+    /** Prints the content of a page, or its error code. */
     static void page(String what, Page page) {
         Object[] shown = new Object[1];
         Object error = Answers.thrown(() -> shown[0] = page.show());
@@ -23,7 +23,7 @@ public class Consoles {
 
     static final ConfigResource BROKER = new ConfigResource(ConfigResource.Type.BROKER, "1");
 
-    /** As pages list settings: with their sources, synonyms and documentation. */
+    /** Fetches settings as the pages do: with sources, synonyms and documentation. */
     static Config settings(ConfigResource of) throws Exception {
         var options = new DescribeConfigsOptions().includeSynonyms(true).includeDocumentation(true);
         return admin().describeConfigs(List.of(of), options).all().get().get(of);
@@ -47,7 +47,7 @@ public class Consoles {
         page("quotas", () -> admin().describeClientQuotas(ClientQuotaFilter.all()).entities().get().size() >= 0);
     }
 
-    /** Brokers hear of a change a little later. */
+    /** Waits until the change has reached the brokers. */
     static void awaitPartitions(int count) throws Exception {
         for (int i = 0; i < 100; i++) {
             var topic = admin().describeTopics(List.of(Answers.name("shown"))).topicNameValues().get(Answers.name("shown"));

@@ -11,7 +11,9 @@ import org.apache.kafka.common.protocol.*;
 import org.apache.kafka.common.record.internal.*;
 import org.apache.kafka.common.requests.*;
 
-/** Single requests, as no client would send them or in versions that Kafka's own client has left behind. */
+/**
+ * Sends raw requests that no client would send, or in versions that the Java client no longer uses.
+ */
 class Frames {
     static <T extends ApiMessage> T ask(Node at, ApiMessage asked, int version, T answer) throws Exception {
         var key = ApiKeys.forId(asked.apiKey());
@@ -51,7 +53,7 @@ class Frames {
 
     static String topic() { return Answers.name("frames"); }
 
-    /** Until a coordinator or a transaction is ready. */
+    /** Returns whether the error means that a coordinator or transaction is not ready yet. */
     static boolean passing(int error) { return Set.of(14, 15, 16, 51).contains(error); }
 
     static InitProducerIdResponseData begin(String id, int timeout, long producer, int epoch) throws Exception {
@@ -97,7 +99,7 @@ class Frames {
 
     interface Question<T> { T ask() throws Exception; }
 
-    /** Asks until the coordinator is ready. */
+    /** Retries until the coordinator is ready. */
     static <T> T ready(Question<T> question, java.util.function.ToIntFunction<T> error) throws Exception {
         for (int i = 0; ; i++, Thread.sleep(50)) {
             T answer = question.ask();

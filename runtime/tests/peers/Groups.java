@@ -8,9 +8,12 @@ import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.common.*;
 import org.apache.kafka.common.serialization.*;
 
-/** Groups of both protocols: assignors, rebalances, static members, commits, and what administrators see of them. */
+/**
+ * Tests groups of both protocols: assignors, rebalances, static members, commits, and the admin
+ * APIs for them.
+ */
 class Groups {
-    /** A member that polls all the time, on a thread of its own. */
+    /** A member that polls continuously on its own thread. */
     static class Member implements ConsumerRebalanceListener, AutoCloseable {
         final KafkaConsumer<String, String> consumer;
         final BlockingQueue<FutureTask<?>> tasks = new LinkedBlockingQueue<>();
@@ -92,7 +95,7 @@ class Groups {
         create(topic, 4);
         var all = new ArrayList<Object>(List.of(settings));
         all.addAll(List.of("group.id", Answers.name(topic)));
-        // The names decide who comes first in a list of members.
+        // The client IDs determine the order of the members.
         var more = new Object[][] {{"client.id", "a"}, {"client.id", "b"}};
         var both = new ArrayList<Member>();
         for (Object[] name : more) {
@@ -144,7 +147,7 @@ class Groups {
         first.close();
         Member again = new Member("group.id", group, "group.instance.id", "one").subscribe("static");
         until(() -> again.holds.size() == 2);
-        // Several heartbeats, which would tell of a rebalance.
+        // Wait for several heartbeats, which would reveal a rebalance.
         Thread.sleep(1_000);
         Answers.say("static member back", again.holds.equals(first.holds));
         Answers.say("rebalances seen by the other", other.rebalances - before);

@@ -8,7 +8,10 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
 
-/** A producer with default settings fills transactions as fast as it can; who reads committed records gets the committed ones, in order. */
+/**
+ * A producer with default settings fills transactions at full speed. A read_committed consumer must
+ * get exactly the committed records, in order.
+ */
 public class Load {
     static final int PARTITIONS = 4, TRANSACTIONS = 12, RECORDS = 5_000;
 
@@ -24,7 +27,7 @@ public class Load {
                 for (int i = 0; i < RECORDS; i++)
                     sent.add(producer.send(new ProducerRecord<>(topic, i % PARTITIONS, "" + transaction, i + "x".repeat(100))));
                 if (aborted(transaction)) {
-                    // All are there, so that a reader must leave them out.
+                    // Wait until all are in the log, so that the consumer has to filter them out.
                     for (var one : sent) one.get();
                     producer.abortTransaction();
                 } else producer.commitTransaction();

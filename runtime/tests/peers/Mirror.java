@@ -8,7 +8,10 @@ import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.*;
 import org.apache.kafka.connect.mirror.MirrorMaker;
 
-/** MirrorMaker 2 between two clusters, both ways: what one has comes to the other, with its settings and the places of its groups: BOOTSTRAP PREFIX BOOTSTRAP */
+/**
+ * Runs MirrorMaker 2 in both directions, and checks that records, topic settings and group offsets
+ * are replicated. Usage: BOOTSTRAP PREFIX BOOTSTRAP
+ */
 public class Mirror {
     static final int RECORDS = 200;
 
@@ -19,7 +22,7 @@ public class Mirror {
         return Answers.settings(more);
     }
 
-    /** A topic with a setting, records, and a group that has read half of them. */
+    /** Creates a topic with a setting and records, and a group that has consumed half of them. */
     static void fill(Side side) throws Exception {
         String topic = Answers.name("orders");
         side.admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1).configs(Map.of("retention.ms", "7200000", "compression.type", "lz4", "min.cleanable.dirty.ratio", "0.3")))).all().get();
@@ -64,7 +67,7 @@ public class Mirror {
             Thread.sleep(200);
             offsets = to.admin.listConsumerGroupOffsets(Answers.name("readers")).partitionsToOffsetAndMetadata().get();
         }
-        // The place is never later than the group's own.
+        // The translated offset must not be ahead of the group's committed offset.
         Pipeline.check(offsets.containsKey(place) && offsets.get(place).offset() <= RECORDS / 2, offsets);
     }
 

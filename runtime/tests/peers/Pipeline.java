@@ -9,7 +9,10 @@ import org.apache.kafka.common.*;
 import org.apache.kafka.common.errors.*;
 import org.apache.kafka.common.serialization.*;
 
-/** Consumes, transforms and produces in transactions, and counts what came of it: BOOTSTRAP PREFIX fill RECORDS PER_SECOND | copy BATCH WORKER | watch RECORDS */
+/**
+ * Consumes, transforms and produces in transactions, and verifies the output. Usage: BOOTSTRAP
+ * PREFIX fill RECORDS PER_SECOND | copy BATCH WORKER | watch RECORDS
+ */
 public class Pipeline {
     static final int PARTITIONS = 4;
 
@@ -25,12 +28,12 @@ public class Pipeline {
         check("done".equals(input.readLine()), line);
     }
 
-    /** An administrator who does not wait long for a broker that is down. */
+    /** Returns an admin client with short timeouts, because brokers may be down. */
     static Admin admin() {
         return Admin.create(Answers.settings("request.timeout.ms", 3_000, "default.api.timeout.ms", 60_000));
     }
 
-    /** Writes so many records: as fast as it can, if none are to come in a second. */
+    /** Writes the input records. A rate of 0 means full speed. */
     static void fill(int records, int perSecond) throws Exception {
         for (String topic : List.of("in", "out"))
             Answers.admin.createTopics(List.of(new NewTopic(Answers.name(topic), PARTITIONS, (short) 3))).all().get();
@@ -45,12 +48,15 @@ public class Pipeline {
         say("filled");
     }
 
-    /** What an aborted transaction took is taken again. */
+    /**
+     * Seeks back to the committed offsets, so that the input of an aborted transaction is consumed
+     * again.
+     */
     static void rewind(KafkaConsumer<String, String> consumer) {
         consumer.committed(consumer.assignment()).forEach((place, offset) -> consumer.seek(place, offset == null ? 0 : offset.offset()));
     }
 
-    /** Ends with an error when its transactions cannot go on; the test starts it again. */
+    /** Exits with an error if a transaction fails fatally. The test then restarts it. */
     static void copy(int batch, String worker) {
         var in = Answers.settings("group.id", Answers.name("pipeline"), "group.instance.id", worker, "auto.offset.reset", "earliest",
             "enable.auto.commit", false, "isolation.level", "read_committed", "fetch.max.wait.ms", 100, "max.poll.records", batch,
@@ -92,7 +98,7 @@ public class Pipeline {
         if (!holds) throw new AssertionError(what);
     }
 
-    /** Tells how many outputs are there, and at the end whether each is there once. */
+    /** Reports progress, and finally checks that each output appears exactly once. */
     static void watch(int records) throws Exception {
         var settings = Answers.settings("isolation.level", "read_committed", "fetch.max.wait.ms", 100, "max.poll.records", 1000);
         var seen = new HashSet<String>();
@@ -117,7 +123,8 @@ public class Pipeline {
         for (int i = 0; i < records; i++) check(seen.contains("<" + i + ">"), i);
         tell("all seen");
         Answers.admin = admin();
-        // Nothing is left open: what a process left behind is aborted when the next one comes, or in time.
+        // No transaction may stay open: a killed worker's is aborted by its successor or by the
+        // timeout.
         for (int i = 0; i < 1_200 && !ends(IsolationLevel.READ_COMMITTED).equals(ends(IsolationLevel.READ_UNCOMMITTED)); i++)
             Thread.sleep(50);
         check(ends(IsolationLevel.READ_COMMITTED).equals(ends(IsolationLevel.READ_UNCOMMITTED)), "something is left open");

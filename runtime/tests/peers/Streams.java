@@ -10,22 +10,24 @@ import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.kstream.*;
 
 /**
- * Counts words with Kafka Streams, exactly once, through a repartition topic, a store and its changelog: BOOTSTRAP PREFIX run FOLDER | watch
+ * Counts words exactly once with Kafka Streams, using a repartition topic, a store and its
+ * changelog. Usage: BOOTSTRAP PREFIX run FOLDER | watch
  */
 public class Streams {
     static final int ROUNDS = 2, WORDS = 10, TIMES = 500;
 
     static KafkaStreams application(String folder) {
         var builder = new StreamsBuilder();
-        // The key changes, so that the words go through a topic of the application's own.
+        // Changing the key sends the words through a repartition topic.
         var words = builder.<String, String>stream(Answers.name("lines")).groupBy((key, word) -> word);
         words.count(Materialized.as("counts")).toStream().mapValues(String::valueOf).to(Answers.name("counts"));
-        // Windows have a changelog that is both compacted and deleted from.
+        // A windowed store has a changelog with cleanup.policy=compact,delete.
         words.windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofHours(1))).count(Materialized.as("hours"));
         var settings = Answers.settings("application.id", Answers.name("words"), "processing.guarantee", "exactly_once_v2",
             "default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class,
             "state.dir", folder, "statestore.cache.max.bytes", 0, "num.stream.threads", 2, "auto.offset.reset", "earliest",
-            // One that was killed is followed at once: by a member of the same name, and before long without its open transaction.
+            // After a kill, the successor takes over at once as the same static member, and the
+            // open transaction soon times out.
             "main.consumer.group.instance.id", "one", "producer.transaction.timeout.ms", 3_000);
         return new KafkaStreams(builder.build(), settings);
     }
@@ -46,12 +48,15 @@ public class Streams {
         Pipeline.say("running");
         String how = Pipeline.input.readLine();
         Pipeline.check(application.close(Duration.ofSeconds(60)), "it closes");
-        // The next one has to restore the state from the changelog.
+        // The next instance must restore its state from the changelog.
         if ("and clean up".equals(how)) application.cleanUp();
         Pipeline.say("closed");
     }
 
-    /** Makes the topics; then writes the words of each round once it is told to, and sees that each gives one count. */
+    /**
+     * Creates the topics. Then writes each round of words on request, and checks that each word
+     * yields one count.
+     */
     static void watch() throws Exception {
         Answers.admin.createTopics(List.of(new NewTopic(Answers.name("lines"), 2, (short) 1), new NewTopic(Answers.name("counts"), 2, (short) 1))).all().get();
         var settings = Answers.settings("isolation.level", "read_committed", "auto.offset.reset", "earliest", "group.id", Answers.name("watch"));
@@ -68,7 +73,8 @@ public class Streams {
                     for (var record : consumer.poll(Duration.ofMillis(200))) {
                         if (!some) Pipeline.say("some of round " + round);
                         some = true;
-                        // Each word is one more than before: nothing is left out, and nothing is there twice.
+                        // Each count must be one higher than the last, which rules out gaps and
+                        // duplicates.
                         int count = seen.merge(record.key(), 1, Integer::sum);
                         Pipeline.check(record.value().equals("" + count), record);
                         all++;

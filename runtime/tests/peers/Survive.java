@@ -5,8 +5,8 @@ import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.common.*;
 
 /**
- * Groups of both protocols and a transaction go on while each broker in turn is stopped, and so each coordinator; speaks to the
- * test by lines.
+ * Keeps groups of both protocols and a transaction running while each broker, and so each
+ * coordinator, is stopped in turn. Exchanges lines with the test on stdin and stdout.
  */
 @SuppressWarnings("removal")
 public class Survive {
@@ -49,7 +49,10 @@ public class Survive {
             .allMatch(partition -> partition.isr().size() == partition.replicas().size());
     }
 
-    /** What administrators see of the transaction, at its coordinator and at the leader of its partition. */
+    /**
+     * Checks the transaction through the admin APIs, at its coordinator and at the partition
+     * leader.
+     */
     static boolean seen(TransactionState state, int partitions) throws Exception {
         String id = Answers.name("survivor");
         var described = Answers.admin.describeTransactions(List.of(id)).description(id).get();
@@ -79,7 +82,7 @@ public class Survive {
             writer.send("record " + broker);
             writer.producer.sendOffsetsToTransaction(Groups.at("written", 0, broker, ""), new ConsumerGroupMetadata(Answers.name("alone")));
             Pipeline.tell("broker stop " + broker);
-            // The old one holds on to leaders that it knew.
+            // The old client has cached stale leaders.
             Answers.admin.close();
             Answers.admin = Pipeline.admin();
             for (var group : groups.entrySet())

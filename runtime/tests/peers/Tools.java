@@ -5,11 +5,13 @@ import java.util.*;
 import java.util.stream.Collectors;
 import org.apache.kafka.common.utils.Exit;
 
-/** Runs Kafka's own command line tools, one after the other, and prints how they end and what they say. */
+/** Runs Kafka's command-line tools one at a time, and prints their exit codes and output. */
 public class Tools {
     static final PrintStream out = System.out;
 
-    /** What ends a tool. Some catch it and try to end once more: the first time counts. */
+    /**
+     * Thrown when a tool exits. Some tools catch it and exit again, so only the first exit counts.
+     */
     static class Ended extends Error {
         Ended() { super("", null, false, false); }
     }
@@ -27,7 +29,10 @@ public class Tools {
         out.println(what + ": " + said(tool, args));
     }
 
-    /** What a tool says once this is part of it: brokers hear of a change a little later. */
+    /**
+     * Reruns a tool until its output contains `part`, because changes take a moment to reach the
+     * brokers.
+     */
     static String once(String part, Main tool, String... args) throws Exception {
         String said = said(tool, args);
         for (int i = 0; i < 20 && !said.contains(part); i++) {
@@ -41,13 +46,19 @@ public class Tools {
         out.println(what + ": " + once(part, tool, args));
     }
 
-    /** Of a tool that prints what no two clusters share: how it ends, and whether this is there. */
+    /**
+     * For output that differs between clusters: prints the exit code and whether the output
+     * contains `part`.
+     */
     static void holds(String what, String part, Main tool, String... args) throws Exception {
         String said = once(part, tool, args);
         out.println(what + ": " + said.split(" ")[0] + (said.contains(part) ? " with " : " without ") + part);
     }
 
-    /** How it ends, and its lines in one, sorted: the order of some is that of a hash map. */
+    /**
+     * Returns the exit code and the output on one line. The lines are sorted, because some tools
+     * print in hash order.
+     */
     static String said(Main tool, String... args) {
         var said = new ByteArrayOutputStream();
         var stream = new PrintStream(said, true);
@@ -57,7 +68,7 @@ public class Tools {
         try {
             tool.main(Arrays.stream(args).map(arg -> arg.replace("@", Answers.prefix)).toArray(String[]::new));
         } catch (Ended ended) {
-            // It said how.
+            // The exit code has already been recorded.
         } catch (Throwable error) {
             stream.println("thrown " + error);
         }
@@ -68,7 +79,7 @@ public class Tools {
         return ((status == null ? 0 : status) + " " + text).strip();
     }
 
-    /** A line without what differs between two clusters, and without the words of an exception. */
+    /** Removes cluster-specific values and exception messages from a line. */
     static String same(String line) {
         return line.replace(Answers.prefix, "").replace(Answers.servers, "HERE").replaceAll("TopicId: \\S+", "TopicId: ID")
             .replaceAll("\\b1\\d{12}\\b", "TIME").replaceAll("(Exception): .*", "$1")

@@ -6,7 +6,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.*;
 import org.apache.kafka.common.serialization.*;
 
-/** Transactions: what they show and hide, who is fenced, offsets within them, and what administrators see of them. */
+/** Tests transactions: isolation, fencing, offset commits, and the admin APIs for them. */
 @SuppressWarnings("removal")
 class Transactions {
     static class Writer implements AutoCloseable {
@@ -59,7 +59,10 @@ class Transactions {
         return Answers.admin.listOffsets(asked, new ListOffsetsOptions(isolation)).partitionResult(place(topic, 0)).get().offset();
     }
 
-    /** Offsets and values of partition 0 from an offset on, up to where a reader of that kind gets. */
+    /**
+     * Reads the offsets and values of partition 0, from an offset to the end for this isolation
+     * level.
+     */
     static List<String> read(String topic, long from, IsolationLevel isolation, Object... settings) throws Exception {
         var all = Answers.settings(settings);
         all.put("fetch.max.wait.ms", 50);
@@ -75,7 +78,7 @@ class Transactions {
         return got;
     }
 
-    /** A commit is answered before its markers are there. */
+    /** Waits for the markers, which are written after the commit response. */
     static void settle(String topic) throws Exception {
         for (int i = 0; i < 600 && end(topic, IsolationLevel.READ_COMMITTED) < end(topic, IsolationLevel.READ_UNCOMMITTED); i++)
             Thread.sleep(50);
@@ -115,7 +118,7 @@ class Transactions {
         }
     }
 
-    /** The first open transaction holds back what others have committed behind it. */
+    /** The earliest open transaction blocks records that other producers committed after it. */
     static void held() throws Exception {
         Groups.create("held", 1);
         try (Writer first = new Writer("held", "first").init(); Writer second = new Writer("held", "second").init()) {
@@ -167,7 +170,10 @@ class Transactions {
         }
     }
 
-    /** Stable ones are left out while they may change. */
+    /**
+     * Fetches committed offsets. With `stable`, offsets that a transaction may still change are
+     * omitted.
+     */
     static List<String> committed(String group, boolean stable) throws Exception {
         var options = new ListConsumerGroupOffsetsOptions().requireStable(stable);
         var all = Answers.admin.listConsumerGroupOffsets(Answers.name(group), options).partitionsToOffsetAndMetadata().get();
@@ -256,7 +262,7 @@ class Transactions {
             Groups.until(() -> state("watched").equals("CompleteAbort"));
             Answers.say("describe an aborted one", state("watched"));
             Answers.say("producers after an abort", producers("watched"));
-            // An administrator ends it in the partition, without its coordinator.
+            // An admin client aborts the transaction in the partition, bypassing the coordinator.
             other.producer.beginTransaction();
             other.send("c");
             var hanging = Answers.admin.describeProducers(List.of(place("watched", 0))).partitionResult(place("watched", 0)).get().activeProducers().stream()

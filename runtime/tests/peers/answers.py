@@ -1,6 +1,7 @@
-"""Asks a cluster what applications ask, with confluent-kafka, and prints the answers: error codes, offsets, values.
+"""Makes typical application calls with confluent-kafka, and prints the results: error codes,
+offsets and values.
 
-usage: answers.py BOOTSTRAP PREFIX (of all topics that it makes)
+usage: answers.py BOOTSTRAP PREFIX (of all topics that it creates)
 """
 import time
 
@@ -22,7 +23,7 @@ def create(what, topic, partitions=1, replicas=1, configs=None, assignment=None,
 
 
 def topics():
-    # Some of its records will be years old.
+    # Disable retention, because some records have timestamps that are years old.
     create("create", name("a"), 2, configs={"retention.ms": "-1"})
     create("create again", name("a"))
     create("create without partitions", name("b"), 0)
@@ -128,7 +129,7 @@ def produce():
     for acks in ["0", "1", "all"]:
         answers = send(name("a"), [b"x"] * 3, acks=acks)
         if acks == "0":
-            # Without acknowledgement nobody knows an offset, nor when the records are there.
+            # With acks=0, there is no offset and no signal that the records have been written.
             settled(lambda: end(name("a")) == 3)
             answers = [error for error, _ in answers]
         say(f"produce with acks={acks}", answers)

@@ -1,4 +1,4 @@
-"""What the scripts share: the cluster, the names of what they make in it, and their answers."""
+"""Shared helpers: the cluster address, resource names, and result output."""
 import logging
 import sys
 import threading
@@ -11,7 +11,7 @@ SERVERS, PREFIX = sys.argv[1], sys.argv[2]
 admin = AdminClient({"bootstrap.servers": SERVERS})
 answers = threading.local()
 
-# Errors are answers here: the client need not print them.
+# Errors are expected results here, so the client should not log them.
 SILENT = logging.getLogger("silent")
 SILENT.propagate = False
 SILENT.addHandler(logging.NullHandler())
@@ -26,7 +26,7 @@ def say(what, answer):
 
 
 def together(*steps):
-    """Runs all at once; their answers come in the order of the steps."""
+    """Runs the steps concurrently, and prints their results in step order."""
     lines = [[] for _ in steps]
     failures = []
 
@@ -48,7 +48,7 @@ def together(*steps):
 
 
 def code(call):
-    """0, or the number of the error of a call or of a future."""
+    """Returns 0, or the error code of a call or a future."""
     try:
         call() if callable(call) else call.result()
         return 0
@@ -57,7 +57,9 @@ def code(call):
 
 
 def settled(true):
-    """Answers come from brokers that hear of changes a little later. Gives what is true, or what is not after a minute."""
+    """Polls until the result is truthy, because changes take a moment to reach the brokers. Gives
+    up after a minute.
+    """
     deadline = time.time() + 60
     while not (answer := true()) and time.time() < deadline:
         time.sleep(0.05)

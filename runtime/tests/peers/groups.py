@@ -1,4 +1,6 @@
-"""Groups of both protocols: assignors, rebalances, static members, commits, and what administrators see of them."""
+"""Tests groups of both protocols: assignors, rebalances, static members, commits, and the admin
+APIs for them.
+"""
 import threading
 import time
 
@@ -9,7 +11,9 @@ from confluent_kafka.admin import NewTopic
 
 
 class Member:
-    """Polls all the time, on a thread of its own, and does between polls what it is asked for: the client takes one call at a time."""
+    """Polls continuously on its own thread. Other calls run between polls, because the client
+    allows one call at a time.
+    """
 
     def __init__(self, topic, **settings):
         settings = {key.replace("_", "."): value for key, value in settings.items()}
@@ -26,9 +30,9 @@ class Member:
         while not self.ends:
             message = self.consumer.poll(0.05)
             error = message.error() if message is not None else None
-            # A topic may be unknown just after it was made.
+            # A topic may be unknown just after it was created.
             if error is not None and error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
-                # What is fatal keeps its number to itself.
+                # A fatal error hides the original code, so use its message.
                 self.failure = error.str().split(": ")[1:3] if error.code() == KafkaError._FATAL else error.code()
             while self.tasks:
                 self.tasks.pop()()
@@ -72,7 +76,7 @@ def share(how, exact, **settings):
     topic = "shared-by-" + how.replace(" ", "-")
     create(topic, 4)
     settings["group_id"] = name(topic)
-    # The names decide who comes first in a list of members.
+    # The client IDs determine the order of the members.
     a = Member(topic, client_id="a", **settings)
     settled(lambda: len(a.holds()) == 4)
     say(f"{how}, alone", a.holds())
@@ -109,7 +113,7 @@ def static(how, **settings):
     first.close()
     again = Member(topic, group_instance_id="one", **settings)
     settled(lambda: len(again.holds()) == 2)
-    # Several heartbeats, which would tell of a rebalance.
+    # Wait for several heartbeats, which would reveal a rebalance.
     time.sleep(2)
     say(f"{how} static member back", again.holds() == held)
     say(f"{how} rebalances seen by the other", other.rebalances - before)

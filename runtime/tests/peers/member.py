@@ -1,4 +1,4 @@
-"""A member of a group: reads nothing, and holds what it is given until it hears `end`."""
+"""A group member that keeps its assignment, without consuming, until it reads `end` on stdin."""
 import sys
 
 from common import SERVERS, SILENT, name

@@ -1,4 +1,4 @@
-"""Consumes, transforms and produces in transactions, and counts what came of it.
+"""Consumes, transforms and produces in transactions, and verifies the output.
 
 usage: pipeline.py BOOTSTRAP PREFIX fill RECORDS PER_SECOND | copy BATCH WORKER | watch RECORDS
 """
@@ -26,7 +26,7 @@ def tell(text):
 
 
 def fill(records, per_second):
-    """Writes so many records: as fast as it can, if none are to come in a second."""
+    """Writes the input records. A rate of 0 means full speed."""
     for topic in ["in", "out"]:
         create(topic, PARTITIONS, replicas=3)
     say("created")
@@ -42,18 +42,22 @@ def fill(records, per_second):
 
 
 def rewind(consumer):
-    """What an aborted transaction took is taken again."""
+    """Seeks back to the committed offsets, so that the input of an aborted transaction is consumed
+    again.
+    """
     for place in consumer.committed(consumer.assignment(), timeout=60):
         consumer.seek(TopicPartition(place.topic, place.partition, max(place.offset, 0)))
 
 
 def end_if_stuck(moved):
-    """A process that stands still ends as in a crash, even when the client cannot be told to end.
+    """Exits abruptly if the process stalls, even if the client is blocked.
 
-    librdkafka since 2.10 ends the thread of a broker that Metadata does not name any more, but keeps it as a group's coordinator
-    (confluentinc/librdkafka#5511): send_offsets_to_transaction then waits, far beyond its timeout, until some other broker comes or
-    goes. With 2.16, two workers and brokers down for six to eight seconds it stood still four times in 28 stops on seedlog, for 10 to
-    28 s, and twice in 3 stops on Apache Kafka 4.3, for more than 40 s: Kafka's Metadata leaves out a broker that is down as well.
+    Since 2.10, librdkafka stops the thread of a broker that is missing from Metadata, but keeps
+    it as a group's coordinator (confluentinc/librdkafka#5511). send_offsets_to_transaction then
+    blocks far beyond its timeout, until another broker joins or leaves. With 2.16, two workers
+    and outages of six to eight seconds, it stalled in 4 of 28 stops on seedlog, for 10 to 28 s.
+    It stalled in 2 of 3 stops on Apache Kafka 4.3, for more than 40 s, because Kafka's Metadata
+    also omits a broker that is down.
     """
     while time.time() - moved[0] < 8:
         time.sleep(0.2)
@@ -61,7 +65,9 @@ def end_if_stuck(moved):
 
 
 def copy(batch, worker):
-    """Ends with an error when its transactions cannot go on, or when nothing moves; the test starts it again."""
+    """Exits with an error if a transaction fails fatally or the process stalls. The test then
+    restarts it.
+    """
     moved = [time.time()]
     threading.Thread(target=end_if_stuck, args=(moved,), daemon=True).start()
     consumer = Consumer({**COMMON, "group.id": name("pipeline"), "group.instance.id": worker, "auto.offset.reset": "earliest",
@@ -73,7 +79,7 @@ def copy(batch, worker):
     while True:
         messages = consumer.consume(batch, 0.2)
         for message in messages:
-            # What ends a consumer ends the process.
+            # A fatal consumer error ends the process.
             if message.error():
                 os._exit(1)
         if not messages:
@@ -93,7 +99,7 @@ def copy(batch, worker):
 
 
 def watch(records):
-    """Tells how many outputs are there, and at the end whether each is there once."""
+    """Reports progress, and finally checks that each output appears exactly once."""
     consumer = Consumer({**COMMON, "group.id": "none", "isolation.level": "read_committed", "fetch.wait.max.ms": 100,
                          "enable.partition.eof": True}, logger=SILENT)
     consumer.assign([TopicPartition(name("out"), partition, 0) for partition in range(PARTITIONS)])
@@ -112,7 +118,8 @@ def watch(records):
             tell(f"seen {len(seen)}")
     assert seen == {f"<{i}>".encode() for i in range(records)}, len(seen)
     tell("all seen")
-    # Nothing is left open: what a process left behind is aborted when the next one comes, or in time.
+    # No transaction may stay open: a killed worker's is aborted by its successor or by the
+    # timeout.
     ends = [lambda isolation=isolation: [end("out", isolation, partition) for partition in range(PARTITIONS)]
             for isolation in [IsolationLevel.READ_COMMITTED, IsolationLevel.READ_UNCOMMITTED]]
     assert settled(lambda: ends[0]() == ends[1]()), [read() for read in ends]

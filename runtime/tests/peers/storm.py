@@ -1,9 +1,10 @@
-"""Writes in three ways while brokers are killed, and then reads all of it back.
+"""Writes in three ways while brokers are killed, and then reads everything back.
 
 usage: storm.py BOOTSTRAP PREFIX
 
-Input: `killed` after each broker that was killed, and `over` at the end.
-Output: `writing`; at the end `twice in PARTITION: OFFSET,OFFSET ..` for each log of an idempotent producer, and a summary.
+Input: `killed` after each broker kill, and `over` at the end.
+Output: `writing`; at the end, `twice in PARTITION: OFFSET,OFFSET ..` for each log of an
+idempotent producer, and a summary.
 """
 import statistics
 import sys
@@ -27,7 +28,9 @@ over = threading.Event()
 
 
 class Records(threading.Thread):
-    """Single records. What was acknowledged is there; with an idempotent producer in order, and once unless the client is to blame."""
+    """Writes single records. Acknowledged ones must be present. With idempotence they must be in
+    order, and unique unless the client resent them.
+    """
 
     def __init__(self, topic, idempotent):
         super().__init__()
@@ -50,7 +53,9 @@ class Records(threading.Thread):
         assert producer.flush(180) == 0
 
     def pauses(self, killed):
-        """How long after that moment each partition has acknowledged a record that was sent later."""
+        """Returns how long after that moment each partition first acknowledged a record that was
+        sent later.
+        """
         answers = {}
         for partition, sent, answered in self.acknowledged.values():
             if sent >= killed:
@@ -68,7 +73,9 @@ class Records(threading.Thread):
         return len(self.acknowledged)
 
     def twice(self, partition, values):
-        """Where the copies are of what is there more than once. The first ones are in order whoever is to blame."""
+        """Returns the offsets of duplicated records. The first copies must be in order, whatever
+        caused the duplicates.
+        """
         copies = {}
         for offset, value in values.items():
             copies.setdefault(int(value), []).append(offset)
@@ -78,7 +85,9 @@ class Records(threading.Thread):
 
 
 class Transactions(threading.Thread):
-    """Whole transactions: what was committed is there once, what was aborted is not, and none is torn."""
+    """Writes transactions. Committed ones must be present exactly once, aborted ones absent, and
+    none partial.
+    """
 
     def __init__(self, topic):
         super().__init__()
@@ -128,9 +137,9 @@ class Transactions(threading.Thread):
 
 
 def is_whole(topic):
-    """Whether no transaction is open, as far as brokers can say that now."""
+    """Returns whether the brokers currently report no open transaction."""
     def ends(isolation):
-        # A client that has seen the storm would go on with the leaders that it knows.
+        # Use a new client, because one that saw the kills would keep using stale leaders.
         consumer = Consumer({**READING, "isolation.level": isolation}, logger=SILENT)
         places = [TopicPartition(name(topic), partition) for partition in range(PARTITIONS)]
         try:
@@ -145,7 +154,7 @@ def is_whole(topic):
 
 
 def finish(end_transaction):
-    """Goes on with what has taken too long: asked again, the client says what became of it."""
+    """Retries a call that timed out. The retry returns the outcome of the original call."""
     while True:
         try:
             return end_transaction(30)
@@ -155,7 +164,9 @@ def finish(end_transaction):
 
 
 def read(topic):
-    """The committed values of each partition by their offsets: a reader may get some again when leaders change."""
+    """Returns the committed values of each partition by offset, because a consumer may reread some
+    after a leader change.
+    """
     consumer = Consumer(READING, logger=SILENT)
     values, ended = [{} for _ in range(PARTITIONS)], set()
     consumer.assign([TopicPartition(name(topic), partition, 0) for partition in range(PARTITIONS)])

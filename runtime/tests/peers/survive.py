@@ -1,5 +1,5 @@
-"""Groups of both protocols and a transaction go on while each broker in turn is stopped, and so each coordinator; speaks to the
-test by lines.
+"""Keeps groups of both protocols and a transaction running while each broker, and so each
+coordinator, is stopped in turn. Exchanges lines with the test on stdin and stdout.
 
 usage: survive.py BOOTSTRAP PREFIX
 """
@@ -26,7 +26,9 @@ def join(topic, **settings):
 
 
 def commit(topic, pair, offset):
-    """Each member commits what it holds; what a client gives up on it may try again, but it must not be refused."""
+    """Each member commits offsets for its partitions. A commit may time out and be retried, but
+    must not be rejected.
+    """
     for member in pair:
         for partition in member.holds():
             answers = []
@@ -34,7 +36,8 @@ def commit(topic, pair, offset):
 
 
 def committed(group):
-    # A new client each time: librdkafka holds on to a coordinator that is down for as long as its request may take.
+    # Use a new client each time: librdkafka keeps using a coordinator that is down until its
+    # request times out.
     return [(partition, offset) for partition, offset, _ in offsets(name(group), AdminClient({"bootstrap.servers": SERVERS}, logger=SILENT))]
 
 

@@ -1,4 +1,4 @@
-"""Transactions: what they show and hide, who is fenced, and offsets within them."""
+"""Tests transactions: isolation, fencing and offset commits."""
 import time
 
 from common import SERVERS, SILENT, admin, name, say, settled, together
@@ -35,7 +35,7 @@ class Writer:
 
 
 def outcome(call):
-    """0, or the error's number and what it means to a transaction."""
+    """Returns 0, or the error code and its effect on the transaction."""
     try:
         call()
         return 0
@@ -51,7 +51,9 @@ def end(topic, isolation, partition=0):
 
 
 def read(topic, start, isolation):
-    """Offsets and values of partition 0 from an offset on, up to where a reader of that kind gets."""
+    """Reads the offsets and values of partition 0, from an offset to the end for this isolation
+    level.
+    """
     committed = isolation == IsolationLevel.READ_COMMITTED
     consumer = Consumer({"bootstrap.servers": SERVERS, "group.id": "none", "enable.auto.commit": False, "enable.partition.eof": True,
                          "fetch.wait.max.ms": 100, "isolation.level": "read_committed" if committed else "read_uncommitted"})
@@ -76,7 +78,7 @@ def both(what, topic):
 
 
 def settle(topic):
-    """A commit is answered before its markers are there."""
+    """Waits for the markers, which are written after the commit response."""
     settled(lambda: end(topic, IsolationLevel.READ_COMMITTED) == end(topic, IsolationLevel.READ_UNCOMMITTED))
 
 
@@ -105,7 +107,7 @@ def visible():
 
 
 def held():
-    """The first open transaction holds back what others have committed behind it."""
+    """The earliest open transaction blocks records that other producers committed after it."""
     create("held", 1)
     first, second = Writer("held", "first").init(), Writer("held", "second").init()
     first.producer.begin_transaction()
@@ -168,7 +170,7 @@ def offsets():
     say("offsets after a commit", member.committed("offsets", 0))
     say("offsets aborted", send(9, False, present))
     say("offsets after an abort", member.committed("offsets", 0))
-    # Another member makes a new generation of the group.
+    # A new member starts a new generation of the group.
     other = Member("offsets", group_id=group)
     settled(lambda: member.rebalances + other.rebalances >= 3 and len(member.holds() + other.holds()) == 1)
     say("offsets of an old generation", send(11, True, present))

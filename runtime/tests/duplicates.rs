@@ -1,4 +1,4 @@
-//! Whose fault it is that a log has a record twice, by the headers of its batches.
+//! Uses batch headers to decide whether the client or a broker caused a duplicate record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,7 +9,7 @@ use seedlog::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use seedlog::record::{BatchHeader, Builder, batches, verify};
 use seedlog::time::Timestamp;
 
-/// The batches in a partition's directory, in the order of the log.
+/// Returns the batch headers in a partition directory, in log order.
 pub fn headers(partition: &Path) -> Vec<BatchHeader> {
     let entries = fs::read_dir(partition).expect("a replica").flatten().map(|entry| entry.path());
     let is_segment = |path: &PathBuf| path.extension().is_some_and(|ending| ending == "log");
@@ -17,18 +17,18 @@ pub fn headers(partition: &Path) -> Vec<BatchHeader> {
     segments.sort();
     let mut headers = Vec::new();
     for segment in segments {
-        let bytes = Bytes::from(fs::read(segment).expect("it can be read"));
+        let bytes = Bytes::from(fs::read(segment).expect("the read should succeed"));
         for batch in batches(&bytes) {
             let (_, batch) = batch.expect("a batch");
-            headers.push(verify(&batch).expect("a whole one"));
+            headers.push(verify(&batch).expect("the batch should be valid"));
         }
     }
     headers
 }
 
-/// A batch that a broker should have refused, after the one before it of the same producer:
-/// sequences go on without a gap, and begin with 0 in each later epoch (KIP-98).
-fn wrongly_taken(log: &[BatchHeader]) -> Option<Vec<BatchHeader>> {
+/// Finds a batch that a broker should have rejected, and returns it with its producer's previous
+/// batch. Sequence numbers must be consecutive, and start at 0 in each new epoch (KIP-98).
+fn wrongly_accepted(log: &[BatchHeader]) -> Option<Vec<BatchHeader>> {
     let mut last = BTreeMap::new();
     log.iter().filter(|batch| batch.has_producer()).find_map(|batch| {
         let before: &BatchHeader = last.insert(batch.producer_id, batch)?;
@@ -41,27 +41,27 @@ fn wrongly_taken(log: &[BatchHeader]) -> Option<Vec<BatchHeader>> {
     })
 }
 
-/// Judges a log in which some records are twice, each given by the offsets of its copies. Gives the
-/// batches that hold them if the client has sent them again as new ones.
+/// Checks the duplicates in a log, each given as the offsets of its copies. If the client resent
+/// them as new records, returns the batches that contain them.
 ///
-/// When a broker has refused a batch as out of sequence, librdkafka asks for a new producer epoch
-/// and sends again under it what no broker has acknowledged, in every partition
-/// (confluentinc/librdkafka#4953). What a killed leader had written by then is there twice. To
-/// brokers these are new records, so that is allowed, and nothing else is.
+/// When a broker rejects a batch as out of sequence, librdkafka bumps the producer epoch and
+/// resends all unacknowledged records in every partition (confluentinc/librdkafka#4953). Records
+/// that a killed leader had already written are then duplicated. Brokers see them as new records,
+/// so these duplicates are allowed, and no others are.
 ///
 /// # Errors
-/// The batches that show a broker's fault.
+/// Returns the batches that show a broker bug.
 pub fn sent_again(
     log: &[BatchHeader],
-    twice: &[Vec<Offset>],
+    duplicates: &[Vec<Offset>],
 ) -> Result<Vec<Vec<BatchHeader>>, Vec<BatchHeader>> {
-    if let Some(batches) = wrongly_taken(log) {
+    if let Some(batches) = wrongly_accepted(log) {
         return Err(batches);
     }
     let holder = |copy: &Offset| log[log.partition_point(|batch| batch.last_offset() < *copy)];
     let mut found: Vec<Vec<BatchHeader>> =
-        twice.iter().map(|copies| copies.iter().map(holder).collect()).collect();
-    // Neighbours have been sent together, mostly.
+        duplicates.iter().map(|copies| copies.iter().map(holder).collect()).collect();
+    // Adjacent records are usually in the same batches.
     found.dedup();
     let are_new = |copies: &Vec<BatchHeader>| {
         let mut epochs = BTreeSet::new();
@@ -73,7 +73,7 @@ pub fn sent_again(
     }
 }
 
-/// A log of batches with two records each, by their producer's id, epoch and base sequence.
+/// Builds a log of two-record batches from producer IDs, epochs and base sequences.
 fn log(batches: &[(i64, i16, i32)]) -> Vec<BatchHeader> {
     let header = |(base, (id, epoch, sequence)): (i64, &(i64, i16, i32))| {
         let mut batch = Builder::new()
@@ -90,16 +90,16 @@ fn log(batches: &[(i64, i16, i32)]) -> Vec<BatchHeader> {
 fn a_client_may_send_again_under_a_new_epoch_or_id() {
     for again in [(7, 1, 0), (8, 0, 0)] {
         let log = log(&[(7, 0, 0), (7, 0, 2), again]);
-        let twice = [vec![Offset(2), Offset(4)], vec![Offset(3), Offset(5)]];
-        assert_eq!(sent_again(&log, &twice), Ok(vec![vec![log[1], log[2]]]));
+        let duplicates = [vec![Offset(2), Offset(4)], vec![Offset(3), Offset(5)]];
+        assert_eq!(sent_again(&log, &duplicates), Ok(vec![vec![log[1], log[2]]]));
     }
 }
 
 #[test]
-fn a_broker_may_not_take_one_epochs_record_twice_or_what_is_out_of_sequence() {
+fn a_broker_must_reject_duplicates_and_sequence_gaps() {
     for again in [(7, 1, 2), (7, 1, 0), (7, 1, 4), (7, 1, 5), (7, 0, 0), (7, 2, 2)] {
         let log = log(&[(7, 1, 0), (7, 1, 2), again]);
-        let twice = [vec![Offset(2), Offset(4)]];
-        assert_eq!(sent_again(&log, &twice), Err(log[1..].to_vec()), "{again:?}");
+        let duplicates = [vec![Offset(2), Offset(4)]];
+        assert_eq!(sent_again(&log, &duplicates), Err(log[1..].to_vec()), "{again:?}");
     }
 }

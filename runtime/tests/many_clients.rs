@@ -1,4 +1,4 @@
-//! Many clients at a time, those that do not read what they have asked for, and limits for both.
+//! Many concurrent clients, clients that do not read their responses, and the limits on both.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -7,29 +7,29 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::hostile::{dial, frame};
-use crate::support::{Talker, cluster_of, run};
+use crate::support::{TestProcess, cluster_of, run};
 
 const IDLE: usize = 1_000;
 const BUSY: usize = 200;
-const ASKED: usize = 20;
+const REQUESTS_PER_CLIENT: usize = 20;
 
-/// Whether a request for the topics is answered.
+/// Returns whether a Metadata request gets a response.
 fn is_served(stream: &mut TcpStream) -> bool {
     let mut length = [0; 4];
-    let asked = stream.write_all(&frame(3, 1, &[0xff; 4]));
-    if asked.and_then(|()| stream.read_exact(&mut length)).is_err() {
+    let sent = stream.write_all(&frame(3, 1, &[0xff; 4]));
+    if sent.and_then(|()| stream.read_exact(&mut length)).is_err() {
         return false;
     }
-    let mut answer = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
-    stream.read_exact(&mut answer).is_ok() && answer[..4] == [0, 0, 0, 7]
+    let mut response = vec![0; usize::try_from(i32::from_be_bytes(length)).expect("a length")];
+    stream.read_exact(&mut response).is_ok() && response[..4] == [0, 0, 0, 7]
 }
 
-fn alone(settings: &[&str]) -> (Talker, String) {
+fn alone(settings: &[&str]) -> (TestProcess, String) {
     cluster_of(1, &[], settings, Stdio::null())
 }
 
 #[test]
-fn a_thousand_idle_clients_leave_two_hundred_busy_ones_their_answers() {
+fn idle_clients_do_not_starve_busy_ones() {
     let (_cluster, bootstrap) = alone(&[]);
     let mut idle: Vec<TcpStream> = (0..IDLE).map(|_| dial(&bootstrap)).collect();
     let started = Instant::now();
@@ -37,30 +37,30 @@ fn a_thousand_idle_clients_leave_two_hundred_busy_ones_their_answers() {
         for _ in 0..BUSY {
             scope.spawn(|| {
                 let mut stream = dial(&bootstrap);
-                assert!((0..ASKED).all(|_| is_served(&mut stream)));
+                assert!((0..REQUESTS_PER_CLIENT).all(|_| is_served(&mut stream)));
             });
         }
     });
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
-    assert!(idle.iter_mut().step_by(100).all(is_served), "and are served when they ask");
+    assert!(idle.iter_mut().step_by(100).all(is_served), "an idle client was not served");
 }
 
 #[test]
-fn an_address_has_no_more_connections_than_it_may() {
+fn connections_per_address_are_limited() {
     let (_cluster, bootstrap) = alone(&["max.connections.per.ip=3"]);
     let mut first: Vec<TcpStream> = (0..3).map(|_| dial(&bootstrap)).collect();
     assert!(first.iter_mut().all(is_served));
     assert!(!is_served(&mut dial(&bootstrap)));
     first.pop();
-    let patience = Instant::now() + Duration::from_secs(10);
+    let deadline = Instant::now() + Duration::from_secs(10);
     while !is_served(&mut dial(&bootstrap)) {
-        assert!(Instant::now() < patience, "its place is free again");
+        assert!(Instant::now() < deadline, "the slot was not released");
     }
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn who_does_not_read_costs_one_answer_and_nobody_else_anything() {
+fn a_client_that_does_not_read_holds_only_one_response() {
     let (cluster, bootstrap) = alone(&[]);
     let seedlog = env!("CARGO_BIN_EXE_seedlog");
     let at = ["--bootstrap", &bootstrap, "--topic", "large"];
@@ -68,21 +68,24 @@ fn who_does_not_read_costs_one_answer_and_nobody_else_anything() {
     run(seedlog, &[&["produce"][..], &at].concat(), &lines);
     let memory = || {
         let status = format!("/proc/{}/status", cluster.process.id());
-        let status = std::fs::read_to_string(status).expect("a process has a status");
-        let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its size");
+        let status = std::fs::read_to_string(status).expect("/proc should have the status");
+        let size = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmRSS:"))
+            .expect("the status should have a size");
         size.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") >> 10
     };
     let before = memory();
-    // Fetch 4: all of the topic's partition 0, which is 18 MB, and that 64 times.
+    // Send 64 Fetch version 4 requests, each for all 18 MB of partition 0.
     let most = (50_i32 << 20).to_be_bytes();
     let mut body = vec![0xff, 0xff, 0xff, 0xff, 0, 0, 1, 0, 0, 0, 0, 1];
     body.extend(most);
     body.extend(b"\0\0\0\0\x01\0\x05large\0\0\0\x01\0\0\0\0\0\0\0\0\0\0\0\0");
     body.extend(most);
-    let mut deaf = dial(&bootstrap);
-    deaf.write_all(&frame(1, 4, &body).repeat(64)).expect("it reads");
+    let mut stalled = dial(&bootstrap);
+    stalled.write_all(&frame(1, 4, &body).repeat(64)).expect("I/O should succeed");
     let mut length = [0; 4];
-    deaf.read_exact(&mut length).expect("it answers");
+    stalled.read_exact(&mut length).expect("a response should arrive");
     assert!(i32::from_be_bytes(length) > 17 << 20, "{length:?}");
     for _ in 0..20 {
         assert!(is_served(&mut dial(&bootstrap)));
