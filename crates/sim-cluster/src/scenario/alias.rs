@@ -88,7 +88,7 @@ mod tests {
     /// Former key, current key, and two different values. The first is not the default.
     const KEYS: [(&str, &str, &str, &str); 8] = [
         ("conduct", "conformance", "true", "false"),
-        ("atlas.brokers", "fault_budget.brokers", "2", "3"),
+        ("atlas.brokers", "fault_budget.brokers", "0", "1"),
         ("workload.whims", "workload.rare_calls", "\"1/8\"", "\"1/2\""),
         ("phases.calm", "phases.stabilization", "\"3s\"", "\"5s\""),
         ("claims.doubled", "claims.duplicated", "0", "1"),

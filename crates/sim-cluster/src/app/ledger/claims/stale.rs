@@ -227,7 +227,7 @@ mod tests {
                         a to b; by x1 at 4.000s) had set it to -5 in between, and that update is \
                         lost; request x comes before request y (the former wrote -5 to a, and \
                         the latter wrote -3); request y comes before request x (the former read \
-                        0 from a before the latter changed it): no order of them explains that";
+                        0 from a before the latter changed it): no serial order explains this";
         assert_eq!(
             harness.puts("x2", "y", ("a", 2, -3)),
             Ok(()),
