@@ -1,7 +1,7 @@
-//! What clients saw, held against what was committed: P3, P4 and the Jepsen Kafka anomalies for
-//! data without transactions.
+//! Compares what clients observed with what was committed: P3, P4 and the non-transactional Jepsen
+//! Kafka anomalies.
 //!
-//! Kafka gives offsets, so the version order is known and every check is one look-up.
+//! Offsets give the version order, so every check is a single lookup.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,52 +9,53 @@ use indexmap::{IndexMap, IndexSet};
 use rustc_hash::FxBuildHasher;
 use seedlog::ids::{ConnId, CorrelationId, NodeId, Offset, PartitionId, TopicId};
 
+use super::checks::{Check, CheckResults};
+use super::naming;
 use super::payload::RecordId;
 use super::shadow::{ShadowBatch, ShadowLog};
-use super::tally::{Check, Tally};
-use super::words;
+use crate::subject::{Detail, Subject, detail};
 
-/// Failed sends remembered, oldest forgotten first: bounds memory in endless runs.
+/// The number of failed sends that are remembered. The oldest are evicted first, to bound memory.
 const REMEMBERED: usize = 1 << 14;
-/// So many requests may come between the two copies of one.
+/// The maximum number of requests between the two copies of a duplicated request.
 const RECENT: usize = 1 << 12;
 
 /// Where a record was committed.
 type LogPosition = (PartitionId, Offset);
 
-/// What became of each record on its way from producers to consumers.
+/// The history of each record, from its producer to the consumers.
 #[derive(Clone, Debug, Default)]
 pub struct RecordHistory {
-    /// Where each record was committed (first), as far as logs reach back.
+    /// Where each record was first committed. Covers only records that are still in a log.
     places: IndexMap<RecordId, LogPosition, FxBuildHasher>,
-    /// The same by partition, in the order of offsets.
+    /// The same records by partition, in offset order.
     kept: IndexMap<PartitionId, KeptRecords, FxBuildHasher>,
-    /// Records whose send failed for sure.
+    /// The records whose send definitely failed.
     failed: IndexSet<RecordId, FxBuildHasher>,
-    /// The Produce requests that have come to brokers last.
+    /// The most recent Produce requests that brokers received.
     requests: IndexSet<(NodeId, ConnId, CorrelationId), FxBuildHasher>,
-    /// Records of a request that the network has delivered twice. One copy may be appended though
-    /// the other was refused, and no producer can know of that.
+    /// The records of requests that the network duplicated. One copy may be appended although the
+    /// other was rejected, and the producer cannot detect that.
     copied: IndexSet<RecordId, FxBuildHasher>,
-    /// Such a record may be committed twice.
+    /// Whether the records in `copied` may be committed twice.
     pub excuses_copied: bool,
-    /// A record was committed twice, and has no such excuse.
+    /// Whether a record that is not exempt was committed twice.
     pub has_own_doubles: bool,
-    /// Per source and partition, the number committed last, and where.
+    /// For each partition and source, the last committed record number and its offset.
     order: IndexMap<(PartitionId, u32), (u64, Offset), FxBuildHasher>,
-    /// Per source and partition, the number and offset acknowledged last.
+    /// For each partition and source, the last acknowledged record number and its offset.
     acks: IndexMap<(PartitionId, u32), (u64, Offset), FxBuildHasher>,
-    /// Per partition, the end of what was acknowledged.
+    /// For each partition, the offset after the last acknowledged record.
     acknowledged: IndexMap<PartitionId, Offset, FxBuildHasher>,
-    /// Records that were committed behind later ones of their session.
+    /// The records that were committed after later records of their session.
     reordered: BTreeMap<PartitionId, Misplaced>,
-    /// Records that were committed before, somewhere.
+    /// The records that were committed more than once.
     doubled: BTreeMap<PartitionId, Misplaced>,
-    /// Per consumer and partition, the next offset to come.
+    /// For each consumer and partition, the next expected offset.
     cursors: BTreeMap<(u32, PartitionId), Offset>,
 }
 
-/// Records of a partition that are not where they should be, whether that was promised or not.
+/// The duplicated or reordered records of a partition, whether or not a guarantee forbids them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Misplaced {
     pub count: u64,
@@ -69,33 +70,38 @@ fn count_misplaced(all: &mut BTreeMap<PartitionId, Misplaced>, (id, offset): Log
 /// The records of one partition that can still be looked up.
 #[derive(Clone, Debug, Default)]
 struct KeptRecords {
-    /// What was committed below is forgotten: no replica has it any more.
+    /// The offset below which records are forgotten, because no replica has them.
     start: Offset,
     records: VecDeque<(Offset, RecordId)>,
 }
 
-/// What the producers of a workload promise.
+/// The guarantees that follow from the settings of a workload's producers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Promises {
-    /// Idempotent sessions: no duplicate.
+pub struct ProducerGuarantees {
+    /// Producers are idempotent, so no record is duplicated.
     pub no_duplicates: bool,
     /// One session's records stay in order.
     pub ordered: bool,
-    /// acks=all: what is acknowledged is committed.
+    /// Producers use `acks=all`, so acknowledged records are committed.
     pub durable: bool,
 }
 
 impl RecordHistory {
-    /// A batch with these records was committed.
+    /// Checks the records of a newly committed batch.
     pub fn committed(
         &mut self,
         id: PartitionId,
         records: &[(RecordId, Offset)],
-        promises: Promises,
-        tally: &mut Tally,
+        promises: ProducerGuarantees,
+        checks: &mut CheckResults,
     ) {
         for (record, offset) in records {
-            self.committed_record((id, *offset), *record, self.promised(*record, promises), tally);
+            self.committed_record(
+                (id, *offset),
+                *record,
+                self.guarantees_for(*record, promises),
+                checks,
+            );
         }
     }
 
@@ -103,22 +109,25 @@ impl RecordHistory {
         self.excuses_copied && self.copied.contains(&record)
     }
 
-    /// What is left of the promises for that record.
-    fn promised(&self, record: RecordId, promises: Promises) -> Promises {
-        Promises { no_duplicates: promises.no_duplicates && !self.is_excused(record), ..promises }
+    /// Returns the guarantees that still apply to a record.
+    fn guarantees_for(&self, record: RecordId, promises: ProducerGuarantees) -> ProducerGuarantees {
+        ProducerGuarantees {
+            no_duplicates: promises.no_duplicates && !self.is_excused(record),
+            ..promises
+        }
     }
 
-    /// Records that were committed behind later ones of their session, promised or not.
+    /// Returns the records that were committed after later records of their session.
     pub fn reordered(&self) -> &BTreeMap<PartitionId, Misplaced> {
         &self.reordered
     }
 
-    /// Records that were committed twice, promised or not.
+    /// Returns the records that were committed more than once.
     pub fn doubled(&self) -> &BTreeMap<PartitionId, Misplaced> {
         &self.doubled
     }
 
-    /// Whether a record is in a committed log.
+    /// Returns whether a record is in a committed log.
     pub fn is_placed(&self, record: RecordId) -> bool {
         self.places.contains_key(&record)
     }
@@ -127,8 +136,8 @@ impl RecordHistory {
         &mut self,
         place: LogPosition,
         record: RecordId,
-        promises: Promises,
-        tally: &mut Tally,
+        promises: ProducerGuarantees,
+        checks: &mut CheckResults,
     ) {
         let (id, offset) = place;
         let first = *self.places.entry(record).or_insert_with(|| {
@@ -143,11 +152,13 @@ impl RecordHistory {
             self.kept.entry(id).or_default().records.push_back((offset, record));
         }
         if promises.no_duplicates {
-            tally.expect(Check::Duplicate, first == place, || {
-                format!(
+            checks.expect(Check::Duplicate, first == place, || {
+                detail!(
+                    [record(record), at(first.0, first.1), at(id, offset)],
                     "record {record} is committed twice: at {} offset {} and at {id} offset \
                      {offset}",
-                    first.0, first.1
+                    first.0,
+                    first.1
                 )
             });
         }
@@ -159,8 +170,13 @@ impl RecordHistory {
                 count_misplaced(&mut self.reordered, place);
             }
             if promises.ordered && is_first {
-                tally.expect(Check::ProducerOrder, ordered, || {
-                    format!(
+                checks.expect(Check::ProducerOrder, ordered, || {
+                    detail!(
+                        [
+                            record(record),
+                            record(RecordId { number: *last, ..record }),
+                            at(id, offset)
+                        ],
                         "record {record} at {id} offset {offset} comes after {}, which was sent \
                          later",
                         RecordId { number: *last, ..record }
@@ -170,22 +186,24 @@ impl RecordHistory {
             (*last, *at) = (record.number.max(*last), offset);
         }
         if !self.failed.is_empty() {
-            self.check_not_failed(record, place, tally);
+            self.check_not_failed(record, place, checks);
         }
     }
 
-    fn check_not_failed(&self, record: RecordId, place: LogPosition, tally: &mut Tally) {
+    fn check_not_failed(&self, record: RecordId, place: LogPosition, checks: &mut CheckResults) {
         let failed = self.failed.contains(&record) && !self.copied.contains(&record);
-        tally.expect(Check::AbortedRead, !failed, || {
-            format!(
+        checks.expect(Check::AbortedRead, !failed, || {
+            detail!(
+                [record(record), at(place.0, place.1)],
                 "the send of record {record} was reported as definitely failed, but it is \
                  committed at {} offset {}",
-                place.0, place.1
+                place.0,
+                place.1
             )
         });
     }
 
-    /// A request with these records has come to a broker.
+    /// Records that a broker received a Produce request with these records.
     pub fn requested(
         &mut self,
         request: (NodeId, ConnId, CorrelationId),
@@ -202,38 +220,39 @@ impl RecordHistory {
         }
     }
 
-    /// A send failed, and its client says that it surely had no effect.
-    pub fn send_failed(&mut self, record: RecordId, tally: &mut Tally) {
+    /// Checks a send that the client reported as definitely failed.
+    pub fn send_failed(&mut self, record: RecordId, checks: &mut CheckResults) {
         self.failed.insert(record);
         if self.failed.len() > 2 * REMEMBERED {
             self.failed.drain(..REMEMBERED);
         }
         if let Some(place) = self.places.get(&record) {
-            self.check_not_failed(record, *place, tally);
+            self.check_not_failed(record, *place, checks);
         }
     }
 
-    /// Whether a copy of the record is at that offset.
+    /// Returns whether a copy of the record is at `offset`.
     fn is_second_copy(&self, id: PartitionId, record: RecordId, offset: Offset) -> bool {
         let Some(kept) = self.kept.get(&id) else { return false };
         let at = kept.records.binary_search_by_key(&offset, |(offset, _)| *offset);
         at.is_ok_and(|index| kept.records[index].1 == record)
     }
 
-    /// A send was acknowledged at an offset (acks=1 and all).
+    /// Checks a send that was acknowledged with an offset (`acks=1` or `acks=all`).
     pub fn acknowledged(
         &mut self,
         id: PartitionId,
         record: RecordId,
         offset: Offset,
-        promises: Promises,
+        promises: ProducerGuarantees,
         committed_end: Offset,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
-        let promises = self.promised(record, promises);
+        let promises = self.guarantees_for(record, promises);
         if promises.durable {
-            tally.expect(Check::AckedDurable, offset < committed_end, || {
-                format!(
+            checks.expect(Check::AckedDurable, offset < committed_end, || {
+                detail!(
+                    [record(record), at(id, offset)],
                     "record {record} was acknowledged at {id} offset {offset} before it was \
                      committed: the high watermark is {committed_end}"
                 )
@@ -243,8 +262,13 @@ impl RecordHistory {
             if place.is_some() || !forgotten {
                 let there = place == Some((id, offset))
                     || (!promises.no_duplicates && self.is_second_copy(id, record, offset));
-                tally.expect(Check::AckTruth, there, || {
-                    format!(
+                checks.expect(Check::AckTruth, there, || {
+                    detail!(
+                        [
+                            record(record),
+                            at(id, offset),
+                            maybe(place, |it, (id, at)| it.at(id, at))
+                        ],
                         "record {record} was acknowledged at {id} offset {offset}, but {}",
                         whereabouts(place)
                     )
@@ -254,24 +278,31 @@ impl RecordHistory {
             let mut readers = is_missing.then_some(&self.cursors).into_iter().flatten();
             let overtaken =
                 readers.find(|((_, partition), next)| *partition == id && **next > offset);
-            tally.expect(Check::LostWrite, overtaken.is_none(), || {
-                let Some(((consumer, _), _)) = overtaken else { return String::new() };
-                format!(
-                    "record {record} was acknowledged at {id} offset {offset}, but {} has read \
-                     past that offset without getting it",
-                    words::consumer(*consumer)
+            checks.expect(Check::LostWrite, overtaken.is_none(), || {
+                let Some(((consumer, _), _)) = overtaken else { return Detail::default() };
+                detail!(
+                    [record(record), at(id, offset), consumer(*consumer)],
+                    "record {record} was acknowledged at {id} offset {offset}, but {} read past \
+                     that offset without receiving it",
+                    naming::consumer(*consumer)
                 )
             });
         }
-        // A second copy, where that may be, can lie behind later records.
+        // If duplicates are allowed, a second copy may follow later records.
         let is_elsewhere = self.places.get(&record) != Some(&(id, offset));
         let is_copy = is_elsewhere && self.is_second_copy(id, record, offset);
         if promises.ordered && !is_copy && self.knows_copies(id, promises) {
             let newest = self.acks.entry((id, record.source)).or_insert((record.number, offset));
             let (number, last) = *newest;
             let grows = (record.number >= number) == (offset >= last);
-            tally.expect(Check::NonmonotonicSend, grows, || {
-                format!(
+            checks.expect(Check::NonmonotonicSend, grows, || {
+                detail!(
+                    [
+                        record(record),
+                        record(RecordId { number, ..record }),
+                        at(id, offset),
+                        offset(last)
+                    ],
                     "record {record} was acknowledged at {id} offset {offset} and {} at offset \
                      {last}, which is not the order they were sent in",
                     RecordId { number, ..record }
@@ -285,13 +316,13 @@ impl RecordHistory {
         *end = (*end).max(offset.next());
     }
 
-    /// The offset after the last acknowledged record of a partition.
+    /// Returns the offset after the last acknowledged record of a partition.
     pub fn acknowledged_end(&self, id: PartitionId) -> Offset {
         self.acknowledged.get(&id).copied().unwrap_or(Offset::ZERO)
     }
 
-    /// Whether a second copy of a record cannot pass for its first, as after that was deleted.
-    fn knows_copies(&self, id: PartitionId, promises: Promises) -> bool {
+    /// Returns whether a duplicate can be recognized. It cannot once the first copy is deleted.
+    fn knows_copies(&self, id: PartitionId, promises: ProducerGuarantees) -> bool {
         promises.no_duplicates || !self.is_forgotten(id, Offset::ZERO)
     }
 
@@ -299,7 +330,7 @@ impl RecordHistory {
         self.kept.get(&id).is_some_and(|kept| offset < kept.start)
     }
 
-    /// No replica has what was committed below `start` any more.
+    /// Forgets the records below `start`, which no replica has anymore.
     pub fn trimmed(&mut self, id: PartitionId, start: Offset) {
         let kept = self.kept.entry(id).or_default();
         if start <= kept.start {
@@ -309,12 +340,12 @@ impl RecordHistory {
         while let Some((_, record)) = kept.records.pop_front_if(|(offset, _)| *offset < start) {
             self.places.swap_remove(&record);
         }
-        // A producer session whose last record is gone is most likely over.
+        // A producer session whose last record is deleted has most likely ended.
         self.order.retain(|(partition, _), (_, last)| *partition != id || *last >= start);
         self.acks.retain(|(partition, _), (_, last)| *partition != id || *last >= start);
     }
 
-    /// A topic is gone, and all that was in it.
+    /// Forgets a deleted topic and its records.
     pub fn removed(&mut self, topic: TopicId) {
         for (_, kept) in self.kept.extract_if(.., |id, _| id.topic == topic) {
             for (_, record) in kept.records {
@@ -327,22 +358,22 @@ impl RecordHistory {
         self.cursors.retain(|(_, id), _| id.topic != topic);
     }
 
-    /// How many records can be looked up.
+    /// Returns the number of records that can be looked up.
     pub fn size(&self) -> usize {
         self.places.len()
     }
 
-    /// A consumer was told to go somewhere else, restarted, or was assigned the partition anew.
+    /// Forgets a consumer's position after a seek, restart or reassignment.
     pub fn moved(&mut self, consumer: u32, id: PartitionId) {
         self.cursors.remove(&(consumer, id));
     }
 
-    /// A consumer process is gone.
+    /// Forgets all positions of a stopped consumer.
     pub fn consumer_gone(&mut self, consumer: u32) {
         self.cursors.retain(|(owner, _), _| *owner != consumer);
     }
 
-    /// A poll delivered a record. `readable` says of a batch whether the consumer is to get its
+    /// Checks a polled record. `readable` returns whether the consumer should receive a batch's
     /// records.
     pub fn polled(
         &mut self,
@@ -351,7 +382,7 @@ impl RecordHistory {
         record: Option<RecordId>,
         (committed, deleted): (&ShadowLog, Offset),
         readable: &dyn Fn(&ShadowBatch) -> bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         if let Some(record) = record {
             let place = self.places.get(&record).copied();
@@ -360,49 +391,56 @@ impl RecordHistory {
                 let there = place == Some((id, offset))
                     || self.is_second_copy(id, record, offset)
                     || is_copy(record, offset, committed);
-                tally.expect(Check::InconsistentOffsets, there, || {
-                    format!(
+                checks.expect(Check::InconsistentOffsets, there, || {
+                    detail!(
+                        [
+                            consumer(consumer),
+                            record(record),
+                            at(id, offset),
+                            maybe(place, |it, (id, at)| it.at(id, at))
+                        ],
                         "{} read record {record} at {id} offset {offset}, but {}",
-                        words::consumer(consumer),
+                        naming::consumer(consumer),
                         whereabouts(place)
                     )
                 });
             }
             if !self.failed.is_empty() {
-                self.check_not_failed(record, (id, offset), tally);
+                self.check_not_failed(record, (id, offset), checks);
             }
         }
         if let Some(next) = self.cursors.insert((consumer, id), offset.next()) {
-            // A consumer whose place was deleted is reset, and the next leader may not have heard
-            // of that deletion.
-            tally.expect(Check::NonmonotonicPoll, offset >= next || next < deleted, || {
-                format!(
-                    "{} went back to {id} offset {offset} without a seek, when offset {next} was \
-                     due",
-                    words::consumer(consumer)
+            // A consumer whose position was deleted is reset, and the next leader may not have
+            // applied that deletion.
+            checks.expect(Check::NonmonotonicPoll, offset >= next || next < deleted, || {
+                detail!(
+                    [consumer(consumer), at(id, offset), offset(next)],
+                    "{} went back to {id} offset {offset} without a seek; expected offset {next}",
+                    naming::consumer(consumer)
                 )
             });
-            // If that offset was deleted, the consumer goes on where the log begins.
+            // If that offset was deleted, the consumer continues at the log start offset.
             let due = next.max(deleted);
             let skipped =
                 (offset > due).then(|| skipped(committed, due, offset, readable)).flatten();
-            tally.expect(Check::PollSkip, skipped.is_none(), || {
-                format!(
+            checks.expect(Check::PollSkip, skipped.is_none(), || {
+                detail!(
+                    [consumer(consumer), at(id, offset), maybe(skipped, Subject::batch)],
                     "{} read {id} offset {offset}, but skipped {}",
-                    words::consumer(consumer),
-                    skipped.unwrap_or_default()
+                    naming::consumer(consumer),
+                    skipped.map(ShadowBatch::describe).unwrap_or_default()
                 )
             });
         }
     }
 
-    /// For each consumer and each partition that it is to read: what it has not read yet. `unread`
-    /// finds a batch between two offsets that consumers should get.
-    pub fn unseen(
+    /// Returns the first unread batch, if any, for each consumer and each partition that it must
+    /// read. `unread` finds a readable batch between two offsets.
+    pub fn unseen<'l>(
         &self,
         is_to_read: impl Fn(u32, PartitionId) -> bool,
-        unread: impl Fn(PartitionId, Offset, Offset) -> Option<String>,
-    ) -> Vec<Option<String>> {
+        unread: impl Fn(PartitionId, Offset, Offset) -> Option<&'l ShadowBatch>,
+    ) -> Vec<Option<Unread<'l>>> {
         let mut unseen = Vec::new();
         for ((consumer, id), next) in &self.cursors {
             let Some(end) = self.acknowledged.get(id) else { continue };
@@ -410,43 +448,61 @@ impl RecordHistory {
                 continue;
             }
             let unread = if next < end { unread(*id, *next, *end) } else { None };
-            unseen.push(unread.map(|unread| {
-                format!(
-                    "{} stopped before {id} offset {next} and never read the committed {unread}",
-                    words::consumer(*consumer)
-                )
+            unseen.push(unread.map(|batch| Unread {
+                consumer: *consumer,
+                next: (*id, *next),
+                batch,
             }));
         }
         unseen
     }
 }
 
-/// For reports: where a record really is.
-fn whereabouts(place: Option<LogPosition>) -> String {
-    match place {
-        Some((id, offset)) => format!("it is committed at {id} offset {offset}"),
-        None => "it is in no committed log".into(),
+/// The first committed batch that a consumer has not read in a partition.
+pub struct Unread<'l> {
+    consumer: u32,
+    next: LogPosition,
+    batch: &'l ShadowBatch,
+}
+
+impl Unread<'_> {
+    pub(crate) fn detail(self) -> Detail {
+        let Unread { consumer, next: (id, next), batch } = self;
+        detail!(
+            [consumer(consumer), at(id, next), batch(batch)],
+            "{} stopped before {id} offset {next} and never read the committed {}",
+            naming::consumer(consumer),
+            batch.describe()
+        )
     }
 }
 
-/// Whether the log has the record there, also as a copy that is not allowed: J2 tells of that.
+/// Describes where a record is committed.
+fn whereabouts(place: Option<LogPosition>) -> String {
+    match place {
+        Some((id, offset)) => format!("it is committed at {id} offset {offset}"),
+        None => "it is not in any committed log".into(),
+    }
+}
+
+/// Returns whether the log has the record at `offset`, even as a forbidden duplicate, which J2
+/// reports.
 fn is_copy(record: RecordId, offset: Offset, committed: &ShadowLog) -> bool {
     let Some(batch) = committed.at(offset) else { return false };
     RecordId::in_batch(&batch.bytes).any(|found| found == (record, offset))
 }
 
-/// A data batch with a record in `from..to` that a consumer is to get.
-pub fn skipped(
-    committed: &ShadowLog,
+/// Returns the first readable data batch that has a record in `from..to`.
+pub fn skipped<'l>(
+    committed: &'l ShadowLog,
     from: Offset,
     to: Offset,
     readable: &dyn Fn(&ShadowBatch) -> bool,
-) -> Option<String> {
+) -> Option<&'l ShadowBatch> {
     let from = from.max(committed.start());
     committed
         .holding(from)
         .take_while(|batch| batch.base < to)
         .filter(|batch| readable(batch))
         .find(|batch| RecordId::in_batch(&batch.bytes).any(|(_, at)| from <= at && at < to))
-        .map(ShadowBatch::describe)
 }

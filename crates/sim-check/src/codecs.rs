@@ -1,10 +1,10 @@
-//! A compression of the simulator's own under all of Kafka's names. The real ones are crates, and
-//! the next version of one may make other bytes, and so another run of the same seed.
+//! A run-length codec that stands in for all of Kafka's compression types. A new version of a real
+//! codec crate could produce different bytes, which would change the run of a seed.
 
 use seedlog::record::{Codecs, Compression};
 
-/// Behind the codec's number come runs: a length with this bit and the byte that is repeated, or a
-/// length and so many bytes as they are.
+/// The flag of a repeated run. The codec number is followed by runs: either a length with this bit
+/// and one byte to repeat, or a length and that many literal bytes.
 const REPEATED: u8 = 0x80;
 const LONGEST: usize = 127;
 
@@ -12,7 +12,7 @@ pub const CODECS: Codecs = Codecs {
     compress: |compression, _level, records| pack(compression, records),
     open: |compression, packed, limit| match unpack(compression, packed, limit) {
         Some(records) => Ok(records),
-        None => Err("garbage, or too much".to_owned()),
+        None => Err("the data is corrupt or exceeds the size limit".to_owned()),
     },
 };
 
@@ -21,7 +21,8 @@ fn number(compression: Compression) -> Option<u8> {
 }
 
 fn pack(compression: Compression, mut bytes: &[u8]) -> Vec<u8> {
-    let mut packed = vec![number(compression).expect("a driver names what it wants")];
+    let mut packed =
+        vec![number(compression).expect("the caller passes a concrete compression type")];
     while let Some(first) = bytes.first() {
         let repeated = bytes.iter().take(LONGEST).take_while(|byte| *byte == first).count();
         let (flag, length, written) = if repeated > 2 {
@@ -32,7 +33,7 @@ fn pack(compression: Compression, mut bytes: &[u8]) -> Vec<u8> {
             let plain = plain.unwrap_or(bytes.len().min(LONGEST));
             (0, plain, plain)
         };
-        packed.push(flag | u8::try_from(length).expect("a short run"));
+        packed.push(flag | u8::try_from(length).expect("a run is at most 127 bytes long"));
         packed.extend_from_slice(&bytes[..written]);
         bytes = &bytes[length..];
     }
@@ -65,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_compressed_opens_again_under_the_same_name() {
+    fn data_round_trips_only_with_the_same_compression_type() {
         let mixed: Vec<u8> = (0..200).chain([9; 300]).chain([1, 1, 2, 2, 2, 3]).collect();
         for bytes in [&b""[..], b"a", b"aaabc", b"aabbb", &[7; 1_000], &mixed] {
             let packed = (CODECS.compress)(Compression::Lz4, None, bytes);

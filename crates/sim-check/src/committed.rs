@@ -1,4 +1,4 @@
-//! What has been committed to partitions.
+//! Dispatches newly committed partition batches to the checks.
 
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::message::coordinator::CoordinatorKind;
@@ -6,13 +6,13 @@ use seedlog::record::BatchHeader;
 use seedlog::time::Timestamp;
 
 use super::Checkers;
-use super::hole::Hole;
+use super::known_issue::KnownIssue;
 use super::payload::RecordId;
 use super::shadow::ShadowBatch;
 use super::transaction::Closed;
 
 impl Checkers {
-    /// These batches were committed: a leader's high watermark has passed them for the first time.
+    /// Checks the batches that a leader's high watermark has passed for the first time.
     pub(super) fn log_committed(&mut self, id: PartitionId, fresh: &[ShadowBatch]) {
         if fresh.is_empty() || self.partitions.get(&id).is_none_or(|shadow| shadow.excused) {
             return;
@@ -34,7 +34,7 @@ impl Checkers {
         }
     }
 
-    /// Checks a batch. Returns the end of a transaction, if the batch is its marker.
+    /// Checks a batch. If it is a marker, returns the transaction that it ends.
     fn batch_committed(
         &mut self,
         id: PartitionId,
@@ -43,12 +43,12 @@ impl Checkers {
     ) -> Option<Closed> {
         self.note_orphan(header);
         let (is_stale, expired) = (self.is_of_lost_epoch(id, header), self.expired());
-        let Checkers { settings, tally, partitions, history, reborn, image, .. } = self;
+        let Checkers { settings, checks, partitions, history, reborn, image, .. } = self;
         let (transactions, applications) = (&mut self.transactions, &self.applications);
         let partition = partitions.get_mut(&id)?;
         partition.sessions.expire(header, expired);
         if partition.is_forgotten(batch, header, expired)
-            && tally.holes.excuse(Hole::ForgottenProducer)
+            && checks.issues.excuse(KnownIssue::ForgottenProducer)
         {
             partition.excused = true;
         }
@@ -58,31 +58,31 @@ impl Checkers {
         }
         let from_birth = !reborn.contains_key(&id.topic);
         let sequences = (settings.sequence_max, from_birth);
-        partition.sessions.committed(id, batch, header, sequences, tally);
+        partition.sessions.committed(id, batch, header, sequences, checks);
         let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
         let derived = named.as_ref().is_some_and(|(name, _)| applications.derives(name));
         let records: Vec<(RecordId, Offset)> =
             if derived { Vec::new() } else { RecordId::in_batch(&batch.bytes).collect() };
-        history.committed(id, &records, settings.promises, tally);
+        history.committed(id, &records, settings.promises, checks);
         let closed =
-            transactions.committed((id, named.as_ref()), batch, header, &records, tally)?;
+            transactions.committed((id, named.as_ref()), batch, header, &records, checks)?;
         if let (true, Some(open), Some(at)) = (closed.commit, &closed.open, closed.decided) {
             let range = (id, open.first, closed.marker);
-            self.cycles.wrote((closed.producer, at), range, tally);
+            self.cycles.wrote((closed.producer, at), range, checks);
         }
         Some(closed)
     }
 
-    /// Some broker may have forgotten the producers that have been silent since then. A follower
-    /// that begins anew takes that over from its leader.
+    /// Returns the time up to which some broker may have expired idle producers. A follower that
+    /// restarts its log inherits that state from its leader.
     fn expired(&self) -> Timestamp {
         let latest = self.nodes.values().filter_map(|server| server.latest_time).max();
         latest.map_or(Timestamp::NONE, |it| it.saturating_sub(self.settings.producer_expiration))
     }
 
-    /// Whether a transaction's batch or marker is of an epoch that its producer has had before.
-    /// Coordinators give one out again if their log has lost it, with more than the protocol
-    /// promises to survive. A partition that has forgotten the producer cannot tell.
+    /// Returns whether a transactional batch or marker reuses an earlier epoch of its producer. A
+    /// coordinator reissues an epoch if its log lost more data than the protocol tolerates. A
+    /// partition that has forgotten the producer cannot detect the reuse.
     fn is_of_lost_epoch(&self, id: PartitionId, header: &BatchHeader) -> bool {
         let Some(sessions) = self.partitions.get(&id).map(|it| &it.sessions) else { return false };
         let mut shards = self.partitions.iter().filter(|(_, shadow)| shadow.excused);

@@ -1,6 +1,7 @@
-//! What compaction may remove from a log: R12. A compacted log has lost nothing: batches are
-//! compared as they were first written, and what one replica's cleaner has rightly removed need not
-//! be on the others.
+//! Checks what compaction removes from a log: R12.
+//!
+//! Compaction does not count as loss. Batches are compared as they were first written, and a record
+//! that one replica's cleaner validly removed is not required on the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,22 +11,24 @@ use seedlog::record::{BatchHeader, Record, records};
 use seedlog::time::{Duration, Instant};
 
 use super::Checkers;
+use super::checks::Check;
+use super::naming;
 use super::partition::Partition;
 use super::server::ShadowName;
 use super::shadow::{ShadowBatch, ShadowLog};
-use super::tally::Check;
 use super::transaction::Fate;
-use super::words;
+use crate::subject::{Detail, detail};
 
-/// Where a batch was written, and in which epoch.
+/// The base offset and leader epoch of a batch.
 type BatchPosition = (Offset, LeaderEpoch);
 
-/// What cleaners have left of a partition's batches.
+/// The results of compacting a partition's batches.
 #[derive(Clone, Debug, Default)]
 pub struct Compactions {
-    /// Compacted batches, by digest: each still counts as the batch that was written there.
+    /// The digests of compacted batches. Each still counts as the batch that was first written
+    /// there.
     versions: BTreeSet<(Offset, LeaderEpoch, u64)>,
-    /// When a batch's tombstones may be removed: its first compaction sets that time (KIP-534).
+    /// When each batch's tombstones may be removed. The first compaction sets that time (KIP-534).
     horizons: BTreeMap<Offset, Instant>,
 }
 
@@ -34,8 +37,8 @@ impl Compactions {
         self.versions.is_empty()
     }
 
-    /// Gives a compacted batch the digest that it was written with, so that it compares as the
-    /// same.
+    /// Restores the original digest of a compacted batch, so that it compares equal to the
+    /// original.
     pub fn as_created(
         &self,
         batch: ShadowBatch,
@@ -49,7 +52,7 @@ impl Compactions {
         ShadowBatch { digest, ..batch }
     }
 
-    /// No replica has what was committed below `start` any more.
+    /// Forgets the batches below `start`, which no replica has anymore.
     pub fn trimmed(&mut self, start: Offset) {
         if !self.is_empty() {
             self.versions = self.versions.split_off(&(start, LeaderEpoch(0), 0));
@@ -58,22 +61,22 @@ impl Compactions {
     }
 }
 
-/// What a cleaner has to respect.
+/// The constraints on a log cleaner.
 struct Rules<'a> {
     log: &'a ShadowLog,
-    /// Every replica has deleted what lies below, and how its transactions ended is forgotten. A
-    /// crash may bring such batches back.
+    /// Every replica has deleted the batches below this offset, and their transaction outcomes are
+    /// forgotten. A crash may restore such batches.
     deleted: Offset,
-    /// Everything below is committed.
+    /// The offset below which all records are committed.
     committed: Offset,
     fate: &'a dyn Fn(&ShadowBatch) -> Fate,
-    /// Whether the tombstones of the batch that begins there may go.
+    /// Returns whether the tombstones of the batch at this base offset may be removed.
     expired: &'a dyn Fn(Offset) -> bool,
 }
 
 impl Rules<'_> {
-    /// What is wrong with putting `new` in the place of the batches with `from <= base < to`.
-    fn broken(&self, (from, to): (Offset, Offset), new: &[ShadowBatch]) -> Option<String> {
+    /// Describes the violation, if any, in replacing the batches with `from <= base < to` by `new`.
+    fn broken(&self, (from, to): (Offset, Offset), new: &[ShadowBatch]) -> Option<Detail> {
         let mut replaced = BTreeMap::new();
         let mut left = new.iter().peekable();
         for old in self.log.between(from, to) {
@@ -82,26 +85,31 @@ impl Rules<'_> {
                 continue;
             }
             if let Some(what) = self.broken_by(old, kept, &mut replaced) {
-                return Some(format!("{what} in the batch at {}", old.describe()));
+                return Some(detail!([batch(old)], "{what} in the batch at {}", old.describe()));
             }
         }
         if let Some(extra) = left.next() {
-            return Some(format!("adds a batch at {} that was not there before", extra.describe()));
+            return Some(detail!(
+                [batch(extra)],
+                "adds a batch at {} that was not there before",
+                extra.describe()
+            ));
         }
         let last = self.log.latest().next().filter(|last| (from..to).contains(&last.base));
         if last.is_some_and(|last| new.last().is_none_or(|new| new.last != last.last)) {
-            return Some("removes the last batch, so its offsets will be used again".into());
+            return Some(detail!([], "removes the last batch, so its offsets will be reused"));
         }
-        self.strike_off(&mut replaced);
+        self.remove_superseded(&mut replaced);
         let (key, offset) = replaced.first_key_value()?;
-        Some(format!(
+        Some(detail!(
+            [offset(*offset), key(Some(key))],
             "removes offset {offset}, the newest record of key {}",
-            words::bytes(Some(key))
+            naming::bytes(Some(key))
         ))
     }
 
-    /// Checks one batch that has lost records; `replaced` collects their keys, of which there must
-    /// be newer records.
+    /// Checks one batch that lost records. Adds the keys that must have a newer record to
+    /// `replaced`.
     fn broken_by(
         &self,
         old: &ShadowBatch,
@@ -136,11 +144,11 @@ impl Rules<'_> {
                 replaced.insert(key, record.offset);
             }
         }
-        left.next().map(|extra| format!("invents offset {}", extra.offset))
+        left.next().map(|extra| format!("adds offset {}", extra.offset))
     }
 
-    /// Strikes off those keys that have a newer record, committed and visible.
-    fn strike_off(&self, replaced: &mut BTreeMap<Bytes, Offset>) {
+    /// Removes the keys that have a newer committed, visible record.
+    fn remove_superseded(&self, replaced: &mut BTreeMap<Bytes, Offset>) {
         let Some(first) = replaced.values().min().copied() else { return };
         for batch in self.log.holding(first).take_while(|batch| batch.last < self.committed) {
             if replaced.is_empty() {
@@ -168,7 +176,8 @@ fn records_of(batch: &ShadowBatch) -> Vec<Record> {
 }
 
 impl Partition {
-    /// Puts what a cleaner has left into this replica's log. The other replicas need not have more.
+    /// Applies a compaction to one replica's log. The removed records are no longer required on
+    /// other replicas.
     fn take_compacted(
         &mut self,
         node: NodeId,
@@ -197,7 +206,7 @@ impl Partition {
 }
 
 impl Checkers {
-    /// A broker has compacted a part of its log.
+    /// Checks a broker's compaction of a range of its log.
     pub(super) fn compacted(
         &mut self,
         node: NodeId,
@@ -206,10 +215,10 @@ impl Checkers {
         batches: &[Bytes],
     ) {
         let Some(ShadowName::Partition(id)) = self.name(node, log) else { return };
-        let Checkers { partitions, transactions, image, tally, steady, .. } = self;
+        let Checkers { partitions, transactions, image, checks, steady, .. } = self;
         let Some(partition) = partitions.get_mut(&id) else { return };
         let new: Vec<ShadowBatch> = batches.iter().filter_map(ShadowBatch::read).collect();
-        let now = tally.now();
+        let now = checks.now();
         if let Some(replica) = partition.replicas.get(&node).filter(|_| !partition.excused) {
             let horizons = &partition.compactions.horizons;
             let expired = |base| horizons.get(&base).is_some_and(|at| !*steady || *at <= now);
@@ -221,12 +230,10 @@ impl Checkers {
                 expired: &expired,
             };
             let broken = rules.broken(range, &new);
-            tally.expect(Check::Compaction, broken.is_none(), || {
-                format!(
-                    "{id}: compaction on {} {}",
-                    words::server(node),
-                    broken.unwrap_or_default()
-                )
+            checks.expect(Check::Compaction, broken.is_none(), || {
+                let Detail { text, subject } = broken.unwrap_or_default();
+                let text = format!("{id}: compaction on {} {text}", naming::server(node));
+                Detail { text, subject: subject.server(node).partition(id) }
             });
         }
         let kept = image.topic_config(id.topic).map_or(Duration::ZERO, |it| it.delete_retention);

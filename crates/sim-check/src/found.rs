@@ -1,4 +1,4 @@
-//! What readers find in a partition now: the log of its leader.
+//! The records that consumers can currently read from a partition's leader.
 
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::record;
@@ -10,15 +10,15 @@ use super::{Checkers, ShadowLog};
 /// The records that are in a partition's log.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// Everything below is deleted.
+    /// The log start offset.
     pub start: Offset,
-    /// In the order of their offsets. Of a partition without a leader there may be several of one
-    /// offset: each replica's.
+    /// Sorted by offset. A partition without a leader has the records of every replica, so offsets
+    /// may repeat.
     records: Vec<(Offset, Tag, Fate)>,
 }
 
 impl Found {
-    /// What became of a record that was written there; none if it is not there any more.
+    /// Returns the fate of the record written at `offset`, or `None` if it is no longer there.
     #[must_use]
     pub fn fate(&self, offset: Offset, tag: Tag) -> Option<Fate> {
         let from = self.records.partition_point(|(at, ..)| *at < offset);
@@ -26,7 +26,7 @@ impl Found {
         here.find(|(_, found, _)| *found == tag).map(|(_, _, fate)| *fate)
     }
 
-    /// Whether a record is there at all.
+    /// Returns whether the record is at any offset.
     #[must_use]
     pub fn has(&self, tag: Tag) -> bool {
         self.records.iter().any(|(_, found, _)| *found == tag)
@@ -34,7 +34,7 @@ impl Found {
 }
 
 impl Checkers {
-    /// What readers find in a partition; none if the partition was deleted.
+    /// Returns the records that are currently in a partition, or `None` if it was deleted.
     #[must_use]
     pub fn found(&self, id: PartitionId) -> Option<Found> {
         let image = self.image.partition(id)?;
@@ -47,7 +47,7 @@ impl Checkers {
         for batch in logs.iter().flat_map(|log| log.holding(log.start())) {
             let fate = self.transactions.fate(id, batch);
             let records = record::records(&batch.bytes).unwrap_or_default();
-            // The log may begin within its first batch.
+            // The log start offset may be inside the first batch.
             for record in records.into_iter().filter(|record| record.offset >= shadow.deleted) {
                 let tag = Tag::of(record.key.as_ref(), record.value.as_ref());
                 found.records.push((record.offset, tag, fate));
@@ -59,13 +59,13 @@ impl Checkers {
         Some(found)
     }
 
-    /// Whether the record at that offset is gone because it was compacted away or deleted.
+    /// Returns whether the record at `offset` was compacted away or deleted.
     #[must_use]
     pub fn is_compacted(&self, id: PartitionId, offset: Offset) -> bool {
         self.partitions.get(&id).is_some_and(|shadow| shadow.is_gone(offset))
     }
 
-    /// Below this offset a partition's records are deleted.
+    /// Returns the offset below which a partition's records are deleted.
     #[must_use]
     pub fn deleted(&self, id: PartitionId) -> Offset {
         self.partitions.get(&id).map_or(Offset::ZERO, |shadow| shadow.deleted)

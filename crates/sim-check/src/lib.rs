@@ -1,16 +1,17 @@
-//! Checkers: what must stay true.
+//! The invariant checkers of the simulator.
 //!
-//! The oracle sees every effect of every process and keeps a shadow of it that no process can see:
-//! what each replica's disk holds, and what was ever committed. Every check is incremental, so that
-//! all of them run after every event. `docs/reading-a-run.md` explains the codes: R (replication),
-//! K (metadata quorum), P (producers), T (transactions), G (groups), A and L (applications), J (the
-//! Jepsen Kafka anomalies).
+//! The checkers observe every effect of every process and keep shadow state that no process can
+//! see: the contents of each replica's disk, and everything that was ever committed. Every check is
+//! incremental, so all checks run after every event. `docs/reading-a-run.md` explains the codes: R
+//! (replication), K (metadata quorum), P (producers), T (transactions), G (groups), A and L
+//! (applications), J (the Jepsen Kafka anomalies) and D (conformance).
 //!
-//! It learns of things in three files: `server` (effects of brokers and controllers), `outcome`
-//! (what clients are told) and `application` (what applications note). The first finds out what is
-//! `committed`, and keeps the `metadata` image.
+//! Observations enter through three modules: `server` (effects of brokers and controllers),
+//! `outcome` (results that clients receive) and `application` (events of applications). `server`
+//! passes newly committed batches to `committed` and `metadata`.
 
 mod application;
+mod checks;
 mod client;
 pub mod codecs;
 mod committed;
@@ -18,8 +19,9 @@ mod compaction;
 mod cycle;
 mod found;
 mod group;
-mod hole;
+mod known_issue;
 mod metadata;
+pub mod naming;
 mod outcome;
 pub mod panics;
 mod partition;
@@ -31,11 +33,10 @@ mod retry;
 mod rule;
 mod server;
 mod shadow;
-mod tally;
+mod subject;
 #[cfg(test)]
 mod tests;
 mod transaction;
-pub mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,33 +50,57 @@ use seedlog::time::{Duration, Instant, Timestamp};
 
 use application::Applications;
 pub use application::{
-    Content, Duty, Function, Invariant, Makes, Pipeline, Promise, Values, Visible,
+    Content, DeliveryGuarantee, ExpectedOutputs, Function, Invariant, Pipeline, ProcessingSpec,
+    Values, Visible,
 };
+use checks::CheckResults;
+pub use checks::{Check, Count, Violation};
 use client::RecordHistory;
-pub use client::{Misplaced, Promises};
+pub use client::{Misplaced, ProducerGuarantees};
 use cycle::Cycles;
 pub use cycle::{Cycle, Dependency, Graph};
 pub use found::Found;
 use group::Groups;
-pub use group::is_stray;
-pub use hole::Hole;
-use partition::{Partition, Surroundings};
+pub use group::is_fuzz_client;
+pub use known_issue::KnownIssue;
+use partition::{Partition, PartitionContext};
 pub use payload::{RecordId, Tag};
 use quorum::Quorum;
 pub use rule::rule;
 use server::Server;
 use shadow::ShadowLog;
-use tally::Tally;
-pub use tally::{Check, Count, Violation};
+pub use subject::{Subject, mentions};
 use transaction::Transactions;
 pub use transaction::{Decision, Fate, TransactionRef};
 
-/// What the oracle has to know beforehand.
+/// Former name of [`DeliveryGuarantee`].
+#[doc(hidden)]
+pub use DeliveryGuarantee as Promise;
+/// Former name of [`ExpectedOutputs`].
+#[doc(hidden)]
+pub use ExpectedOutputs as Makes;
+/// Former name of [`KnownIssue`].
+#[doc(hidden)]
+pub use KnownIssue as Hole;
+/// Former name of [`ProcessingSpec`].
+#[doc(hidden)]
+pub use ProcessingSpec as Duty;
+/// Former name of [`ProducerGuarantees`].
+#[doc(hidden)]
+pub use ProducerGuarantees as Promises;
+/// Former name of [`is_fuzz_client`].
+#[doc(hidden)]
+pub use is_fuzz_client as is_stray;
+/// Former name of [`naming`].
+#[doc(hidden)]
+pub use naming as words;
+
+/// The settings that the checkers need before a run starts.
 #[derive(Clone, Debug)]
 pub struct CheckSettings {
     pub voters: Vec<NodeId>,
-    pub promises: Promises,
-    /// The highest sequence number; 0 comes next.
+    pub promises: ProducerGuarantees,
+    /// The highest sequence number. It wraps to 0.
     pub sequence_max: i32,
     /// `producer.id.expiration.ms`.
     pub producer_expiration: Duration,
@@ -85,32 +110,32 @@ pub struct CheckSettings {
     pub isolation: IsolationLevel,
     /// The `auto.offset.reset` of consumers.
     pub reset: OffsetReset,
-    /// How long a transaction may be ongoing: its timeout, and the time until its coordinator
-    /// notices that it has expired.
+    /// The longest time a transaction may stay ongoing: its timeout plus the time that its
+    /// coordinator takes to detect the expiration.
     pub transaction_limit: Duration,
-    /// Applications, and what they promise.
+    /// The built-in pipelines and their delivery guarantees.
     pub pipelines: Vec<Pipeline>,
-    /// Users' own applications, with what they have to make of each record.
-    pub duties: Vec<Duty>,
+    /// The processing specifications of user applications.
+    pub duties: Vec<ProcessingSpec>,
 }
 
 /// All checkers of one run.
 #[derive(Clone, Debug)]
 pub struct Checkers {
     settings: CheckSettings,
-    tally: Tally,
+    checks: CheckResults,
     quorum: Quorum,
     image: Image,
     partitions: IndexMap<PartitionId, Partition, FxBuildHasher>,
-    /// All topic names so far: a topic that reuses one may meet producer sessions older than
-    /// itself.
+    /// All topic names so far. A topic that reuses a name may receive writes from older producer
+    /// sessions.
     names: BTreeSet<TopicName>,
     /// The topics that were deleted.
     removed: BTreeSet<TopicId>,
     reborn: BTreeMap<TopicId, Birth>,
-    /// Where in the metadata log the min.insync.replicas of a topic was raised last.
+    /// The metadata offset at which each topic's `min.insync.replicas` was last raised.
     raised: BTreeMap<TopicId, Offset>,
-    /// Partitions for which an operator has asked for an unclean election.
+    /// The partitions for which an operator requested an unclean election.
     unclean: BTreeSet<PartitionId>,
     nodes: BTreeMap<NodeId, Server>,
     history: RecordHistory,
@@ -123,16 +148,16 @@ pub struct Checkers {
     steady: bool,
 }
 
-/// When a topic was created whose name had been used before.
+/// When a topic with a previously used name was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Birth {
     /// The number of the event.
     event: u64,
-    /// Where in the metadata log.
+    /// The offset in the metadata log.
     at: Offset,
 }
 
-/// Whether a broker runs in the incarnation that the controller has registered.
+/// Returns whether a broker is running in the incarnation that the controller has registered.
 fn is_current(image: &Image, nodes: &BTreeMap<NodeId, Server>, node: NodeId) -> bool {
     let Some(state) = nodes.get(&node) else { return false };
     let Some(broker) = image.brokers.get(&node) else { return false };
@@ -146,7 +171,7 @@ impl Checkers {
         let applications = Applications::new(&settings.pipelines, &settings.duties);
         Checkers {
             settings,
-            tally: Tally::default(),
+            checks: CheckResults::default(),
             quorum,
             image: Image::default(),
             partitions: IndexMap::default(),
@@ -166,56 +191,57 @@ impl Checkers {
         }
     }
 
-    /// Splits the oracle: a partition to work on, what surrounds it, and the tally.
+    /// Calls `work` with a partition's shadow state, its context and the check results.
     fn with_partition<T>(
         &mut self,
         id: PartitionId,
-        work: impl FnOnce(&mut Partition, &Surroundings<'_>, &mut Tally) -> T,
+        work: impl FnOnce(&mut Partition, &PartitionContext<'_>, &mut CheckResults) -> T,
     ) -> T {
-        let Checkers { image, partitions, nodes, raised, tally, .. } = self;
+        let Checkers { image, partitions, nodes, raised, checks, .. } = self;
         let current = |node: NodeId| is_current(image, nodes, node);
         let raised = raised.get(&id.topic);
-        let has_heard = |node: NodeId| {
+        let has_min_isr = |node: NodeId| {
             raised.is_none_or(|at| nodes.get(&node).is_some_and(|state| state.applied >= *at))
         };
         let topic = image.topics.get(&id.topic);
         let state = topic.and_then(|it| it.partitions.get(usize::try_from(id.partition).ok()?));
         let configured = topic.map_or(1, |topic| topic.config.min_insync_replicas);
         let replicas = state.map_or(1, |state| state.replicas.len());
-        let around = Surroundings {
+        let around = PartitionContext {
             image: state.map(|state| &**state),
             min_insync_replicas: usize::try_from(configured)
                 .unwrap_or(usize::MAX)
                 .min(replicas)
                 .max(1),
             current: &current,
-            has_heard: &has_heard,
+            has_min_isr: &has_min_isr,
         };
         let partition = partitions.entry(id).or_insert_with(|| Partition::new(id));
-        work(partition, &around, tally)
+        work(partition, &around, checks)
     }
 
-    /// Sets the simulated time and the number of the event that comes next.
+    /// Sets the simulated time and the number of the next event.
     pub fn at(&mut self, now: Instant, event: u64) {
-        self.tally.at(now, event);
+        self.checks.at(now, event);
     }
 
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
-        self.tally.violations()
+        self.checks.violations()
     }
 
     #[must_use]
     pub fn count(&self, check: Check) -> Count {
-        self.tally.count(check)
+        self.checks.count(check)
     }
 
-    /// A rule that is watched elsewhere was checked once.
+    /// Records one evaluation of a check that is implemented elsewhere. If it fails, the
+    /// [`Subject`] is extracted from the message with [`Subject::from_text`].
     pub fn expect(&mut self, check: Check, holds: bool, detail: impl FnOnce() -> String) {
-        self.tally.expect(check, holds, detail);
+        self.checks.expect(check, holds, || detail().into());
     }
 
-    /// Where the batches begin that a replica has written from an offset on.
+    /// Returns the base offsets of a replica's batches, starting at `from`.
     pub fn written(
         &self,
         node: NodeId,
@@ -226,83 +252,86 @@ impl Checkers {
         log.into_iter().flat_map(move |log| log.from(from)).map(|batch| batch.base)
     }
 
-    /// The greatest timestamp of the whole batches that a replica has below an offset.
+    /// Returns the largest timestamp of a replica's batches that end below `end`.
     pub fn newest_below(&self, node: NodeId, id: PartitionId, end: Offset) -> Option<Timestamp> {
         let log = self.partitions.get(&id)?.held(node)?;
         let batches = log.holding(log.start()).take_while(|batch| batch.last < end);
         batches.flat_map(|batch| BatchHeader::parse(&batch.bytes)).map(|it| it.max_timestamp).max()
     }
 
-    /// The scenario is meant to break a promise: holes of Kafka's own count as violations, too.
+    /// Makes known Kafka issues count as violations, for scenarios that are meant to fail.
     pub fn show_holes(&mut self) {
-        self.tally.holes.show();
+        self.checks.issues.show();
     }
 
-    /// The holes of Kafka's own that were met, and how often.
-    pub fn holes(&self) -> impl Iterator<Item = (Hole, u64)> {
-        self.tally.holes.met()
+    /// Returns the known Kafka issues that occurred, with their counts.
+    pub fn holes(&self) -> impl Iterator<Item = (KnownIssue, u64)> {
+        self.checks.issues.met()
     }
 
-    /// The committed metadata, as the oracle has read it from the log.
+    /// Returns the committed metadata, as the checkers have read it from the log.
     #[must_use]
     pub fn image(&self) -> &Image {
         &self.image
     }
 
-    /// An operator asks for an unclean election in that partition.
+    /// Records that an operator requested an unclean election for a partition.
     pub fn allow_unclean(&mut self, id: PartitionId) {
         self.unclean.insert(id);
     }
 
-    /// The network may deliver a message twice, which a real connection never does. One copy of a
-    /// batch may then be appended although the other was refused as out of order. If its producer
-    /// sends it again in a new session, it is in the log twice. J2 still counts for all other
-    /// records, and P2 within a session.
+    /// Exempts records from J2 if the network duplicated their request, which a real connection
+    /// never does.
+    ///
+    /// One copy of a batch may be appended although the other was rejected as out of order. If the
+    /// producer then resends it in a new session, it is in the log twice. J2 still applies to all
+    /// other records, and P2 applies within a session.
     pub fn excuse_second_copies(&mut self) {
         self.history.excuses_copied = true;
     }
 
-    /// Whether only such records were committed more than once.
+    /// Returns whether every duplicate is exempt under [`Self::excuse_second_copies`].
     pub fn are_doubles_excused(&self) -> bool {
         !self.history.has_own_doubles
     }
 
-    /// How many records were committed behind later ones of their producer.
+    /// Returns the number of records that were committed after later records of their producer.
     #[must_use]
     pub fn reordered(&self) -> u64 {
         self.history.reordered().values().map(|oddity| oddity.count).sum()
     }
 
-    /// The same by partition.
+    /// Returns the reordered records by partition.
     #[must_use]
     pub fn overtaken(&self) -> &BTreeMap<PartitionId, Misplaced> {
         self.history.reordered()
     }
 
-    /// Records that were committed more than once, by partition.
+    /// Returns the records that were committed more than once, by partition.
     #[must_use]
     pub fn doubled(&self) -> &BTreeMap<PartitionId, Misplaced> {
         self.history.doubled()
     }
 
-    /// A server's wall clock is wrong: what expires by it may do so at any time.
+    /// Records that a server's wall clock is wrong, so that time-based expiration may happen at any
+    /// time.
     pub fn doubt_clocks(&mut self) {
         self.steady = false;
     }
 
-    /// How many commits of members that had lost their place were refused.
+    /// Returns the number of rejected offset commits from removed or fenced members.
     #[must_use]
     pub fn refused_commits(&self) -> u64 {
         self.groups.refused()
     }
 
-    /// How far a partition was ever committed.
+    /// Returns the highest high watermark that a partition has reached.
     #[must_use]
     pub fn committed_end(&self, id: PartitionId) -> Offset {
         self.partitions.get(&id).map_or(Offset::ZERO, Partition::true_high_watermark)
     }
 
-    /// How many batches the oracle keeps, and how many records it can look up.
+    /// Returns the number of batches and the number of other entries that the checkers keep.
     #[must_use]
     pub fn size(&self) -> (usize, usize) {
         let partitions = self.partitions.values().map(Partition::batches);

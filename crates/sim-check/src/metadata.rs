@@ -1,4 +1,4 @@
-//! What has been committed to the metadata log: the oracle's own image follows it.
+//! Applies the committed metadata log to the checkers' own image.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,23 +7,24 @@ use seedlog::ids::{NodeId, Offset, PartitionId, TopicId};
 use seedlog::metadata::{BrokerImage, MetadataRecord, PartitionImage};
 use seedlog::record;
 
+use super::checks::Check;
+use super::naming;
 use super::shadow::ShadowBatch;
-use super::tally::Check;
-use super::words;
 use super::{Birth, Checkers};
+use crate::subject::{Detail, detail};
 
-/// What one record has made of a partition. A batch may have several: a controller that fences two
-/// brokers at once can elect the second in between.
+/// The change that one record made to a partition. A batch may have several: a controller that
+/// fences two brokers at once can elect the second one in between.
 struct Transition {
     id: PartitionId,
     old: Arc<PartitionImage>,
     new: Arc<PartitionImage>,
 }
 
-/// Whether a leader comes from outside of ISR and ELR where that is allowed: by the topic's config,
-/// or as the last known leader of a partition that has neither any more (KIP-966). `restarted` are
-/// those whose new incarnations registered in the same step: that takes them out of both, as
-/// the end of their replicas does.
+/// Returns whether a leader was validly elected from outside the ISR and ELR. This is valid if the
+/// topic config allows it, or if it is the last known leader and both sets are empty (KIP-966).
+/// `restarted` holds the brokers whose new incarnations registered in the same batch. Registration
+/// removes them from both sets, as does the removal of their replicas.
 fn elected_unclean(
     allowed: bool,
     Transition { old, new, .. }: &Transition,
@@ -38,7 +39,7 @@ fn elected_unclean(
 }
 
 impl Checkers {
-    /// A broker has just learned its epoch: from now on it counts as a candidate.
+    /// Checks a broker that has just received its epoch and now counts as a leader candidate.
     pub(super) fn check_broker(&mut self, node: NodeId) {
         let candidate: Vec<PartitionId> = self
             .image
@@ -47,13 +48,13 @@ impl Checkers {
             .map(|(id, _)| id)
             .collect();
         for id in candidate {
-            self.with_partition(id, |partition, around, tally| {
-                partition.check_candidates(around, tally);
+            self.with_partition(id, |partition, around, checks| {
+                partition.check_candidates(around, checks);
             });
         }
     }
 
-    /// Applies committed metadata records to the oracle's own image, a batch at once.
+    /// Applies committed metadata records to the checkers' image, one batch at a time.
     pub(super) fn metadata_committed(&mut self, fresh: &[ShadowBatch]) {
         for batch in fresh {
             let mut touched: BTreeMap<PartitionId, Option<PartitionImage>> = BTreeMap::new();
@@ -62,9 +63,10 @@ impl Checkers {
                 let Some(value) = record.value else { continue };
                 let Ok(change) = MetadataRecord::decode(&value) else { continue };
                 let contradiction = self.image.contradiction(&change, record.offset);
-                self.tally.expect(Check::StateMachineAgreement, contradiction.is_none(), || {
+                self.checks.expect(Check::StateMachineAgreement, contradiction.is_none(), || {
                     let rule = contradiction.unwrap_or_default();
-                    format!(
+                    detail!(
+                        [offset(record.offset)],
                         "the record committed at offset {} of the metadata log breaks the rule \
                          that {rule}",
                         record.offset
@@ -116,7 +118,7 @@ impl Checkers {
         }
     }
 
-    /// The min.insync.replicas of all topics, if a record may change one.
+    /// Returns the `min.insync.replicas` of all topics if the record may change one.
     fn minimums(&self, change: &MetadataRecord) -> Vec<(TopicId, u32)> {
         let MetadataRecord::Config { name, .. } = change else { return Vec::new() };
         if &**name != "min.insync.replicas" {
@@ -126,7 +128,7 @@ impl Checkers {
         topics.map(|(id, topic)| (*id, topic.config.min_insync_replicas)).collect()
     }
 
-    /// Remembers what a record is about to change.
+    /// Checks a record before it is applied, and saves the state that it changes.
     fn before_change(
         &mut self,
         change: &MetadataRecord,
@@ -140,24 +142,25 @@ impl Checkers {
             }
             MetadataRecord::RegisterBroker { node, epoch, incarnation, .. } => {
                 let old = self.image.brokers.get(node);
-                // KIP-631: a registration that comes again keeps its epoch, and is no record.
+                // KIP-631: a repeated registration keeps its epoch and writes no record.
                 let next =
                     |old: &BrokerImage| old.epoch <= *epoch && old.incarnation != *incarnation;
-                self.tally.expect(Check::EpochsMonotone, old.is_none_or(next), || {
-                    let Some(old) = old else { return String::new() };
+                self.checks.expect(Check::EpochsMonotone, old.is_none_or(next), || {
+                    let Some(old) = old else { return Detail::default() };
                     let how =
                         if old.incarnation == *incarnation { " without a restart" } else { "" };
-                    format!(
+                    detail!(
+                        [server(*node)],
                         "{} is registered again{how} and gets broker epoch {epoch}, though it \
                          already has broker epoch {}",
-                        words::server(*node),
+                        naming::server(*node),
                         old.epoch
                     )
                 });
             }
             MetadataRecord::Topic { name, id } => {
                 if !self.names.insert(name.clone()) {
-                    self.reborn.insert(*id, Birth { event: self.tally.event(), at });
+                    self.reborn.insert(*id, Birth { event: self.checks.event(), at });
                 }
             }
             MetadataRecord::RemoveTopic { id } => {
@@ -185,9 +188,9 @@ impl Checkers {
         let brokers = &self.image.brokers;
         let fenced_now: Vec<NodeId> =
             brokers.iter().filter(|(_, broker)| broker.fenced).map(|(node, _)| *node).collect();
-        self.with_partition(id, |partition, around, tally| {
+        self.with_partition(id, |partition, around, checks| {
             let fenced = |node: NodeId| fenced_now.contains(&node);
-            partition.registered(old, around, &fenced, elr_enabled, tally);
+            partition.registered(old, around, &fenced, elr_enabled, checks);
         });
     }
 }

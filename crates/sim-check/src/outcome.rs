@@ -1,4 +1,4 @@
-//! What clients are told: sends that were acknowledged, records that were read.
+//! Observes the results that clients receive: acknowledged sends and polled records.
 
 use std::sync::Arc;
 
@@ -6,16 +6,17 @@ use seedlog::config::IsolationLevel;
 use seedlog::ids::{Offset, PartitionId, TopicName};
 use seedlog::op::ConsumedRecord;
 
+use super::client::Unread;
 use super::payload::RecordId;
 use super::shadow::ShadowBatch;
-use super::{Check, Checkers, Promise, client};
+use super::{Check, Checkers, DeliveryGuarantee, client};
 
 impl Checkers {
     pub(super) fn partition_id(&self, topic: &TopicName, partition: i32) -> Option<PartitionId> {
         Some(PartitionId { topic: *self.image.names.get(topic)?, partition })
     }
 
-    /// A send of a record was acknowledged.
+    /// Checks an acknowledged send.
     pub fn acknowledged(
         &mut self,
         topic: &TopicName,
@@ -31,17 +32,17 @@ impl Checkers {
         }
         let committed = self.committed_end(id);
         let promises = self.settings.promises;
-        self.history.acknowledged(id, record, offset, promises, committed, &mut self.tally);
+        self.history.acknowledged(id, record, offset, promises, committed, &mut self.checks);
     }
 
-    /// A send failed and surely had no effect.
+    /// Checks a send that definitely failed.
     pub fn send_failed(&mut self, record: RecordId) {
-        self.history.send_failed(record, &mut self.tally);
+        self.history.send_failed(record, &mut self.checks);
     }
 
-    /// A poll of a consumer delivered records.
+    /// Checks the records that a consumer's poll returned.
     pub fn polled(&mut self, consumer: u32, records: &[ConsumedRecord]) {
-        let Checkers { partitions, transactions, applications, history, tally, .. } = self;
+        let Checkers { partitions, transactions, applications, history, checks, .. } = self;
         let isolation = self.settings.isolation;
         let is_same = |one: &ConsumedRecord, next: &ConsumedRecord| {
             one.partition == next.partition && Arc::ptr_eq(&one.topic, &next.topic)
@@ -58,31 +59,32 @@ impl Checkers {
             for consumed in records {
                 let place = (id, consumed.offset);
                 if isolation == IsolationLevel::ReadCommitted {
-                    transactions.check_read(consumer, place, committed, tally);
+                    transactions.check_read(consumer, place, committed, checks);
                 }
                 let value = consumed.value.as_ref().filter(|_| !is_derived);
                 let record = value.and_then(|value| RecordId::of(value));
                 let readable = |batch: &ShadowBatch| transactions.is_readable(id, batch, isolation);
                 let kept = (committed, partition.deleted);
-                history.polled(consumer, place, record, kept, &readable, tally);
+                history.polled(consumer, place, record, kept, &readable, checks);
             }
         }
     }
 
-    /// A consumer process started anew: it may read from anywhere.
+    /// Forgets the positions of a restarted consumer, which may then read from any offset.
     pub fn consumer_gone(&mut self, consumer: u32) {
         self.history.consumer_gone(consumer);
     }
 
-    /// A consumer was moved to another place in a partition.
+    /// Forgets a consumer's position in a partition, as after a seek.
     pub fn consumer_moved(&mut self, consumer: u32, topic: &TopicName, partition: i32) {
         if let Some(id) = self.partition_id(topic, partition) {
             self.history.moved(consumer, id);
         }
     }
 
-    /// For each of these consumers and each partition that it is to read: what it has not read yet.
-    fn unseen(&self, counts: impl Fn(u32) -> bool) -> Vec<Option<String>> {
+    /// Returns the first unread batch, if any, for each selected consumer and each partition that
+    /// it must read.
+    fn unseen(&self, counts: impl Fn(u32) -> bool) -> Vec<Option<Unread<'_>>> {
         let Checkers { history, partitions, transactions, groups, image, .. } = self;
         let is_to_read = |consumer, id: PartitionId| {
             let named = image.topics.get(&id.topic).map(|topic| (topic.name.clone(), id.partition));
@@ -103,26 +105,27 @@ impl Checkers {
         history.unseen(is_to_read, unread)
     }
 
-    /// Whether one of these consumers has begun to read a partition and is not at its end.
+    /// Returns whether a selected consumer has started a partition but has not reached its end.
     #[must_use]
     pub fn is_any_behind(&self, counts: impl Fn(u32) -> bool) -> bool {
         self.unseen(counts).iter().any(Option::is_some)
     }
 
-    /// The run is over, and consumers had time to read everything.
+    /// Runs the final checks. Call it after consumers have had time to read everything.
     pub fn ended(&mut self) {
-        for unseen in self.unseen(|_| true) {
-            self.tally.expect(Check::Unseen, unseen.is_none(), || unseen.unwrap_or_default());
+        let unseen = self.unseen(|_| true).into_iter().map(|it| it.map(Unread::detail));
+        for unseen in unseen.collect::<Vec<_>>() {
+            self.checks.expect(Check::Unseen, unseen.is_none(), || unseen.unwrap_or_default());
         }
         self.transactions_ended();
         self.applications_ended();
-        self.cycles.judge(&mut self.tally);
+        self.cycles.judge(&mut self.checks);
     }
 
-    /// The run is over, but some clients could not finish, as others never came back. Only what is
-    /// done is judged, and nothing that an open transaction may still hide.
+    /// Runs the final checks for a run in which permanent faults kept some clients from finishing.
+    /// Checks only completed work, and nothing that an open transaction may still hide.
     pub fn ended_in_part(&mut self) {
-        self.work_ended(&[Promise::AtLeastOnce]);
-        self.cycles.judge(&mut self.tally);
+        self.work_ended(&[DeliveryGuarantee::AtLeastOnce]);
+        self.cycles.judge(&mut self.checks);
     }
 }

@@ -1,14 +1,14 @@
-//! Whose code panicked: what panics in a user's processor, feed or invariant is reported by its
-//! name, and not taken for ours.
+//! Attributes a panic to a user's processor, feed or invariant, so that it is not reported as a
+//! seedlog bug.
 
 use std::cell::Cell;
 
 thread_local! {
-    /// Who panicked last on this thread.
+    /// The source of the last attributed panic on this thread.
     static PANICKED: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-/// Remembers a name if a panic passes.
+/// A guard that stores a name when it is dropped during a panic.
 struct OnPanic<W: Fn() -> String>(W);
 
 impl<W: Fn() -> String> Drop for OnPanic<W> {
@@ -19,15 +19,22 @@ impl<W: Fn() -> String> Drop for OnPanic<W> {
     }
 }
 
-/// Runs code of somebody; `who` names them if it panics.
+/// Runs `code`. If it panics, stores the result of `who` as the source of the panic.
 #[inline]
-pub fn blaming<R>(who: impl Fn() -> String, code: impl FnOnce() -> R) -> R {
+pub fn attribute_panic<R>(who: impl Fn() -> String, code: impl FnOnce() -> R) -> R {
     let _on_panic = OnPanic(who);
     code()
 }
 
-/// Whose code it was that panicked on this thread, if it was named.
+/// Takes the source of the last attributed panic on this thread, if there is one.
 #[must_use]
-pub fn who_panicked() -> Option<String> {
+pub fn take_panic_source() -> Option<String> {
     PANICKED.take()
 }
+
+/// Former name of [`attribute_panic`].
+#[doc(hidden)]
+pub use attribute_panic as blaming;
+/// Former name of [`take_panic_source`].
+#[doc(hidden)]
+pub use take_panic_source as who_panicked;

@@ -1,4 +1,4 @@
-//! Ghost state of one partition, and the invariants of replication: R1-R9.
+//! The shadow state of one partition, and the replication invariants R1-R9.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,27 +10,27 @@ use seedlog::metadata::PartitionImage;
 use seedlog::record::{self, BatchHeader};
 use seedlog::time::Timestamp;
 
+use super::checks::{Check, CheckResults};
 use super::compaction::Compactions;
-use super::hole::Hole;
+use super::known_issue::KnownIssue;
+use super::naming;
 use super::producer::Sessions;
 use super::proposals::Proposals;
-use super::shadow::{Mismatch, Replica, ShadowBatch, ShadowLog, Survivor};
-use super::tally::{Check, Tally};
+use super::shadow::{Mismatch, RecoveredLog, Replica, ShadowBatch, ShadowLog};
 use super::transaction::{Fate, PartitionTransactions};
-use super::words;
+use crate::subject::{Detail, detail};
 
-/// Everything the oracle knows of one partition.
+/// The checkers' state for one partition.
 #[derive(Clone, Debug, Default)]
 pub struct Partition {
     pub id: PartitionId,
-    /// By broker, also of brokers that are down: what is on their disks.
+    /// The disk contents by broker, including brokers that are down.
     pub replicas: BTreeMap<NodeId, Replica>,
-    /// What was ever committed, fixed at the first leader's high watermark that passed it.
+    /// Every committed batch, as it was when a leader's high watermark first passed it.
     pub committed: ShadowLog,
-    /// The digest of each batch by its offset and leader epoch (R2), as far as `committed` reaches
-    /// back.
+    /// The digest of each batch by offset and leader epoch (R2), from the start of `committed`.
     pub created: BTreeMap<(Offset, LeaderEpoch), u64>,
-    /// Who led in which epoch (R9).
+    /// The leader of each epoch (R9).
     leaders: BTreeMap<LeaderEpoch, Term>,
     /// The leaders' own views of the ISR.
     views: BTreeMap<NodeId, Arc<IsrView>>,
@@ -38,24 +38,25 @@ pub struct Partition {
     leader_marks: BTreeMap<NodeId, (LeaderEpoch, Offset)>,
     pub sessions: Sessions,
     pub proposals: Proposals,
-    /// What brokers have lost and not got back: they were not admitted to the ISR since.
+    /// The losses of brokers that have not rejoined the ISR since.
     losses: BTreeMap<NodeId, Loss>,
-    /// Records below were deleted by retention or on request, at least at one replica: nobody needs
-    /// them any more.
+    /// The offset below which at least one replica has deleted records, by retention or on request.
+    /// These records are no longer required anywhere.
     pub deleted: Offset,
     pub compactions: Compactions,
-    /// What was committed from here on was committed by a leader that had not heard of a raised
-    /// min.insync.replicas, with fewer replicas than that.
-    unheard: Option<Offset>,
-    /// The members of the ELR that lack some of that. Nothing is lost until one of them is elected.
+    /// The offset from which a leader committed with too few replicas, because it had not applied a
+    /// raised `min.insync.replicas`.
+    under_replicated: Option<Offset>,
+    /// The ELR members that lack some of those records. Nothing is lost until one of them is
+    /// elected.
     left_behind: BTreeSet<NodeId>,
-    /// Everything committed is on at least this many disks, by the settings in force when it was
-    /// committed.
+    /// The minimum number of copies of every committed record, by the settings at the time of its
+    /// commit.
     copies: Option<usize>,
-    /// The leader epoch that the last unclean election has begun.
+    /// The leader epoch of the last unclean election.
     unclean: Option<LeaderEpoch>,
-    /// More was lost than the protocol promises to survive, or an unclean election chose a log that
-    /// lacks something: what was committed is no longer expected to be there.
+    /// Whether committed records may be missing, because more data was lost than the protocol
+    /// tolerates or an unclean election chose an incomplete log.
     pub excused: bool,
 }
 
@@ -63,29 +64,29 @@ pub struct Partition {
 #[derive(Clone, Copy, Debug)]
 struct Term {
     leader: NodeId,
-    /// [`Replica::anew`] of its log, which may be removed before what it wrote is committed.
-    anew: Offset,
+    /// The [`Replica::restart`] of the leader's log, which may be removed before its writes are
+    /// committed.
+    restart: Offset,
 }
 
-/// What a crash or a wipe took from one broker.
+/// The data that one broker lost in a crash or wipe.
 #[derive(Clone, Debug, Default)]
 struct Loss {
     /// Whether committed batches were lost.
     committed: bool,
-    /// Lost batches that were not committed, but may still be: the leader may have counted this
-    /// copy.
+    /// Lost batches that may still be committed, because the leader may have counted this copy.
     in_doubt: BTreeSet<(Offset, LeaderEpoch)>,
 }
 
-/// What the oracle knows about the cluster while it looks at one partition.
-pub struct Surroundings<'a> {
-    /// The committed registration, if the topic still exists.
+/// The cluster state that the checks of one partition need.
+pub struct PartitionContext<'a> {
+    /// The committed partition metadata, if the topic still exists.
     pub image: Option<&'a PartitionImage>,
     pub min_insync_replicas: usize,
-    /// Whether a broker runs in the incarnation that the controller has registered.
+    /// Returns whether a broker is running in the incarnation that the controller has registered.
     pub current: &'a dyn Fn(NodeId) -> bool,
-    /// Whether a broker knows the min.insync.replicas in force, if that was raised.
-    pub has_heard: &'a dyn Fn(NodeId) -> bool,
+    /// Returns whether a broker has applied the last raise of `min.insync.replicas`, if any.
+    pub has_min_isr: &'a dyn Fn(NodeId) -> bool,
 }
 
 impl Partition {
@@ -94,24 +95,25 @@ impl Partition {
         Partition { id, ..Partition::default() }
     }
 
-    /// Everything below this offset was committed once.
+    /// Returns the offset below which every record has been committed.
     #[must_use]
     pub fn true_high_watermark(&self) -> Offset {
         self.committed.end()
     }
 
-    pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, tally: &mut Tally) {
+    pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, checks: &mut CheckResults) {
         let batch = self.compactions.as_created(batch, &self.created);
         let place = (batch.base, batch.epoch);
         let created = match self.created.last_key_value() {
-            // Followers mostly copy what their leader has just written.
+            // Followers usually copy the batch that their leader just wrote.
             Some((last, digest)) if *last == place => *digest,
             Some(_) | None => *self.created.entry(place).or_insert(batch.digest),
         };
-        tally.expect(Check::EpochOffsetUnique, created == batch.digest, || {
-            format!(
-                "{} writes {} {}, but other content was written there in the same leader epoch",
-                words::server(node),
+        checks.expect(Check::EpochOffsetUnique, created == batch.digest, || {
+            detail!(
+                [server(node), partition(self.id), batch(&batch)],
+                "{} writes {} {}, but different content was written there in the same leader epoch",
+                naming::server(node),
                 self.id,
                 batch.describe()
             )
@@ -123,36 +125,36 @@ impl Partition {
         &mut self,
         node: NodeId,
         to: Offset,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) {
         let replica = self.replicas.entry(node).or_default();
         replica.truncate(to);
         if to < replica.begins {
-            replica.anew = replica.anew.max(replica.begins);
+            replica.restart = replica.restart.max(replica.begins);
         }
         if replica.log.is_empty() {
             replica.log = ShadowLog::starting_at(replica.begins.max(to));
         }
         if to < self.true_high_watermark() {
-            self.check_held_somewhere(around, tally);
+            self.check_held_somewhere(around, checks);
         }
     }
 
-    /// Whole batches were deleted from a replica's disk.
+    /// Records that whole batches were deleted from a replica's disk.
     pub fn trimmed(&mut self, node: NodeId, to: Offset) {
         self.replicas.entry(node).or_default().log.trim(to);
         self.deleted = self.deleted.max(to);
     }
 
-    /// A replica's log begins at `start` from now on. If that is beyond its end, its leader has
-    /// deleted the records in between, and the replica starts anew from there.
+    /// Sets a replica's log start offset. If `start` is beyond the log end, the leader has deleted
+    /// the records in between, and the replica restarts its log there.
     pub fn begins(&mut self, node: NodeId, start: Offset) {
         let replica = self.replicas.entry(node).or_default();
         replica.begins = start;
         if start > replica.log.end() {
-            replica.anew = start;
-            // A log that is not empty is truncated first.
+            replica.restart = start;
+            // A nonempty log is truncated first.
             if replica.log.is_empty() {
                 replica.log = ShadowLog::starting_at(start);
             }
@@ -162,7 +164,7 @@ impl Partition {
         }
     }
 
-    /// Forgets what no replica has any more, except for what applications' checks have not seen
+    /// Forgets the batches that no replica has, unless the application checks have not seen them
     /// yet.
     pub fn forget(&mut self, seen: Offset) {
         let low = self.replicas.values().map(|replica| replica.log.start()).min();
@@ -170,7 +172,7 @@ impl Partition {
         if low <= self.committed.start() {
             return;
         }
-        // A log may begin within a batch, which others then still copy whole.
+        // A log may start inside a batch, which other replicas still copy whole.
         let low = self.committed.at(low).map_or(low, |batch| batch.base);
         self.committed.trim(low);
         self.sessions.trimmed(low);
@@ -178,7 +180,7 @@ impl Partition {
         self.compactions.trimmed(low);
     }
 
-    /// Whether readers get the record at `offset` no more, as it was deleted or compacted away.
+    /// Returns whether the record at `offset` was deleted or compacted away.
     pub fn is_gone(&self, offset: Offset) -> bool {
         let holds = |batch: &ShadowBatch| {
             let records = record::records(&batch.bytes).unwrap_or_default();
@@ -192,8 +194,8 @@ impl Partition {
         offset < self.deleted || compacted()
     }
 
-    /// The first record of an open transaction that is not deleted. Transactions without any such
-    /// record do not count: a replica that began its log anew does not know of them.
+    /// Returns the first undeleted record of an open transaction. Ignores fully deleted
+    /// transactions, because a replica that restarted its log has no state for them.
     pub fn first_undecided(&self, view: &PartitionTransactions) -> Option<Offset> {
         let (first, _) = view.first_open()?;
         if first >= self.deleted {
@@ -207,94 +209,94 @@ impl Partition {
         left.map(|batch| batch.base.max(self.deleted))
     }
 
-    /// Compares a replica's log with what is committed and not deleted.
+    /// Compares a replica's log with the committed, undeleted batches.
     fn verify(&mut self, node: NodeId, upto: Offset) -> Result<Offset, Mismatch> {
         let replica = self.replicas.entry(node).or_default();
         replica.verify(&self.committed, (self.deleted, upto))
     }
 
-    /// Whether a replica has all that is committed below `upto` and not deleted.
+    /// Returns whether a replica has every committed, undeleted batch below `upto`.
     fn holds(&mut self, node: NodeId, upto: Offset) -> bool {
         self.replicas.entry(node).or_default().holds(&self.committed, (self.deleted, upto))
     }
 
-    /// Batches that the oracle keeps, of replicas and of what is committed.
+    /// Returns the number of batches kept for the replicas and the committed log.
     pub fn batches(&self) -> usize {
         let replicas = self.replicas.values().map(|replica| replica.log.len());
         replicas.sum::<usize>() + self.committed.len()
     }
 
-    /// What a broker's replica held when it was last seen.
+    /// Returns the last observed log of a broker's replica.
     pub fn held(&self, node: NodeId) -> Option<&ShadowLog> {
         self.replicas.get(&node).map(|replica| &replica.log)
     }
 
-    /// A broker starts with what its disk kept, and with the log start offset that it had saved.
+    /// Replaces a restarted broker's replica with the log and log start offset on its disk.
     pub fn survived(
         &mut self,
         node: NodeId,
-        (survivor, begins): (Survivor, Offset),
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        (survivor, begins): (RecoveredLog, Offset),
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) {
-        let Survivor { mut log, whole } = survivor;
+        let RecoveredLog { mut log, whole } = survivor;
         if log.is_empty() || begins <= log.end() {
             log.begin_at(begins);
         }
         if !self.compactions.is_empty() {
             log.recall(|batch| self.compactions.as_created(batch, &self.created));
         }
-        let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
+        let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
         // Batches that were lost below the log start are never fetched again.
-        let anew = if whole < begins { anew.max(begins) } else { anew };
-        // A power loss may undo a truncation: then what was written after it is lost, however long
-        // the log is.
+        let restart = if whole < begins { restart.max(begins) } else { restart };
+        // A power loss may undo a truncation. Later writes are then lost, regardless of the log's
+        // length.
         let replaced = self.held(node).and_then(|old| old.first_replaced(&log));
         let kept = replaced.map_or(whole, |base| base.min(whole));
-        let replica = Replica { log, begins, anew, verified: Offset::ZERO };
+        let replica = Replica { log, begins, restart, verified: Offset::ZERO };
         let old = self.replicas.insert(node, replica);
         self.leader_marks.remove(&node);
         self.views.remove(&node);
         if let Some(old) = old
             && self.lost(node, old.log.from(kept), around)
         {
-            self.check_held_somewhere(around, tally);
+            self.check_held_somewhere(around, checks);
         }
     }
 
-    /// A broker's disk was wiped, or its replica removed.
+    /// Records that a broker's disk was wiped (`lossy`) or its replica was removed.
     pub fn removed(
         &mut self,
         node: NodeId,
         lossy: bool,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) {
         let Some(old) = self.replicas.remove(&node) else { return };
         if lossy {
             self.lost(node, old.log.holding(old.log.start()), around);
         } else if self.is_unaware_of_unclean_election(node, around) {
-            // It had been removed from the partition and added again, and hears of that only now:
-            // the election has chosen an empty log.
+            // The broker was removed from the partition and added again, and applies the removal
+            // only now. So the election chose an empty log.
             self.excused |= self.true_high_watermark() > Offset::ZERO;
         }
-        self.check_held_somewhere(around, tally);
+        self.check_held_somewhere(around, checks);
     }
 
-    /// Whether the last unclean election has chosen this broker, and it has not led since.
-    fn is_unaware_of_unclean_election(&self, node: NodeId, around: &Surroundings<'_>) -> bool {
+    /// Returns whether the last unclean election chose this broker and it has not led since.
+    fn is_unaware_of_unclean_election(&self, node: NodeId, around: &PartitionContext<'_>) -> bool {
         let last_led = self.leaders.last_key_value().map(|(epoch, _)| *epoch);
         let is_chosen = |it: &PartitionImage| it.isr.contains(&node) || it.elr.contains(&node);
         last_led < self.unclean && around.image.is_some_and(is_chosen)
     }
 
-    /// A disk has lost these batches: by a power loss, a failed write, or rot that was found when
-    /// the log was scanned. Returns whether the missing copy may matter.
+    /// Records that a disk lost these batches through a power loss, a failed write, or corruption
+    /// found during recovery. Returns whether the missing copy may matter.
     fn lost<'a>(
         &mut self,
         node: NodeId,
         batches: impl Iterator<Item = &'a ShadowBatch>,
-        around: &Surroundings<'_>,
+        around: &PartitionContext<'_>,
     ) -> bool {
         let mut loss = Loss::default();
         for batch in batches.filter(|batch| batch.last >= self.deleted) {
@@ -310,15 +312,15 @@ impl Partition {
             let known = self.losses.entry(node).or_default();
             known.committed |= loss.committed;
             known.in_doubt.append(&mut loss.in_doubt);
-            self.weigh_losses(around);
+            self.assess_losses(around);
         }
         matters
     }
 
-    /// What is committed is on `min.insync.replicas` disks, and survives the loss of all but one.
-    /// After more losses nothing is promised, and checks go on only if a replica still holds
-    /// everything.
-    fn weigh_losses(&mut self, around: &Surroundings<'_>) {
+    /// Exempts the partition after too many losses. Committed records are on `min.insync.replicas`
+    /// disks and survive the loss of all but one. After more losses, checks continue only if a
+    /// replica still holds everything.
+    fn assess_losses(&mut self, around: &PartitionContext<'_>) {
         let lossy = self.losses.values().filter(|loss| loss.committed).count();
         let copies = self.copies.unwrap_or(around.min_insync_replicas);
         if !self.excused && lossy >= copies.min(around.min_insync_replicas).max(1) {
@@ -326,33 +328,35 @@ impl Partition {
         }
     }
 
-    /// Whether some replica, running or not, holds everything that was committed.
+    /// Returns whether some replica, running or not, holds every committed record.
     fn is_held_somewhere(&mut self) -> bool {
         let range = (self.deleted, self.true_high_watermark());
         self.replicas.values_mut().any(|replica| replica.holds(&self.committed, range))
     }
 
-    /// R11: no committed record is lost by all replicas, up to the losses that the protocol
-    /// survives.
-    fn check_held_somewhere(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
-        self.weigh_losses(around);
+    /// R11: some replica holds every committed record, unless the losses exceed what the protocol
+    /// tolerates.
+    fn check_held_somewhere(&mut self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
+        self.assess_losses(around);
         let wanted = self.true_high_watermark();
         if self.excused || around.image.is_none() || wanted == Offset::ZERO {
             return;
         }
         let held = self.deleted >= wanted || self.is_held_somewhere();
-        tally.expect(Check::AckedDurable, held, || {
-            format!(
-                "{}: everything below offset {wanted} was committed, but no replica holds all of \
-                 it any more",
+        checks.expect(Check::AckedDurable, held, || {
+            detail!(
+                [partition(self.id), offset(wanted)],
+                "{}: every record below offset {wanted} was committed, but no replica still \
+                 holds all of them",
                 self.id
             )
         });
     }
 
-    /// [`Hole::ForgottenProducer`]: a batch was appended that should have been refused. Its leader
-    /// had begun its log anew, after everything that the producer had written, and did not know it.
-    /// Or it had let the producer expire: `expired` says up to which time a broker may have.
+    /// Detects [`KnownIssue::ForgottenProducer`]: a leader appended a batch that it should have
+    /// rejected, because it had no state for the producer. Either it restarted its log after the
+    /// producer's last batch, or it expired the producer. `expired` is the time up to which a
+    /// broker may have expired producers.
     #[must_use]
     pub fn is_forgotten(
         &self,
@@ -362,10 +366,10 @@ impl Partition {
     ) -> bool {
         let Some(last) = self.sessions.refuses(header) else { return false };
         let term = self.leaders.get(&batch.epoch);
-        term.is_some_and(|term| last.offset < term.anew) || last.may_expire(expired)
+        term.is_some_and(|term| last.offset < term.restart) || last.may_expire(expired)
     }
 
-    /// The last epoch in which a broker has led, unless that was long ago.
+    /// Returns the last epoch in which a broker was leader, among the remembered epochs.
     #[must_use]
     pub fn last_led_by(&self, node: NodeId) -> Option<LeaderEpoch> {
         self.leaders.iter().rfind(|(_, term)| term.leader == node).map(|(epoch, _)| *epoch)
@@ -375,19 +379,20 @@ impl Partition {
         &mut self,
         node: NodeId,
         epoch: LeaderEpoch,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) {
-        let anew = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.anew);
-        let term = self.leaders.entry(epoch).or_insert(Term { leader: node, anew });
-        term.anew = term.anew.max(anew);
+        let restart = self.replicas.get(&node).map_or(Offset::ZERO, |replica| replica.restart);
+        let term = self.leaders.entry(epoch).or_insert(Term { leader: node, restart });
+        term.restart = term.restart.max(restart);
         let leader = term.leader;
-        tally.expect(Check::OneLeaderPerEpoch, leader == node, || {
-            format!(
+        checks.expect(Check::OneLeaderPerEpoch, leader == node, || {
+            detail!(
+                [partition(self.id), server(leader), server(node)],
                 "{}: {} and {} are both leader in leader epoch {epoch}",
                 self.id,
-                words::server(leader),
-                words::server(node)
+                naming::server(leader),
+                naming::server(node)
             )
         });
         while self.leaders.len() > 16 {
@@ -395,10 +400,10 @@ impl Partition {
         }
         let current =
             around.image.is_some_and(|image| image.leader_epoch == epoch && image.leader == node);
-        self.weigh_losses(around);
+        self.assess_losses(around);
         if current && !self.excused {
             let wanted = self.true_high_watermark();
-            self.expect_complete(Check::LeaderCompleteness, node, wanted, "becomes leader", tally);
+            self.expect_complete(Check::LeaderCompleteness, node, wanted, "becomes leader", checks);
         }
     }
 
@@ -408,69 +413,82 @@ impl Partition {
         node: NodeId,
         wanted: Offset,
         role: &str,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let id = self.id;
         match self.verify(node, wanted) {
-            Ok(upto) => tally.expect(check, upto >= wanted, || {
-                format!(
-                    "{} {role}, but lacks {id} offset {upto}, though everything below offset \
+            Ok(upto) => checks.expect(check, upto >= wanted, || {
+                detail!(
+                    [server(node), at(id, upto), offset(wanted)],
+                    "{} {role}, but lacks {id} offset {upto}, although every record below offset \
                      {wanted} was committed",
-                    words::server(node)
+                    naming::server(node)
                 )
             }),
-            Err(mismatch) => tally.expect(check, false, || {
-                format!("{id}: {} {role}, but holds {mismatch}", words::server(node))
+            Err(mismatch) => checks.expect(check, false, || {
+                detail!(
+                    [server(node), partition(id), mismatch(&mismatch)],
+                    "{id}: {} {role}, but holds {mismatch}",
+                    naming::server(node)
+                )
             }),
         }
     }
 
-    /// A replica's high watermark moved. Returns the newly committed batches.
+    /// Checks a change of a replica's high watermark. Returns the newly committed batches.
     pub fn high_watermark(
         &mut self,
         node: NodeId,
         epoch: LeaderEpoch,
         mark: Offset,
         leads: bool,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let id = self.id;
         let replica = self.replicas.entry(node).or_default();
         let (end, begins) = (replica.log.end(), replica.begins);
-        // A log may start in the gap of a compaction, before its first batch.
+        // A compacted log may start in a gap before its first batch.
         let first = replica.log.start();
         let start = if self.compactions.is_empty() { first } else { first.min(begins) };
-        // A log may only begin where nothing is left of what was committed before.
+        // A log may start only where no earlier committed record remains.
         let within = start <= mark && mark <= end && self.has_nothing_below(begins);
-        tally.expect(Check::Bounds, within, || {
-            let (node, deleted) = (words::server(node), self.deleted);
+        checks.expect(Check::Bounds, within, || {
+            let (node, deleted) = (naming::server(node), self.deleted);
             if mark > end {
-                format!("{id}: {node} has high watermark {mark}, but its log end offset is {end}")
+                detail!(
+                    [partition(id), process(&node)],
+                    "{id}: {node} has high watermark {mark}, but its log end offset is {end}"
+                )
             } else if mark < start {
-                format!("{id}: {node} has high watermark {mark}, but its log starts at {start}")
+                detail!(
+                    [partition(id), process(&node)],
+                    "{id}: {node} has high watermark {mark}, but its log starts at {start}"
+                )
             } else {
-                format!(
+                detail!(
+                    [at(id, begins), process(&node), offset(deleted)],
                     "{id}: the log of {node} starts at offset {begins}, but only records below \
                      offset {deleted} were deleted"
                 )
             }
         });
-        // An unclean election does not wait for the old leader: that may still commit, with an ISR
-        // that the new one was never in.
+        // An unclean election does not wait for the old leader, which may still commit with an ISR
+        // that excludes the new leader.
         self.excused |= leads && Some(epoch) < self.unclean;
         if !self.excused {
             let matches = self.verify(node, mark.min(self.committed.end()));
             let check = if leads { Check::ConsistentRead } else { Check::LogMatching };
             self.excused = leads
                 && matches.is_err()
-                && self.is_replaced_unheard(node, around)
-                && tally.holes.excuse(Hole::RaisedMinimum);
-            tally.expect(check, matches.is_ok() || self.excused, || {
-                let Err(mismatch) = matches else { return String::new() };
-                format!(
+                && self.is_stale_leader(node, around)
+                && checks.issues.excuse(KnownIssue::RaisedMinimum);
+            checks.expect(check, matches.is_ok() || self.excused, || {
+                let Err(mismatch) = matches else { return Detail::default() };
+                detail!(
+                    [server(node), partition(id), mismatch(&mismatch)],
                     "{id}: below its high watermark {mark}, {} holds {mismatch}",
-                    words::server(node)
+                    naming::server(node)
                 )
             });
         }
@@ -478,23 +496,24 @@ impl Partition {
             return Vec::new();
         }
         if let Some((old_epoch, old)) = self.leader_marks.insert(node, (epoch, mark)) {
-            tally.expect(Check::ConsistentRead, old_epoch != epoch || old <= mark, || {
-                format!(
+            checks.expect(Check::ConsistentRead, old_epoch != epoch || old <= mark, || {
+                detail!(
+                    [server(node), partition(id)],
                     "{id}: the high watermark of leader {} fell from {old} to {mark} within leader \
                      epoch {epoch}",
-                    words::server(node)
+                    naming::server(node)
                 )
             });
         }
-        self.commit(node, mark, around, tally)
+        self.commit(node, mark, around, checks)
     }
 
     fn commit(
         &mut self,
         node: NodeId,
         mark: Offset,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let from = self.committed.end();
         if mark <= from {
@@ -513,52 +532,53 @@ impl Partition {
         if replica.verified >= from {
             replica.verified = self.committed.end();
         }
-        self.weigh_losses(around);
-        if !self.excused && self.is_replaced_unheard(node, around) {
+        self.assess_losses(around);
+        if !self.excused && self.is_stale_leader(node, around) {
             let range = (self.deleted, self.true_high_watermark());
             let mut isr = around.image.iter().flat_map(|image| image.isr.iter());
             self.excused = isr
                 .any(|it| !self.replicas.entry(*it).or_default().holds(&self.committed, range))
-                && tally.holes.excuse(Hole::RaisedMinimum);
+                && checks.issues.excuse(KnownIssue::RaisedMinimum);
         }
-        self.check_candidates(around, tally);
+        self.check_candidates(around, checks);
         fresh
     }
 
-    /// Notes how many disks have what is committed now: as many as the setting in force asks for,
-    /// or fewer if the ISR is smaller.
-    fn count_copies(&mut self, leader: NodeId, from: Offset, around: &Surroundings<'_>) {
+    /// Updates the number of copies of committed records: `min.insync.replicas`, or the ISR size if
+    /// that is smaller.
+    fn count_copies(&mut self, leader: NodeId, from: Offset, around: &PartitionContext<'_>) {
         let wanted = around.min_insync_replicas;
         let in_sync = self.views.get(&leader).map_or(wanted, |view| view.committed.len());
         let copies = self.copies.get_or_insert(wanted);
         *copies = (*copies).min(wanted).min(in_sync).max(1);
-        if in_sync < wanted && !(around.has_heard)(leader) {
-            self.unheard.get_or_insert(from);
+        if in_sync < wanted && !(around.has_min_isr)(leader) {
+            self.under_replicated.get_or_insert(from);
         }
     }
 
-    /// [`Hole::RaisedMinimum`]: a replica may be elected that lacks only what a leader committed
-    /// before it heard of the raised `min.insync.replicas`.
+    /// Detects [`KnownIssue::RaisedMinimum`]: an electable replica lacks only records that a leader
+    /// committed before it applied the raised `min.insync.replicas`.
     fn is_left_behind(&mut self, node: NodeId, image: &PartitionImage) -> bool {
-        let Some(from) = self.unheard else { return false };
+        let Some(from) = self.under_replicated else { return false };
         let wanted = self.true_high_watermark();
         image.elr.contains(&node) && self.holds(node, from) && !self.holds(node, wanted)
     }
 
-    /// [`Hole::RaisedMinimum`], if the election comes first: a replaced leader has not heard
-    /// of the raised `min.insync.replicas`, and commits with fewer.
-    fn is_replaced_unheard(&self, leader: NodeId, around: &Surroundings<'_>) -> bool {
+    /// Detects [`KnownIssue::RaisedMinimum`] when the election comes first: a replaced leader has
+    /// not applied the raised `min.insync.replicas` and commits with fewer replicas.
+    fn is_stale_leader(&self, leader: NodeId, around: &PartitionContext<'_>) -> bool {
         let Some((image, view)) = around.image.zip(self.views.get(&leader)) else { return false };
         view.leader_epoch < image.leader_epoch
             && view.committed.len() < around.min_insync_replicas
-            && !(around.has_heard)(leader)
+            && !(around.has_min_isr)(leader)
     }
 
-    /// Follows the replicas that [`Hole::RaisedMinimum`] leaves behind, until they leave the ELR.
-    fn follow_left_behind(&mut self, image: &PartitionImage, tally: &mut Tally) {
+    /// Tracks the replicas that [`KnownIssue::RaisedMinimum`] left incomplete, until they leave the
+    /// ELR.
+    fn follow_left_behind(&mut self, image: &PartitionImage, checks: &mut CheckResults) {
         for node in image.elr.iter() {
             if self.is_left_behind(*node, image)
-                && (!self.left_behind.is_empty() || tally.holes.excuse(Hole::RaisedMinimum))
+                && (!self.left_behind.is_empty() || checks.issues.excuse(KnownIssue::RaisedMinimum))
             {
                 self.left_behind.insert(*node);
             }
@@ -570,13 +590,13 @@ impl Partition {
         self.left_behind.retain(|node| image.elr.contains(node));
     }
 
-    /// R4: each replica that the controller may elect holds everything committed.
-    pub fn check_candidates(&mut self, around: &Surroundings<'_>, tally: &mut Tally) {
+    /// R4: each replica that the controller may elect holds every committed record.
+    pub fn check_candidates(&mut self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
         let Some(image) = around.image else { return };
-        self.weigh_losses(around);
-        self.excused |= self.views.values().any(|view| self.proposals.has_slipped_in(view));
+        self.assess_losses(around);
+        self.excused |= self.views.values().any(|view| self.proposals.has_unawaited_member(view));
         if !self.excused {
-            self.follow_left_behind(image, tally);
+            self.follow_left_behind(image, checks);
         }
         if self.excused {
             return;
@@ -586,7 +606,7 @@ impl Partition {
         let elr = image.elr.iter().map(|node| (node, "is in the ELR and may be elected"));
         for (node, role) in isr.chain(elr) {
             if (around.current)(*node) && !self.left_behind.contains(node) {
-                self.expect_complete(Check::CandidateCompleteness, *node, wanted, role, tally);
+                self.expect_complete(Check::CandidateCompleteness, *node, wanted, role, checks);
             }
         }
     }
@@ -595,29 +615,29 @@ impl Partition {
         &mut self,
         node: NodeId,
         view: Arc<IsrView>,
-        around: &Surroundings<'_>,
-        tally: &mut Tally,
+        around: &PartitionContext<'_>,
+        checks: &mut CheckResults,
     ) {
-        self.excused |= self.proposals.has_slipped_in(&view);
+        self.excused |= self.proposals.has_unawaited_member(&view);
         self.views.insert(node, view);
-        self.check_superset(around, tally);
+        self.check_superset(around, checks);
     }
 
-    /// Whether a replaced leader may have given this offset as the end of its log, to a client that
-    /// did not know of the new leader either.
+    /// Returns whether a replaced leader may have reported this offset as its log end to a client
+    /// with equally stale metadata.
     #[must_use]
     pub fn was_end(&self, offset: Offset, isolation: IsolationLevel) -> bool {
         let newest = self.leaders.last_key_value().map(|(epoch, _)| *epoch);
         let old = self.leader_marks.values().filter(|(epoch, _)| Some(*epoch) < newest);
         let mut ends = old.map(|(_, mark)| *mark);
-        // An open transaction makes the log end earlier.
+        // An open transaction lowers the end that a consumer sees.
         ends.any(|end| match isolation {
             IsolationLevel::ReadUncommitted => offset == end,
             IsolationLevel::ReadCommitted => offset <= end,
         })
     }
 
-    /// Whether nothing is left of what was committed below: it was deleted or compacted away.
+    /// Returns whether every committed record below `offset` was deleted or compacted away.
     #[must_use]
     pub fn has_nothing_below(&self, offset: Offset) -> bool {
         offset <= self.deleted || {
@@ -628,51 +648,58 @@ impl Partition {
     }
 
     /// R5: a leader that may commit waits for each replica that the controller may elect.
-    pub fn check_superset(&self, around: &Surroundings<'_>, tally: &mut Tally) {
+    pub fn check_superset(&self, around: &PartitionContext<'_>, checks: &mut CheckResults) {
         let Some(image) = around.image else { return };
         if !(around.current)(image.leader) {
             return;
         }
         let Some(view) = self.views.get(&image.leader) else { return };
         let may_commit = view.committed.len() >= around.min_insync_replicas;
-        let is_deceived = self.proposals.has_slipped_in(view);
+        let is_deceived = self.proposals.has_unawaited_member(view);
         if view.leader_epoch != image.leader_epoch || !may_commit || is_deceived {
             return;
         }
         let missing =
             image.isr.iter().chain(image.elr.iter()).find(|node| !view.maximal.contains(node));
-        tally.expect(Check::QuorumSuperset, missing.is_none(), || {
-            format!(
+        checks.expect(Check::QuorumSuperset, missing.is_none(), || {
+            detail!(
+                [
+                    partition(self.id),
+                    server(image.leader),
+                    servers(&*image.isr),
+                    servers(&*image.elr)
+                ],
                 "{}: leader {} commits without waiting for {}, which may be elected (ISR: {}; ELR: \
                  {})",
                 self.id,
-                words::server(image.leader),
-                words::servers(missing),
-                words::servers(&*image.isr),
-                words::servers(&*image.elr)
+                naming::server(image.leader),
+                naming::servers(missing),
+                naming::servers(&*image.isr),
+                naming::servers(&*image.elr)
             )
         });
     }
 
-    /// The controller's registration changed.
+    /// Checks a change of the partition's metadata.
     pub fn registered(
         &mut self,
         old: Option<&PartitionImage>,
-        around: &Surroundings<'_>,
+        around: &PartitionContext<'_>,
         fenced: &dyn Fn(NodeId) -> bool,
         elr_enabled: bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Some(image) = around.image else { return };
-        check_sane(self.id, image, around.min_insync_replicas, fenced, elr_enabled, tally);
+        check_metadata(self.id, image, around.min_insync_replicas, fenced, elr_enabled, checks);
         if let Some(old) = old {
             self.proposals.changed(old, image);
             let monotone = old.leader_epoch <= image.leader_epoch
                 && old.partition_epoch <= image.partition_epoch;
-            tally.expect(Check::EpochsMonotone, monotone, || {
-                format!(
-                    "{}: an epoch falls: the leader epoch goes from {} to {}, the partition epoch \
-                     from {} to {}",
+            checks.expect(Check::EpochsMonotone, monotone, || {
+                detail!(
+                    [partition(self.id)],
+                    "{}: an epoch decreases: the leader epoch goes from {} to {}, the partition \
+                     epoch from {} to {}",
                     self.id,
                     old.leader_epoch,
                     image.leader_epoch,
@@ -680,8 +707,8 @@ impl Partition {
                     image.partition_epoch
                 )
             });
-            // A reassignment has removed replicas, and their copies with them: the rest may be
-            // fewer than the setting asks for.
+            // A reassignment removed replicas with their copies. Fewer than `min.insync.replicas`
+            // may remain.
             if old.replicas.iter().any(|node| !image.replicas.contains(node)) {
                 let left = image.replicas.iter().filter(|node| self.counts_as_copy(**node)).count();
                 let copies = self.copies.unwrap_or(around.min_insync_replicas);
@@ -695,36 +722,36 @@ impl Partition {
             let is_back = joined(node) && (around.current)(*node);
             image.replicas.contains(node) && !is_back
         });
-        self.check_candidates(around, tally);
-        self.check_superset(around, tally);
+        self.check_candidates(around, checks);
+        self.check_superset(around, checks);
         self.admitted(image, around);
     }
 
-    /// Whether a replica holds everything committed, or is one of the losses that are counted.
+    /// Returns whether a replica holds every committed record or already counts as a loss.
     fn counts_as_copy(&mut self, node: NodeId) -> bool {
         let range = (self.deleted, self.true_high_watermark());
         self.losses.get(&node).is_some_and(|loss| loss.committed)
             || self.replicas.get_mut(&node).is_some_and(|it| it.holds(&self.committed, range))
     }
 
-    /// If the ISR is large enough, everything committed is on enough disks again.
-    fn admitted(&mut self, image: &PartitionImage, around: &Surroundings<'_>) {
+    /// Resets the number of copies once the ISR is large enough again.
+    fn admitted(&mut self, image: &PartitionImage, around: &PartitionContext<'_>) {
         if image.isr.len() >= around.min_insync_replicas {
             self.copies = Some(around.min_insync_replicas);
-            self.unheard = None;
+            self.under_replicated = None;
         }
     }
 
-    /// A leader was elected from outside of ISR and ELR: what it lacks is gone. If it lacks
-    /// nothing, as after a crash that left every disk whole, all promises stand.
+    /// Records an election from outside the ISR and ELR. Records that the new leader lacks are
+    /// lost. If it lacks none, as after a crash that damaged no disk, all invariants still apply.
     pub fn elected_unclean(&mut self, leader: NodeId, epoch: LeaderEpoch) {
         self.unclean = Some(epoch);
         let wanted = self.true_high_watermark();
         self.excused |= !self.holds(leader, wanted) || self.holds_others(leader);
     }
 
-    /// Whether readers of a replica get other batches than were committed, be it at offsets that
-    /// another replica has deleted.
+    /// Returns whether a replica has batches that differ from the committed ones, even at offsets
+    /// that another replica has deleted.
     fn holds_others(&self, node: NodeId) -> bool {
         let is_other = |batch: &ShadowBatch| {
             let committed = self.committed.at(batch.base);
@@ -734,14 +761,14 @@ impl Partition {
     }
 }
 
-/// R7: what the controller has registered of a partition does not contradict itself.
-fn check_sane(
+/// R7: the metadata of a partition is consistent.
+fn check_metadata(
     id: PartitionId,
     image: &PartitionImage,
     min_insync_replicas: usize,
     fenced: &dyn Fn(NodeId) -> bool,
     elr_enabled: bool,
-    tally: &mut Tally,
+    checks: &mut CheckResults,
 ) {
     let within = image.isr.iter().all(|node| image.replicas.contains(node));
     let leads = image.leader == NodeId::NONE || image.isr.contains(&image.leader);
@@ -756,14 +783,15 @@ fn check_sane(
         (settled, "the ELR is not empty though the ISR is large enough"),
         (unfenced, "a fenced broker is in the ISR"),
     ] {
-        tally.expect(Check::MetadataSane, holds, || {
-            format!(
+        checks.expect(Check::MetadataSane, holds, || {
+            detail!(
+                [partition(id), servers(&*image.replicas), servers(&*image.isr)],
                 "{id}: {rule} (leader: {}; replicas: {}; ISR: {}; ELR: {}; fenced: {})",
-                words::servers([&image.leader]),
-                words::servers(&*image.replicas),
-                words::servers(&*image.isr),
-                words::servers(&*image.elr),
-                words::servers(image.replicas.iter().filter(|node| fenced(**node)))
+                naming::servers([&image.leader]),
+                naming::servers(&*image.replicas),
+                naming::servers(&*image.isr),
+                naming::servers(&*image.elr),
+                naming::servers(image.replicas.iter().filter(|node| fenced(**node)))
             )
         });
     }

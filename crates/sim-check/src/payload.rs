@@ -1,4 +1,4 @@
-//! The identity that every record of a workload carries in its value.
+//! The ID that every workload record carries in its value.
 
 use std::fmt;
 use std::hash::BuildHasher as _;
@@ -8,23 +8,23 @@ use rustc_hash::FxBuildHasher;
 use seedlog::ids::Offset;
 use seedlog::record::{BatchHeader, Records};
 
-use super::words;
+use super::naming;
 
-/// One record: the session that sent it (a producer process in one incarnation), and its number
-/// there, from 1 in the order of sending.
+/// Identifies a record by its source (one incarnation of a producer process) and its number, which
+/// counts that source's sends from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RecordId {
     pub source: u32,
     pub number: u64,
 }
 
-/// First byte of a value that carries an identity.
+/// The first byte of a value that carries an ID.
 const MARK: u8 = b'#';
-/// Mark, source and number.
+/// The size of the marker byte, source and number.
 const SIZE: usize = 1 + 4 + 8;
 
 impl RecordId {
-    /// A value of at least `size` bytes that carries this identity.
+    /// Returns a value of at least `size` bytes that carries this ID.
     #[must_use]
     pub fn to_value(self, size: usize) -> Bytes {
         let mut value = BytesMut::with_capacity(size.max(SIZE));
@@ -35,12 +35,12 @@ impl RecordId {
         value.freeze()
     }
 
-    /// Who has sent it, in whichever life.
+    /// Returns the index of the producer, regardless of its incarnation.
     pub(super) fn producer(self) -> u32 {
-        self.source / words::LIVES
+        self.source / naming::INCARNATIONS
     }
 
-    /// The identity in a value; none in a value that a workload did not make.
+    /// Decodes the ID in a value. Returns `None` if the value is not from a workload.
     #[must_use]
     pub fn of(value: &[u8]) -> Option<Self> {
         let (mark, rest) = value.split_first()?;
@@ -52,7 +52,7 @@ impl RecordId {
         Some(RecordId { source, number })
     }
 
-    /// The identities in an uncompressed data batch, with their offsets.
+    /// Returns the IDs in an uncompressed data batch, with their offsets.
     pub fn in_batch(batch: &Bytes) -> impl Iterator<Item = (RecordId, Offset)> {
         let data = BatchHeader::parse(batch).is_ok_and(|header| !header.is_control());
         let records = Records::new(batch).into_iter().filter(move |_| data).flatten().flatten();
@@ -60,14 +60,14 @@ impl RecordId {
     }
 }
 
-/// `p1 #3`: the third record of producer p1; `p1.2 #3`, of its second life.
+/// Formats the third record of producer p1 as `p1 #3`, or as `p1.2 #3` in its second incarnation.
 impl fmt::Display for RecordId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} #{}", words::producer(self.source), self.number)
+        write!(f, "{} #{}", naming::producer(self.source), self.number)
     }
 }
 
-/// What a record is recognised by: its id, or a hash of its content if it has none.
+/// Identifies a record by its ID, or by a hash of its content if it has no ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Tag(u64);
 
@@ -80,17 +80,17 @@ impl Tag {
         }
     }
 
-    /// A hash of half the size, for comparing records at the same offset.
+    /// Returns a 32-bit hash for comparing records at the same offset.
     #[must_use]
     pub fn mixed(self) -> u32 {
         let mixed = FxBuildHasher.hash_one(self) >> 32;
-        u32::try_from(mixed).expect("it is the upper half")
+        u32::try_from(mixed).expect("the shift leaves 32 bits")
     }
 }
 
 impl From<RecordId> for Tag {
     fn from(record: RecordId) -> Self {
-        // The number fits 40 bits: no session sends more records.
+        // The number fits in 40 bits, because no session sends more records.
         Tag(u64::from(record.source) << 40 | record.number)
     }
 }
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_value_gives_its_identity_back_and_other_values_have_none() {
+    fn id_round_trips_and_other_values_have_no_id() {
         let id = RecordId { source: 7, number: 1 << 40 };
         assert_eq!(RecordId::of(&id.to_value(0)), Some(id));
         assert_eq!(id.to_value(100).len(), 100);

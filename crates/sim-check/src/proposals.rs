@@ -1,8 +1,8 @@
-//! AlterPartition requests that the network has delivered twice, which no real connection does.
+//! Tracks AlterPartition requests that the network duplicated, which a real connection never does.
 //!
-//! A controller may refuse the first copy, as a new member is fenced, and accept the second. The
-//! leader has withdrawn its proposal by then, and commits without that member. No leader can know
-//! of such a copy.
+//! A controller may reject the first copy because a new member is fenced, and accept the second. By
+//! then the leader has withdrawn its proposal and commits without that member. A leader cannot
+//! detect such a copy.
 
 use std::collections::BTreeSet;
 
@@ -11,19 +11,20 @@ use seedlog::ids::{ConnId, CorrelationId, NodeId, PartitionEpoch};
 use seedlog::message::partition::AlterPartition;
 use seedlog::metadata::PartitionImage;
 
-/// So many partition epochs are remembered, however far a leader lags behind its controller.
+/// The number of partition epochs that are remembered, to cover a leader that lags behind its
+/// controller.
 const REMEMBERED: i32 = 64;
 
-/// A request: its controller, connection and correlation id.
+/// Identifies a request by controller, connection and correlation ID.
 type RequestName = (NodeId, ConnId, CorrelationId);
 
-/// The proposals for one partition, by the partition epochs that they build on.
+/// The ISR proposals for one partition, by the partition epoch that they are based on.
 #[derive(Clone, Debug, Default)]
 pub struct Proposals {
     arrived: BTreeSet<(PartitionEpoch, RequestName)>,
-    /// The members of those that have arrived twice.
+    /// The members in proposals that arrived twice.
     copied: BTreeSet<(PartitionEpoch, NodeId)>,
-    /// Those of them that the controller has let in with the next partition epoch.
+    /// The members in `copied` that the controller admitted in the next partition epoch.
     admitted: BTreeSet<(PartitionEpoch, NodeId)>,
 }
 
@@ -39,15 +40,16 @@ impl Proposals {
         }
     }
 
-    /// Remembers whom the controller has let in: a leader may hear of the refusal much later.
+    /// Records the members that the controller admitted. The leader may receive the rejection much
+    /// later.
     pub fn changed(&mut self, old: &PartitionImage, new: &PartitionImage) {
         let joined = new.isr.iter().filter(|member| !old.isr.contains(member));
         let joins = joined.map(|member| (old.partition_epoch, *member));
         self.admitted.extend(joins.filter(|join| self.copied.contains(join)));
     }
 
-    /// Whether a second copy has brought in a member for which the leader no longer waits.
-    pub fn has_slipped_in(&self, view: &IsrView) -> bool {
+    /// Returns whether a duplicate request admitted a member that the leader no longer waits for.
+    pub fn has_unawaited_member(&self, view: &IsrView) -> bool {
         let mut admitted = self.admitted.iter().filter(|(epoch, _)| *epoch == view.partition_epoch);
         admitted.any(|(_, member)| !view.maximal.contains(member))
     }

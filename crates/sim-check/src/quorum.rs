@@ -1,33 +1,33 @@
-//! The metadata quorum: K1-K9.
+//! Checks the metadata quorum: K1-K9.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog::event::RaftRole;
 use seedlog::ids::{LeaderEpoch, LogPoint, NodeId, Offset, QuorumEpoch};
 
+use super::checks::{Check, CheckResults};
+use super::naming;
 use super::shadow::{Replica, ShadowBatch, ShadowLog};
-use super::tally::{Check, Tally};
-use super::words;
+use crate::subject::{Detail, detail};
 
-/// Offsets of which state hashes are kept; appliers lag less than that behind each other, or load a
-/// snapshot.
+/// The number of offsets whose state hashes are kept. Nodes that lag further load a snapshot.
 const KEPT_STATES: usize = 4096;
 
-/// How many leaders, high watermarks and votes are kept, those of the newest epochs.
+/// The number of leaders, high watermarks and votes that are kept, from the newest epochs.
 const KEPT_EPOCHS: usize = 256;
 
-/// Ghost state of the metadata log.
+/// The shadow state of the metadata log.
 #[derive(Clone, Debug, Default)]
 pub struct Quorum {
     voters: BTreeSet<NodeId>,
     replicas: BTreeMap<NodeId, Replica>,
-    /// What each node has made durable, up to here.
+    /// The offset up to which each node has flushed.
     flushed: BTreeMap<NodeId, Offset>,
-    /// How far the flush under way of each node reaches, less what was truncated since.
+    /// The end offset of each node's pending flush, lowered by later truncations.
     flushing: BTreeMap<NodeId, Offset>,
-    /// The end of the snapshot with which each node has started.
+    /// The end offset of the snapshot that each node started with.
     restored: BTreeMap<NodeId, Offset>,
-    /// Nodes whose logs end in a part of a batch.
+    /// The nodes whose logs end in a partial batch.
     torn: BTreeSet<NodeId>,
     committed: ShadowLog,
     created: BTreeMap<(Offset, LeaderEpoch), u64>,
@@ -36,7 +36,7 @@ pub struct Quorum {
     marks: BTreeMap<QuorumEpoch, Offset>,
     votes: BTreeMap<(QuorumEpoch, NodeId), NodeId>,
     roles: BTreeMap<NodeId, RaftRole>,
-    /// State hash by the offset that was applied last.
+    /// The state hash by last applied offset.
     states: BTreeMap<Offset, (u64, NodeId)>,
 }
 
@@ -50,19 +50,24 @@ impl Quorum {
         self.voters.contains(&node)
     }
 
-    pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, tally: &mut Tally) {
+    pub fn appended(&mut self, node: NodeId, batch: ShadowBatch, checks: &mut CheckResults) {
         if self.torn.remove(&node) {
-            tally.expect(Check::QuorumLogMatching, false, || {
-                format!("{} writes behind the torn end of its metadata log", words::server(node))
+            checks.expect(Check::QuorumLogMatching, false, || {
+                detail!(
+                    [server(node)],
+                    "{} appends after the torn end of its metadata log",
+                    naming::server(node)
+                )
             });
         }
         if self.votes_here(node) {
             let created = *self.created.entry((batch.base, batch.epoch)).or_insert(batch.digest);
-            tally.expect(Check::QuorumLogMatching, created == batch.digest, || {
-                format!(
-                    "{} writes {} of the metadata log, but other content was written there in the \
-                     same epoch",
-                    words::server(node),
+            checks.expect(Check::QuorumLogMatching, created == batch.digest, || {
+                detail!(
+                    [server(node), batch(&batch)],
+                    "{} writes {} of the metadata log, but different content was written there \
+                     in the same epoch",
+                    naming::server(node),
                     batch.describe()
                 )
             });
@@ -74,8 +79,8 @@ impl Quorum {
         let replica = self.replicas.entry(node).or_default();
         self.torn.remove(&node);
         self.flushing.entry(node).and_modify(|untouched| *untouched = to.min(*untouched));
-        // Recovery truncates what is left of a log that a snapshot has replaced. That may reach
-        // beyond the snapshot, and the log goes on at the snapshot's end all the same.
+        // Recovery truncates the rest of a log that a snapshot replaced. That rest may extend
+        // beyond the snapshot, but the log still continues at the snapshot's end.
         if replica.log.is_empty() {
             return;
         }
@@ -87,7 +92,7 @@ impl Quorum {
         *flushed = (*flushed).min(to);
     }
 
-    /// A snapshot takes the place of a node's log.
+    /// Replaces a node's log with a snapshot that ends at `start`.
     fn begin_at(&mut self, node: NodeId, start: Offset) {
         let log = ShadowLog::starting_at(start);
         self.flushed.insert(node, start);
@@ -109,7 +114,7 @@ impl Quorum {
         self.created = self.created.split_off(&(low, LeaderEpoch(0)));
     }
 
-    /// Batches that the oracle keeps, of nodes and of what is committed.
+    /// Returns the number of batches kept for the nodes and the committed log.
     pub fn batches(&self) -> usize {
         let replicas = self.replicas.values().map(|replica| replica.log.len());
         replicas.sum::<usize>() + self.committed.len()
@@ -126,8 +131,8 @@ impl Quorum {
         *flushed = (*flushed).max(upto.min(end));
     }
 
-    /// A node starts with what its disk kept; all of that is durable. What a snapshot holds need
-    /// not be in the log.
+    /// Replaces a restarted node's log with the durable contents of its disk. Records in a snapshot
+    /// need not be in the log.
     pub fn survived(&mut self, node: NodeId, log: ShadowLog, snapshot: Option<Offset>) {
         let (log, verified) = match snapshot {
             Some(end) if end > log.end() => (ShadowLog::starting_at(end), end),
@@ -140,15 +145,20 @@ impl Quorum {
         self.roles.remove(&node);
     }
 
-    /// The log with which a node starts ends in a part of a batch.
+    /// Records that a restarted node's log ends in a partial batch.
     pub fn found_torn(&mut self, node: NodeId) {
         self.torn.insert(node);
     }
 
-    /// K3: no fault does more to a metadata log than to lose or tear what was not flushed.
-    pub fn damaged(node: NodeId, what: &str, tally: &mut Tally) {
-        tally.expect(Check::QuorumLogMatching, what != "metadata log", || {
-            format!("{} does not start, as it takes its {what} for damaged", words::server(node))
+    /// K3: a metadata log is never reported as corrupt, because faults only lose or tear unflushed
+    /// data.
+    pub fn damaged(node: NodeId, what: &str, checks: &mut CheckResults) {
+        checks.expect(Check::QuorumLogMatching, what != "metadata log", || {
+            detail!(
+                [server(node)],
+                "{} does not start, because it considers its {what} corrupt",
+                naming::server(node)
+            )
         });
     }
 
@@ -158,7 +168,7 @@ impl Quorum {
         self.replicas.remove(&node);
         self.flushed.remove(&node);
         self.roles.remove(&node);
-        // A node with another disk is another voter (KIP-853).
+        // A node with a new disk is a different voter (KIP-853).
         self.votes.retain(|(_, voter), _| *voter != node);
         self.voters.remove(&node);
     }
@@ -169,7 +179,7 @@ impl Quorum {
         node: NodeId,
         epoch: QuorumEpoch,
         candidate: NodeId,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         if candidate == NodeId::NONE {
             return;
@@ -178,18 +188,25 @@ impl Quorum {
         while self.votes.len() > KEPT_EPOCHS {
             self.votes.pop_first();
         }
-        tally.expect(Check::VoteOnce, first == candidate, || {
-            format!(
+        checks.expect(Check::VoteOnce, first == candidate, || {
+            detail!(
+                [servers(&[node, first, candidate])],
                 "{} voted for both {} and {} in quorum epoch {epoch}",
-                words::server(node),
-                words::server(first),
-                words::server(candidate)
+                naming::server(node),
+                naming::server(first),
+                naming::server(candidate)
             )
         });
     }
 
-    /// K1, K2: an epoch has one leader, which has everything that was committed before.
-    pub fn role(&mut self, node: NodeId, epoch: QuorumEpoch, role: RaftRole, tally: &mut Tally) {
+    /// K1, K2: an epoch has one leader, which holds every previously committed record.
+    pub fn role(
+        &mut self,
+        node: NodeId,
+        epoch: QuorumEpoch,
+        role: RaftRole,
+        checks: &mut CheckResults,
+    ) {
         self.roles.insert(node, role);
         if role != RaftRole::Leader {
             return;
@@ -198,73 +215,77 @@ impl Quorum {
         while self.leaders.len() > KEPT_EPOCHS {
             self.leaders.pop_first();
         }
-        tally.expect(Check::ElectionSafety, first == node, || {
-            format!(
+        checks.expect(Check::ElectionSafety, first == node, || {
+            detail!(
+                [servers(&[first, node])],
                 "{} and {} both lead the controller quorum in epoch {epoch}",
-                words::server(first),
-                words::server(node)
+                naming::server(first),
+                naming::server(node)
             )
         });
-        // A leader that was paused may have been replaced: it need not have what newer leaders have
-        // committed.
+        // A paused leader may have been replaced. It need not hold what newer leaders committed.
         let before = self.marks.range(..epoch).map(|(_, mark)| *mark);
         let wanted = before.max().unwrap_or_default();
         let replica = self.replicas.entry(node).or_default();
         match replica.verify(&self.committed, (replica.log.start(), wanted)) {
-            Ok(upto) => tally.expect(Check::QuorumLeaderCompleteness, upto >= wanted, || {
+            Ok(upto) => checks.expect(Check::QuorumLeaderCompleteness, upto >= wanted, || {
                 let end = replica.log.end();
-                format!(
-                    "{} leads the quorum in epoch {epoch}, but its metadata log ends before offset \
-                     {end}, though everything below offset {wanted} was committed",
-                    words::server(node)
+                detail!(
+                    [server(node), offset(end), offset(wanted)],
+                    "{} leads the quorum in epoch {epoch}, but its metadata log ends before \
+                     offset {end}, although every record below offset {wanted} was committed",
+                    naming::server(node)
                 )
             }),
-            Err(mismatch) => tally.expect(Check::QuorumLeaderCompleteness, false, || {
-                format!(
+            Err(mismatch) => checks.expect(Check::QuorumLeaderCompleteness, false, || {
+                detail!(
+                    [server(node), mismatch(&mismatch)],
                     "{} leads the quorum in epoch {epoch}, but its metadata log holds {mismatch}",
-                    words::server(node)
+                    naming::server(node)
                 )
             }),
         }
     }
 
-    /// K3, K4, K5: the logs match, and the high watermark rises and is on a majority of disks.
-    /// Returns the newly committed batches in order.
+    /// K3, K4, K5: the logs match, and the high watermark never decreases and is flushed by a
+    /// majority. Returns the newly committed batches in order.
     pub fn high_watermark(
         &mut self,
         node: NodeId,
         epoch: QuorumEpoch,
         mark: Offset,
         leads: bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) -> Vec<ShadowBatch> {
         let replica = self.replicas.entry(node).or_default();
         let agreed = (replica.log.start(), mark.min(self.committed.end()));
         let matches = replica.verify(&self.committed, agreed);
-        tally.expect(Check::QuorumLogMatching, matches.is_ok(), || {
-            let Err(mismatch) = matches else { return String::new() };
-            format!(
+        checks.expect(Check::QuorumLogMatching, matches.is_ok(), || {
+            let Err(mismatch) = matches else { return Detail::default() };
+            detail!(
+                [server(node), mismatch(&mismatch)],
                 "below its high watermark {mark}, the metadata log of {} holds {mismatch}",
-                words::server(node)
+                naming::server(node)
             )
         });
         if !leads {
             return Vec::new();
         }
         let from = self.committed.end();
-        // A leader that does not know of its successor may learn late what was committed long ago;
-        // in its own epoch its mark may not fall.
+        // A replaced leader may advance its high watermark long after the commit. Within its own
+        // epoch, the high watermark must not decrease.
         let newest = self.leaders.last_key_value().is_none_or(|(newest, _)| *newest <= epoch);
         let own = self.marks.insert(epoch, mark).unwrap_or_default();
         while self.marks.len() > KEPT_EPOCHS {
             self.marks.pop_first();
         }
         let low = if newest { from } else { own };
-        tally.expect(Check::MonotonicHighWatermark, mark >= low, || {
-            format!(
+        checks.expect(Check::MonotonicHighWatermark, mark >= low, || {
+            detail!(
+                [server(node)],
                 "{} leads the quorum in epoch {epoch} and reports high watermark {mark} for the \
                  metadata log, which had already reached {low}",
-                words::server(node)
+                naming::server(node)
             )
         });
         let majority = self.voters.len() / 2 + 1;
@@ -273,13 +294,14 @@ impl Quorum {
             .iter()
             .filter(|voter| self.flushed.get(voter).is_some_and(|flushed| *flushed >= mark));
         let reached = durable.clone().count();
-        tally.expect(Check::MajorityReachedHighWatermark, reached >= majority, || {
-            format!(
+        checks.expect(Check::MajorityReachedHighWatermark, reached >= majority, || {
+            detail!(
+                [server(node), servers(durable.clone()), offset(mark)],
                 "{} commits the metadata log below offset {mark}, but only {reached} of {} \
                  controllers ({}) had flushed that much",
-                words::server(node),
+                naming::server(node),
                 self.voters.len(),
-                words::servers(durable)
+                naming::servers(durable)
             )
         });
         let replica = self.replicas.entry(node).or_default();
@@ -293,14 +315,15 @@ impl Quorum {
     }
 
     /// K7: nodes that have applied the same metadata have the same state.
-    pub fn applied(&mut self, node: NodeId, offset: Offset, state: u64, tally: &mut Tally) {
+    pub fn applied(&mut self, node: NodeId, offset: Offset, state: u64, checks: &mut CheckResults) {
         let (first, by) = *self.states.entry(offset).or_insert((state, node));
-        tally.expect(Check::StateMachineAgreement, first == state, || {
-            format!(
-                "{} and {} both applied the metadata log up to offset {offset}, but came to \
+        checks.expect(Check::StateMachineAgreement, first == state, || {
+            detail!(
+                [servers(&[by, node]), offset(offset)],
+                "{} and {} both applied the metadata log up to offset {offset}, but have \
                  different metadata",
-                words::server(by),
-                words::server(node)
+                naming::server(by),
+                naming::server(node)
             )
         });
         while self.states.len() > KEPT_STATES {
@@ -308,37 +331,46 @@ impl Quorum {
         }
     }
 
-    /// K8: a snapshot has only what is committed, and a leader loads none.
-    pub fn snapshot(&mut self, node: NodeId, point: LogPoint, loaded: bool, tally: &mut Tally) {
+    /// K8: a snapshot contains only committed records, and a leader never loads one.
+    pub fn snapshot(
+        &mut self,
+        node: NodeId,
+        point: LogPoint,
+        loaded: bool,
+        checks: &mut CheckResults,
+    ) {
         let committed = self.committed.end();
-        tally.expect(Check::SnapshotDiscipline, point.offset <= committed, || {
-            format!(
-                "{} has a snapshot of the metadata log below offset {}, but only what is below \
-                 offset {committed} is committed",
-                words::server(node),
+        checks.expect(Check::SnapshotDiscipline, point.offset <= committed, || {
+            detail!(
+                [server(node), offset(point.offset), offset(committed)],
+                "{} has a snapshot of the metadata log below offset {}, but only records below \
+                 offset {committed} are committed",
+                naming::server(node),
                 point.offset
             )
         });
         if loaded {
             let leads = self.roles.get(&node) == Some(&RaftRole::Leader);
-            tally.expect(Check::SnapshotDiscipline, !leads, || {
-                format!(
+            checks.expect(Check::SnapshotDiscipline, !leads, || {
+                detail!(
+                    [server(node)],
                     "{} replaces its metadata log with a snapshot while it leads the quorum",
-                    words::server(node)
+                    naming::server(node)
                 )
             });
             self.begin_at(node, point.offset);
         }
     }
 
-    /// K9: a controller answers only once the effect is committed.
-    pub fn replied(&self, node: NodeId, offset: Offset, tally: &mut Tally) {
+    /// K9: a controller responds only after the effect is committed.
+    pub fn replied(&self, node: NodeId, offset: Offset, checks: &mut CheckResults) {
         let committed = self.committed.end();
-        tally.expect(Check::NoUncommittedReply, offset <= committed, || {
-            format!(
-                "{} gives an answer that relies on the metadata log below offset {offset}, but \
-                 only what is below offset {committed} is committed",
-                words::server(node)
+        checks.expect(Check::NoUncommittedReply, offset <= committed, || {
+            detail!(
+                [server(node), offset(offset), offset(committed)],
+                "{} sends a response that depends on the metadata log below offset {offset}, but \
+                 only records below offset {committed} are committed",
+                naming::server(node)
             )
         });
     }

@@ -1,9 +1,9 @@
-//! What a broker answers to a batch that it has already: P6.
+//! Checks a broker's response to a retried batch that is already in its log: P6.
 //!
-//! A broker accepts or refuses a retry in the step in which the request arrives. So only the last
-//! request is remembered, and only answers of that step are judged. A later answer may belong to an
-//! earlier copy of the request: the broker refused a batch then, before the one that is in the log
-//! came, and the answer had to wait for another partition.
+//! A broker accepts or rejects a retry in the step in which the request arrives. So only the last
+//! request is remembered, and only responses in that step are checked. A later response may belong
+//! to an earlier copy of the request, which the broker rejected before the logged batch arrived and
+//! whose response waited for another partition.
 
 use std::sync::Arc;
 
@@ -13,16 +13,17 @@ use seedlog::message::produce::{ProducePartition, ProduceResponse};
 use seedlog::message::{Records, Request};
 use seedlog::record::BatchHeader;
 
+use super::checks::Check;
+use super::naming;
 use super::payload::RecordId;
 use super::shadow::{ShadowBatch, ShadowLog};
-use super::tally::Check;
-use super::words;
 use super::{Checkers, Image};
+use crate::subject::{Subject, detail};
 
-/// Batches of one producer that a log remembers (KAFKA-5494).
+/// The number of batches that a log remembers for each producer (KAFKA-5494).
 const WINDOW: usize = 5;
 
-/// The last Produce request that arrived anywhere.
+/// The last Produce request that arrived at any broker.
 #[derive(Clone, Debug)]
 pub struct LastProduce {
     event: u64,
@@ -33,7 +34,7 @@ pub struct LastProduce {
 }
 
 impl Checkers {
-    /// A request arrived at a broker.
+    /// Observes a request that arrived at a server.
     pub fn requested(
         &mut self,
         node: NodeId,
@@ -41,8 +42,8 @@ impl Checkers {
         correlation: CorrelationId,
         request: &Arc<Request>,
     ) {
-        self.transactions.ends.arrived(self.tally.event(), request);
-        self.transactions.markers.arrived(self.tally.event(), request);
+        self.transactions.ends.arrived(self.checks.event(), request);
+        self.transactions.markers.arrived(self.checks.event(), request);
         self.transactions.old_requests.arrived((node, from, correlation), request);
         if let Request::Produce(produce) = &**request {
             let batches = produce.partitions.iter().flat_map(|it| it.records.chunks());
@@ -50,7 +51,7 @@ impl Checkers {
                 RecordId::in_batch(&batch.bytes).map(|(record, _)| record).collect::<Vec<_>>()
             });
             self.history.requested((node, from, correlation), records);
-            let (event, request) = (self.tally.event(), Arc::clone(request));
+            let (event, request) = (self.checks.event(), Arc::clone(request));
             self.asked = Some(LastProduce { event, node, from, correlation, request });
         } else if let Request::AlterPartition(alter) = &**request {
             for proposal in &alter.partitions {
@@ -63,7 +64,7 @@ impl Checkers {
         }
     }
 
-    /// P6. A broker answers a Produce request.
+    /// P6: a Produce response does not reject a retry of a remembered batch.
     pub(super) fn produce_answered(
         &mut self,
         node: NodeId,
@@ -77,7 +78,7 @@ impl Checkers {
         }
         let Some(asked) = &self.asked else { return };
         let is_same = (asked.node, asked.from, asked.correlation) == (node, to, correlation);
-        if !is_same || asked.event != self.tally.event() {
+        if !is_same || asked.event != self.checks.event() {
             return;
         }
         let Request::Produce(request) = &*asked.request else { return };
@@ -87,13 +88,14 @@ impl Checkers {
             }
             let Some(id) = partition_id(&self.image, &part.topic, part.partition) else { continue };
             let replica = self.partitions.get(&id).and_then(|shadow| shadow.replicas.get(&node));
-            let held = replica.and_then(|replica| remembered(&replica.log, part));
-            self.tally.expect(Check::RetryRecognised, held.is_none(), || {
-                let held = held.map(ShadowBatch::describe).unwrap_or_default();
-                format!(
-                    "{} refuses a retried batch as out of order, though it already holds it at \
+            let batch = replica.and_then(|replica| remembered(&replica.log, part));
+            self.checks.expect(Check::RetryRecognised, batch.is_none(), || {
+                let held = batch.map(ShadowBatch::describe).unwrap_or_default();
+                detail!(
+                    [server(node), partition(id), maybe(batch, Subject::batch)],
+                    "{} rejects a retried batch as out of order, although it already holds it at \
                      {id} {held}",
-                    words::server(node)
+                    naming::server(node)
                 )
             });
         }
@@ -109,14 +111,14 @@ pub(super) fn partition_id(image: &Image, topic: &TopicRef, partition: i32) -> O
     Some(PartitionId { topic, partition })
 }
 
-/// The batch in the log that a request sends again, if it is among its producer's last ones.
+/// Returns the logged batch that a request retries, if it is among its producer's last five.
 fn remembered<'l>(log: &'l ShadowLog, part: &ProducePartition) -> Option<&'l ShadowBatch> {
     let Records::Inline(chunks) = &part.records else { return None };
     let sent = BatchHeader::parse(chunks.first()?).ok()?;
     if sent.producer_id == ProducerId::NONE {
         return None;
     }
-    // Behind a gap, compaction may have removed later batches of the producer.
+    // Stop at a gap, where compaction may have removed later batches of the producer.
     let mut next = log.end();
     let whole =
         log.latest().take_while(|it| std::mem::replace(&mut next, it.base) == it.last.next());

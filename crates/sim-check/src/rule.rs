@@ -1,8 +1,8 @@
-//! The rules that planted bugs break, each with the KIP or the issue that tells of it.
+//! The rule that each planted bug violates, with the KIP or issue that describes it.
 
 use seedlog::defect::Defect;
 
-/// The rule that a planted bug breaks, as its scenario in the zoo begins.
+/// Returns the rule that a planted bug violates. It equals the `claim` of the bug's zoo scenario.
 #[must_use]
 pub fn rule(defect: Defect) -> &'static str {
     let found = RULES.iter().find(|(known, _)| *known == defect);
@@ -12,296 +12,345 @@ pub fn rule(defect: Defect) -> &'static str {
 const RULES: [(Defect, &str); Defect::ALL.len()] = [
     (
         Defect::TruncateToHw,
-        "A follower keeps what it has replicated when it meets a new leader epoch (KIP-101).",
+        "A follower keeps its replicated records when a new leader epoch begins (KIP-101).",
     ),
     (
         Defect::TruncateSingleEpochLookup,
-        "A leader asked for the end of an epoch that it never had answers with the epoch below (KIP-279).",
+        "For an epoch that it never had, a leader returns the end offset of the next lower epoch \
+         (KIP-279).",
     ),
     (
         Defect::SkipTruncateOnMissedEpoch,
-        "A follower compares its log with the leader of every new epoch, also when it knows the leader already (KAFKA-7164).",
+        "A follower compares its log with the leader's in every new epoch, even if the leader is \
+         the same (KAFKA-7164).",
     ),
     (
         Defect::IsrJoinBelowHw,
-        "A replica joins the ISR only once it holds everything below the high watermark (KIP-966).",
+        "A replica joins the ISR only after it holds every record below the high watermark \
+         (KIP-966).",
     ),
     (
         Defect::IsrJoinNoLeso,
-        "A replica joins the ISR only once it holds everything below the leader epoch's start (KAFKA-7128, KIP-966).",
+        "A replica joins the ISR only after it holds every record below the leader epoch's start \
+         offset (KAFKA-7128, KIP-966).",
     ),
     (
         Defect::IsrRejoinStaleBrokerEpoch,
-        "The controller admits a replica only in the incarnation that the leader has seen fetch (KIP-903).",
+        "The controller admits a replica to the ISR only with the broker epoch that the leader \
+         saw in its fetches (KIP-903).",
     ),
     (
         Defect::IsrRejoinFenced,
-        "A fenced broker is not admitted to the ISR, however well it fetches (KIP-841).",
+        "A fenced broker is not admitted to the ISR, even if it has caught up (KIP-841).",
     ),
     (
         Defect::HwOptimisticShrink,
-        "Until the controller has confirmed a smaller ISR, the leader waits for the larger one (KIP-497).",
+        "Until the controller confirms a smaller ISR, the leader waits for the larger one \
+         (KIP-497).",
     ),
     (
         Defect::HwCommittedIsrOnExpand,
-        "While an expansion of the ISR is pending, the leader waits for the new member too (KIP-497).",
+        "While an ISR expansion is pending, the leader also waits for the new member (KIP-497).",
     ),
     (
         Defect::AlterPartitionNoCas,
-        "The controller changes an ISR only from the partition epoch that the leader saw (KIP-497).",
+        "The controller changes an ISR only if the request has the current partition epoch \
+         (KIP-497).",
     ),
     (
         Defect::HwNoFollowerEpoch,
-        "A fetch counts for the high watermark only in the epoch in which it was sent (KIP-320).",
+        "A fetch advances the high watermark only in the leader epoch in which it was sent \
+         (KIP-320).",
     ),
     (
         Defect::UnfencedTruncationLookup,
-        "Only a leader of the epoch that the follower names says where to truncate (KIP-320).",
+        "A follower truncates only on a response from the leader of the epoch in its request \
+         (KIP-320).",
     ),
     (
         Defect::DivergingFetchCounts,
-        "A fetch that is answered with a divergence says nothing about what the follower holds (KAFKA-13141).",
+        "A diverging fetch does not count as replication progress (KAFKA-13141).",
     ),
     (
         Defect::HwBelowMinIsr,
-        "With fewer than min.insync.replicas in the ISR the high watermark stands still (KAFKA-15583, KIP-966).",
+        "The high watermark does not advance while the ISR is smaller than min.insync.replicas \
+         (KAFKA-15583, KIP-966).",
     ),
     (
         Defect::ReelectLastIsr,
-        "The last member of the ISR is not its own witness: after a lossy restart a member of the ELR leads (KIP-966).",
+        "If the last ISR member restarts uncleanly, a member of the ELR is elected instead \
+         (KIP-966).",
     ),
     (
         Defect::UncleanRestartKeepsElr,
-        "A broker that starts without proof of a clean shutdown leaves ISR and ELR (KIP-966).",
+        "A broker that starts without proof of a clean shutdown is removed from the ISR and ELR \
+         (KIP-966).",
     ),
-    (Defect::UncleanElectionOn, "A leader comes from ISR or ELR, or there is none (KIP-106)."),
+    (Defect::UncleanElectionOn, "A leader is elected only from the ISR or ELR (KIP-106)."),
     (
         Defect::MinIsrOne,
-        "A leader alone in its ISR acknowledges nothing with acks=all below min.insync.replicas.",
+        "A leader acknowledges no acks=all write while its ISR is smaller than \
+         min.insync.replicas.",
     ),
     (
         Defect::LeaderServesBeforeBarrier,
-        "What a new leader holds is committed when its ISR holds it, not because it leads.",
+        "A new leader's records are committed only when its ISR has replicated them.",
     ),
     (
         Defect::NoTopicIdCheck,
-        "A topic that is deleted and made again is another topic: what is left of the first is not served (KIP-516).",
+        "A recreated topic is a different topic, and the records of the deleted one are not \
+         served (KIP-516).",
     ),
     (
         Defect::KraftCommitPriorEpoch,
-        "A new quorum leader commits nothing before a record of its own epoch (Raft figure 8, KAFKA-12619).",
+        "A new quorum leader commits nothing until it commits a record of its own epoch (Raft \
+         figure 8, KAFKA-12619).",
     ),
     (
         Defect::KraftLeaderResumesEpoch,
-        "A quorum leader that restarts leads no longer in its epoch (KAFKA-10527).",
+        "A quorum leader that restarts does not resume leadership in the same epoch (KAFKA-10527).",
     ),
     (
         Defect::KraftNoFlush,
-        "What is not flushed does not count for the high watermark of the quorum (KAFKA-10533).",
+        "Only flushed records count toward the quorum's high watermark (KAFKA-10533).",
     ),
-    (Defect::KraftVoteNotDurable, "A voter's vote is durable before it is given (KIP-595)."),
+    (Defect::KraftVoteNotDurable, "A voter persists its vote before it sends it (KIP-595)."),
     (
         Defect::KraftAmnesiacVoter,
-        "A voter with another disk is another voter: it has forgotten its log and its votes (KIP-853, KAFKA-17426).",
+        "A voter with a new disk is a different voter, because it has lost its log and its votes \
+         (KIP-853, KAFKA-17426).",
     ),
     (
         Defect::KraftVoteIgnoresRecency,
-        "Votes go by the epoch of the last record first, by its offset second (Raft 5.4.1).",
+        "A voter compares logs by the epoch of the last record first, and by its offset second \
+         (Raft 5.4.1).",
     ),
     (
         Defect::KraftNoCheckQuorum,
-        "A quorum leader that no majority fetches from resigns (KAFKA-15489).",
+        "A quorum leader resigns if it receives no fetches from a majority (KAFKA-15489).",
     ),
     (
         Defect::ControllerReplyBeforeCommit,
-        "A controller answers with what is committed, not with what it has decided (KIP-631).",
+        "A controller responds only after the change is committed (KIP-631).",
     ),
     (
         Defect::BrokerDoubleRegistration,
-        "One incarnation of a broker has one epoch, however often it registers (KIP-631, KAFKA-16952).",
+        "A broker incarnation has one epoch, even if it registers more than once (KIP-631, \
+         KAFKA-16952).",
     ),
     (
         Defect::PidBlockReissued,
-        "The next block of producer ids is in the snapshots of the metadata (KIP-730, KAFKA-13357).",
+        "Metadata snapshots include the next block of producer IDs (KIP-730, KAFKA-13357).",
     ),
     (
         Defect::DedupeReturnsOos,
-        "A batch that is in the log already is acknowledged again with the offset it has (KIP-98).",
+        "A retried batch that is already in the log is acknowledged with its original offset \
+         (KIP-98).",
     ),
     (
         Defect::DedupeWindowOne,
-        "A log remembers the last five batches of a producer, as many as may be in flight (KAFKA-5494).",
+        "A log remembers the last five batches of a producer, the most that may be in flight \
+         (KAFKA-5494).",
     ),
     (
         Defect::SeqGapAccepted,
-        "A producer's batches follow each other in the log without a gap (KIP-98).",
+        "A producer's batches in the log have no gap in their sequence numbers (KIP-98).",
     ),
     (
         Defect::ProducerStateNotReplicated,
-        "A follower rebuilds the producers' state from what it replicates, to lead after its leader (KAFKA-5249, KAFKA-9892).",
+        "A follower rebuilds producer state from replicated batches, so that it can become \
+         leader (KAFKA-5249, KAFKA-9892).",
     ),
     (
         Defect::ProducerStateNotTruncated,
-        "What a follower truncates is no producer's last batch any more (KAFKA-12153).",
+        "A follower that truncates a batch also removes it from its producer state (KAFKA-12153).",
     ),
-    (Defect::SeqWrap, "After the last sequence number comes 0 (KAFKA-7692, KAFKA-7693)."),
+    (Defect::SeqWrap, "Sequence numbers wrap to 0 (KAFKA-7692, KAFKA-7693)."),
     (
         Defect::ReorderInflight,
-        "One request in flight is one a partition, also while its leader moves: else the next one overtakes a retry (KAFKA-3197).",
+        "The limit of one request in flight holds per partition across leader changes, or the \
+         next request overtakes a retry (KAFKA-3197).",
     ),
     (
         Defect::SeqReuseAfterAbort,
-        "After an abort numbers begin anew under another epoch: else a record is taken for one of the aborted ones (Redpanda 5026).",
+        "After an abort, sequence numbers restart in a new epoch, or a record is mistaken for an \
+         aborted one (Redpanda 5026).",
     ),
     (
         Defect::DelayedEndtxn,
-        "Each transaction has an epoch of its own, so that an EndTxn that comes late ends no other (KAFKA-17754, KIP-890).",
+        "Each transaction has its own epoch, so that a late EndTxn cannot end another \
+         transaction (KAFKA-17754, KIP-890).",
     ),
     (
         Defect::ProduceAfterMarker,
-        "A transaction's first record in a partition waits until its coordinator knows of it: else no marker ever ends it (KAFKA-14402).",
+        "A partition accepts a transaction's first record only after the coordinator has added \
+         it, or no marker ever ends it (KAFKA-14402).",
     ),
     (
         Defect::TimeoutNoBump,
-        "Whoever was timed out must not go on as if nothing had happened (KAFKA-6119).",
+        "A producer whose transaction timed out is fenced by an epoch bump (KAFKA-6119).",
     ),
     (
         Defect::InitpidNoBump,
-        "Whoever takes over a transactional id gets an epoch that fences its predecessor first (KAFKA-5231).",
+        "A producer that takes over a transactional ID gets an epoch that fences its predecessor \
+         (KAFKA-5231).",
     ),
     (
         Defect::ZombieTcMarker,
-        "A marker of a coordinator that was replaced counts no more (KIP-98). With protocol 1: in 2 its epoch is one too low, too.",
+        "A marker from a replaced coordinator is rejected (KIP-98). This uses transaction \
+         version 1, because in version 2 the producer epoch also fences it.",
     ),
     (
         Defect::TcDecideBeforeDurable,
-        "Nobody acts on a decision before it is committed: the next coordinator may decide otherwise (KIP-98).",
+        "A decision takes effect only after it is committed, because the next coordinator may \
+         decide differently (KIP-98).",
     ),
     (
         Defect::TcLoadDropsPrepare,
-        "A coordinator that takes over goes on with what is decided: else the markers never come (KoP 1412).",
+        "A new coordinator completes decided transactions, or their markers are never written \
+         (KoP 1412).",
     ),
     (
         Defect::TcLoadUncommittedPrepare,
-        "A new coordinator acts on no decision that may still be lost: else a transaction is committed in one partition and aborted in another, as in Apache Kafka 4.3.0.",
+        "A new coordinator acts only on committed decisions, or a transaction is committed in \
+         one partition and aborted in another, as in Apache Kafka 4.3.0.",
     ),
     (
         Defect::TcForgetsLateAppend,
-        "A coordinator goes on from no state that its log may have left: a decision that is not committed in time may be committed later.",
+        "A coordinator does not continue from a state that its log may have left, because a \
+         decision whose write timed out may be committed later.",
     ),
-    (
-        Defect::Tv2MarkerSameEpochOk,
-        "A marker that comes late ends no other transaction (KIP-1228).",
-    ),
+    (Defect::Tv2MarkerSameEpochOk, "A late marker does not end another transaction (KIP-1228)."),
     (
         Defect::NewTxnBeforeComplete,
-        "A transaction begins after the one before has ended everywhere (KIP-98).",
+        "A transaction begins only after the previous one has ended in all partitions (KIP-98).",
     ),
-    (Defect::CommitBeforeFlush, "A transaction ends after all of its records (KIP-98)."),
+    (
+        Defect::CommitBeforeFlush,
+        "A transaction ends only after all its records are written (KIP-98).",
+    ),
     (
         Defect::LsoOffByOne,
-        "Readers of committed data get nothing of an open transaction, not even its first record (KIP-98).",
+        "A read_committed consumer receives no record of an open transaction, not even the first \
+         (KIP-98).",
     ),
     (
         Defect::LsoIgnoresOpen,
-        "Readers of committed data get nothing of an open transaction (KIP-98).",
+        "A read_committed consumer receives no record of an open transaction (KIP-98).",
     ),
     (
         Defect::AbortedListDropped,
-        "A fetch that waits until a transaction has ended says that it was aborted (KAFKA-5376).",
+        "A fetch that waits until a transaction is aborted lists it as aborted (KAFKA-5376).",
     ),
     (
         Defect::ClientAbortFilterLoose,
-        "A producer's aborted records are dropped, and the committed ones behind them are not (KIP-98).",
+        "A consumer drops a producer's aborted records, but not its later committed ones (KIP-98).",
     ),
     (
         Defect::CommitNoGenerationCheck,
-        "Only a member of the present generation moves the group's offsets (KAFKA-2555).",
+        "Only a member of the current generation commits the group's offsets (KAFKA-2555).",
     ),
     (
         Defect::TxnCommitNoFencing,
-        "A transaction commits offsets only in the name of a member of the present generation (KIP-447).",
+        "A transaction commits offsets only for a member of the current generation (KIP-447).",
     ),
     (
         Defect::OffsetFetchUnstable,
-        "Whoever takes a partition over waits for the outcome of the transaction that is about to move its offset (KIP-447).",
+        "A partition's new owner waits for the outcome of a transaction with a pending offset \
+         commit (KIP-447).",
     ),
     (
         Defect::TxnOffsetLastWins,
-        "Of two offsets the one whose record is later in the log holds, whenever its transaction ends (KAFKA-14505).",
+        "Of two offset commits, the later one in the log wins, regardless of when its \
+         transaction ends (KAFKA-14505).",
     ),
     (
         Defect::GroupHwAfterDemotion,
-        "What a coordinator appended is committed only if it still leads when it hears so (KAFKA-20634).",
+        "A coordinator treats its appends as committed only while it is still the leader \
+         (KAFKA-20634).",
     ),
     (
         Defect::LoadPartial,
-        "A new coordinator answers when it knows all that its predecessors have promised (KAFKA-16030).",
+        "A new coordinator responds only after it has loaded everything that its predecessors \
+         acknowledged (KAFKA-16030).",
     ),
     (
         Defect::DoubleAssign848,
-        "What a member still has to give up stays its own, whatever it shall have next (KAFKA-16147).",
+        "A member owns a partition until it has revoked it, regardless of its next target \
+         assignment (KAFKA-16147).",
     ),
     (
         Defect::ForgetKept848,
-        "A member keeps what it had until it has given it up, also if its group goes over to KIP-848 (KIP-429).",
+        "A member owns its partitions until it has revoked them, even when its group migrates to \
+         KIP-848 (KIP-429).",
     ),
     (
         Defect::AssignBeforeRevoke,
-        "A partition is given to its new owner one round after the old one has let go (KIP-429, KAFKA-14639).",
+        "A partition is assigned to its new owner one rebalance after the old owner has revoked \
+         it (KIP-429, KAFKA-14639).",
     ),
     (
         Defect::CommitThenProcess,
-        "A position that is committed before its records are processed loses them with their process.",
+        "If an offset is committed before its records are processed, a crash loses those records.",
     ),
     (
         Defect::AutocommitLatestPoll,
-        "An auto-commit takes the positions of the poll before: those of the present one are still being worked on.",
+        "An auto-commit uses the positions of the previous poll, because the current records are \
+         still being processed.",
     ),
     (
         Defect::ProcessThenCommitNoDedupe,
-        "An effect without an id is made again when its record comes again: dedupe in the unit that makes it.",
+        "A side effect without an ID repeats when its record is redelivered, so deduplicate in \
+         the same atomic unit.",
     ),
     (
         Defect::ZombieConsumerEffect,
-        "Who lost its partition without knowing must not write to the store: its token is old.",
+        "A consumer that has not noticed the loss of its partition must not write to the store, \
+         because its fencing token is stale.",
     ),
     (
         Defect::RandomTransactionalId,
-        "A pipeline that takes a new transactional id at each start fences nobody: who lost its partitions commits for them.",
+        "A pipeline that uses a new transactional ID at each start fences no zombie, which can \
+         then commit for partitions it has lost.",
     ),
     (
         Defect::NoRewindOnAbort,
-        "An abort takes back what a transaction sent, and so the input must be read again (KAFKA-17582).",
+        "An abort discards a transaction's output, so its input must be read again (KAFKA-17582).",
     ),
     (
         Defect::ReadUncommittedLedger,
-        "Balances are what was committed: an aborted transaction's never were.",
+        "Balances include only committed transactions, never aborted ones.",
     ),
     (
         Defect::LedgerCheckThenAct,
-        "A balance is checked where it is changed: what was read a while ago is somebody else's by now (write skew).",
+        "A balance is checked where it is changed, because an earlier read may be stale (write \
+         skew).",
     ),
     (
         Defect::LedgerSplitLegs,
-        "Debit and credit are one transaction: a crash between two loses the money.",
+        "Debit and credit are one transaction, or a crash between them loses money.",
     ),
-    (Defect::DedupeKeyExpiry, "What was done must be known for longer than it can come again."),
+    (
+        Defect::DedupeKeyExpiry,
+        "A deduplication key must be kept for longer than its request can be redelivered.",
+    ),
     (
         Defect::RetryFreshId,
-        "A request without an answer is asked again under its own id: it may have been done.",
+        "A request without a response is retried with the same ID, because it may have been \
+         applied.",
     ),
     (
         Defect::TornTailNoCrc,
-        "Recovery ends a log before the first batch that is not whole (Kafka's analyzeAndValidateRecords).",
+        "Recovery truncates a log at the first corrupt batch (Kafka's analyzeAndValidateRecords).",
     ),
     (
         Defect::AppendAfterIoError,
-        "After a failed write nothing is appended to that log any more (KAFKA-10778).",
+        "After a failed write, nothing more is appended to that log (KAFKA-10778).",
     ),
     (
         Defect::CheckpointNotFsynced,
-        "A checkpoint may be older than its log: recovery goes by the batches (KAFKA-9892, KAFKA-16541).",
+        "A checkpoint may be older than its log, so recovery relies on the batches (KAFKA-9892, \
+         KAFKA-16541).",
     ),
 ];
 

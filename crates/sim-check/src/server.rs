@@ -1,4 +1,4 @@
-//! What servers do: their starts and ends, their disks, their responses, and what they note.
+//! Observes servers: their starts and stops, disks, responses and events.
 
 use std::collections::BTreeMap;
 
@@ -13,24 +13,24 @@ use seedlog::raft::snapshot_point;
 use seedlog::time::Timestamp;
 
 use super::Checkers;
-use super::hole::Hole;
+use super::known_issue::KnownIssue;
 use super::partition::Partition;
-use super::shadow::{ShadowBatch, Survivor};
+use super::shadow::{RecoveredLog, ShadowBatch};
 
-/// What the oracle knows of one server.
+/// The checkers' state for one server.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Server {
     pub(super) running: bool,
-    /// The epoch that the running incarnation got.
+    /// The broker epoch of the running incarnation.
     pub(super) registered: Option<BrokerEpoch>,
     pub(super) logs: BTreeMap<LogId, ShadowName>,
-    /// How much of the metadata log it has applied.
+    /// The metadata offset that the server has applied.
     pub(super) applied: Offset,
-    /// The latest time that its wall clock has shown.
+    /// The latest time that the server's wall clock has shown.
     pub(super) latest_time: Option<Timestamp>,
 }
 
-/// Which log a handle names.
+/// The log that a handle refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ShadowName {
     Metadata,
@@ -47,7 +47,7 @@ impl From<&LogName> for ShadowName {
 }
 
 impl Checkers {
-    /// A server process starts with what its disk kept.
+    /// Observes the start of a server, with the contents of its disk.
     pub fn started(&mut self, node: NodeId, survived: &Survived) {
         let state = self.nodes.entry(node).or_default();
         state.running = true;
@@ -60,43 +60,45 @@ impl Checkers {
         for log in &survived.logs {
             match ShadowName::from(&*log.name) {
                 ShadowName::Metadata => {
-                    let kept = Survivor::read(&log.chunks).log;
+                    let kept = RecoveredLog::read(&log.chunks).log;
                     self.quorum.survived(node, kept, snapshot.map(|point| point.offset));
                     let mut last = log.chunks.last().into_iter().flat_map(seedlog::record::batches);
                     if last.any(|batch| batch.is_err()) {
                         self.quorum.found_torn(node);
                     }
                 }
-                ShadowName::Partition(id) => self.with_partition(id, |partition, around, tally| {
-                    let mut survivor = Survivor::read(&log.chunks);
-                    if clean && let Some(old) = partition.held(node) {
-                        survivor.keep_uncut(old, &log.chunks);
-                    }
-                    let begins = survived.file(FileKey::LogStart(log.log));
-                    let begins = begins.and_then(|file| decode_offset(file));
-                    let kept = (survivor, begins.unwrap_or_default());
-                    partition.survived(node, kept, around, tally);
-                }),
+                ShadowName::Partition(id) => {
+                    self.with_partition(id, |partition, around, checks| {
+                        let mut survivor = RecoveredLog::read(&log.chunks);
+                        if clean && let Some(old) = partition.held(node) {
+                            survivor.keep_uncut(old, &log.chunks);
+                        }
+                        let begins = survived.file(FileKey::LogStart(log.log));
+                        let begins = begins.and_then(|file| decode_offset(file));
+                        let kept = (survivor, begins.unwrap_or_default());
+                        partition.survived(node, kept, around, checks);
+                    })
+                }
             }
         }
     }
 
-    /// A server process is gone: crashed, shut down, or without power.
+    /// Observes that a server crashed, shut down or lost power.
     pub fn stopped(&mut self, node: NodeId) {
         let state = self.nodes.entry(node).or_default();
         state.running = false;
         state.registered = None;
     }
 
-    /// A server's disk was wiped.
+    /// Observes that a server's disk was wiped.
     pub fn wiped(&mut self, node: NodeId) {
         let logs = std::mem::take(&mut self.nodes.entry(node).or_default().logs);
         for name in logs.into_values() {
             match name {
                 ShadowName::Metadata => self.quorum.wiped(node),
                 ShadowName::Partition(id) => {
-                    self.with_partition(id, |partition, around, tally| {
-                        partition.removed(node, true, around, tally);
+                    self.with_partition(id, |partition, around, checks| {
+                        partition.removed(node, true, around, checks);
                     });
                     self.forget_if_gone(id);
                 }
@@ -104,7 +106,7 @@ impl Checkers {
         }
     }
 
-    /// A server was told that its log is on disk up to an offset.
+    /// Observes that a server's log was flushed up to an offset.
     pub fn flushed(&mut self, node: NodeId, log: LogId, upto: Offset) {
         if self.name(node, log) == Some(ShadowName::Metadata) {
             self.quorum.flushed(node, upto);
@@ -115,14 +117,14 @@ impl Checkers {
         self.nodes.get(&node)?.logs.get(&log).copied()
     }
 
-    /// A server makes a step while its wall clock shows that time.
+    /// Observes a server's wall clock time at one of its steps.
     pub fn clock_read(&mut self, node: NodeId, time: Timestamp) {
         if let Some(state) = self.nodes.get_mut(&node) {
             state.latest_time = state.latest_time.max(Some(time));
         }
     }
 
-    /// A server's step had these effects; they are not carried out yet.
+    /// Observes the effects of a server's step before they are carried out.
     pub fn effects(&mut self, node: NodeId, effects: &[Effect]) {
         for effect in effects {
             self.effect(node, effect);
@@ -139,9 +141,9 @@ impl Checkers {
             Effect::Truncate { log, to } => match self.name(node, *log) {
                 Some(ShadowName::Metadata) => self.quorum.truncated(node, *to),
                 Some(ShadowName::Partition(id)) => {
-                    self.with_partition(id, |partition, around, tally| {
-                        partition.truncated(node, *to, around, tally);
-                        partition.check_candidates(around, tally);
+                    self.with_partition(id, |partition, around, checks| {
+                        partition.truncated(node, *to, around, checks);
+                        partition.check_candidates(around, checks);
                     })
                 }
                 None => {}
@@ -153,8 +155,7 @@ impl Checkers {
                 }
                 None => {}
             },
-            // `Trim` tells only of whole batches: a log may begin within a batch that stays on
-            // disk.
+            // `Trim` covers only whole batches. A log may start inside a batch that stays on disk.
             Effect::Save { file: FileKey::LogStart(log), value } => {
                 if let (Some(ShadowName::Partition(id)), Some(start)) =
                     (self.name(node, *log), decode_offset(value))
@@ -187,7 +188,7 @@ impl Checkers {
         }
     }
 
-    /// A replica has deleted the beginning of its log.
+    /// Applies a deletion at the start of a replica's log, and forgets what no replica has.
     fn shortened(&mut self, id: PartitionId, by: impl FnOnce(&mut Partition)) {
         let topic = self.image.topics.get(&id.topic);
         let is_watched = topic.is_some_and(|topic| self.applications.watches(&topic.name));
@@ -230,16 +231,16 @@ impl Checkers {
         let Some(name) = self.name(node, log) else { return };
         let Some(batch) = ShadowBatch::read(batch) else { return };
         match name {
-            ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.tally),
+            ShadowName::Metadata => self.quorum.appended(node, batch, &mut self.checks),
             ShadowName::Partition(id) => {
                 let held = || self.partitions.get(&id)?.held(node);
                 let is_late =
-                    self.transactions.markers.ends_the_next(self.tally.event(), &batch, held);
-                if is_late && self.tally.holes.excuse(Hole::LateMarker) {
+                    self.transactions.markers.ends_the_next(self.checks.event(), &batch, held);
+                if is_late && self.checks.issues.excuse(KnownIssue::LateMarker) {
                     self.partitions.values_mut().for_each(|partition| partition.excused = true);
                 }
                 let partition = self.partitions.entry(id).or_insert_with(|| Partition::new(id));
-                partition.appended(node, batch, &mut self.tally);
+                partition.appended(node, batch, &mut self.checks);
             }
         }
     }
@@ -247,14 +248,14 @@ impl Checkers {
     fn removed(&mut self, node: NodeId, log: LogId) {
         let name = self.nodes.get_mut(&node).and_then(|state| state.logs.remove(&log));
         if let Some(ShadowName::Partition(id)) = name {
-            self.with_partition(id, |partition, around, tally| {
-                partition.removed(node, false, around, tally);
+            self.with_partition(id, |partition, around, checks| {
+                partition.removed(node, false, around, checks);
             });
             self.forget_if_gone(id);
         }
     }
 
-    /// Forgets a partition of a deleted topic once no broker has it on its disk.
+    /// Forgets a partition of a deleted topic once no broker has it on disk.
     pub(super) fn forget_if_gone(&mut self, id: PartitionId) {
         let stored = self.partitions.get(&id).is_some_and(|shadow| !shadow.replicas.is_empty());
         if !stored && !self.image.topics.contains_key(&id.topic) {
@@ -269,45 +270,46 @@ impl Checkers {
     }
 
     pub(super) fn noted(&mut self, node: NodeId, event: &Event) {
-        let Checkers { quorum, tally, .. } = self;
+        let Checkers { quorum, checks, .. } = self;
         match event {
             Event::LeaderStarted { partition, leader_epoch, .. } => {
-                self.with_partition(*partition, |shadow, around, tally| {
-                    shadow.leader_started(node, *leader_epoch, around, tally);
+                self.with_partition(*partition, |shadow, around, checks| {
+                    shadow.leader_started(node, *leader_epoch, around, checks);
                 });
             }
-            // Its replicas go on until they hear of it, but their logs were forgotten.
+            // Replicas of a deleted topic run until they apply the deletion, but their shadow logs
+            // are gone.
             Event::HighWatermark { partition, .. } if self.removed.contains(&partition.topic) => {}
             Event::HighWatermark { partition, leader_epoch, offset, leads } => {
-                let fresh = self.with_partition(*partition, |shadow, around, tally| {
-                    shadow.high_watermark(node, *leader_epoch, *offset, *leads, around, tally)
+                let fresh = self.with_partition(*partition, |shadow, around, checks| {
+                    shadow.high_watermark(node, *leader_epoch, *offset, *leads, around, checks)
                 });
                 self.log_committed(*partition, &fresh);
             }
             Event::Isr { partition, view } => {
-                self.with_partition(*partition, |shadow, around, tally| {
-                    shadow.isr_view(node, view.clone(), around, tally);
+                self.with_partition(*partition, |shadow, around, checks| {
+                    shadow.isr_view(node, view.clone(), around, checks);
                 });
             }
             Event::Registered { epoch } => {
                 self.nodes.entry(node).or_default().registered = Some(*epoch);
                 self.check_broker(node);
             }
-            Event::Voted { epoch, for_node } => quorum.voted(node, *epoch, *for_node, tally),
-            Event::RoleChanged { epoch, role, .. } => quorum.role(node, *epoch, *role, tally),
+            Event::Voted { epoch, for_node } => quorum.voted(node, *epoch, *for_node, checks),
+            Event::RoleChanged { epoch, role, .. } => quorum.role(node, *epoch, *role, checks),
             Event::QuorumHighWatermark { epoch, offset, leads } => {
-                let fresh = quorum.high_watermark(node, *epoch, *offset, *leads, tally);
+                let fresh = quorum.high_watermark(node, *epoch, *offset, *leads, checks);
                 self.metadata_committed(&fresh);
             }
-            Event::Snapshot { point, loaded } => quorum.snapshot(node, *point, *loaded, tally),
+            Event::Snapshot { point, loaded } => quorum.snapshot(node, *point, *loaded, checks),
             Event::MetadataApplied { offset, state } | Event::StateApplied { offset, state } => {
-                quorum.applied(node, *offset, *state, tally);
+                quorum.applied(node, *offset, *state, checks);
                 if let Event::MetadataApplied { .. } = event {
                     self.nodes.entry(node).or_default().applied = *offset;
                 }
             }
-            Event::ControllerReplied { offset, .. } => quorum.replied(node, *offset, tally),
-            Event::Damaged { what } => super::quorum::Quorum::damaged(node, what, tally),
+            Event::ControllerReplied { offset, .. } => quorum.replied(node, *offset, checks),
+            Event::Damaged { what } => super::quorum::Quorum::damaged(node, what, checks),
             Event::Transaction(note) => self.transaction_noted(note),
             Event::Group(note) => self.group_noted(note),
             Event::OffsetCommitted(note) => self.offset_noted(note),
@@ -319,6 +321,6 @@ impl Checkers {
             | Event::Sometimes(_)
             | Event::SettingWithoutEffect { .. } => {}
         }
-        self.applications.invariants.noted(event, &mut self.tally);
+        self.applications.invariants.noted(event, &mut self.checks);
     }
 }

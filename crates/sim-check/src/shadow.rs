@@ -1,4 +1,5 @@
-//! Ghost state: what every replica's log holds, rebuilt from effects and never visible to nodes.
+//! Shadow logs: the contents of every replica's log, rebuilt from effects and never visible to
+//! nodes.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,24 +13,24 @@ use seedlog::record::{self, BatchHeader, Compression};
 use super::payload::RecordId;
 use crate::codecs::CODECS;
 
-/// Bytes of a batch before its attributes: base offset, length, leader epoch, magic, CRC. All but
-/// the length may differ between copies, or is a check of the rest.
+/// The size of a batch's header before its attributes: base offset, length, leader epoch, magic and
+/// CRC. The digest skips these bytes, because they differ between copies or derive from the rest.
 const CONTENT: usize = 21;
 
-/// One batch as some replica stores it.
+/// One batch as a replica stores it.
 #[derive(Clone, Debug)]
 pub struct ShadowBatch {
     pub base: Offset,
     pub last: Offset,
     pub epoch: LeaderEpoch,
-    /// A hash of its content as it was written; equal contents have equal digests.
+    /// A hash of the content as first written. Equal contents have equal digests.
     pub digest: u64,
-    /// What compaction has left of the batch, uncompressed; empty if it has removed the batch.
+    /// The uncompressed batch after any compaction. Empty if compaction removed it.
     pub bytes: Bytes,
 }
 
 impl ShadowBatch {
-    /// Reads what was appended. Damaged bytes make a batch too: one that equals no other.
+    /// Parses an appended batch. A corrupt batch with a valid header equals no other batch.
     #[must_use]
     pub fn read(bytes: &Bytes) -> Option<Self> {
         Some(ShadowBatch::of(&BatchHeader::parse(bytes).ok()?, bytes.clone()))
@@ -47,7 +48,7 @@ impl ShadowBatch {
         }
     }
 
-    /// Same content at the same place; the epoch is part of it.
+    /// Returns whether both batches have the same offsets, leader epoch and content.
     #[must_use]
     pub fn same(&self, other: &ShadowBatch) -> bool {
         self.base == other.base
@@ -56,13 +57,13 @@ impl ShadowBatch {
             && self.digest == other.digest
     }
 
-    /// Whether compaction has removed it.
+    /// Returns whether compaction removed the batch.
     #[must_use]
     pub fn is_gone(&self) -> bool {
         self.bytes.is_empty()
     }
 
-    /// For reports: `offsets 2 to 3 (p1 #3, p1 #4; leader epoch 1)`.
+    /// Describes the batch for messages: `offsets 2 to 3 (p1 #3, p1 #4; leader epoch 1)`.
     #[must_use]
     pub fn describe(&self) -> String {
         let ShadowBatch { base, last, epoch, .. } = self;
@@ -107,7 +108,7 @@ impl ShadowLog {
         self.start
     }
 
-    /// The offset that the next record gets.
+    /// Returns the log end offset.
     #[must_use]
     pub fn end(&self) -> Offset {
         self.end
@@ -118,7 +119,7 @@ impl ShadowLog {
         self.batches.push_back(batch);
     }
 
-    /// Removes what begins at or above `to`.
+    /// Removes the batches that start at or above `to`.
     pub fn truncate(&mut self, to: Offset) {
         while self.batches.back().is_some_and(|batch| batch.base >= to) {
             self.batches.pop_back();
@@ -127,7 +128,7 @@ impl ShadowLog {
         self.start = self.start.min(self.end);
     }
 
-    /// Removes what ends below `to`.
+    /// Removes the batches that end below `to`.
     pub fn trim(&mut self, to: Offset) {
         while self.batches.front().is_some_and(|batch| batch.last < to) {
             self.batches.pop_front();
@@ -135,18 +136,18 @@ impl ShadowLog {
         self.begin_at(to);
     }
 
-    /// Readers get nothing below `start`, whatever is still there.
+    /// Raises the log start offset without removing batches.
     pub fn begin_at(&mut self, start: Offset) {
         self.start = self.start.max(start);
         self.end = self.end.max(self.start);
     }
 
-    /// The batches with `from <= base < to`.
+    /// Returns the batches with `from <= base < to`.
     pub fn between(&self, from: Offset, to: Offset) -> impl Iterator<Item = &ShadowBatch> {
         self.from(from).take_while(move |batch| batch.base < to)
     }
 
-    /// Puts others in the place of the batches with `from <= base < to`.
+    /// Replaces the batches with `from <= base < to`.
     pub fn replace(&mut self, from: Offset, to: Offset, by: Vec<ShadowBatch>) {
         let first = self.batches.partition_point(|batch| batch.base < from);
         let mut rest = self.batches.split_off(first);
@@ -155,12 +156,12 @@ impl ShadowLog {
         self.batches.extend(rest.drain(behind..));
     }
 
-    /// Replaces each batch by what `look` makes of it.
+    /// Replaces each batch with the result of `look`.
     pub fn recall(&mut self, look: impl Fn(ShadowBatch) -> ShadowBatch) {
         self.batches = std::mem::take(&mut self.batches).into_iter().map(look).collect();
     }
 
-    /// What compaction has left of a batch, if that is less than was known to be left.
+    /// Replaces a batch's bytes with its compacted form, if that is shorter than the known form.
     pub fn compacted(&mut self, base: Offset, left: Bytes) {
         let index = self.batches.partition_point(|batch| batch.base < base);
         let known = self.batches.get_mut(index).filter(|batch| batch.base == base);
@@ -174,10 +175,10 @@ impl ShadowLog {
         self.batches.get(index).filter(|batch| batch.base == base)
     }
 
-    /// The batch that holds `offset`, or the first after it.
+    /// Returns the batch that contains `offset`, or the first batch after it.
     #[must_use]
     pub fn at(&self, offset: Offset) -> Option<&ShadowBatch> {
-        // Most questions are about the end.
+        // Most lookups are near the end.
         let last = self.batches.back()?;
         if offset >= last.base {
             return (offset <= last.last).then_some(last);
@@ -186,7 +187,7 @@ impl ShadowLog {
         self.batches.get(index)
     }
 
-    /// The first batch that begins at or above `offset`, and those behind it.
+    /// Returns the batches that start at or above `offset`.
     pub fn from(&self, offset: Offset) -> impl Iterator<Item = &ShadowBatch> {
         let near = self.batches.len().saturating_sub(4);
         let start = match self.batches.get(near) {
@@ -198,7 +199,7 @@ impl ShadowLog {
         self.batches.range(start..)
     }
 
-    /// The batch that holds `offset` or the first behind it, and those that follow.
+    /// Returns the batches that end at or above `offset`.
     pub fn holding(&self, offset: Offset) -> impl Iterator<Item = &ShadowBatch> {
         let near = self.batches.len().saturating_sub(4);
         let start = match self.batches.get(near) {
@@ -210,7 +211,8 @@ impl ShadowLog {
         self.batches.range(start..)
     }
 
-    /// Where the first of its batches begins in whose place the other log has one of another epoch.
+    /// Returns the base offset of the first batch for which `other` has a batch from a different
+    /// epoch.
     pub(super) fn first_replaced(&self, other: &ShadowLog) -> Option<Offset> {
         let is_replaced = |own: &&ShadowBatch| {
             other.at(own.base).is_some_and(|it| it.base <= own.last && it.epoch != own.epoch)
@@ -218,12 +220,12 @@ impl ShadowLog {
         self.batches.iter().find(is_replaced).map(|batch| batch.base)
     }
 
-    /// All batches, the last one first.
+    /// Returns all batches, newest first.
     pub fn latest(&self) -> impl Iterator<Item = &ShadowBatch> {
         self.batches.iter().rev()
     }
 
-    /// How many batches it has.
+    /// Returns the number of batches.
     #[must_use]
     pub fn len(&self) -> usize {
         self.batches.len()
@@ -235,21 +237,21 @@ impl ShadowLog {
     }
 }
 
-/// A log as a restart finds it.
+/// A log as found on disk after a restart.
 #[derive(Clone, Debug, Default)]
-pub struct Survivor {
-    /// Everything that can be read as batches, rotten or not: a broker that looks at no checksum
-    /// takes it for its log.
+pub struct RecoveredLog {
+    /// Every batch that can be parsed, corrupt or not. A broker that skips checksums uses all of
+    /// them.
     pub log: ShadowLog,
-    /// Below this offset every batch is whole.
+    /// The offset below which every batch is intact.
     pub whole: Offset,
 }
 
-impl Survivor {
-    /// Reads what survived, up to the first bytes that are no batch.
+impl RecoveredLog {
+    /// Parses the chunks on disk, up to the first bytes that are not a batch.
     #[must_use]
     pub fn read(chunks: &[Bytes]) -> Self {
-        let mut survivor = Survivor::default();
+        let mut survivor = RecoveredLog::default();
         let mut is_whole = true;
         for batch in chunks.iter().flat_map(record::batches) {
             let Ok((header, stored)) = batch else { break };
@@ -267,9 +269,9 @@ impl Survivor {
         survivor
     }
 
-    /// After a clean shutdown no log is cut: a batch that rotted since keeps its place, though
-    /// nobody can read it any more. It is taken for what it was. A log that ended in the gap of a
-    /// compaction still ends there.
+    /// Restores corrupt batches from `old` after a clean shutdown, when recovery truncates nothing.
+    /// An unreadable batch keeps its position and counts as the original. A log that ended in a
+    /// compaction gap still ends there.
     pub fn keep_uncut(&mut self, old: &ShadowLog, chunks: &[Bytes]) {
         let mut log = ShadowLog::default();
         for base in bases(chunks) {
@@ -288,7 +290,7 @@ impl Survivor {
     }
 }
 
-/// Where the batches of a log begin, by their order and sizes alone.
+/// Returns the base offsets of a log's batches, using only their order and lengths.
 fn bases(chunks: &[Bytes]) -> Vec<Offset> {
     let mut bases: Vec<Offset> = Vec::new();
     for chunk in chunks {
@@ -309,32 +311,32 @@ fn bases(chunks: &[Bytes]) -> Vec<Offset> {
     bases
 }
 
-/// A replica's log, and how far it was compared with what is committed.
+/// A replica's log, and how far it has been compared with the committed log.
 #[derive(Clone, Debug, Default)]
 pub struct Replica {
     pub log: ShadowLog,
-    /// The log start offset that the broker saved last.
+    /// The log start offset that the broker last saved.
     pub begins: Offset,
-    /// Where it began anew, because its leader had nothing older any more or a crash took what it
-    /// had before its start: it knows no producer from before.
-    pub anew: Offset,
-    /// Below this offset it matches what is committed.
+    /// The offset at which the replica restarted its log, because its leader had nothing older or a
+    /// crash lost its earlier batches. It has no producer state from before this offset.
+    pub restart: Offset,
+    /// The offset below which the log matches the committed log.
     pub verified: Offset,
 }
 
-/// Where a replica's log differs from what is committed.
-/// Not every one is a violation, so it is put into words only when it is shown.
+/// A difference between a replica's log and the committed log. It is formatted lazily, because not
+/// every difference is a violation.
 #[derive(Clone, Debug)]
 pub struct Mismatch {
-    committed: Box<ShadowBatch>,
-    held: Box<ShadowBatch>,
+    pub committed: Box<ShadowBatch>,
+    pub held: Box<ShadowBatch>,
 }
 
 impl fmt::Display for Mismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (held, committed) = (self.held.describe(), self.committed.describe());
         if held == committed {
-            write!(f, "other content at {held} than was committed")
+            write!(f, "content at {held} that differs from the committed content")
         } else {
             write!(f, "{held} instead of the committed {committed}")
         }
@@ -342,16 +344,17 @@ impl fmt::Display for Mismatch {
 }
 
 impl Replica {
-    /// Whether it has all that was committed in that range.
+    /// Returns whether the replica has every committed batch in a range.
     pub fn holds(&mut self, committed: &ShadowLog, range: (Offset, Offset)) -> bool {
         self.verify(committed, range).is_ok_and(|upto| upto >= range.1)
     }
 
-    /// Compares on, batch by batch, from `from` up to `upto`; each batch is compared once. What
-    /// compaction has removed somewhere need not be here.
+    /// Compares the log with the committed log from `from` to `upto`, and returns the offset below
+    /// which they match. Each batch is compared only once. Batches that compaction removed on any
+    /// replica are not required.
     ///
     /// # Errors
-    /// The first difference. A log that is merely too short is none: it ends `verified`.
+    /// Returns the first difference. A log that is only too short is not an error.
     pub fn verify(
         &mut self,
         committed: &ShadowLog,
@@ -368,7 +371,7 @@ impl Replica {
                 break;
             }
             let is_here = held.peek().is_some_and(|batch| batch.base <= wanted.base);
-            // A replica that begins at `from` need not have the batch that `from` is in.
+            // A replica that starts at `from` need not have the batch that contains `from`.
             let is_due = !wanted.is_gone() && wanted.base >= from;
             if is_due || is_here {
                 let Some(batch) = held.next() else { break };

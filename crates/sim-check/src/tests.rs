@@ -1,11 +1,10 @@
-//! Every check is broken once by a history made for it, and the histories that must not be flagged
-//! are not.
+//! Tests that each check fails for a history that violates it, and passes for valid histories.
 
 mod applications;
 mod cluster;
 mod compaction;
 mod groups;
-mod holes;
+mod known_issues;
 mod long;
 mod losses;
 mod producers;

@@ -1,4 +1,4 @@
-//! Invariants that users write.
+//! User-defined invariants.
 
 use std::fmt;
 use std::sync::Arc;
@@ -6,60 +6,62 @@ use std::sync::Arc;
 use seedlog::event::Event;
 use seedlog::time::Instant;
 
-use super::super::tally::{Check, Tally};
+use super::super::checks::{Check, CheckResults};
 use super::Visible;
-use crate::panics::blaming;
+use crate::panics::attribute_panic;
 
-/// What a user claims of their own application. An invariant sees committed records as they become
-/// visible, and what processes note, and may keep a state of its own.
+/// A user-defined invariant of an application. It observes committed records as they become visible
+/// and the events of processes, and may keep its own state.
 pub trait Invariant: Send + Sync {
-    /// A short name, for reports.
+    /// Returns a short name for reports.
     fn name(&self) -> &str;
 
-    /// The check that it counts for: the same one for all invariants of users.
+    /// Returns the check that this invariant is reported under. The default is U1.
     fn promise(&self) -> Check {
         Check::UserInvariant
     }
 
-    /// A record has become visible to readers of committed data. Along a partition they come in the
-    /// order of offsets, each once.
+    /// Called when a record becomes visible to `read_committed` consumers. The records of a
+    /// partition arrive once each, in offset order.
     ///
     /// # Errors
-    /// What is wrong, in words: the run is violated then.
+    /// Returns a description of the violation, which fails the run.
     fn visible(&mut self, visible: &Visible<'_>) -> Result<(), String>;
 
-    /// A process has noted something, at that simulated time.
+    /// Called when a process reports an event, with the simulated time.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// Returns a description of the violation.
     fn noted(&mut self, _event: &Event, _at: Instant) -> Result<(), String> {
         Ok(())
     }
 
-    /// Whether [`Self::noted`] needs high watermarks and applied metadata, too: half of all notes.
-    /// They are left out if no invariant of the run does. It is asked once.
+    /// Returns whether [`Self::noted`] needs high watermark and applied-metadata events, which are
+    /// half of all events. They are skipped if no invariant of the run needs them. Called once.
     fn follows_replication(&self) -> bool {
         true
     }
 
-    /// No transaction is visible in part now (a vector of last stable offsets that is closed under
-    /// transactions): what has to hold between transactions can be checked here.
+    /// Called at a consistent cut, when no transaction is partially visible across the last stable
+    /// offsets. Check here what must hold between transactions.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// Returns a description of the violation.
     fn cut(&mut self) -> Result<(), String> {
         Ok(())
     }
 
-    /// The run is over: faults are healed, and everybody had time to catch up.
+    /// Called at the end of the run, after faults are healed and all processes have had time to
+    /// catch up.
     ///
     /// # Errors
-    /// What is wrong, in words.
+    /// Returns a description of the violation.
     fn ended(&mut self) -> Result<(), String> {
         Ok(())
     }
 
-    /// How often its claim was put to the test. None: with each record that it is shown.
+    /// Returns how often the invariant has been evaluated. `None` counts one evaluation for each
+    /// visible record.
     fn judged(&self) -> Option<u64> {
         None
     }
@@ -67,7 +69,7 @@ pub trait Invariant: Send + Sync {
     fn clone_box(&self) -> Box<dyn Invariant>;
 }
 
-/// An invariant, with its answers to what would be asked of it at every note.
+/// An invariant, with cached values that would otherwise be queried for every event.
 struct Watched {
     invariant: Box<dyn Invariant>,
     name: Arc<str>,
@@ -85,10 +87,10 @@ impl Clone for Watched {
 #[derive(Clone, Default)]
 pub struct Invariants {
     all: Vec<Watched>,
-    /// More was lost than the protocol promises to survive: none is checked any more. An
-    /// application whose offsets or state are gone cannot keep its promises.
+    /// Whether the run lost more data than the protocol tolerates. No invariant is checked after
+    /// that, because an application cannot stay correct without its offsets or state.
     is_lost: bool,
-    /// Whether any of them [does](Invariant::follows_replication).
+    /// Whether any invariant [needs replication events](Invariant::follows_replication).
     follows_replication: bool,
 }
 
@@ -110,37 +112,41 @@ impl Invariants {
         self.all.is_empty()
     }
 
-    /// Notes whether more was lost than the protocol promises to survive.
+    /// Records whether the run lost more data than the protocol tolerates.
     pub fn lost(&mut self, is_lost: bool) {
         self.is_lost |= is_lost;
     }
 
-    /// `unless_told`: how many checks this counts as, for invariants that do not count theirs.
+    /// Calls `look` on each invariant. `default_count` is the evaluation count for invariants that
+    /// do not report their own.
     fn each(
         &mut self,
-        tally: &mut Tally,
-        unless_told: u64,
+        checks: &mut CheckResults,
+        default_count: u64,
         mut look: impl FnMut(&mut dyn Invariant) -> Result<(), String>,
     ) {
         if self.is_lost {
             return;
         }
         for Watched { invariant, name, promise, judged } in &mut self.all {
-            let result = blaming(|| format!("the invariant {name}"), || look(&mut **invariant));
+            let result =
+                attribute_panic(|| format!("the invariant {name}"), || look(&mut **invariant));
             let before = std::mem::replace(judged, invariant.judged());
             match (result, before.zip(*judged)) {
-                (Ok(()), Some((before, now))) => tally.held(*promise, now - before),
-                (Ok(()), None) => tally.held(*promise, unless_told),
-                (Err(wrong), _) => tally.expect(*promise, false, || format!("{name}: {wrong}")),
+                (Ok(()), Some((before, now))) => checks.held(*promise, now - before),
+                (Ok(()), None) => checks.held(*promise, default_count),
+                (Err(wrong), _) => {
+                    checks.expect(*promise, false, || format!("{name}: {wrong}").into())
+                }
             }
         }
     }
 
-    pub fn visible(&mut self, visible: &Visible<'_>, tally: &mut Tally) {
-        self.each(tally, 1, |invariant| invariant.visible(visible));
+    pub fn visible(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
+        self.each(checks, 1, |invariant| invariant.visible(visible));
     }
 
-    pub fn noted(&mut self, event: &Event, tally: &mut Tally) {
+    pub fn noted(&mut self, event: &Event, checks: &mut CheckResults) {
         let is_of_replication = matches!(
             event,
             Event::HighWatermark { .. }
@@ -151,15 +157,15 @@ impl Invariants {
         if is_of_replication && !self.follows_replication {
             return;
         }
-        let now = tally.now();
-        self.each(tally, 0, |invariant| invariant.noted(event, now));
+        let now = checks.now();
+        self.each(checks, 0, |invariant| invariant.noted(event, now));
     }
 
-    pub fn cut(&mut self, tally: &mut Tally) {
-        self.each(tally, 0, |invariant| invariant.cut());
+    pub fn cut(&mut self, checks: &mut CheckResults) {
+        self.each(checks, 0, |invariant| invariant.cut());
     }
 
-    pub fn ended(&mut self, tally: &mut Tally) {
-        self.each(tally, 0, |invariant| invariant.ended());
+    pub fn ended(&mut self, checks: &mut CheckResults) {
+        self.each(checks, 0, |invariant| invariant.ended());
     }
 }

@@ -1,8 +1,8 @@
-//! Applications: what they make of their input (A1-A3), and what users claim of their own.
+//! Checks the outputs of applications (A1-A3) and user-defined invariants.
 
-mod duty;
 mod invariant;
 mod pipeline;
+mod spec;
 mod values;
 
 use seedlog::event::Event;
@@ -15,14 +15,14 @@ use seedlog::time::Instant;
 use super::Checkers;
 use super::shadow::ShadowBatch;
 use super::transaction::Fate;
-use duty::Duties;
-pub use duty::{Duty, Makes};
 pub use invariant::{Invariant, Invariants};
 use pipeline::Pipelines;
-pub use pipeline::{Content, Function, Pipeline, Promise};
+pub use pipeline::{Content, DeliveryGuarantee, Function, Pipeline};
+use spec::ProcessingSpecs;
+pub use spec::{ExpectedOutputs, ProcessingSpec};
 pub use values::Values;
 
-/// A record that readers of committed data get.
+/// A record that is visible to `read_committed` consumers.
 #[derive(Clone, Copy, Debug)]
 pub struct Visible<'a> {
     pub topic: &'a TopicName,
@@ -32,54 +32,55 @@ pub struct Visible<'a> {
     pub at: Instant,
 }
 
-/// Everything the oracle knows of applications.
+/// The checkers' state for applications.
 #[derive(Clone, Debug, Default)]
 pub struct Applications {
     pub pipelines: Pipelines,
-    pub duties: Duties,
+    pub duties: ProcessingSpecs,
     pub invariants: Invariants,
-    /// The record that was looked at when the first promise was broken.
+    /// The record that was being checked when the first violation was detected.
     subject: Option<Record>,
-    /// Whether anything has become visible since the last cut.
+    /// Whether a record has become visible since the last consistent cut.
     is_new: bool,
 }
 
 impl Applications {
     #[must_use]
-    pub fn new(pipelines: &[Pipeline], duties: &[Duty]) -> Self {
+    pub fn new(pipelines: &[Pipeline], duties: &[ProcessingSpec]) -> Self {
         Applications {
             pipelines: Pipelines::new(pipelines),
-            duties: Duties::new(duties),
+            duties: ProcessingSpecs::new(duties),
             ..Applications::default()
         }
     }
 
-    /// Whether records of a topic are made of others, and carry their ids.
+    /// Returns whether a topic's records are derived from other records and carry their IDs.
     #[must_use]
     pub fn derives(&self, topic: &TopicName) -> bool {
         self.pipelines.derives(topic) || self.duties.derives(topic)
     }
 
-    /// Whether there are invariants to call when no transaction is visible in part.
+    /// Returns whether any invariant must be called at consistent cuts.
     #[must_use]
     pub fn watches_cuts(&self) -> bool {
         !self.invariants.is_empty()
     }
 
-    /// A hole has taken a group back, so it may process records twice. Nobody knows which of the
-    /// users' invariants rest on that.
+    /// Records that a known Kafka issue moved a group's offset backward, so the group may reprocess
+    /// records. Disables user-defined invariants, because any of them may depend on that.
     pub fn set_back(&mut self, group: &str) {
         self.duties.set_back(group);
         self.invariants.lost(true);
     }
 
-    /// A hole has taken a group past records whose transaction was aborted.
+    /// Records that a known Kafka issue moved a group's offset past records whose transaction was
+    /// aborted.
     pub fn set_forward(&mut self, group: &str) {
         self.duties.set_forward(group);
         self.invariants.lost(true);
     }
 
-    /// Whether the records of a topic are looked at.
+    /// Returns whether a topic's records are checked.
     pub fn watches(&self, topic: &TopicName) -> bool {
         let owes = self.duties.watches(topic);
         owes || !self.invariants.is_empty() || self.pipelines.watches(topic)
@@ -87,12 +88,12 @@ impl Applications {
 }
 
 impl Checkers {
-    /// Adds an invariant of the user's own.
+    /// Adds a user-defined invariant.
     pub fn watch(&mut self, invariant: Box<dyn Invariant>) {
         self.applications.invariants.add(invariant);
     }
 
-    /// A client, or an application, had this effect. `reader`: its number, if it is a consumer.
+    /// Observes an effect of a client or application. `reader` is its index if it is a consumer.
     pub fn client_effect(&mut self, reader: Option<u32>, effect: &Effect) {
         if let Effect::Send { request, .. } = effect {
             self.transactions.ends.sent(request);
@@ -102,33 +103,32 @@ impl Checkers {
         if let (Some(reader), Event::Reset(note)) = (reader, event) {
             self.reset(reader, note);
         }
-        // Where more was lost than must survive, no application can keep its promises.
+        // No application can keep its guarantees after more data loss than the protocol tolerates.
         if matches!(event, Event::Application(_))
             && self.partitions.values().any(|shadow| shadow.excused)
         {
             return;
         }
         if self.applications.duties.concerns(event) {
-            self.applications.duties.noted(event, &mut self.tally);
+            self.applications.duties.noted(event, &mut self.checks);
         }
-        self.applications.invariants.noted(event, &mut self.tally);
+        self.applications.invariants.noted(event, &mut self.checks);
     }
 
-    /// A member of a group has worked on these records.
+    /// Records that a group member processed these records.
     pub fn worked(&mut self, group: &str, records: &[ConsumedRecord]) {
         self.applications.pipelines.worked(group, records);
     }
 
-    /// The record that readers of committed data had just got when the first promise was broken.
+    /// Returns the record that had just become visible when the first violation was detected.
     #[must_use]
     pub fn subject(&self) -> Option<&Record> {
         self.applications.subject.as_ref()
     }
 
-    /// More of a partition is committed: shows what has become visible by it, in the order of
-    /// offsets.
+    /// Passes the newly visible records of a partition to the application checks, in offset order.
     pub(super) fn show(&mut self, id: PartitionId) {
-        let Checkers { applications, transactions, partitions, image, tally, .. } = self;
+        let Checkers { applications, transactions, partitions, image, checks, .. } = self;
         let Some(topic) = image.topics.get(&id.topic).map(|topic| &topic.name) else { return };
         if !applications.watches(topic) {
             return;
@@ -146,16 +146,16 @@ impl Checkers {
             }
             for record in &records(&batch.bytes).unwrap_or_default() {
                 is_new = true;
-                let (partition, at) = (id.partition, tally.now());
+                let (partition, at) = (id.partition, checks.now());
                 let visible = Visible { topic, partition, record, at };
-                if !tally.holes.has_excused(is_lost) {
-                    applications.pipelines.visible(&visible, header.producer_id, tally);
+                if !checks.issues.has_excused(is_lost) {
+                    applications.pipelines.visible(&visible, header.producer_id, checks);
                 }
                 if !is_lost {
-                    applications.duties.visible(&visible, tally);
+                    applications.duties.visible(&visible, checks);
                 }
-                applications.invariants.visible(&visible, tally);
-                if applications.subject.is_none() && !tally.violations().is_empty() {
+                applications.invariants.visible(&visible, checks);
+                if applications.subject.is_none() && !checks.violations().is_empty() {
                     applications.subject = Some(record.clone());
                 }
             }
@@ -164,23 +164,24 @@ impl Checkers {
         applications.is_new |= is_new;
         if applications.is_new && transactions.is_whole() && !is_lost {
             applications.is_new = false;
-            applications.invariants.cut(tally);
+            applications.invariants.cut(checks);
         }
     }
 
-    /// The last record of a partition that readers of committed data get.
+    /// Returns the offset of a partition's last record that is visible to `read_committed`
+    /// consumers.
     #[must_use]
     pub fn last_visible(&self, id: PartitionId) -> Option<Offset> {
         self.last_visible_below(id, Offset(i64::MAX))
     }
 
-    /// Whether a partition has lost more than the protocol promises to survive.
+    /// Returns whether a partition lost more data than the protocol tolerates.
     #[must_use]
     pub fn has_lost_records(&self, id: PartitionId) -> bool {
         self.partitions.get(&id).is_some_and(|shadow| shadow.excused)
     }
 
-    /// The last one below an offset.
+    /// Like [`Self::last_visible`], but considers only batches that end below `end`.
     #[must_use]
     pub fn last_visible_below(&self, id: PartitionId, end: Offset) -> Option<Offset> {
         let partition = self.partitions.get(&id).filter(|shadow| !shadow.excused)?;
@@ -193,18 +194,18 @@ impl Checkers {
         left.find(|batch| batch.last < end && is_data(batch)).map(|batch| batch.last)
     }
 
-    /// The run is over, and applications had time to finish.
+    /// Runs the final application checks, after applications have had time to finish.
     pub(super) fn applications_ended(&mut self) {
-        self.work_ended(&[Promise::AtLeastOnce, Promise::ExactlyOnce]);
+        self.work_ended(&[DeliveryGuarantee::AtLeastOnce, DeliveryGuarantee::ExactlyOnce]);
         if !self.partitions.values().any(|shadow| shadow.excused) {
-            self.applications.invariants.ended(&mut self.tally);
+            self.applications.invariants.ended(&mut self.checks);
         }
     }
 
-    /// The run is over: applications with one of these promises have made something of each record
-    /// below their groups' committed offsets.
-    pub(super) fn work_ended(&mut self, judged: &[Promise]) {
-        let Checkers { applications, groups, partitions, image, tally, .. } = self;
+    /// Checks that applications whose guarantee is in `judged` processed every record below their
+    /// groups' committed offsets.
+    pub(super) fn work_ended(&mut self, judged: &[DeliveryGuarantee]) {
+        let Checkers { applications, groups, partitions, image, checks, .. } = self;
         let is_lost = partitions.values().any(|shadow| shadow.excused);
         if is_lost {
             return;
@@ -213,10 +214,10 @@ impl Checkers {
             let id = image.names.get(topic).map(|topic| PartitionId { topic: *topic, partition });
             id.and_then(|id| partitions.get(&id)).is_some_and(|shadow| shadow.is_gone(offset))
         };
-        // After a hole their outputs are not looked at.
-        if !tally.holes.has_excused(is_lost) {
-            applications.pipelines.ended(judged, groups, is_gone, tally);
+        // Pipeline outputs are not checked after a known Kafka issue.
+        if !checks.issues.has_excused(is_lost) {
+            applications.pipelines.ended(judged, groups, is_gone, checks);
         }
-        applications.duties.ended(judged, groups, is_gone, tally);
+        applications.duties.ended(judged, groups, is_gone, checks);
     }
 }

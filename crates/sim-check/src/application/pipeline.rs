@@ -1,10 +1,8 @@
-//! What an application makes of its input: A1, A2, A3.
+//! Checks the outputs of pipelines: A1, A2, A3.
 //!
-//! Members of a group that only read can be judged by A1 alone: they say which records they have
-//! processed.
+//! Only A1 applies to group members that write no output. They report which records they processed.
 //!
-//! Every record of a pipeline's output carries, first in its value, the identity of the input
-//! record that it was made of.
+//! The value of each output record starts with the ID of its input record.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -15,26 +13,27 @@ use rustc_hash::FxBuildHasher;
 use seedlog::ids::{Offset, ProducerId, TopicName};
 use seedlog::op::ConsumedRecord;
 
+use super::super::checks::{Check, CheckResults};
 use super::super::group::Groups;
+use super::super::naming;
 use super::super::payload::RecordId;
-use super::super::tally::{Check, Tally};
-use super::super::words;
 use super::Visible;
+use crate::subject::{Subject, detail};
 
-/// Input records remembered with what was made of them, oldest forgotten first.
+/// The number of input records that are remembered. The oldest are evicted first.
 const REMEMBERED: usize = 1 << 16;
 
-/// How often an application delivers what it makes of a record.
+/// How often an application delivers the output for each input record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
-    /// The settings of its clients allow both loss and repetition.
+pub enum DeliveryGuarantee {
+    /// The client settings allow both loss and duplicates.
     Nothing,
     AtMostOnce,
     AtLeastOnce,
     ExactlyOnce,
 }
 
-/// Key and value of a record.
+/// The key and value of a record.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Content {
     pub key: Option<Bytes>,
@@ -48,37 +47,37 @@ impl Content {
         Content { key: record.key.clone(), value: record.value.clone() }
     }
 
-    /// A hash that is kept in place of the content, to save memory.
+    /// Returns a hash that is stored instead of the content to save memory.
     #[must_use]
     pub fn digest(&self) -> u64 {
         FxBuildHasher.hash_one(self)
     }
 }
 
-/// What an application makes of a record.
+/// Maps an input record to its output.
 pub type Function = fn(Content) -> Content;
 
-/// An application that makes one output record of each input record.
+/// An application that writes one output record for each input record.
 #[derive(Clone, Debug)]
 pub struct Pipeline {
     pub input: TopicName,
-    /// Empty if its members only read.
+    /// Empty if the group's members only read.
     pub output: TopicName,
-    /// The group whose offsets say how far the input was read.
+    /// The group whose committed offsets mark the input as processed.
     pub group: Arc<str>,
-    pub promise: Promise,
-    /// Whether outputs of one key keep the order of their inputs. With at-most-once delivery only
-    /// those of one producer do: a member that was paused may send its output after its
-    /// successor's.
+    pub promise: DeliveryGuarantee,
+    /// Whether the outputs for one key keep the order of their inputs. With at-most-once delivery,
+    /// this holds only within one producer, because a paused member may send its output after its
+    /// successor.
     pub ordered: bool,
-    /// What it makes of a record; none if only the ids of its outputs are known.
+    /// The transformation. `None` if only the IDs of the outputs are known.
     pub function: Option<Function>,
 }
 
-/// Where a record is: partition and offset.
+/// The partition and offset of a record.
 type At = (i32, Offset);
 
-/// One pipeline, and what is seen of it.
+/// One pipeline and the observed state of its records.
 #[derive(Clone, Debug)]
 struct WatchedPipeline {
     pipeline: Pipeline,
@@ -90,12 +89,12 @@ struct WatchedPipeline {
     is_whole: bool,
 }
 
-/// An input record, and what was made of it.
+/// The positions of an input record and its output.
 #[derive(Clone, Copy, Debug, Default)]
 struct SeenRecord {
     input: Option<At>,
     output: Option<At>,
-    /// The digest of what the function makes of it.
+    /// The digest of the expected output.
     expected: Option<u64>,
 }
 
@@ -105,7 +104,7 @@ impl SeenRecord {
     }
 }
 
-/// All pipelines that are watched.
+/// All pipelines that are checked.
 #[derive(Clone, Debug, Default)]
 pub struct Pipelines(Vec<WatchedPipeline>);
 
@@ -125,13 +124,13 @@ impl Pipelines {
         self.0.iter().any(|each| each.pipeline.input == *topic || each.pipeline.output == *topic)
     }
 
-    /// Whether records of a topic are made of others, and carry their ids.
+    /// Returns whether a topic's records are derived from other records and carry their IDs.
     pub fn derives(&self, topic: &TopicName) -> bool {
         self.0.iter().any(|each| each.pipeline.output == *topic)
     }
 
-    /// `by`: the producer of its batch.
-    pub fn visible(&mut self, visible: &Visible<'_>, by: ProducerId, tally: &mut Tally) {
+    /// Checks a newly visible record. `by` is the producer ID of its batch.
+    pub fn visible(&mut self, visible: &Visible<'_>, by: ProducerId, checks: &mut CheckResults) {
         let Some(id) = visible.record.value.as_ref().and_then(|value| RecordId::of(value)) else {
             return;
         };
@@ -144,12 +143,12 @@ impl Pipelines {
                 seen.expected = made.map(|content| content.digest());
             }
             if watched.pipeline.output == *visible.topic {
-                watched.made((id, by), at, &Content::of(visible), tally);
+                watched.made((id, by), at, &Content::of(visible), checks);
             }
         }
     }
 
-    /// A member of a group has worked on these records.
+    /// Records that a group member processed these records.
     pub fn worked(&mut self, group: &str, records: &[ConsumedRecord]) {
         let reads = |each: &&mut WatchedPipeline| {
             each.pipeline.output.is_empty() && *each.pipeline.group == *group
@@ -165,27 +164,28 @@ impl Pipelines {
         }
     }
 
-    /// Judges only pipelines that make one of the promises `judged`, and leaves out inputs that
-    /// were deleted or compacted away (`is_gone`).
+    /// Runs the final checks for pipelines whose guarantee is in `judged`. Skips inputs that were
+    /// deleted or compacted away (`is_gone`).
     pub fn ended(
         &self,
-        judged: &[Promise],
+        judged: &[DeliveryGuarantee],
         groups: &Groups,
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         for watched in self.0.iter().filter(|each| judged.contains(&each.pipeline.promise)) {
-            watched.ended(groups, &is_gone, tally);
+            watched.ended(groups, &is_gone, checks);
         }
-        if judged.contains(&Promise::ExactlyOnce) {
-            self.made_of_nothing(tally);
+        if judged.contains(&DeliveryGuarantee::ExactlyOnce) {
+            self.check_outputs_have_inputs(checks);
         }
     }
 
-    /// A2. With exactly-once delivery, each output is made of a record that one of its pipelines
-    /// has read.
-    fn made_of_nothing(&self, tally: &mut Tally) {
-        let exact = |each: &&WatchedPipeline| each.pipeline.promise == Promise::ExactlyOnce;
+    /// A2: with exactly-once delivery, each output derives from a visible input of a pipeline that
+    /// writes to its topic.
+    fn check_outputs_have_inputs(&self, checks: &mut CheckResults) {
+        let exact =
+            |each: &&WatchedPipeline| each.pipeline.promise == DeliveryGuarantee::ExactlyOnce;
         for watched in self.0.iter().filter(exact) {
             let output = &watched.pipeline.output;
             let same = || self.0.iter().filter(|each| each.pipeline.output == *output);
@@ -197,8 +197,9 @@ impl Pipelines {
             };
             for (id, seen) in watched.records.iter().filter(|(id, _)| !came_in(id)) {
                 let Some((partition, offset)) = seen.output else { continue };
-                tally.expect(Check::ExactlyOnce, false, || {
-                    format!(
+                checks.expect(Check::ExactlyOnce, false, || {
+                    detail!(
+                        [record(*id), at_topic(output, partition, offset)],
                         "{output}-{partition} offset {offset} is the output for record {id}, which \
                          was never visible in the input"
                     )
@@ -217,62 +218,80 @@ impl WatchedPipeline {
         self.records.entry(id).or_default()
     }
 
-    /// A2. Each input is delivered as often as is promised, and as what the function makes of it.
+    /// A2: each output has the expected content and is delivered no more often than the guarantee
+    /// allows.
     fn made(
         &mut self,
         (id, by): (RecordId, ProducerId),
         at: At,
         content: &Content,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Pipeline { input, output, promise, ordered, .. } = self.pipeline.clone();
         let seen = self.seen(id);
         let before = seen.output.replace(at);
         let SeenRecord { input: from, expected, .. } = *seen;
-        let once = matches!(promise, Promise::AtMostOnce | Promise::ExactlyOnce);
+        let once =
+            matches!(promise, DeliveryGuarantee::AtMostOnce | DeliveryGuarantee::ExactlyOnce);
         let is_repeated = once && before.is_some();
         let is_other = expected.is_some_and(|expected| expected != content.digest());
         if once || expected.is_some() {
-            tally.expect(Check::ExactlyOnce, !is_repeated && !is_other, || {
+            checks.expect(Check::ExactlyOnce, !is_repeated && !is_other, || {
                 if let Some((partition, offset)) = before.filter(|_| once) {
-                    return format!(
+                    return detail!(
+                        [
+                            record(id),
+                            at_topic(&output, partition, offset),
+                            at_topic(&output, at.0, at.1)
+                        ],
                         "record {id} of {input} was delivered twice: at {output}-{partition} \
                          offset {offset} and at {output}-{} offset {}",
-                        at.0, at.1
+                        at.0,
+                        at.1
                     );
                 }
                 let Content { key, value } = content;
-                format!(
+                detail!(
+                    [record(id), at_topic(&output, at.0, at.1), key(key.as_ref())],
                     "{output}-{} offset {} is the wrong output for record {id} of {input}: key {}, \
                      value {}",
                     at.0,
                     at.1,
-                    words::bytes(key.as_ref()),
-                    words::bytes(value.as_ref())
+                    naming::bytes(key.as_ref()),
+                    naming::bytes(value.as_ref())
                 )
             });
         }
         if let (true, None, Some(key), Some(from)) = (ordered, before, &content.key, from) {
-            let by = (promise == Promise::AtMostOnce).then_some(by);
-            self.check_order(id, (key.clone(), by), from, tally);
+            let by = (promise == DeliveryGuarantee::AtMostOnce).then_some(by);
+            self.check_order(id, (key.clone(), by), from, checks);
         }
     }
 
-    /// A3. First deliveries of a key come in the order of its input partition.
+    /// A3: the first deliveries for a key follow the order of the input partition.
     fn check_order(
         &mut self,
         id: RecordId,
         line: (Bytes, Option<ProducerId>),
         from: At,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let (last, before) = *self.order.entry(line.clone()).or_insert((from, id));
         let same = last.0 == from.0;
-        tally.expect(Check::PerKeyOrder, !same || from.1 >= last.1, || {
-            format!(
+        checks.expect(Check::PerKeyOrder, !same || from.1 >= last.1, || {
+            detail!(
+                [
+                    record(id),
+                    record(before),
+                    at_topic(&self.pipeline.input, from.0, from.1),
+                    offset(last.1)
+                ],
                 "record {id} at {}-{} offset {} comes before {before} of the same key (offset {}), \
                  but its output comes later",
-                self.pipeline.input, from.0, from.1, last.1
+                self.pipeline.input,
+                from.0,
+                from.1,
+                last.1
             )
         });
         self.order.insert(line, (from, id));
@@ -282,7 +301,7 @@ impl WatchedPipeline {
         &self,
         groups: &Groups,
         is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Pipeline { input, output, group, .. } = &self.pipeline;
         for (id, seen) in &self.records {
@@ -292,13 +311,19 @@ impl WatchedPipeline {
             if is_open || is_gone(input, partition, offset) {
                 continue;
             }
-            tally.expect(Check::AtLeastOnce, seen.output.is_some(), || {
-                format!(
-                    "record {id} at {input}-{partition} offset {offset} is done, as group \
-                     {group:?} has committed offset {}, but {}",
+            checks.expect(Check::AtLeastOnce, seen.output.is_some(), || {
+                detail!(
+                    [
+                        record(*id),
+                        at_topic(input, partition, offset),
+                        group(group),
+                        maybe(committed, Subject::offset)
+                    ],
+                    "record {id} at {input}-{partition} offset {offset} is below offset {}, \
+                     which group {group:?} committed, but {}",
                     committed.unwrap_or_default(),
                     match &**output {
-                        "" => "nobody has processed it".to_owned(),
+                        "" => "it was never processed".to_owned(),
                         output => format!("{output} has no output for it"),
                     }
                 )

@@ -1,4 +1,4 @@
-//! The values of a topic's records, in the format of its application.
+//! Decodes the record values of a topic in its application's format.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -21,17 +21,17 @@ impl<T> Values<T> {
         Values { topic: topic.into(), format }
     }
 
-    /// The value of a record; none if it is of another topic.
+    /// Decodes the value of a record. Returns `None` if the record is from another topic.
     #[must_use]
     pub fn read(&self, visible: &Visible<'_>) -> Option<Result<T, Malformed>> {
         let is_here = *visible.topic == self.topic;
         is_here.then(|| self.format.decode(visible.record.value.as_ref()))
     }
 
-    /// The value of a record; none if it is of another topic.
+    /// Decodes the value of a record. Returns `None` if the record is from another topic.
     ///
     /// # Errors
-    /// If it is malformed: where it lies, and why.
+    /// Returns the position and the reason if the value is malformed.
     pub fn expect(&self, visible: &Visible<'_>) -> Result<Option<T>, String> {
         let Visible { topic, partition, record, .. } = visible;
         self.read(visible).transpose().map_err(|Malformed(reason)| {
@@ -42,22 +42,22 @@ impl<T> Values<T> {
 }
 
 impl<T: Clone + Send + 'static> Values<T> {
-    /// The same for several invariants, which are shown each record in turn: these values and
-    /// their clones decode it once.
+    /// Returns a version whose clones share a cache, so that several invariants decode each record
+    /// only once.
     pub fn shared(self) -> Self {
         let name = self.format.name();
-        let codec = Remembering { format: self.format, last: Mutex::new(None) };
+        let codec = Cached { format: self.format, last: Mutex::new(None) };
         Values { topic: self.topic, format: Format::new(name, codec) }
     }
 }
 
-/// A format that remembers the last value that it has read, with its bytes.
-struct Remembering<T> {
+/// A format that caches the last decoded value with its bytes.
+struct Cached<T> {
     format: Format<T>,
     last: Mutex<Option<(Bytes, T)>>,
 }
 
-impl<T: Clone + Send> Codec<T> for Remembering<T> {
+impl<T: Clone + Send> Codec<T> for Cached<T> {
     fn encode(&self, value: &T) -> Bytes {
         self.format.encode(value)
     }
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shared_values_never_give_one_record_the_value_of_another() {
+    fn shared_values_never_return_a_stale_cached_value() {
         let one = Values::<u8>::new("numbers", Format::json()).shared();
         let other = one.clone();
         let read = |values: &Values<u8>, text: &'static str| {

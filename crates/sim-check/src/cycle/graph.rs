@@ -1,9 +1,8 @@
-//! Operations that depend on each other, and the cycles among them.
+//! A dependency graph of operations, with cycle detection.
 //!
-//! After Adya and Elle: if there is an order of all operations that explains what each of them saw,
-//! no operation depends on itself, not even by way of others. Components are found by Tarjan's
-//! algorithm, in time linear in operations and edges; for each component one shortest cycle is
-//! reported.
+//! Follows Adya and Elle: if a serial order explains what every operation observed, the graph has
+//! no cycle. Tarjan's algorithm finds the strongly connected components in linear time. One
+//! shortest cycle is reported for each component.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -19,7 +18,7 @@ pub enum Dependency {
     ReadWrite,
 }
 
-/// An edge: to which operation, how that one depends on this one, and why in words.
+/// An edge to a dependent operation, with the kind of dependency and an explanation.
 #[derive(Clone, Debug)]
 struct Edge {
     to: usize,
@@ -27,17 +26,18 @@ struct Edge {
     why: String,
 }
 
-/// Operations, numbered as they come.
+/// A graph of operations, numbered in insertion order.
 #[derive(Clone, Debug, Default)]
 pub struct Graph {
     names: Vec<String>,
     edges: Vec<Vec<Edge>>,
 }
 
-/// A way from an operation back to itself.
+/// A path from an operation back to itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cycle {
-    /// Each operation, how the next one depends on it, and why; the last leads to the first.
+    /// Each operation, the next operation's dependency on it, and the explanation. The last step
+    /// leads to the first.
     pub steps: Vec<(String, Dependency, String)>,
 }
 
@@ -48,7 +48,7 @@ impl fmt::Display for Cycle {
             let then = if index == 0 { "" } else { "; " };
             write!(f, "{then}{name} comes before {next} ({why})")?;
         }
-        f.write_str(": no order of them explains that")
+        f.write_str(": no serial order explains this")
     }
 }
 
@@ -60,18 +60,18 @@ impl Graph {
         self.names.len() - 1
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     #[must_use]
     pub fn len(&self) -> usize {
         self.names.len()
     }
 
-    /// `to` depends on `from`.
+    /// Records that `to` depends on `from`.
     pub fn edge(&mut self, from: usize, to: usize, kind: Dependency, why: String) {
         self.edges[from].push(Edge { to, kind, why });
     }
 
-    /// Cycles by these kinds of dependency, one of each component that has any.
+    /// Returns one cycle from each component that has any, using only these kinds of dependency.
     #[must_use]
     pub fn cycles(&self, kinds: &[Dependency]) -> Vec<Cycle> {
         let components = self.components(kinds);
@@ -93,7 +93,7 @@ impl Graph {
         found
     }
 
-    /// The component of each operation.
+    /// Returns the component of each operation.
     fn components(&self, kinds: &[Dependency]) -> Vec<usize> {
         let count = self.names.len();
         let mut tarjan = Tarjan {
@@ -114,7 +114,7 @@ impl Graph {
         tarjan.component
     }
 
-    /// A shortest way from an operation back to itself within its component.
+    /// Returns a shortest path from an operation back to itself within its component.
     fn shortest(&self, start: usize, kinds: &[Dependency], component: &[usize]) -> Option<Cycle> {
         let mut came: BTreeMap<usize, (usize, &Edge)> = BTreeMap::new();
         let mut queue = VecDeque::from([start]);
@@ -229,19 +229,19 @@ mod tests {
     }
 
     #[test]
-    fn a_cycle_is_found_and_told_by_its_shortest_way() {
+    fn the_shortest_cycle_is_reported() {
         let graph = graph(&[(0, 1, WR), (1, 2, WR), (2, 0, WR), (1, 0, WR), (2, 3, WR)]);
         let cycles = graph.cycles(&[WR]);
         assert_eq!(cycles.len(), 1);
         assert_eq!(
             cycles[0].to_string(),
-            "T0 comes before T1 (0 then 1); T1 comes before T0 (1 then 0): no order of them \
-             explains that"
+            "T0 comes before T1 (0 then 1); T1 comes before T0 (1 then 0): no serial order \
+             explains this"
         );
     }
 
     #[test]
-    fn only_the_kinds_that_are_asked_for_count() {
+    fn only_the_requested_dependency_kinds_count() {
         let graph = graph(&[(0, 1, WW), (1, 0, WR), (2, 3, RW), (3, 2, WW)]);
         assert!(graph.cycles(&[WR]).is_empty());
         assert_eq!(graph.cycles(&[WW, WR]).len(), 1);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_chain_has_none_and_takes_no_deep_stack() {
+    fn a_long_chain_has_no_cycle_and_does_not_overflow_the_stack() {
         let edges: Vec<_> = (0..100_000).map(|node| (node, node + 1, WR)).collect();
         assert!(graph(&edges).cycles(&[WR]).is_empty());
     }

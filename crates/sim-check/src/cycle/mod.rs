@@ -1,8 +1,8 @@
-//! Transactions that depend on each other in a circle: G1c, precommitted-read.
+//! Detects dependency cycles among transactions: G1c and precommitted-read.
 //!
-//! An operation is a committed transaction. It writes records, and it reads its input: from the
-//! offsets that its group had committed before up to those that it commits. Kafka does not promise
-//! in which order concurrent transactions write to a partition (G0), so only reads count.
+//! An operation is a committed transaction. It writes records, and it reads its input from its
+//! group's previous offsets up to the offsets that it commits. Kafka does not guarantee the order
+//! of concurrent transactions' writes to a partition (G0), so only read dependencies count.
 
 mod graph;
 
@@ -12,22 +12,22 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 use seedlog::ids::{Offset, PartitionId, ProducerId};
 
-use super::tally::{Check, Tally};
+use super::checks::{Check, CheckResults};
 pub use graph::{Cycle, Dependency, Graph};
 
-/// How many operations are looked at together: more than are ever concurrent.
+/// The number of operations that are checked together. It exceeds the number of concurrent ones.
 const WINDOW: usize = 1 << 12;
 
-/// A decision of a transaction's coordinator: producer, and offset in the coordinator's log.
+/// A coordinator's decision: the producer ID and the offset in the coordinator's log.
 type Operation = (ProducerId, Offset);
 
-/// What transactions wrote and read lately.
+/// The recent writes and reads of transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Cycles {
     operations: IndexMap<Operation, Accesses, FxBuildHasher>,
 }
 
-/// Ranges of offsets, the end not included.
+/// Offset ranges with exclusive ends.
 #[derive(Clone, Debug, Default)]
 struct Accesses {
     writes: Vec<(PartitionId, Offset, Offset)>,
@@ -35,36 +35,36 @@ struct Accesses {
 }
 
 impl Cycles {
-    /// A committed transaction wrote these offsets.
+    /// Records that a committed transaction wrote these offsets.
     pub fn wrote(
         &mut self,
         operation: Operation,
         range: (PartitionId, Offset, Offset),
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
-        self.of(operation, tally).writes.push(range);
+        self.of(operation, checks).writes.push(range);
     }
 
-    /// A committed transaction read these offsets.
+    /// Records that a committed transaction read these offsets.
     pub fn read(
         &mut self,
         operation: Operation,
         range: (PartitionId, Offset, Offset),
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
-        self.of(operation, tally).reads.push(range);
+        self.of(operation, checks).reads.push(range);
     }
 
-    fn of(&mut self, operation: Operation, tally: &mut Tally) -> &mut Accesses {
+    fn of(&mut self, operation: Operation, checks: &mut CheckResults) -> &mut Accesses {
         if self.operations.len() >= 2 * WINDOW && !self.operations.contains_key(&operation) {
-            self.judge(tally);
+            self.judge(checks);
             self.operations.drain(..WINDOW);
         }
         self.operations.entry(operation).or_default()
     }
 
-    /// Looks for cycles among what is known.
-    pub fn judge(&self, tally: &mut Tally) {
+    /// Checks the remembered operations for cycles.
+    pub fn judge(&self, checks: &mut CheckResults) {
         if self.operations.values().all(|accesses| accesses.reads.is_empty()) {
             return;
         }
@@ -73,8 +73,8 @@ impl Cycles {
             cycles.into_iter().partition(|cycle| cycle.steps.len() == 1);
         for (check, found) in [(Check::PrecommittedRead, own), (Check::CircularRead, others)] {
             let cycle = found.first();
-            tally.expect(check, cycle.is_none(), || {
-                cycle.map(ToString::to_string).unwrap_or_default()
+            checks.expect(check, cycle.is_none(), || {
+                cycle.map(ToString::to_string).unwrap_or_default().into()
             });
         }
     }
@@ -92,12 +92,12 @@ impl Cycles {
         }
         for (node, accesses) in self.operations.values().enumerate() {
             for (id, from, to) in &accesses.reads {
-                // A transaction was read if its first record lies before the end of the read, and
-                // its marker after the start.
+                // A transaction was read if its first record is before the end of the read and its
+                // marker is after the start.
                 let near = written.range((*id, from.next())..);
                 let near = near.take_while(|((other, _), (first, _))| other == id && first < to);
                 for (_, (first, writer)) in near {
-                    let why = format!("it wrote {id} offset {first}, which that one read");
+                    let why = format!("it wrote {id} offset {first}, which the latter read");
                     graph.edge(*writer, node, Dependency::WriteRead, why);
                 }
             }
@@ -105,7 +105,7 @@ impl Cycles {
         graph
     }
 
-    /// How many operations it remembers.
+    /// Returns the number of remembered operations.
     #[must_use]
     pub fn size(&self) -> usize {
         self.operations.len()

@@ -1,6 +1,7 @@
-//! Which coordinator wrote which part of `__consumer_offsets`. Coordinators follow one another,
-//! each in a leader epoch of its log. One that was paused may report commits after its successor
-//! has, so notes are ordered by the log, not by time.
+//! Tracks which coordinator wrote each part of `__consumer_offsets`.
+//!
+//! Each coordinator serves one leader epoch of its log. A paused coordinator may report commits
+//! after its successor does, so reports are ordered by the log instead of by time.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +15,27 @@ const REMEMBERED: usize = 16;
 /// Which leader epoch wrote which part of the committed log of `__consumer_offsets`.
 #[derive(Clone, Debug, Default)]
 pub struct CoordinatorEpochs {
-    /// By shard, the first offset of each epoch.
+    /// The first offset of each epoch, by partition.
     began: BTreeMap<(i32, Offset), LeaderEpoch>,
 }
 
 impl CoordinatorEpochs {
-    /// A batch of a shard was committed.
+    /// Records a committed batch of a `__consumer_offsets` partition.
     pub fn written(&mut self, shard: i32, batch: &ShadowBatch) {
         if self.at(shard, batch.base) != Some(batch.epoch) {
             self.began.insert((shard, batch.base), batch.epoch);
         }
     }
 
-    /// The leader epoch that wrote this offset; beyond the committed end, the newest known one.
+    /// Returns the leader epoch that wrote an offset, or the newest known epoch for an uncommitted
+    /// offset.
     pub fn at(&self, shard: i32, place: Offset) -> Option<LeaderEpoch> {
         let before = self.began.range((shard, Offset::ZERO)..=(shard, place));
         before.map(|(_, epoch)| *epoch).next_back()
     }
 }
 
-/// What the last coordinators have reported of one group or offset.
+/// The reports of the most recent coordinators about one group or offset.
 #[derive(Clone, Debug)]
 pub struct ByEpoch<T> {
     by: BTreeMap<LeaderEpoch, T>,
@@ -46,34 +48,35 @@ impl<T> Default for ByEpoch<T> {
 }
 
 impl<T> ByEpoch<T> {
-    /// The report of the newest coordinator.
+    /// Returns the report of the newest coordinator.
     pub fn newest(&self) -> Option<&T> {
         self.by.values().next_back()
     }
 
-    /// The reports of those that it has replaced.
+    /// Returns the reports of the earlier coordinators.
     pub fn replaced(&self) -> impl Iterator<Item = &T> {
         self.by.values().rev().skip(1)
     }
 
-    /// The report of this epoch's coordinator, or of the last one before it that made one.
+    /// Returns the latest report from `epoch` or an earlier epoch.
     pub fn upto(&self, epoch: LeaderEpoch) -> Option<&T> {
-        self.by.range(..=epoch).map(|(_, said)| said).next_back()
+        self.by.range(..=epoch).map(|(_, report)| report).next_back()
     }
 
-    /// The report of the next coordinator after this epoch.
+    /// Returns the first report from an epoch after `epoch`.
     pub fn after(&self, epoch: LeaderEpoch) -> Option<&T> {
         let after = self.by.iter().find(|(other, _)| **other > epoch);
-        after.map(|(_, said)| said)
+        after.map(|(_, report)| report)
     }
 
-    /// Adds this coordinator's report, or lets `change` update its last one. Forgets the oldest.
-    pub fn say(&mut self, epoch: LeaderEpoch, said: T, change: impl FnOnce(&mut T, T)) {
+    /// Adds a coordinator's report, or merges it into the previous one with `change`. Evicts the
+    /// oldest epoch when full.
+    pub fn say(&mut self, epoch: LeaderEpoch, report: T, change: impl FnOnce(&mut T, T)) {
         if let Some(known) = self.by.get_mut(&epoch) {
-            change(known, said);
+            change(known, report);
             return;
         }
-        self.by.insert(epoch, said);
+        self.by.insert(epoch, report);
         if self.by.len() > REMEMBERED {
             self.by.pop_first();
         }

@@ -1,5 +1,5 @@
-//! Generations of classic groups, and epochs of those of KIP-848, read from the committed log
-//! itself: R10. A member that asks for its part of a generation gets what the log has of it: G2.
+//! Checks classic group generations and KIP-848 epochs in the committed log: R10. Also checks that
+//! SyncGroup responses match the logged assignments: G2.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -9,21 +9,23 @@ use seedlog::message::group::SyncGroupRequest;
 use seedlog::record::records;
 use seedlog::record::schema::{Corrupt, Reader};
 
+use super::super::checks::{Check, CheckResults};
 use super::super::shadow::ShadowBatch;
-use super::super::tally::{Check, Tally};
-use crate::is_stray;
+use crate::is_fuzz_client;
+use crate::subject::detail;
 
-/// The epoch of a static member that is away and will come back.
+/// The epoch of a static member that has left temporarily.
 const AWAY: i32 = -2;
-/// Former rounds remembered of each group.
+/// The number of earlier rebalances that are remembered for each group.
 const REMEMBERED: usize = 8;
 
-/// Group membership, as the committed log of `__consumer_offsets` has it. After a group was removed
-/// its epochs may begin again.
+/// Group membership according to the committed log of `__consumer_offsets`. A group's epochs may
+/// restart after it is deleted.
 #[derive(Clone, Debug, Default)]
 pub struct Generations {
     classic: BTreeMap<Arc<str>, Round>,
-    /// The rounds before, each with the event that replaced it; none: it was no classic group.
+    /// Earlier rebalances, each with the event that replaced it. `None` means that the group was
+    /// not a classic group.
     former: BTreeMap<Arc<str>, VecDeque<(Option<Round>, u64)>>,
     consumer: BTreeMap<Arc<str>, Epochs>,
     /// Groups that have ever used the KIP-848 protocol.
@@ -62,33 +64,39 @@ enum GroupRecord {
 }
 
 impl Generations {
-    /// A data batch of a shard was committed.
-    pub fn written(&mut self, batch: &ShadowBatch, tally: &mut Tally) {
-        // A group with changed target assignments, until the target epoch that has to follow them.
+    /// Checks a committed data batch of `__consumer_offsets`.
+    pub fn written(&mut self, batch: &ShadowBatch, checks: &mut CheckResults) {
+        // A group whose target assignments changed and whose new target epoch is still to come.
         let mut moved: Option<Arc<str>> = None;
         for record in records(&batch.bytes).unwrap_or_default() {
             let Some(key) = record.key else { continue };
             let Ok(Some((group, change))) = read(&key, record.value.as_deref()) else { continue };
             match change {
-                _ if is_stray(&group) => {}
+                _ if is_fuzz_client(&group) => {}
                 GroupRecord::Classic(None) => {
                     let old = self.classic.remove(&group);
-                    self.replaced(group, old, tally.event());
+                    self.replaced(group, old, checks.event());
                 }
-                GroupRecord::Classic(Some(round)) => self.round(group, round, tally),
+                GroupRecord::Classic(Some(round)) => self.round(group, round, checks),
                 GroupRecord::Group(None) => {
                     self.consumer.remove(&group);
                 }
                 GroupRecord::Group(Some(epoch)) => {
                     self.new.insert(Arc::clone(&group));
                     let known = &mut self.consumer.entry(Arc::clone(&group)).or_default().group;
-                    rises((&*group, "the group"), known, epoch, true, tally);
+                    rises((&*group, "the group", None), known, epoch, true, checks);
                 }
                 GroupRecord::Target(None) => {}
                 GroupRecord::Target(Some(epoch)) => {
                     let known = &mut self.consumer.entry(Arc::clone(&group)).or_default().target;
-                    let anew = moved.take_if(|moved| *moved == group).is_some();
-                    rises((&*group, "the target assignment"), known, epoch, anew, tally);
+                    let is_changed = moved.take_if(|moved| *moved == group).is_some();
+                    rises(
+                        (&*group, "the target assignment", None),
+                        known,
+                        epoch,
+                        is_changed,
+                        checks,
+                    );
                 }
                 GroupRecord::MemberTarget(member, target) => {
                     let targets = &mut self.consumer.entry(Arc::clone(&group)).or_default().targets;
@@ -101,40 +109,45 @@ impl Generations {
                         moved = Some(group);
                     }
                 }
-                GroupRecord::Member(member, epoch) => self.member(&group, &member, epoch, tally),
+                GroupRecord::Member(member, epoch) => self.member(&group, &member, epoch, checks),
             }
         }
         if let Some(group) = moved {
-            tally.expect(Check::EpochsMonotone, false, || {
-                format!("group {group:?} changes its target assignment without a new epoch")
+            checks.expect(Check::EpochsMonotone, false, || {
+                detail!(
+                    [group(&group)],
+                    "group {group:?} changes its target assignment without a new epoch"
+                )
             });
         }
     }
 
-    /// Whether the group has ever used KIP-848, which lets members commit with an older epoch.
-    pub fn has_spoken_new(&self, group: &str) -> bool {
+    /// Returns whether the group has ever used KIP-848, which lets members commit with an older
+    /// epoch.
+    pub fn has_used_kip_848(&self, group: &str) -> bool {
         self.new.contains(group)
     }
 
-    fn round(&mut self, group: Arc<str>, round: Round, tally: &mut Tally) {
+    fn round(&mut self, group: Arc<str>, round: Round, checks: &mut CheckResults) {
         let known = self.classic.get(&group);
         let holds = known.is_none_or(|known| {
             known.generation < round.generation
                 || (known.generation == round.generation && known.given == round.given)
         });
-        tally.expect(Check::EpochsMonotone, holds, || {
+        checks.expect(Check::EpochsMonotone, holds, || {
             let (old, new) = (known.map_or(0, |known| known.generation), round.generation);
             if old == new {
-                format!(
+                detail!(
+                    [group(&group)],
                     "group {group:?} completes generation {new} twice, with different members or \
                      assignments"
                 )
             } else {
-                format!("group {group:?} goes back from generation {old} to {new}")
+                detail!([group(&group)], "group {group:?} goes back from generation {old} to {new}")
             }
         });
         let old = self.classic.insert(Arc::clone(&group), round);
-        self.replaced(group, old, tally.event());
+        self.replaced(group, old, checks.event());
     }
 
     fn replaced(&mut self, group: Arc<str>, old: Option<Round>, event: u64) {
@@ -150,7 +163,7 @@ impl Generations {
         group: &Arc<str>,
         member: &Arc<str>,
         epoch: Option<i32>,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let members = &mut self.consumer.entry(Arc::clone(group)).or_default().members;
         match epoch {
@@ -160,30 +173,36 @@ impl Generations {
             Some(AWAY) => {}
             Some(epoch) => {
                 let known = members.entry(Arc::clone(member)).or_default();
-                rises((&**group, &format!("member {member}")), known, epoch, false, tally);
+                rises(
+                    (&**group, &format!("member {member}"), Some(member)),
+                    known,
+                    epoch,
+                    false,
+                    checks,
+                );
             }
         }
     }
 
-    /// G2. A member gets its assignment from SyncGroup: the log has to have the same, or have had
-    /// it since the request `arrived`. The answer waits for the log, and later rounds may be
-    /// committed together with its own.
+    /// G2: the assignment in a SyncGroup response is in the log, or was at some time after the
+    /// request `arrived`. The response waits for the log, and later rebalances may be committed
+    /// together with its own.
     pub fn check_synced(
         &self,
         asked: &SyncGroupRequest,
         arrived: u64,
         given: &Bytes,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Some(round) = self.classic.get(&asked.group) else { return };
         let place = asked.instance.as_ref().unwrap_or(&asked.member);
         let gives = |round: &Round| round.gives(place, asked.generation, given);
         let former = self.former.get(&asked.group).into_iter().flatten();
         let mut meanwhile = former.filter(|(_, until)| *until > arrived);
-        // A group of KIP-848 serves classic members without rounds.
-        let was_mixed = self.has_spoken_new(&asked.group);
+        // A KIP-848 group serves classic members without classic rebalances.
+        let was_mixed = self.has_used_kip_848(&asked.group);
         let holds = gives(round) || meanwhile.any(|(old, _)| old.as_ref().map_or(was_mixed, gives));
-        tally.expect(Check::NoTwoBelievers, holds, || {
+        checks.expect(Check::NoTwoBelievers, holds, || {
             let stored = if round.generation != asked.generation {
                 format!("generation {}", round.generation)
             } else if round.given.contains_key(place) {
@@ -191,32 +210,38 @@ impl Generations {
             } else {
                 "none for it".into()
             };
-            format!(
-                "group {:?} gives member {place} an assignment for generation {}, but \
+            detail!(
+                [group(&asked.group), process(place)],
+                "group {:?} sends member {place} an assignment for generation {}, but \
                  __consumer_offsets has {stored}",
-                asked.group, asked.generation
+                asked.group,
+                asked.generation
             )
         });
     }
 }
 
-/// R10. An epoch in the log is not lower than the one before, and higher if `strictly`.
+/// R10: an epoch in the log does not decrease. With `strictly`, it must increase.
 fn rises(
-    (group, what): (&str, &str),
+    (group, what, member): (&str, &str, Option<&str>),
     known: &mut i32,
     epoch: i32,
     strictly: bool,
-    tally: &mut Tally,
+    checks: &mut CheckResults,
 ) {
     let holds = if strictly { epoch > *known } else { epoch >= *known };
-    tally.expect(Check::EpochsMonotone, holds, || {
-        format!("group {group:?}: {what} gets epoch {epoch}, but was already in epoch {known}")
+    checks.expect(Check::EpochsMonotone, holds, || {
+        detail!(
+            [group(group), process(member.unwrap_or_default())],
+            "group {group:?}: {what} gets epoch {epoch}, but was already in epoch {known}"
+        )
     });
     *known = epoch;
 }
 
-/// Reads GroupMetadata (2), and of KIP-848 ConsumerGroupMetadata (3), TargetAssignmentMetadata (6),
-/// TargetAssignmentMember (7) and CurrentMemberAssignment (8); none for records of other kinds.
+/// Decodes GroupMetadata (2) and the KIP-848 records ConsumerGroupMetadata (3),
+/// TargetAssignmentMetadata (6), TargetAssignmentMember (7) and CurrentMemberAssignment (8).
+/// Returns `None` for other record types.
 fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<(Arc<str>, GroupRecord)>, Corrupt> {
     let mut key = Reader::new(key);
     let kind = key.i16()?;
@@ -234,14 +259,14 @@ fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<(Arc<str>, GroupRecor
     Ok(Some((group, change(&mut key, value)?)))
 }
 
-/// The epoch that a value begins with.
+/// Decodes the epoch at the start of a value.
 fn epoch(value: &[u8]) -> Result<i32, Corrupt> {
     let mut value = Reader::new(value);
     let _version = value.i16()?;
     value.i32()
 }
 
-/// GroupMetadataValue, version 3.
+/// Decodes a GroupMetadataValue of version 3.
 fn round(value: &[u8]) -> Result<Round, Corrupt> {
     let mut value = Reader::new(value);
     if value.i16()? != 3 {

@@ -1,8 +1,9 @@
-//! Requests in which a member says what it holds, and which a later one of its own has overtaken.
+//! Detects ownership requests that were overtaken by a later request from the same member.
 //!
-//! JoinGroup has no number, and heartbeats of KIP-848 have only an epoch in which a member may get
-//! more partitions, or 0. So a coordinator cannot tell a late one from the member's last word, and
-//! takes what it does not name as given up: [`Hole::LateMember`](crate::Hole).
+//! JoinGroup has no sequence number. A KIP-848 heartbeat has only a member epoch, within which the
+//! member may gain partitions, or 0. So a coordinator cannot distinguish a late request from the
+//! latest one, and treats the partitions that it omits as released:
+//! [`KnownIssue::LateMember`](crate::KnownIssue).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,16 +13,16 @@ use seedlog::message::Request;
 use seedlog::message::consumer_group::TopicPartitions;
 use seedlog::metadata::Image;
 
-use super::{Named, is_stray};
+use super::{Named, is_fuzz_client};
 
-/// What a member says that it holds.
+/// The partitions that a member reports as owned.
 #[derive(Clone, Debug)]
 pub struct Claim {
     pub group: Arc<str>,
     pub member: Arc<str>,
-    /// A client numbers its requests across all its connections.
+    /// The correlation ID, which increases across all connections of a client.
     number: CorrelationId,
-    /// None if it does not say.
+    /// `None` if the request does not list owned partitions.
     owned: Option<TopicPartitions>,
 }
 
@@ -30,12 +31,13 @@ impl Claim {
         let (group, member, owned) = if let Request::ConsumerGroupHeartbeat(beat) = request {
             (&beat.group, &beat.member, beat.owned.clone())
         } else if let Request::JoinGroup(join) = request {
-            // What a cooperative member names is of an old generation, so assignors ignore it.
+            // A cooperative member's owned partitions are from an old generation, so assignors
+            // ignore them.
             (&join.group, &join.member, Some(Vec::new()))
         } else {
             return None;
         };
-        let is_known = !member.is_empty() && !is_stray(group);
+        let is_known = !member.is_empty() && !is_fuzz_client(group);
         is_known.then(|| Claim { group: group.clone(), member: member.clone(), number, owned })
     }
 
@@ -46,23 +48,23 @@ impl Claim {
     }
 }
 
-/// The claims of all members, by their ids.
+/// The ownership reports of all members, by member ID.
 #[derive(Clone, Debug, Default)]
 pub struct Claims {
     newest: BTreeMap<Arc<str>, CorrelationId>,
-    /// What a late claim has given up, until the member's application does so, too.
+    /// The partitions that a late report released and that the member's application still holds.
     disowned: BTreeMap<Arc<str>, BTreeSet<Named>>,
 }
 
 impl Claims {
-    /// Takes a claim; true if a later one of the member has come before.
+    /// Records a report. Returns whether a later report from the member has already arrived.
     pub fn is_overtaken(&mut self, claim: &Claim) -> bool {
         let newest = self.newest.entry(Arc::clone(&claim.member)).or_insert(claim.number);
         *newest = claim.number.max(*newest);
         claim.number < *newest
     }
 
-    /// A claim that was overtaken meets a member with these partitions.
+    /// Records which of the `held` partitions an overtaken report releases.
     pub fn disown<'a>(
         &mut self,
         claim: &Claim,

@@ -1,8 +1,8 @@
-//! Offsets that were sent for one transaction, and become a part of a later one.
+//! Detects offsets that were sent for one transaction but become part of a later one.
 //!
-//! Before KIP-890 all transactions of a producer had the same epoch, and a TxnOffsetCommit has no
-//! sequence number. So a coordinator takes one that its client has given up for a current one:
-//! [`Hole::LateCommit`](crate::Hole).
+//! Before KIP-890, all transactions of a producer share one epoch, and TxnOffsetCommit has no
+//! sequence number. So a coordinator treats an abandoned request as a current one:
+//! [`KnownIssue::LateCommit`](crate::KnownIssue).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,14 +12,15 @@ use seedlog::message::Request;
 use seedlog::message::transaction::TransactionVersion;
 use seedlog::metadata::Image;
 
-use super::is_stray;
+use super::is_fuzz_client;
 use super::offsets::Key;
 use super::requests::topic_name;
 
-/// How many offsets are remembered. One that is overtaken by more is not recognised as late.
+/// The number of remembered offsets. An offset that more than this many overtake is not detected as
+/// late.
 const REMEMBERED: usize = 256;
 
-/// The last offsets that producers from before KIP-890 have sent, oldest first.
+/// The most recent offsets sent by producers without KIP-890, oldest first.
 #[derive(Clone, Debug, Default)]
 pub struct SentOffsets(VecDeque<SentOffset>);
 
@@ -31,18 +32,18 @@ struct SentOffset {
     transaction: Stage,
 }
 
-/// How far the producer is with the transaction that an offset was meant for.
+/// The producer's progress in the transaction that an offset was sent for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Open,
-    /// It has asked for the end.
+    /// The producer sent EndTxn.
     Ended,
-    /// It has added a group to a later one.
+    /// The producer added a group to a later transaction.
     Followed,
 }
 
 impl SentOffsets {
-    /// A client sends a request.
+    /// Observes a request that a client sends.
     pub fn sent(&mut self, request: &Request, image: &Image) {
         if let Request::EndTxn(end) = request {
             self.advance(end.producer_id, Stage::Open, Stage::Ended);
@@ -50,7 +51,7 @@ impl SentOffsets {
             self.advance(added.producer_id, Stage::Ended, Stage::Followed);
         } else if let Request::TxnOffsetCommit(commit) = request
             && commit.version == TransactionVersion::V1
-            && !is_stray(&commit.transactional_id)
+            && !is_fuzz_client(&commit.transactional_id)
         {
             let by = (commit.producer_id, commit.producer_epoch);
             for asked in &commit.partitions {
@@ -72,7 +73,7 @@ impl SentOffsets {
         own.for_each(|it| it.transaction = to);
     }
 
-    /// Whether an offset that the log commits now was last sent for an earlier transaction.
+    /// Returns whether a newly committed offset was last sent for an earlier transaction.
     pub fn is_late(&self, by: (ProducerId, ProducerEpoch), key: &Key, offset: Offset) -> bool {
         let last = self.0.iter().rfind(|it| it.by == by && it.offset == offset && it.key == *key);
         last.is_some_and(|it| it.transaction == Stage::Followed)

@@ -1,5 +1,5 @@
-//! Groups: who owns what (G1, G2) since which generation (R10), what is committed for them (G3,
-//! G4, G6), and where their members begin (G7).
+//! Checks consumer groups: ownership (G1, G2), generations (R10), committed offsets (G3, G4, G6)
+//! and offset resets (G7).
 
 mod epochs;
 mod generations;
@@ -22,7 +22,7 @@ use seedlog::record::BatchHeader;
 
 use super::shadow::ShadowBatch;
 use super::transaction::Closed;
-use super::{Checkers, Hole};
+use super::{Checkers, KnownIssue};
 use epochs::CoordinatorEpochs;
 use generations::Generations;
 use late_offsets::SentOffsets;
@@ -32,20 +32,21 @@ use requests::Requests;
 use resets::Resets;
 use set_back::SetBacks;
 
-/// The last character of the names of stray clients. Unicode keeps it out of all text, for the use
-/// of programs, so no name of a user's has it.
-const STRAY_MARK: char = '\u{fdd0}';
+/// The last character of the names that fuzzing clients use. It is a Unicode noncharacter, so it
+/// does not occur in users' names.
+const FUZZ_MARK: char = '\u{fdd0}';
 
-/// Whether a group or a transactional id is one of the stray clients of the fault `tool`. They keep
-/// to no protocol, so nothing is promised to them. No coordinator serves the empty name.
-pub fn is_stray(key: &str) -> bool {
-    key.is_empty() || key.ends_with(STRAY_MARK)
+/// Returns whether a group ID or transactional ID belongs to a fuzzing client of the `tool` fault.
+/// These clients do not follow the protocol, so no invariant applies to them. The empty name is
+/// included because no coordinator serves it.
+pub fn is_fuzz_client(key: &str) -> bool {
+    key.is_empty() || key.ends_with(FUZZ_MARK)
 }
 
-/// A group's partition, by name as the group knows it.
+/// A partition by topic name and index.
 type Named = (TopicName, i32);
 
-/// Everything the oracle knows of groups.
+/// The checkers' state for groups.
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
     membership: Membership,
@@ -59,31 +60,31 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// The next record to read of a partition, as the committed log has it for a group.
+    /// Returns a group's committed offset for a partition, according to the committed log.
     #[must_use]
     pub fn committed(&self, group: &str, partition: &Named) -> Option<Offset> {
         self.offsets.committed(group, partition)
     }
 
-    /// Whether a consumer still has to read a partition.
+    /// Returns whether a consumer must still read a partition.
     #[must_use]
     pub fn is_to_read(&self, client: u32, partition: &Named) -> bool {
         self.membership.is_to_read(client, partition)
     }
 
-    /// How many offsets it remembers.
+    /// Returns the number of remembered offsets.
     #[must_use]
     pub fn size(&self) -> usize {
         self.offsets.size()
     }
 
-    /// How many commits of members that had lost their place were refused.
+    /// Returns the number of rejected offset commits from removed or fenced members.
     #[must_use]
     pub fn refused(&self) -> u64 {
         self.requests.refused
     }
 
-    /// Whether a transaction has written that offset for a group.
+    /// Returns whether a transaction wrote this offset for a group.
     #[must_use]
     pub fn is_written(&self, group: &str, position: &Position) -> bool {
         self.offsets.is_written(group, position)
@@ -91,28 +92,33 @@ impl Groups {
 }
 
 impl Checkers {
-    /// A member's application was told of a change of what it holds.
+    /// Checks a rebalance callback of a member.
     pub fn rebalanced(&mut self, client: u32, group: &str, change: &Rebalance) {
         let judges = !self.is_shard_excused(group);
-        self.groups.membership.rebalanced(client, group, change, judges.then_some(&mut self.tally));
+        self.groups.membership.rebalanced(
+            client,
+            group,
+            change,
+            judges.then_some(&mut self.checks),
+        );
     }
 
-    /// A group promises to deliver at most once, which a late commit can break.
+    /// Registers an at-most-once group, whose guarantee a late commit can break.
     pub fn watch_set_backs(&mut self, group: &Arc<str>) {
         self.groups.set_backs.watch(group);
     }
 
-    /// A client sends a request, perhaps with the offsets of a transaction.
+    /// Observes a client request, which may carry the offsets of a transaction.
     pub(super) fn offsets_sent(&mut self, request: &Request) {
         self.groups.sent_offsets.sent(request, &self.image);
     }
 
-    /// A member is gone: its process died, or its application has left the group.
+    /// Forgets a member whose process stopped or whose application left the group.
     pub fn member_gone(&mut self, client: u32) {
         self.groups.membership.gone(client);
     }
 
-    /// A member's commit of these positions was answered.
+    /// Checks the outcome of a member's offset commit.
     pub fn committed(
         &mut self,
         client: u32,
@@ -123,13 +129,13 @@ impl Checkers {
         if *outcome != Outcome::Done || self.is_shard_excused(group) {
             return;
         }
-        self.groups.offsets.acknowledged(client, group, positions, &mut self.tally);
+        self.groups.offsets.acknowledged(client, group, positions, &mut self.checks);
     }
 
-    /// Whether nothing is promised to a group: its members do not keep to the protocol, or the log
-    /// that it is kept in has lost more than it promises to survive.
+    /// Returns whether a group is exempt from checks: it belongs to a fuzzing client, or its log
+    /// lost more data than the protocol tolerates.
     fn is_shard_excused(&self, group: &str) -> bool {
-        if is_stray(group) {
+        if is_fuzz_client(group) {
             return true;
         }
         let shard = seedlog::coordinator::shard_of(&self.image, CoordinatorKind::Group, group);
@@ -138,7 +144,7 @@ impl Checkers {
 
     pub(super) fn group_noted(&mut self, note: &Arc<GroupNote>) {
         if !self.is_shard_excused(&note.group) {
-            self.groups.membership.noted(note, &mut self.tally);
+            self.groups.membership.noted(note, &mut self.checks);
         }
     }
 
@@ -146,7 +152,7 @@ impl Checkers {
         if self.is_shard_excused(&note.group) {
             return;
         }
-        // If the partition has lost records, or has had two owners, its offsets may go back.
+        // Offsets may decrease if the partition lost records or has had two owners.
         let id = self.partition_id(&note.topic, note.partition);
         let read = id.and_then(|id| self.partitions.get(&id));
         let is_cut = read.is_some_and(|partition| partition.excused)
@@ -154,21 +160,21 @@ impl Checkers {
             || self.groups.membership.was_shared(note);
         let exists =
             self.image.names.get(&note.topic).is_some_and(|id| !self.reborn.contains_key(id));
-        let Checkers { groups, tally, .. } = self;
-        // If a newer coordinator has written the log there, that one's report of the group counts.
+        let Checkers { groups, checks, .. } = self;
+        // If a newer coordinator wrote this log offset, use that coordinator's report of the group.
         let place = groups.epochs.at(note.shard, note.at);
-        let reign = note.coordinator_epoch.max(place.unwrap_or(LeaderEpoch::NONE));
+        let term = note.coordinator_epoch.max(place.unwrap_or(LeaderEpoch::NONE));
         if note.producer.is_none() {
-            let is_lenient = groups.generations.has_spoken_new(&note.group);
-            groups.membership.check_commit(note, reign, is_lenient, tally);
+            let is_lenient = groups.generations.has_used_kip_848(&note.group);
+            groups.membership.check_commit(note, term, is_lenient, checks);
         }
         if note.offset == Offset::NONE && exists {
-            groups.membership.check_removal(note, reign, tally);
+            groups.membership.check_removal(note, term, checks);
         }
-        groups.offsets.noted(note, is_cut, tally);
+        groups.offsets.noted(note, is_cut, checks);
     }
 
-    /// A batch of `__consumer_offsets` was committed, and perhaps ends a transaction.
+    /// Checks a committed batch of `__consumer_offsets`, which may end a transaction.
     pub(super) fn offsets_committed(
         &mut self,
         shard: PartitionId,
@@ -177,14 +183,14 @@ impl Checkers {
         closed: Option<&Closed>,
     ) {
         self.groups.epochs.written(shard.partition, batch);
-        let (offsets, event) = (&mut self.groups.offsets, self.tally.event());
+        let (offsets, event) = (&mut self.groups.offsets, self.checks.event());
         match closed {
             Some(closed) => {
                 let moves = offsets.closed(shard.partition, closed, event);
                 for ((group, _), (due, now)) in moves.late {
-                    if now < due && self.tally.holes.excuse(Hole::LateCommit) {
+                    if now < due && self.checks.issues.excuse(KnownIssue::LateCommit) {
                         self.applications.set_back(&group);
-                    } else if now > due && self.tally.holes.excuse(Hole::LateCommit) {
+                    } else if now > due && self.checks.issues.excuse(KnownIssue::LateCommit) {
                         self.applications.set_forward(&group);
                     }
                 }
@@ -192,7 +198,7 @@ impl Checkers {
                 for ((topic, partition), from, to) in moves.own {
                     let Some(id) = self.partition_id(&topic, partition) else { continue };
                     let operation = (closed.producer, at);
-                    self.cycles.read(operation, (id, from, to), &mut self.tally);
+                    self.cycles.read(operation, (id, from, to), &mut self.checks);
                 }
             }
             None if header.is_control() => {}
@@ -201,12 +207,12 @@ impl Checkers {
                 for (key, from, to) in offsets.written(shard.partition, batch, header, sent, event)
                 {
                     if self.groups.set_backs.is_late(&key, from, to)
-                        && self.tally.holes.excuse(Hole::LateCommit)
+                        && self.checks.issues.excuse(KnownIssue::LateCommit)
                     {
                         self.applications.set_back(&key.0);
                     }
                 }
-                self.groups.generations.written(batch, &mut self.tally);
+                self.groups.generations.written(batch, &mut self.checks);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! What is committed for groups, read from the committed log itself: G3, G6.
+//! Checks groups' committed offsets against the committed log: G3, G6.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -7,30 +7,34 @@ use indexmap::IndexMap;
 use rustc_hash::FxBuildHasher;
 use seedlog::event::OffsetNote;
 use seedlog::ids::{Offset, ProducerId};
+use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::op::Position;
 use seedlog::record::schema::{Corrupt, Reader};
 use seedlog::record::{BatchHeader, records};
 
+use super::super::checks::{Check, CheckResults};
+use super::super::naming;
 use super::super::shadow::ShadowBatch;
-use super::super::tally::{Check, Tally};
 use super::super::transaction::Closed;
-use super::super::words;
 use super::Named;
 use super::epochs::ByEpoch;
 use super::late_offsets::SentOffsets;
-use crate::is_stray;
+use crate::is_fuzz_client;
+use crate::subject::detail;
 
-/// Commits remembered of each partition of each group.
+/// The number of commits that are remembered for each group and partition.
 const REMEMBERED: usize = 64;
 
-/// A group's partition.
+const TOPIC: &str = CoordinatorKind::Group.topic();
+
+/// A group and one of its partitions.
 pub type Key = (Arc<str>, Named);
 
-/// Committed offsets, as the committed log of `__consumer_offsets` has them.
+/// Committed offsets according to the committed log of `__consumer_offsets`.
 #[derive(Clone, Debug, Default)]
 pub struct Offsets {
     kept: IndexMap<Key, PartitionOffsets, FxBuildHasher>,
-    /// By shard and producer: what open transactions are about to commit.
+    /// The pending offsets of open transactions, by coordinator partition and producer ID.
     staged: BTreeMap<(i32, ProducerId), Vec<Staged>>,
 }
 
@@ -38,35 +42,35 @@ pub struct Offsets {
 struct Staged {
     key: Key,
     commit: CommittedOffset,
-    /// It was meant for an earlier transaction.
+    /// Whether the offset was sent for an earlier transaction.
     is_late: bool,
 }
 
-/// What the end of a transaction does to committed offsets.
+/// The changes that the end of a transaction makes to committed offsets.
 #[derive(Debug, Default)]
 pub struct Moves {
-    /// By the offsets that were sent for it: from where and to where.
+    /// The old and new offsets, for offsets that were sent for this transaction.
     pub own: Vec<(Named, Offset, Offset)>,
-    /// By late ones: where the group would be without them, and where it is.
+    /// For late offsets, the group's offset without and with them.
     pub late: BTreeMap<Key, (Offset, Offset)>,
 }
 
 /// One partition's offsets.
 #[derive(Clone, Debug, Default)]
 struct PartitionOffsets {
-    /// The commit that counts for a coordinator that replays the log.
+    /// The commit that a coordinator would load from the log.
     now: Option<CommittedOffset>,
-    /// What it was before, oldest first, `now` included.
+    /// The recent commits, oldest first, including `now`.
     recent: VecDeque<Held>,
-    /// The highest offset of all forgotten commits, and the newest position in the log of any.
+    /// The highest offset and the highest log position of all evicted commits.
     forgotten: Option<CommittedOffset>,
     /// The event of the first commit.
     began: u64,
-    /// The first and the last commit that each coordinator has reported.
-    said: ByEpoch<(Arc<OffsetNote>, Arc<OffsetNote>)>,
+    /// The first and last commit that each coordinator reported.
+    reports: ByEpoch<(Arc<OffsetNote>, Arc<OffsetNote>)>,
 }
 
-/// A commit, from the event that brought it to the event that replaced it.
+/// A commit, with the events that applied and replaced it.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     commit: CommittedOffset,
@@ -74,18 +78,18 @@ struct Held {
     until: u64,
 }
 
-/// An offset, and where its record is.
+/// A committed offset and the log position of its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct CommittedOffset {
-    /// [`Offset::NONE`]: removed.
+    /// [`Offset::NONE`] if the offset was deleted.
     offset: Offset,
     at: Offset,
 }
 
 impl PartitionOffsets {
     fn apply(&mut self, commit: CommittedOffset, event: u64) {
-        // KAFKA-14505: a commit counts by its place in the log, not by that of its transaction's
-        // marker.
+        // KAFKA-14505: commits are ordered by their own log position, not by that of their
+        // transaction's marker.
         if self.now.is_some_and(|now| now.at > commit.at) {
             let last = self.recent.len() - 1;
             self.recent.insert(last, Held { commit, since: event, until: event });
@@ -106,34 +110,35 @@ impl PartitionOffsets {
         }
     }
 
-    /// Whether the log has this commit. Commits that are too old to be remembered count as there.
+    /// Returns whether the log has this commit. Evicted commits count as present.
     fn holds(&self, commit: CommittedOffset) -> bool {
         let old = self.forgotten.is_some_and(|past| commit.at <= past.at);
         old || self.recent.iter().any(|known| known.commit == commit)
     }
 
-    /// Whether the offset had already fallen that far between two commits that were reported. A
-    /// coordinator that is replaced reports nothing of the last records that it has written.
+    /// Returns whether the offset had already decreased this far between two reported commits. A
+    /// replaced coordinator does not report the last records that it wrote.
     fn fell_between(&self, before: &OffsetNote, note: &OffsetNote) -> bool {
         let mut commits = self.recent.iter().map(|known| known.commit);
         commits.any(|it| before.at < it.at && it.at < note.at && it.offset <= note.offset)
     }
 
-    /// Whether the log has a commit of this offset, wherever.
+    /// Returns whether the log has a commit of this offset at any position.
     fn holds_offset(&self, offset: Offset) -> bool {
         let old = self.forgotten.is_some_and(|past| offset <= past.offset);
         old || self.recent.iter().any(|known| known.commit.offset == offset)
     }
 }
 
-/// Reads OffsetCommitKey and OffsetCommitValue; none for records of other kinds, or of strays.
+/// Decodes OffsetCommitKey and OffsetCommitValue. Returns `None` for other record types and for
+/// fuzzing clients.
 fn read(key: &[u8], value: Option<&[u8]>) -> Result<Option<(Key, Offset)>, Corrupt> {
     let mut key = Reader::new(key);
     if !matches!(key.i16()?, 0 | 1) {
         return Ok(None);
     }
     let (group, topic, partition) = (key.string()?, key.string()?, key.i32()?);
-    if is_stray(&group) {
+    if is_fuzz_client(&group) {
         return Ok(None);
     }
     let offset = match value {
@@ -153,44 +158,46 @@ fn describe(note: &OffsetNote) -> String {
         return format!("group {group:?} deletes its offset of {topic}-{partition}");
     }
     format!(
-        "group {group:?} takes {topic}-{partition} offset {offset} from {}",
-        words::member(member)
+        "group {group:?} commits {topic}-{partition} offset {offset} from {}",
+        naming::member(member)
     )
 }
 
-/// G3. Of two successive commits the second is later in the log, also across a change of the
-/// coordinator: the new one has read what the old one wrote.
-fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, tally: &mut Tally) {
-    tally.expect(Check::OffsetMonotone, note.at >= before.at, || {
-        format!(
+/// G3: of two successive commits, the second is later in the log. This also holds across a
+/// coordinator change, because the new coordinator has loaded the log.
+fn check_order(before: &OffsetNote, note: &OffsetNote, may_fall: bool, checks: &mut CheckResults) {
+    checks.expect(Check::OffsetMonotone, note.at >= before.at, || {
+        detail!(
+            [commit(note), offset(before.offset), at_topic(TOPIC, note.shard, before.at)],
             "{}, but a newer commit has {} (__consumer_offsets-{} offset {}, after {})",
             describe(note),
-            words::offset(Some(before.offset)),
+            naming::offset(Some(before.offset)),
             note.shard,
             before.at,
             note.at
         )
     });
-    // A member's own commits may overtake each other on their way.
+    // The commits of one member may overtake each other in flight.
     let own = before.member == note.member || note.member.is_empty();
-    // A topic that was made again begins anew.
+    // The offsets of a recreated topic restart.
     let removed = note.offset == Offset::NONE || before.topic_id != note.topic_id;
     let holds = own || removed || may_fall || note.offset >= before.offset;
-    tally.expect(Check::OffsetMonotone, holds, || {
-        format!(
+    checks.expect(Check::OffsetMonotone, holds, || {
+        detail!(
+            [commit(note), commit(before), at_topic(TOPIC, note.shard, note.at)],
             "{} (__consumer_offsets-{} offset {}), but {} had already committed offset {}",
             describe(note),
             note.shard,
             note.at,
-            words::member(&before.member),
+            naming::member(&before.member),
             before.offset
         )
     });
 }
 
 impl Offsets {
-    /// A data batch of a shard was committed. Returns the offsets that fall by it, from where and
-    /// to where.
+    /// Applies a committed data batch. Returns each offset that it lowers, with the old and new
+    /// value.
     pub fn written(
         &mut self,
         shard: i32,
@@ -224,7 +231,7 @@ impl Offsets {
         fallen
     }
 
-    /// A marker ended a transaction on a shard.
+    /// Applies a marker that ends a transaction in a coordinator partition.
     pub fn closed(&mut self, shard: i32, closed: &Closed, event: u64) -> Moves {
         let staged = self.staged.remove(&(shard, closed.producer)).unwrap_or_default();
         let mut moves = Moves::default();
@@ -242,9 +249,8 @@ impl Offsets {
         moves
     }
 
-    /// G3, G6. A coordinator reports a committed offset: it has to be in the committed log, in
-    /// order.
-    pub fn noted(&mut self, note: &Arc<OffsetNote>, is_cut: bool, tally: &mut Tally) {
+    /// G3, G6: an offset that a coordinator reports is in the committed log, and in order.
+    pub fn noted(&mut self, note: &Arc<OffsetNote>, is_cut: bool, checks: &mut CheckResults) {
         let key = (Arc::clone(&note.group), (note.topic.clone(), note.partition));
         let kept = self.kept.entry(key).or_default();
         let commit = CommittedOffset { offset: note.offset, at: note.at };
@@ -253,52 +259,59 @@ impl Offsets {
             Some(_) => Check::OffsetOutputAtomic,
             None => Check::AckedCommitDurable,
         };
-        tally.expect(check, known, || {
+        checks.expect(check, known, || {
             let what = describe(note);
-            format!(
+            detail!(
+                [commit(note), at_topic(TOPIC, note.shard, note.at)],
                 "{what}, but that is not committed at __consumer_offsets-{} offset {}",
-                note.shard, note.at
+                note.shard,
+                note.at
             )
         });
-        let reign = note.coordinator_epoch;
-        if let Some((_, before)) = kept.said.upto(reign) {
-            check_order(before, note, is_cut || kept.fell_between(before, note), tally);
+        let term = note.coordinator_epoch;
+        if let Some((_, before)) = kept.reports.upto(term) {
+            check_order(before, note, is_cut || kept.fell_between(before, note), checks);
         }
-        if let Some((after, _)) = kept.said.after(reign) {
-            check_order(note, after, is_cut || kept.fell_between(note, after), tally);
+        if let Some((after, _)) = kept.reports.after(term) {
+            check_order(note, after, is_cut || kept.fell_between(note, after), checks);
         }
-        let said = (Arc::clone(note), Arc::clone(note));
-        kept.said.say(reign, said, |(_, last), (_, new)| *last = new);
+        let reports = (Arc::clone(note), Arc::clone(note));
+        kept.reports.say(term, reports, |(_, last), (_, new)| *last = new);
     }
 
-    /// G6. A client was told that its offsets are committed.
+    /// G6: the offsets of an acknowledged commit are in the committed log.
     pub fn acknowledged(
         &self,
         client: u32,
         group: &str,
         positions: &[Position],
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         for position in positions {
             let key = (Arc::from(group), (position.topic.clone(), position.partition));
             let kept = self.kept.get(&key);
             let known = kept.is_some_and(|kept| kept.holds_offset(position.offset));
-            tally.expect(Check::AckedCommitDurable, known, || {
-                format!(
-                    "{} was told that group {group:?} has committed {}-{} offset {}, but \
-                     __consumer_offsets has {} for it",
-                    words::consumer(client),
+            checks.expect(Check::AckedCommitDurable, known, || {
+                detail!(
+                    [
+                        consumer(client),
+                        group(group),
+                        at_topic(&position.topic, position.partition, position.offset)
+                    ],
+                    "{} received an acknowledgment that group {group:?} committed {}-{} offset \
+                     {}, but __consumer_offsets has {} for it",
+                    naming::consumer(client),
                     position.topic,
                     position.partition,
                     position.offset,
-                    words::offset(kept.and_then(|kept| kept.now.map(|now| now.offset)))
+                    naming::offset(kept.and_then(|kept| kept.now.map(|now| now.offset)))
                 )
             });
         }
     }
 
-    /// Whether this was the committed offset at some time since the event `asked`. Commits before
-    /// the event `birth` do not count: they were for an older topic of the same name.
+    /// Returns whether this was the committed offset at some time since the event `asked`. Ignores
+    /// commits before the event `birth`, which were for an older topic of the same name.
     pub fn was(&self, key: &Key, offset: Offset, asked: u64, birth: u64) -> bool {
         let Some(kept) = self.kept.get(key) else { return offset == Offset::NONE };
         let mut own = kept.recent.iter().filter(|known| known.since >= birth);
@@ -308,13 +321,13 @@ impl Offsets {
             || own.any(|known| known.commit.offset == offset && known.until >= asked)
     }
 
-    /// The last committed offset for a topic that was created in the event `birth`.
+    /// Returns the last committed offset for a topic that was created in the event `birth`.
     pub fn since(&self, key: &Key, birth: u64) -> Option<Offset> {
         let last = self.kept.get(key)?.recent.back().filter(|known| known.since >= birth);
         last.map(|known| known.commit.offset)
     }
 
-    /// Whether a transaction has committed that offset, with its marker written or still to come.
+    /// Returns whether a transaction wrote this offset, whether or not its marker is written yet.
     pub fn is_written(&self, group: &str, position: &Position) -> bool {
         let same = |key: &Key| {
             *key.0 == *group && key.1.0 == position.topic && key.1.1 == position.partition
@@ -328,7 +341,7 @@ impl Offsets {
         self.kept.get(&key).is_some_and(|kept| kept.holds_offset(position.offset))
     }
 
-    /// The committed offset that a coordinator finds when it replays the log.
+    /// Returns the committed offset that a coordinator would load from the log.
     pub fn committed(&self, group: &str, partition: &Named) -> Option<Offset> {
         let kept = self.kept.get(&(Arc::from(group), partition.clone()))?;
         kept.now.map(|now| now.offset).filter(|offset| *offset != Offset::NONE)

@@ -1,4 +1,4 @@
-//! Requests to coordinators, judged by what held when they arrived: G2, G4, G6.
+//! Checks coordinator responses against the state when their requests arrived: G2, G4, G6.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,32 +15,33 @@ use seedlog::message::{Request, Response};
 use seedlog::metadata::Image;
 
 use super::super::Checkers;
-use super::super::tally::Check;
-use super::super::words;
+use super::super::checks::Check;
+use super::super::naming;
 use super::late::Claim;
 use super::set_back::AskedCommit;
+use crate::subject::{Subject, detail};
 
-/// Requests remembered that have no answer yet, oldest forgotten first.
+/// The number of pending requests that are remembered. The oldest are evicted first.
 const REMEMBERED: usize = 1 << 10;
 
-/// A request: its broker, connection and correlation id.
+/// Identifies a request by broker, connection and correlation ID.
 type RequestName = (NodeId, ConnId, CorrelationId);
 
-/// Requests that have no answer yet.
+/// The requests that await a response.
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
-    asked: BTreeMap<RequestName, Question>,
-    /// The same, oldest first.
+    asked: BTreeMap<RequestName, PendingRequest>,
+    /// The same requests in arrival order.
     order: BTreeMap<u64, RequestName>,
-    /// How many commits of members that had lost their place were refused.
+    /// The number of rejected offset commits from removed or fenced members.
     pub refused: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Question {
-    /// When it came: the number of the event.
+struct PendingRequest {
+    /// The event in which the request arrived.
     event: u64,
-    /// How much of the metadata log its broker had applied.
+    /// The metadata offset that the broker had applied.
     applied: Offset,
     kind: RequestKind,
 }
@@ -48,7 +49,7 @@ struct Question {
 #[derive(Clone, Debug)]
 enum RequestKind {
     Fetch,
-    /// A member of a classic group asks for its assignment.
+    /// A SyncGroup request from a member of a classic group.
     Sync(SyncGroupRequest),
     /// A commit by a member that had been removed or fenced before the request arrived.
     Stale(Committer),
@@ -56,9 +57,9 @@ enum RequestKind {
 }
 
 impl Requests {
-    fn add(&mut self, asked: RequestName, question: Question) {
-        self.order.insert(question.event, asked);
-        self.asked.insert(asked, question);
+    fn add(&mut self, asked: RequestName, pending: PendingRequest) {
+        self.order.insert(pending.event, asked);
+        self.asked.insert(asked, pending);
         if self.asked.len() > REMEMBERED
             && let Some((_, oldest)) = self.order.pop_first()
         {
@@ -66,14 +67,14 @@ impl Requests {
         }
     }
 
-    fn take(&mut self, asked: RequestName) -> Option<Question> {
-        let question = self.asked.remove(&asked)?;
-        self.order.remove(&question.event);
-        Some(question)
+    fn take(&mut self, asked: RequestName) -> Option<PendingRequest> {
+        let pending = self.asked.remove(&asked)?;
+        self.order.remove(&pending.event);
+        Some(pending)
     }
 }
 
-/// Whether the error says that the member was removed, or is in an old generation.
+/// Returns whether the error means that the member was removed or is in an old generation.
 const fn is_fencing(error: ErrorCode) -> bool {
     matches!(
         error,
@@ -93,7 +94,7 @@ pub(super) fn topic_name(image: &Image, topic: &TopicRef) -> Option<TopicName> {
 }
 
 impl Checkers {
-    /// A request for a group's coordinator arrived at a broker.
+    /// Observes a group request that arrived at a broker.
     pub(in super::super) fn group_requested(
         &mut self,
         node: NodeId,
@@ -129,10 +130,10 @@ impl Checkers {
             }
             Some(_) => return,
         };
-        let event = self.tally.event();
+        let event = self.checks.event();
         let applied = self.nodes.get(&node).map_or(Offset::NONE, |node| node.applied);
-        let question = Question { event, applied, kind };
-        self.groups.requests.add((node, from, correlation), question);
+        let pending = PendingRequest { event, applied, kind };
+        self.groups.requests.add((node, from, correlation), pending);
     }
 
     fn commit_requested(&mut self, commit: &OffsetCommitRequest, number: CorrelationId) {
@@ -152,45 +153,44 @@ impl Checkers {
             Some((topic_name(&self.image, &asked.topic)?, asked.partition))
         };
         let named: Vec<_> = partitions.iter().filter_map(named).collect();
-        let is_lenient = self.groups.generations.has_spoken_new(&by.group);
+        let is_lenient = self.groups.generations.has_used_kip_848(&by.group);
         self.groups.membership.is_stale(by, &named, is_lenient)
     }
 
-    /// A broker answers such a request.
+    /// Checks a broker's response to a group request.
     pub(in super::super) fn group_answered(
         &mut self,
         node: NodeId,
         (to, correlation): (ConnId, CorrelationId),
         response: &Response,
     ) {
-        let Some(question) = self.groups.requests.take((node, to, correlation)) else { return };
-        if let RequestKind::Claim(claim) = &question.kind {
+        let Some(pending) = self.groups.requests.take((node, to, correlation)) else { return };
+        if let RequestKind::Claim(claim) = &pending.kind {
             self.groups.membership.claimed(claim, &self.image);
         } else if let (Response::OffsetFetch(answer), RequestKind::Fetch) =
-            (response, &question.kind)
+            (response, &pending.kind)
         {
-            self.check_fetched(node, answer, &question);
+            self.check_fetched(node, answer, &pending);
         } else if let (Response::OffsetCommit(answer), RequestKind::Stale(by)) =
-            (response, &question.kind)
+            (response, &pending.kind)
         {
-            self.check_taken(by, question.event, &answer.partitions);
+            self.check_taken(by, pending.event, &answer.partitions);
         } else if let (Response::TxnOffsetCommit(answer), RequestKind::Stale(by)) =
-            (response, &question.kind)
+            (response, &pending.kind)
         {
-            self.check_taken(by, question.event, &answer.partitions);
+            self.check_taken(by, pending.event, &answer.partitions);
         } else if let (Response::SyncGroup(answer), RequestKind::Sync(asked)) =
-            (response, &question.kind)
+            (response, &pending.kind)
             && answer.error.is_ok()
             && self.coordinates(node, &asked.group)
             && !self.is_shard_excused(&asked.group)
         {
-            let Checkers { groups, tally, .. } = self;
-            groups.generations.check_synced(asked, question.event, &answer.assignment, tally);
+            let Checkers { groups, checks, .. } = self;
+            groups.generations.check_synced(asked, pending.event, &answer.assignment, checks);
         }
     }
 
-    /// G4. A coordinator answers a commit of a member that was already fenced: it may not accept
-    /// it.
+    /// G4: a coordinator rejects a commit from a member that was already fenced.
     fn check_taken(
         &mut self,
         by: &Committer,
@@ -198,7 +198,7 @@ impl Checkers {
         outcomes: &[(TopicRef, i32, ErrorCode)],
     ) {
         if self.is_shard_excused(&by.group)
-            || self.groups.membership.has_begun_anew(&by.group, arrived)
+            || self.groups.membership.has_restarted(&by.group, arrived)
             || self.groups.membership.has_joined(by, arrived)
         {
             return;
@@ -206,27 +206,32 @@ impl Checkers {
         let accepted = outcomes.iter().find(|(_, _, error)| error.is_ok());
         let fenced = outcomes.iter().any(|(_, _, error)| is_fencing(*error));
         self.groups.requests.refused += u64::from(fenced);
-        self.tally.expect(Check::CommitFencing, accepted.is_none(), || {
-            let of = accepted.and_then(|(topic, partition, _)| {
+        self.checks.expect(Check::CommitFencing, accepted.is_none(), || {
+            let partition = accepted.and_then(|(topic, partition, _)| {
                 let topic = topic_name(&self.image, topic)?;
-                Some(format!(" for {topic}-{partition}"))
+                Some(format!("{topic}-{partition}"))
             });
-            let of = of.unwrap_or_default();
-            format!(
-                "group {:?} accepts an offset commit{of} from {} of generation {}, which had \
-                 already lost its place in the group",
+            let of = partition.as_ref().map(|it| format!(" for {it}")).unwrap_or_default();
+            detail!(
+                [group(&by.group), process(&by.member), maybe(partition, Subject::partition)],
+                "group {:?} accepts an offset commit{of} from {} of generation {}, which was \
+                 already removed or fenced",
                 by.group,
-                words::member(&by.member),
+                naming::member(&by.member),
                 by.generation
             )
         });
     }
 
-    /// G6. The offsets in an OffsetFetch response are those of the committed log.
-    fn check_fetched(&mut self, node: NodeId, answer: &OffsetFetchResponse, asked: &Question) {
+    /// G6: the offsets in an OffsetFetch response match the committed log.
+    fn check_fetched(
+        &mut self,
+        node: NodeId,
+        answer: &OffsetFetchResponse,
+        asked: &PendingRequest,
+    ) {
         for group in answer.groups.iter().filter(|group| group.error.is_ok()) {
-            // A coordinator that does not know yet that it was replaced may answer with older
-            // offsets.
+            // A coordinator that has not yet detected its replacement may return older offsets.
             if self.coordinates(node, &group.group) && !self.is_shard_excused(&group.group) {
                 for fetched in group.partitions.iter().filter(|each| each.error.is_ok()) {
                     self.check_offset(node, group, fetched, asked);
@@ -240,10 +245,10 @@ impl Checkers {
         node: NodeId,
         group: &FetchedGroup,
         fetched: &FetchedOffset,
-        asked: &Question,
+        asked: &PendingRequest,
     ) {
         let Some(topic) = topic_name(&self.image, &fetched.topic) else { return };
-        // A topic's offsets are deleted with it, once the broker knows of that.
+        // A topic's offsets are deleted once the broker applies the topic's deletion.
         let Some(id) = self.image.names.get(&topic) else { return };
         let birth = self.reborn.get(id);
         if birth.is_some_and(|birth| birth.at > asked.applied) {
@@ -252,22 +257,28 @@ impl Checkers {
         let birth = birth.map_or(0, |birth| birth.event);
         let key = (Arc::clone(&group.group), (topic, fetched.partition));
         let known = self.groups.offsets.was(&key, fetched.offset, asked.event, birth);
-        self.tally.expect(Check::AckedCommitDurable, known, || {
-            let since = if birth > 0 { " since the topic was created again" } else { "" };
-            format!(
-                "{} says that group {:?} has committed {} for {}-{}, but __consumer_offsets has \
-                 {}{since}",
-                words::server(node),
+        self.checks.expect(Check::AckedCommitDurable, known, || {
+            let since = if birth > 0 { " since the topic was recreated" } else { "" };
+            detail!(
+                [
+                    server(node),
+                    group(&key.0),
+                    at_topic(&key.1.0, key.1.1, fetched.offset),
+                    maybe(self.groups.offsets.since(&key, birth), Subject::offset)
+                ],
+                "{} reports that group {:?} has committed {} for {}-{}, but __consumer_offsets \
+                 has {}{since}",
+                naming::server(node),
                 key.0,
-                words::offset(Some(fetched.offset)),
+                naming::offset(Some(fetched.offset)),
                 key.1.0,
                 key.1.1,
-                words::offset(self.groups.offsets.since(&key, birth))
+                naming::offset(self.groups.offsets.since(&key, birth))
             )
         });
     }
 
-    /// Whether a broker is the one that leads the log of a group.
+    /// Returns whether a broker leads the coordinator partition of a group.
     fn coordinates(&self, node: NodeId, group: &str) -> bool {
         let shard = seedlog::coordinator::shard_of(&self.image, CoordinatorKind::Group, group);
         let leads = |shard: PartitionId| {

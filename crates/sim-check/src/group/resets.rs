@@ -1,4 +1,4 @@
-//! Where consumers start that have no committed offset (G7), and when they go back.
+//! Checks where consumers without a committed offset start (G7), and tracks valid rewinds.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,22 +9,24 @@ use seedlog::ids::{NodeId, Offset, PartitionId};
 use seedlog::message::offsets::OffsetForLeaderEpochRequest;
 
 use super::super::Checkers;
-use super::super::tally::Check;
-use super::super::words;
+use super::super::checks::Check;
+use super::super::naming;
+use crate::subject::detail;
 
-/// Consumers that have asked where to start, and up to where records were acknowledged and readable
-/// then.
+/// The state of offset resets. `asked` holds the end of the acknowledged, readable records at the
+/// start of each pending reset.
 #[derive(Clone, Debug, Default)]
 pub struct Resets {
     asked: BTreeMap<(u32, PartitionId), Offset>,
-    /// The lowest offset to which a former leader may have sent a consumer back.
+    /// The lowest offset to which a replaced leader may have rewound a consumer.
     misled: BTreeMap<PartitionId, Offset>,
-    /// Deleted offsets to which a consumer was reset, by a leader that had not heard of that.
+    /// Deleted offsets to which a consumer was reset by a leader that had not applied the deletion.
     undeleted: BTreeMap<PartitionId, Range<Offset>>,
 }
 
 impl Resets {
-    /// Whether a member may have gone back so far, though no committed record was lost.
+    /// Returns whether a member may have rewound to this offset although no committed record was
+    /// lost.
     pub fn may_go_back(&self, id: PartitionId, to: Offset) -> bool {
         self.misled.get(&id).is_some_and(|lowest| *lowest <= to)
             || self.undeleted.get(&id).is_some_and(|offsets| offsets.contains(&to))
@@ -32,9 +34,9 @@ impl Resets {
 }
 
 impl Checkers {
-    /// A consumer asks where an epoch ends (KIP-320). A leader that does not know of its successor
-    /// may lack records of that epoch which were committed later. Then it tells of a truncation
-    /// that never was, and the consumer reads them again.
+    /// Observes a consumer's OffsetForLeaderEpoch request (KIP-320). A leader that has not detected
+    /// its replacement may lack records of that epoch that were committed later. It then reports a
+    /// truncation that did not happen, and the consumer rereads those records.
     pub(super) fn epochs_requested(&mut self, node: NodeId, asked: &OffsetForLeaderEpochRequest) {
         for part in asked.partitions.iter().filter(|_| asked.replica.is_none()) {
             let Some(topic) = self.image.resolve(&part.topic) else { continue };
@@ -54,7 +56,7 @@ impl Checkers {
         }
     }
 
-    /// A consumer asks where to begin, or is told.
+    /// Observes the start of an offset reset, or checks its result.
     pub(in super::super) fn reset(&mut self, consumer: u32, note: &ResetNote) {
         let Some(id) = self.partition_id(&note.topic, note.partition) else { return };
         let Some(partition) = self.partitions.get(&id).filter(|shadow| !shadow.excused) else {
@@ -75,7 +77,7 @@ impl Checkers {
         let policy = self.settings.reset;
         let holds = note.to == policy
             && match policy {
-                // Records below were deleted, at least by one replica, or compacted away.
+                // Earlier records were deleted on at least one replica, or compacted away.
                 OffsetReset::Earliest => partition.has_nothing_below(note.offset),
                 OffsetReset::Latest => {
                     !self.settings.promises.durable
@@ -84,26 +86,32 @@ impl Checkers {
                 }
                 OffsetReset::None => false,
             };
-        self.tally.expect(Check::ResetPolicy, holds, || {
+        self.checks.expect(Check::ResetPolicy, holds, || {
             let why = match (policy, note.to == policy) {
                 (OffsetReset::Earliest, true) => {
                     format!("earliest and the log starts at offset {}", partition.deleted)
                 }
                 (OffsetReset::Latest, true) => {
-                    format!("latest and all below offset {end} was acknowledged when it asked")
+                    format!(
+                        "latest and every record below offset {end} was acknowledged before the \
+                         reset"
+                    )
                 }
-                (OffsetReset::Earliest, false) => "earliest and it did not ask for that".into(),
-                (OffsetReset::Latest, false) => "latest and it did not ask for that".into(),
+                (OffsetReset::Earliest, false) => {
+                    "earliest and it requested another position".into()
+                }
+                (OffsetReset::Latest, false) => "latest and it requested another position".into(),
                 (OffsetReset::None, _) => "none".into(),
             };
-            format!(
+            detail!(
+                [consumer(consumer), at(id, note.offset)],
                 "{} resets to {id} offset {}, but auto.offset.reset is {why}",
-                words::consumer(consumer),
+                naming::consumer(consumer),
                 note.offset
             )
         });
         if note.to == OffsetReset::Latest {
-            // With `latest` it rightly skips records.
+            // With `latest`, skipping records is correct.
             self.history.moved(consumer, id);
         }
     }

@@ -1,8 +1,9 @@
-//! Commits that take a group back because they come after a later one of the same member.
+//! Detects commits that rewind a group because they arrive after a later commit from the same
+//! member.
 //!
-//! A coordinator accepts every commit of the present generation, also one that its client has given
-//! up long ago. The next reader then does again what lies between, even in a group that commits
-//! first: [`Hole::LateCommit`](crate::Hole).
+//! A coordinator accepts every commit of the current generation, even one that its client abandoned
+//! long ago. The next consumer then reprocesses the records in between, even in a group that
+//! commits before processing: [`KnownIssue::LateCommit`](crate::KnownIssue).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,10 +12,10 @@ use seedlog::ids::{CorrelationId, Offset};
 
 use super::offsets::Key;
 
-/// Requests remembered of each partition.
+/// The number of requests that are remembered for each partition.
 const REMEMBERED: usize = 32;
 
-/// The last requests to commit, of the groups that deliver at most once.
+/// The most recent commit requests of at-most-once groups.
 #[derive(Clone, Debug, Default)]
 pub struct SetBacks {
     watched: BTreeSet<Arc<str>>,
@@ -24,7 +25,7 @@ pub struct SetBacks {
 #[derive(Clone, Debug)]
 pub struct AskedCommit {
     pub member: Arc<str>,
-    /// A client numbers its requests across all its connections.
+    /// The correlation ID, which increases across all connections of a client.
     pub number: CorrelationId,
     pub offset: Offset,
 }
@@ -38,7 +39,7 @@ impl SetBacks {
         self.watched.contains(group)
     }
 
-    /// A request has arrived at a broker.
+    /// Records a commit request that arrived at a broker.
     pub fn asked(&mut self, key: Key, commit: AskedCommit) {
         let asked = self.asked.entry(key).or_default();
         asked.push_back(commit);
@@ -47,8 +48,8 @@ impl SetBacks {
         }
     }
 
-    /// The committed offset has fallen: whether one member has asked for both offsets, and for the
-    /// lower one first.
+    /// Returns whether a decrease of the committed offset is due to a late request: one member sent
+    /// both offsets, the lower one first.
     pub fn is_late(&self, key: &Key, from: Offset, to: Offset) -> bool {
         let Some(asked) = self.asked.get(key) else { return false };
         let Some(late) = asked.iter().rfind(|it| it.offset == to) else { return false };

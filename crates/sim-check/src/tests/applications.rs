@@ -1,4 +1,4 @@
-//! A1-A3, and invariants of users.
+//! Tests A1-A3 and user-defined invariants.
 
 use seedlog::event::ApplicationNote;
 use seedlog::op::{ConsumedRecord, Outcome, SendRecord};
@@ -6,11 +6,11 @@ use seedlog::op::{ConsumedRecord, Outcome, SendRecord};
 use super::cluster::*;
 use super::*;
 
-fn pipeline(promise: Promise) -> Cluster {
+fn pipeline(promise: DeliveryGuarantee) -> Cluster {
     pipeline_of(promise, Some(|content| content))
 }
 
-fn pipeline_of(promise: Promise, function: Option<Function>) -> Cluster {
+fn pipeline_of(promise: DeliveryGuarantee, function: Option<Function>) -> Cluster {
     Cluster::with(|settings| {
         settings.pipelines = vec![Pipeline {
             input: "orders".into(),
@@ -23,7 +23,7 @@ fn pipeline_of(promise: Promise, function: Option<Function>) -> Cluster {
     })
 }
 
-/// Records outside of transactions, of an application that repeats those of its input.
+/// Non-transactional records of an application that copies its input.
 pub fn plain(t: &mut Cluster, id: PartitionId, numbers: &[u64]) {
     let mut builder = Builder::new();
     for id in ids(numbers) {
@@ -33,14 +33,14 @@ pub fn plain(t: &mut Cluster, id: PartitionId, numbers: &[u64]) {
 }
 
 #[test]
-fn a1_an_input_below_the_groups_offset_that_no_member_has_worked_on() {
+fn a1_committed_input_was_not_processed() {
     for (worked, codes) in [(&[0, 1][..], &[][..]), (&[0], &["A1"])] {
         let mut t = Cluster::with(|settings| {
             settings.pipelines = vec![Pipeline {
                 input: "orders".into(),
                 output: "".into(),
                 group: "g".into(),
-                promise: Promise::AtLeastOnce,
+                promise: DeliveryGuarantee::AtLeastOnce,
                 ordered: false,
                 function: None,
             }];
@@ -66,9 +66,9 @@ fn a1_an_input_below_the_groups_offset_that_no_member_has_worked_on() {
 }
 
 #[test]
-fn a1_an_input_below_the_groups_offset_that_nothing_was_made_of() {
+fn a1_committed_input_has_no_output() {
     for (committed, codes) in [(1, &[][..]), (2, &["A1"][..])] {
-        let mut t = pipeline(Promise::AtLeastOnce);
+        let mut t = pipeline(DeliveryGuarantee::AtLeastOnce);
         plain(&mut t, P0, &[1, 2]);
         plain(&mut t, COPIES, &[1]);
         t.offset(committed, None);
@@ -80,9 +80,9 @@ fn a1_an_input_below_the_groups_offset_that_nothing_was_made_of() {
 #[test]
 fn a2_an_input_is_delivered_twice() {
     for (promise, codes) in [
-        (Promise::ExactlyOnce, &["A2"][..]),
-        (Promise::AtMostOnce, &["A2"][..]),
-        (Promise::AtLeastOnce, &[][..]),
+        (DeliveryGuarantee::ExactlyOnce, &["A2"][..]),
+        (DeliveryGuarantee::AtMostOnce, &["A2"][..]),
+        (DeliveryGuarantee::AtLeastOnce, &[][..]),
     ] {
         let mut t = pipeline(promise);
         plain(&mut t, P0, &[1, 2]);
@@ -94,7 +94,7 @@ fn a2_an_input_is_delivered_twice() {
 }
 
 #[test]
-fn a2_an_input_is_delivered_as_something_else() {
+fn a2_output_has_wrong_content() {
     let value = ids(&[1])[0].to_value(16);
     let rubbish = Bytes::from([&value[..], b"rubbish"].concat());
     let table = [
@@ -104,7 +104,11 @@ fn a2_an_input_is_delivered_as_something_else() {
         (None, &value, &["A2"]),
     ];
     for (key, value, codes) in table {
-        for promise in [Promise::AtLeastOnce, Promise::AtMostOnce, Promise::ExactlyOnce] {
+        for promise in [
+            DeliveryGuarantee::AtLeastOnce,
+            DeliveryGuarantee::AtMostOnce,
+            DeliveryGuarantee::ExactlyOnce,
+        ] {
             let mut t = pipeline(promise);
             plain(&mut t, P0, &[1]);
             let mut builder = Builder::new();
@@ -117,8 +121,8 @@ fn a2_an_input_is_delivered_as_something_else() {
 }
 
 #[test]
-fn a2_an_output_is_made_of_nothing() {
-    let mut t = pipeline(Promise::ExactlyOnce);
+fn a2_output_has_no_input() {
+    let mut t = pipeline(DeliveryGuarantee::ExactlyOnce);
     plain(&mut t, P0, &[1]);
     plain(&mut t, COPIES, &[1, 9]);
     t.expect_nothing();
@@ -127,11 +131,11 @@ fn a2_an_output_is_made_of_nothing() {
 }
 
 #[test]
-fn a2_is_looked_at_where_it_can_be_broken() {
+fn a2_is_checked_only_where_it_can_fail() {
     for (function, promise, looks) in [
-        (Some::<Function>(|content| content), Promise::AtLeastOnce, 2),
-        (None, Promise::AtLeastOnce, 0),
-        (None, Promise::AtMostOnce, 2),
+        (Some::<Function>(|content| content), DeliveryGuarantee::AtLeastOnce, 2),
+        (None, DeliveryGuarantee::AtLeastOnce, 0),
+        (None, DeliveryGuarantee::AtMostOnce, 2),
     ] {
         let mut t = pipeline_of(promise, function);
         plain(&mut t, P0, &[1, 2]);
@@ -141,8 +145,8 @@ fn a2_is_looked_at_where_it_can_be_broken() {
 }
 
 #[test]
-fn a2_what_was_aborted_was_not_delivered() {
-    let mut t = pipeline(Promise::ExactlyOnce);
+fn a2_aborted_output_is_not_a_delivery() {
+    let mut t = pipeline(DeliveryGuarantee::ExactlyOnce);
     plain(&mut t, P0, &[1]);
     t.data_of(ProducerId(71), COPIES, 0, 0, &ids(&[1]));
     t.marker_of(ProducerId(71), COPIES, 1, false);
@@ -157,7 +161,7 @@ fn a2_what_was_aborted_was_not_delivered() {
 
 #[test]
 fn a3_outputs_of_a_key_out_of_order() {
-    let mut t = pipeline(Promise::ExactlyOnce);
+    let mut t = pipeline(DeliveryGuarantee::ExactlyOnce);
     plain(&mut t, P0, &[1, 2, 3]);
     plain(&mut t, COPIES, &[1, 3]);
     t.expect_nothing();
@@ -166,7 +170,7 @@ fn a3_outputs_of_a_key_out_of_order() {
 }
 
 #[test]
-fn a3_at_most_once_a_member_that_stood_still_sends_after_its_successor() {
+fn a3_at_most_once_allows_a_paused_member_to_send_after_its_successor() {
     let by = |t: &mut Cluster, producer: i64, sequence: i32, number: u64| {
         let producer = ProducerId(producer);
         let mut builder = Builder::new().producer(producer, ProducerEpoch(0), sequence);
@@ -174,9 +178,9 @@ fn a3_at_most_once_a_member_that_stood_still_sends_after_its_successor() {
         t.put(COPIES, &builder.build());
     };
     for (promise, codes) in [
-        (Promise::AtMostOnce, &[][..]),
-        (Promise::AtLeastOnce, &["A3"]),
-        (Promise::ExactlyOnce, &["A3"]),
+        (DeliveryGuarantee::AtMostOnce, &[][..]),
+        (DeliveryGuarantee::AtLeastOnce, &["A3"]),
+        (DeliveryGuarantee::ExactlyOnce, &["A3"]),
     ] {
         let mut t = pipeline(promise);
         plain(&mut t, P0, &[1, 2, 3, 4]);
@@ -186,13 +190,13 @@ fn a3_at_most_once_a_member_that_stood_still_sends_after_its_successor() {
         by(&mut t, 71, 1, 3);
         assert_eq!(t.codes(), codes, "{promise:?}");
         by(&mut t, 71, 2, 2);
-        assert_eq!(t.codes(), ["A3"], "{promise:?}: a process keeps its own order");
+        assert_eq!(t.codes(), ["A3"], "{promise:?}: one process keeps its own order");
     }
 }
 
-pub fn duty(promise: Promise, makes: Option<Makes>) -> Cluster {
+pub fn spec(promise: DeliveryGuarantee, makes: Option<ExpectedOutputs>) -> Cluster {
     Cluster::with(|settings| {
-        settings.duties = vec![Duty {
+        settings.duties = vec![ProcessingSpec {
             inputs: vec!["orders".into()],
             outputs: vec!["copies".into()],
             others: vec!["state".into()],
@@ -203,9 +207,9 @@ pub fn duty(promise: Promise, makes: Option<Makes>) -> Cluster {
     })
 }
 
-/// A record with the value of its input, without a topic: for the first output.
-fn same() -> Option<Makes> {
-    Some(Makes::new(|input| {
+/// Returns an output with the input's value and an empty topic, which means the first output topic.
+fn same() -> Option<ExpectedOutputs> {
+    Some(ExpectedOutputs::new(|input| {
         vec![SendRecord {
             topic: "".into(),
             partition: None,
@@ -227,34 +231,35 @@ pub fn processed(t: &mut Cluster, offset: i64) {
     t.checkers.client_effect(None, &Effect::Note(Event::Application(Arc::new(note))));
 }
 
-const PROMISES: [Promise; 3] = [Promise::AtMostOnce, Promise::AtLeastOnce, Promise::ExactlyOnce];
+const PROMISES: [DeliveryGuarantee; 3] =
+    [DeliveryGuarantee::AtMostOnce, DeliveryGuarantee::AtLeastOnce, DeliveryGuarantee::ExactlyOnce];
 
 #[test]
-fn a1_a_processor_whose_group_is_done_with_what_it_was_never_given() {
+fn a1_group_commits_a_record_that_the_processor_never_received() {
     for promise in PROMISES {
-        let mut t = duty(promise, None);
+        let mut t = spec(promise, None);
         plain(&mut t, P0, &[1, 2, 3]);
         processed(&mut t, 0);
         t.offset(2, None);
         t.checkers.ended();
-        let broken = if promise == Promise::AtMostOnce { vec![] } else { vec!["A1"] };
+        let broken = if promise == DeliveryGuarantee::AtMostOnce { vec![] } else { vec!["A1"] };
         assert_eq!(t.codes(), broken, "{promise:?}");
-        let looks = if promise == Promise::AtMostOnce { 0 } else { 2 };
+        let looks = if promise == DeliveryGuarantee::AtMostOnce { 0 } else { 2 };
         assert_eq!(t.checkers.count(Check::AtLeastOnce).checked, looks, "{promise:?}");
     }
 }
 
 #[test]
-fn a1_a_processor_that_drops_what_is_due() {
+fn a1_processor_drops_an_expected_output() {
     for promise in PROMISES {
-        let mut t = duty(promise, same());
+        let mut t = spec(promise, same());
         plain(&mut t, P0, &[1, 2, 3]);
         processed(&mut t, 0);
         processed(&mut t, 1);
         plain(&mut t, COPIES, &[1]);
         t.offset(2, None);
         t.checkers.ended();
-        let broken = if promise == Promise::AtMostOnce { vec![] } else { vec!["A1"] };
+        let broken = if promise == DeliveryGuarantee::AtMostOnce { vec![] } else { vec!["A1"] };
         assert_eq!(t.codes(), broken, "{promise:?}");
     }
 }
@@ -262,20 +267,20 @@ fn a1_a_processor_that_drops_what_is_due() {
 #[test]
 fn a2_a_processor_that_emits_twice() {
     for promise in PROMISES {
-        let mut t = duty(promise, same());
+        let mut t = spec(promise, same());
         plain(&mut t, P0, &[1, 2]);
         plain(&mut t, COPIES, &[1, 2]);
         t.expect_nothing();
         plain(&mut t, COPIES, &[2]);
-        let broken = if promise == Promise::AtLeastOnce { vec![] } else { vec!["A2"] };
+        let broken = if promise == DeliveryGuarantee::AtLeastOnce { vec![] } else { vec!["A2"] };
         assert_eq!(t.codes(), broken, "{promise:?}");
     }
 }
 
 #[test]
-fn a2_a_processor_that_emits_what_is_due_of_nothing() {
+fn a2_processor_emits_an_unexpected_output() {
     for promise in PROMISES {
-        let mut t = duty(promise, same());
+        let mut t = spec(promise, same());
         plain(&mut t, P0, &[1]);
         plain(&mut t, COPIES, &[9]);
         assert_eq!(t.codes(), ["A2"], "{promise:?}");
@@ -283,8 +288,8 @@ fn a2_a_processor_that_emits_what_is_due_of_nothing() {
 }
 
 #[test]
-fn a2_equal_outputs_are_due_as_often_as_their_inputs_came() {
-    let output = || seedlog::op::SendRecord {
+fn a2_equal_outputs_are_expected_once_per_input() {
+    let output = || SendRecord {
         topic: "".into(),
         partition: None,
         key: Some("k".into()),
@@ -292,14 +297,14 @@ fn a2_equal_outputs_are_due_as_often_as_their_inputs_came() {
         headers: Vec::new(),
         timestamp: None,
     };
-    let one = || Some(Makes::new(move |_| vec![output()]));
-    let mut t = duty(Promise::ExactlyOnce, one());
+    let one = || Some(ExpectedOutputs::new(move |_| vec![output()]));
+    let mut t = spec(DeliveryGuarantee::ExactlyOnce, one());
     plain(&mut t, P0, &[1, 2]);
     plain(&mut t, COPIES, &[7, 7]);
     processed(&mut t, 0);
     processed(&mut t, 1);
     t.offset(2, None);
-    let mut fork = duty(Promise::ExactlyOnce, one());
+    let mut fork = spec(DeliveryGuarantee::ExactlyOnce, one());
     t.checkers.ended();
     t.expect_nothing();
     plain(&mut t, COPIES, &[7]);
@@ -316,16 +321,16 @@ fn a2_equal_outputs_are_due_as_often_as_their_inputs_came() {
 #[test]
 fn a2_at_most_once_nothing_is_processed_twice() {
     for promise in PROMISES {
-        let mut t = duty(promise, None);
+        let mut t = spec(promise, None);
         plain(&mut t, P0, &[1]);
         processed(&mut t, 0);
         processed(&mut t, 0);
-        let broken = if promise == Promise::AtMostOnce { vec!["A2"] } else { vec![] };
+        let broken = if promise == DeliveryGuarantee::AtMostOnce { vec!["A2"] } else { vec![] };
         assert_eq!(t.codes(), broken, "{promise:?}");
     }
 }
 
-/// Claims that no second record becomes visible.
+/// An invariant that fails when a second record becomes visible.
 #[derive(Clone)]
 struct One(Vec<i64>);
 
@@ -345,7 +350,7 @@ impl Invariant for One {
 }
 
 #[test]
-fn u1_a_users_invariant_sees_what_readers_of_committed_data_see() {
+fn u1_user_invariant_sees_read_committed_records() {
     let mut t = Cluster::new();
     t.checkers.watch(Box::new(One(Vec::new())));
     t.begin(0);
@@ -365,10 +370,10 @@ fn u1_a_users_invariant_sees_what_readers_of_committed_data_see() {
     t.marker(P0, 2, true);
     assert_eq!(t.codes(), ["U1"]);
     assert_eq!(t.checkers.violations()[0].detail, "one record: offsets [2, 3]");
-    assert_eq!(fork.violations(), [], "a fork has invariants of its own");
+    assert_eq!(fork.violations(), [], "a fork has its own invariants");
 }
 
-/// Claims that every cut has records of both partitions, or of neither.
+/// An invariant that every cut has records of both partitions or of neither.
 #[derive(Clone, Default)]
 struct Both {
     partitions: Vec<i32>,
@@ -410,7 +415,7 @@ fn cuts(t: &Cluster) -> u64 {
     t.checkers.count(Check::UserInvariant).checked
 }
 
-/// A transaction of two records, decided, with its marker in the first partition.
+/// Decides a two-record transaction and writes its marker in the first partition.
 fn half_visible(t: &mut Cluster) {
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
@@ -420,13 +425,13 @@ fn half_visible(t: &mut Cluster) {
 }
 
 #[test]
-fn a_cut_is_where_no_transaction_is_visible_in_part() {
+fn a_cut_has_no_partially_visible_transaction() {
     let mut t = both();
     half_visible(&mut t);
     assert_eq!(cuts(&t), 0);
     t.marker(P1, 1, true);
     assert_eq!(cuts(&t), 1);
-    // An aborted one is not visible at all.
+    // An aborted transaction is not visible at all.
     t.begin(1);
     t.data(P0, 1, 0, &ids(&[3]));
     t.decide(2, false);
@@ -435,18 +440,18 @@ fn a_cut_is_where_no_transaction_is_visible_in_part() {
 }
 
 #[test]
-fn a_transaction_behind_an_open_one_of_another_producer_is_visible_in_part() {
+fn a_transaction_after_another_open_one_is_partially_visible() {
     let mut t = both();
     t.data_of(ProducerId(71), P1, 0, 0, &ids(&[9]));
     half_visible(&mut t);
     t.marker(P1, 1, true);
-    assert_eq!(cuts(&t), 0, "its record there lies behind the first undecided one");
+    assert_eq!(cuts(&t), 0, "its record in that partition follows the first undecided one");
     t.marker_of(ProducerId(71), P1, 0, false);
     assert_eq!(cuts(&t), 1);
 }
 
 #[test]
-fn u1_a_cut_of_which_an_invariant_does_not_hold() {
+fn u1_invariant_fails_at_a_cut() {
     let mut t = both();
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));

@@ -1,5 +1,5 @@
-//! A script with what transactions and groups need: two partitions of data, and the logs of both
-//! coordinators.
+//! A test history builder for transactions and groups, with two data partitions and both
+//! coordinator logs.
 
 use std::ops::{Deref, DerefMut};
 
@@ -16,7 +16,7 @@ pub const OFFSETS: PartitionId = PartitionId { topic: Uuid([0, 0, 0, 3]), partit
 pub const COPIES: PartitionId = PartitionId { topic: Uuid([0, 0, 0, 4]), partition: 0 };
 pub const PRODUCER: ProducerId = ProducerId(70);
 
-/// All of them, with the log that brokers keep each in.
+/// All partitions, each with the log handle that brokers use for it.
 const LOGS: [(PartitionId, &str, LogId); 5] = [
     (P0, "orders", DATA),
     (P1, "orders", LogId(2)),
@@ -29,10 +29,10 @@ pub struct Cluster {
     script: Script,
     ends: BTreeMap<PartitionId, i64>,
     state: TransactionState,
-    /// Whose transitions the coordinator writes.
+    /// The producer whose transitions the coordinator writes.
     pub producer: ProducerId,
-    /// The leader epoch of the coordinator of groups that writes and says.
-    pub reign: LeaderEpoch,
+    /// The leader epoch in which the group coordinator writes and reports.
+    pub term: LeaderEpoch,
 }
 
 impl Deref for Cluster {
@@ -48,7 +48,7 @@ impl DerefMut for Cluster {
     }
 }
 
-/// Records of the first session.
+/// Returns a record ID of the first session.
 pub fn ids(numbers: &[u64]) -> Vec<RecordId> {
     numbers.iter().map(|number| RecordId { source: 1, number: *number }).collect()
 }
@@ -61,7 +61,7 @@ pub fn orders(partition: i32) -> (TopicName, i32) {
     ("orders".into(), partition)
 }
 
-/// A place in the first partition.
+/// Returns a position in the first partition.
 pub fn position(offset: i64) -> Position {
     Position {
         topic: "orders".into(),
@@ -97,18 +97,18 @@ impl Cluster {
         }
         script.expect_nothing();
         let (ends, state) = (BTreeMap::new(), TransactionState::Empty);
-        Cluster { script, ends, state, producer: PRODUCER, reign: LeaderEpoch(0) }
+        Cluster { script, ends, state, producer: PRODUCER, term: LeaderEpoch(0) }
     }
 
-    /// Where the next record of a partition comes.
+    /// Returns the log end offset of a partition.
     pub fn end(&self, id: PartitionId) -> i64 {
         self.ends.get(&id).copied().unwrap_or(0)
     }
 
-    /// All brokers have the batch.
+    /// Appends the batch on all brokers.
     pub fn append_to(&mut self, id: PartitionId, batch: &Bytes) -> i64 {
         let base = self.end(id);
-        let epoch = if id == OFFSETS { self.reign } else { LeaderEpoch(0) };
+        let epoch = if id == OFFSETS { self.term } else { LeaderEpoch(0) };
         let batch = record::stamp(batch, Offset(base), epoch);
         let last = BatchHeader::parse(&batch).unwrap().last_offset();
         let log = LOGS.iter().find(|(other, ..)| *other == id).unwrap().2;
@@ -120,7 +120,7 @@ impl Cluster {
         base
     }
 
-    /// Everything of a partition is committed.
+    /// Commits all records of a partition.
     pub fn commit(&mut self, id: PartitionId) {
         let (leader_epoch, offset) = (LeaderEpoch(0), Offset(self.end(id)));
         let mark = Event::HighWatermark { partition: id, leader_epoch, offset, leads: true };
@@ -133,7 +133,7 @@ impl Cluster {
         base
     }
 
-    /// Records of a transaction.
+    /// Writes the records of a transaction.
     pub fn data(&mut self, id: PartitionId, epoch: i16, sequence: i32, ids: &[RecordId]) -> i64 {
         self.data_of(PRODUCER, id, epoch, sequence, ids)
     }
@@ -179,19 +179,19 @@ impl Cluster {
         }
     }
 
-    /// The coordinator writes a transition, and notes that it has.
+    /// Makes the coordinator append and report a transition.
     pub fn write(&mut self, epoch: i16, to: TransactionState) {
         let note = self.transition(epoch, to, false);
         self.note(B1, Event::Transaction(Arc::new(note)));
     }
 
-    /// It acts on it, committed or not.
+    /// Makes the coordinator act on a transition, committed or not.
     pub fn act(&mut self, epoch: i16, to: TransactionState) {
         let note = self.transition(epoch, to, true);
         self.note(B1, Event::Transaction(Arc::new(note)));
     }
 
-    /// A transition, written and committed.
+    /// Writes and commits a transition.
     pub fn transit(&mut self, epoch: i16, to: TransactionState) {
         self.write(epoch, to);
         let mut builder = Builder::new();
@@ -200,19 +200,19 @@ impl Cluster {
         self.state = to;
     }
 
-    /// A transaction is open in that epoch; the one before is complete.
+    /// Opens a transaction in this epoch, after the previous one has completed.
     pub fn begin(&mut self, epoch: i16) {
         self.complete(epoch);
         self.transit(epoch, TransactionState::Ongoing);
     }
 
-    /// It is decided; its markers have that epoch.
+    /// Decides the transaction. Its markers have this epoch.
     pub fn decide(&mut self, epoch: i16, commit: bool) {
         use TransactionState::{PrepareAbort, PrepareCommit};
         self.transit(epoch, if commit { PrepareCommit } else { PrepareAbort });
     }
 
-    /// What is decided is complete.
+    /// Completes the decided transaction.
     pub fn complete(&mut self, epoch: i16) {
         use TransactionState::{CompleteAbort, CompleteCommit, PrepareAbort, PrepareCommit};
         if self.state == PrepareCommit {
@@ -222,14 +222,15 @@ impl Cluster {
         }
     }
 
-    /// One record of the transaction of that number in the first partition, all asked for.
+    /// Sends one record of the numbered transaction to the first partition, with all requests that
+    /// this needs.
     pub fn sent(&mut self, number: u64, records: &[RecordId]) {
         for record in records {
             self.checkers.transaction_sent(transaction(number), *record);
         }
     }
 
-    /// A group as its coordinator has it: members with their epochs and partitions.
+    /// Reports a group's members with their epochs and partitions.
     pub fn group(&mut self, generation: i32, members: &[(&str, i32, &[i32])]) {
         let member = |(member, epoch, owned): &(&str, i32, &[i32])| GroupMemberNote {
             member: (*member).into(),
@@ -241,18 +242,18 @@ impl Cluster {
             group: "g".into(),
             generation,
             shard: 0,
-            coordinator_epoch: self.reign,
+            coordinator_epoch: self.term,
             members: members.iter().map(member).collect(),
         };
         self.note(B1, Event::Group(Arc::new(note)));
     }
 
-    /// A record that commits an offset of the first partition, in a transaction or not.
+    /// Writes an offset commit for the first partition, optionally in a transaction.
     pub fn offset(&mut self, offset: i64, producer: Option<(ProducerId, i16)>) -> i64 {
         self.offset_of(0, offset, producer)
     }
 
-    /// The same of any partition.
+    /// Writes an offset commit for any partition.
     pub fn offset_of(
         &mut self,
         partition: i32,
@@ -275,8 +276,7 @@ impl Cluster {
         self.put(OFFSETS, &builder.build())
     }
 
-    /// What a round of a classic group came to, in its log: members with their instances, and what
-    /// each was given.
+    /// Logs a completed classic rebalance: the members with their instance IDs and assignments.
     pub fn round(&mut self, generation: i32, members: &[(&str, Option<&str>, &str)]) {
         let mut value = Writer::new();
         value.i16(3);
@@ -299,8 +299,7 @@ impl Cluster {
         self.log_of_groups(&[(2, "", Some(value.finish()))]);
     }
 
-    /// One batch of records of the group: the kind of each, its member if it is about one, and its
-    /// value.
+    /// Logs one batch of group records, each with its type, optional member and value.
     pub fn log_of_groups(&mut self, records: &[(i16, &str, Option<Vec<u8>>)]) {
         let mut builder = Builder::new();
         for (kind, member, value) in records {
@@ -315,12 +314,12 @@ impl Cluster {
         self.put(OFFSETS, &builder.build());
     }
 
-    /// The coordinator says that the record at `at` counts.
+    /// Makes the coordinator report the commit record at `at`.
     pub fn counts(&mut self, offset: i64, at: i64, by: (&str, i32), producer: Option<ProducerId>) {
         self.counts_of(TOPIC, offset, at, by, producer);
     }
 
-    /// The same of another incarnation of the topic.
+    /// Reports a commit for another incarnation of the topic.
     pub fn counts_of(
         &mut self,
         topic_id: TopicId,
@@ -340,7 +339,7 @@ impl Cluster {
             producer: producer.map(|id| (id, ProducerEpoch(1))),
             shard: 0,
             at: Offset(at),
-            coordinator_epoch: self.reign,
+            coordinator_epoch: self.term,
         };
         self.note(B1, Event::OffsetCommitted(Arc::new(note)));
     }

@@ -1,11 +1,11 @@
-//! R12, and that compacted logs and deleted records are no lost ones.
+//! Tests R12, and that compaction and deletion do not count as loss.
 
 use seedlog::machine::SurvivedLog;
 use seedlog::record::{RecordView, Records, rebuild};
 
 use super::*;
 
-/// Batches of one record each, from offset 0 on: its key, and its value or none.
+/// Returns single-record batches from offset 0, each with a key and an optional value.
 fn keyed(records: &[(&str, Option<&str>)]) -> Vec<Bytes> {
     let batch = |(base, (key, value)): (i64, &(&str, Option<&str>))| {
         let mut builder = Builder::new()
@@ -17,7 +17,7 @@ fn keyed(records: &[(&str, Option<&str>)]) -> Vec<Bytes> {
     (0..).zip(records).map(batch).collect()
 }
 
-/// What a cleaner leaves of a batch: all its records or none, and when tombstones may go.
+/// Returns a compacted batch with all its records or none, and its tombstone deletion time.
 fn left(batch: &Bytes, all: bool, horizon: Option<i64>) -> Bytes {
     let header = BatchHeader::parse(batch).unwrap();
     let records: Vec<RecordView<'_>> = Records::new(batch).unwrap().map(Result::unwrap).collect();
@@ -30,7 +30,7 @@ impl Script {
         self.effect(node, Effect::Rewrite { log: DATA, from, to, batches: batches.into() });
     }
 
-    /// B1 and B2 are in sync and have all of these, committed.
+    /// Commits these batches on B1 and B2, which are in sync.
     fn holds(&mut self, batches: &[Bytes]) {
         for (base, batch) in (0..).zip(batches) {
             self.append(&[B1, B2], base, batch);
@@ -45,13 +45,14 @@ const OLD_AND_NEW: [(&str, Option<&str>); 4] =
     [("a", Some("1")), ("b", Some("1")), ("a", Some("2")), ("c", Some("1"))];
 
 #[test]
-fn a_compacted_log_is_no_lost_one() {
+fn compaction_is_not_a_loss() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.holds(&batches);
     t.compacts(B1, (0, 3), &batches[1..3]);
     assert_eq!(t.checkers.count(Check::Compaction).checked, 1);
-    // One that joins gets what is left; the other one compacts for itself, to the same end.
+    // A joining replica copies the compacted log. The other replica compacts its own to the same
+    // result.
     for (base, batch) in (1..).zip(&batches[1..]) {
         t.append(&[B3], base, batch);
     }
@@ -95,7 +96,7 @@ fn r8_a_log_still_ends_in_a_gap_after_a_clean_shutdown_only() {
 }
 
 #[test]
-fn r8_a_high_watermark_falls_into_the_gap_that_a_log_starts_in_and_no_lower() {
+fn r8_high_watermark_may_be_in_the_leading_gap_but_not_below() {
     for (mark, expected) in [(1, &[][..]), (0, &["R8"])] {
         let batches = keyed(&[("b", Some("1")), ("a", Some("1")), ("a", Some("2"))]);
         let mut t = Script::new();
@@ -119,7 +120,7 @@ fn a_record_that_was_never_committed_is_not_compacted_away() {
 }
 
 #[test]
-fn a_log_may_begin_where_all_before_is_compacted_away() {
+fn a_log_may_start_after_fully_compacted_batches() {
     for (start, codes) in [(1, &[][..]), (2, &["R8"])] {
         let batches = keyed(&OLD_AND_NEW);
         let mut t = Script::new();
@@ -132,7 +133,7 @@ fn a_log_may_begin_where_all_before_is_compacted_away() {
 }
 
 #[test]
-fn what_nobody_has_compacted_is_still_missed() {
+fn uncompacted_records_are_still_required() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.holds(&batches);
@@ -140,11 +141,11 @@ fn what_nobody_has_compacted_is_still_missed() {
     t.append(&[B3], 2, &batches[2]);
     t.append(&[B3], 3, &batches[3]);
     t.change(isr(&[B1, B2, B3]));
-    assert_eq!(t.codes(), ["R4"], "the only record of b is no old one");
+    assert_eq!(t.codes(), ["R4"], "the only record with key b is not superseded");
 }
 
 #[test]
-fn r12_a_cleaner_takes_what_it_must_keep() {
+fn r12_cleaner_removes_a_required_record() {
     let batches = keyed(&OLD_AND_NEW);
     let renamed = keyed(&[("z", Some("1"))]);
     let table: [(&[Bytes], (i64, i64), &str); 5] = [
@@ -165,7 +166,7 @@ fn r12_a_cleaner_takes_what_it_must_keep() {
 }
 
 #[test]
-fn r12_what_is_newer_must_be_committed() {
+fn r12_the_superseding_record_must_be_committed() {
     let batches = keyed(&OLD_AND_NEW);
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batches[0]);
@@ -208,7 +209,7 @@ fn r12_a_transaction_that_all_had_deleted_may_have_been_aborted() {
 }
 
 #[test]
-fn r12_a_tombstone_stays_for_its_time() {
+fn r12_tombstone_is_kept_until_it_expires() {
     let batches = keyed(&[("a", Some("1")), ("a", None), ("b", Some("1"))]);
     let marked = left(&batches[1], true, Some(10));
     for (marks, wait, codes) in
@@ -227,7 +228,7 @@ fn r12_a_tombstone_stays_for_its_time() {
 }
 
 #[test]
-fn who_begins_again_at_the_end_of_a_deleted_log_lacks_nothing() {
+fn a_replica_that_restarts_at_the_end_of_a_deleted_log_is_complete() {
     let mut t = Script::new();
     for (id, base) in records(1, 3).iter().zip(0..) {
         t.append(&[B1, B2], base, &batch(base, 0, &[*id]));
@@ -235,7 +236,7 @@ fn who_begins_again_at_the_end_of_a_deleted_log_lacks_nothing() {
     t.change(isr(&[B1, B2]));
     t.mark(B1, 0, 3, true);
     t.begins(B1, 3);
-    // It has nothing to cut away.
+    // The replica has nothing to truncate.
     t.begins(B3, 3);
     t.mark(B3, 0, 3, false);
     t.change(isr(&[B1, B2, B3]));
@@ -245,7 +246,7 @@ fn who_begins_again_at_the_end_of_a_deleted_log_lacks_nothing() {
 }
 
 #[test]
-fn a_batch_that_a_deletion_cuts_through_is_there_or_missed() {
+fn a_partially_deleted_batch_is_present_or_reported_missing() {
     for (has, codes) in [(true, &[][..]), (false, &["R4"])] {
         let mut t = Script::new();
         let whole = batch(0, 0, &records(1, 3));
@@ -274,7 +275,7 @@ fn nothing_is_lost_where_everything_is_deleted() {
         for node in [B1, B2] {
             t.begins(node, deleted);
         }
-        // No disk has failed: both replicas are removed.
+        // No disk failed. Both replicas are removed.
         for node in [B1, B2] {
             t.effect(node, Effect::Remove { log: DATA });
         }
@@ -284,14 +285,14 @@ fn nothing_is_lost_where_everything_is_deleted() {
 }
 
 #[test]
-fn what_lies_below_a_deletion_may_differ() {
+fn deleted_records_may_differ() {
     let mut t = Script::new();
     let ids = records(1, 3);
     t.append(&[B1, B2], 0, &batch(0, 1, &ids[..1]));
     t.append(&[B1, B2], 1, &batch(1, 1, &ids[1..]));
     t.change(isr(&[B1, B2]));
     t.mark(B1, 0, 3, true);
-    // A follower of an earlier epoch: its leader knows no more where that ended.
+    // The follower is in an earlier epoch, whose end offset the leader no longer has.
     t.append(&[B3], 0, &batch(0, 0, &records(8, 1)));
     t.begins(B1, 1);
     t.append(&[B3], 1, &batch(1, 1, &ids[1..]));

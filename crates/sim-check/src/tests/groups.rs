@@ -1,4 +1,4 @@
-//! R10 of groups, and G1-G7.
+//! Tests G1-G7, and R10 for groups.
 
 use std::slice;
 
@@ -33,7 +33,7 @@ fn g1_two_members_own_a_partition() {
 }
 
 #[test]
-fn g1_what_a_member_is_to_give_up_is_still_its_own() {
+fn g1_a_partition_being_revoked_is_still_owned() {
     let mut t = Cluster::new();
     let note = seedlog::event::GroupNote {
         group: "g".into(),
@@ -61,7 +61,7 @@ fn g1_what_a_member_is_to_give_up_is_still_its_own() {
 }
 
 #[test]
-fn g2_two_members_believe_that_they_own_a_partition() {
+fn g2_two_members_hold_a_partition() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
     t.checkers.rebalanced(1, "g", &assigned("a", 1, &[0]));
@@ -71,8 +71,8 @@ fn g2_two_members_believe_that_they_own_a_partition() {
 }
 
 #[test]
-fn g2_a_heartbeat_that_was_overtaken_and_gives_a_partition_up_is_a_hole() {
-    // The numbers of the heartbeats in the order of their arrival, and what the second one names.
+fn g2_late_heartbeat_that_releases_a_partition_is_a_known_issue() {
+    // The heartbeat numbers in arrival order, and the partitions that the second heartbeat lists.
     for (numbers, named, is_hole) in [([2, 1], 1, true), ([1, 2], 1, false), ([2, 1], 0, false)] {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0, 1])]);
@@ -97,27 +97,31 @@ fn g2_a_heartbeat_that_was_overtaken_and_gives_a_partition_up_is_a_hole() {
         t.group(2, &[("a", 2, &[1]), ("b", 2, &[0])]);
         t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0]));
         assert_eq!(t.codes(), if is_hole { &[][..] } else { &["G2"] });
-        assert_eq!(t.checkers.holes().next(), is_hole.then_some((Hole::LateMember, 1)));
+        assert_eq!(t.checkers.holes().next(), is_hole.then_some((KnownIssue::LateMember, 1)));
     }
 }
 
 #[test]
-fn g2_an_old_assignment_is_a_hole_if_a_replaced_coordinator_still_has_it() {
-    // The epoch of the coordinator that moves partition 0, and what `a` is given after that.
-    for (reign, given, is_hole) in [(1, 0, true), (0, 0, false), (1, 1, false)] {
+fn g2_old_assignment_from_a_replaced_coordinator_is_a_known_issue() {
+    // The epoch of the coordinator that moves partition 0, and the assignment that `a` receives
+    // afterward.
+    for (term, given, is_hole) in [(1, 0, true), (0, 0, false), (1, 1, false)] {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0])]);
-        t.reign = LeaderEpoch(reign);
+        t.term = LeaderEpoch(term);
         t.group(2, &[("a", 2, &[]), ("b", 2, &[0, 1])]);
         t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0, 1]));
         t.checkers.rebalanced(1, "g", &assigned("a", 1, &[given]));
         assert_eq!(t.codes(), if is_hole { &[][..] } else { &["G2"] });
-        assert_eq!(t.checkers.holes().next(), is_hole.then_some((Hole::ReplacedCoordinator, 1)));
+        assert_eq!(
+            t.checkers.holes().next(),
+            is_hole.then_some((KnownIssue::ReplacedCoordinator, 1))
+        );
     }
 }
 
 #[test]
-fn g2_who_gave_it_up_or_is_out_of_the_group_is_no_believer() {
+fn g2_revoked_or_removed_member_is_not_an_owner() {
     for out in [false, true] {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0])]);
@@ -134,10 +138,10 @@ fn g2_who_gave_it_up_or_is_out_of_the_group_is_no_believer() {
     }
 }
 
-/// `a` holds a partition since generation 1 and `b` is given it in generation 2: whether `a`, which
-/// has a name of its own, was told of generation 2.
+/// `a` has held a partition since generation 1, and `b` is assigned it in generation 2. The cases
+/// differ in whether the static member `a` was notified of generation 2.
 #[test]
-fn g2_a_static_member_that_has_not_joined_again_is_late_and_no_believer() {
+fn g2_static_member_that_has_not_rejoined_is_exempt() {
     for told in [false, true] {
         let mut t = Cluster::new();
         let named = |generation, partitions: &[i32]| {
@@ -160,7 +164,7 @@ fn g2_a_static_member_that_has_not_joined_again_is_late_and_no_believer() {
 }
 
 #[test]
-fn g3_an_offset_falls_by_another_member() {
+fn g3_another_member_lowers_an_offset() {
     let mut t = Cluster::new();
     let first = t.offset(10, None);
     t.counts(10, first, ("a", 1), None);
@@ -180,13 +184,13 @@ fn g3_a_members_own_commits_may_overtake_each_other() {
 }
 
 #[test]
-fn g3_a_member_goes_on_from_a_commit_that_no_coordinator_has_reported() {
+fn g3_member_continues_from_an_unreported_commit() {
     for (next, codes) in [(7, &[][..]), (4, &["G3"])] {
         let mut t = Cluster::new();
         let first = t.offset(10, None);
         t.counts(10, first, ("a", 1), None);
         t.offset(5, None);
-        t.reign = LeaderEpoch(1);
+        t.term = LeaderEpoch(1);
         let third = t.offset(next, None);
         t.counts(next, third, ("b", 2), None);
         assert_eq!(t.codes(), codes, "{next}");
@@ -207,36 +211,36 @@ fn g3_a_marker_brings_back_an_older_record() {
     t.expect("G3");
 }
 
-/// A coordinator was paused with a record that its followers had, another one took over and noted
-/// more, and then the first one went on.
+/// A coordinator is paused after its followers replicate a record. Another one takes over and
+/// reports more commits, and then the first one resumes.
 #[test]
-fn g3_g4_a_coordinator_that_stood_still_says_late_what_the_log_had() {
+fn g3_g4_paused_coordinator_reports_logged_commits_late() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
     let first = t.offset(5, None);
     t.counts(5, first, ("a", 1), None);
     let late = t.offset(6, None);
-    t.reign = LeaderEpoch(1);
+    t.term = LeaderEpoch(1);
     t.group(2, &[("b", 2, &[0])]);
     let newer = t.offset(8, None);
     t.counts(8, newer, ("b", 2), None);
-    t.reign = LeaderEpoch(0);
+    t.term = LeaderEpoch(0);
     t.counts(6, late, ("a", 1), None);
     t.group(1, &[("a", 1, &[0])]);
-    t.reign = LeaderEpoch(1);
+    t.term = LeaderEpoch(1);
     let newest = t.offset(9, None);
     t.counts(9, newest, ("b", 2), None);
     t.expect_nothing();
     let count = |check| t.checkers.count(check).checked;
     assert_eq!((count(Check::CommitFencing), count(Check::OffsetMonotone)), (4, 8));
     t.counts(6, late, ("b", 2), None);
-    assert_eq!(t.codes(), ["G3"], "within its reign it went back");
+    assert_eq!(t.codes(), ["G3"], "the offset decreased within its epoch");
 }
 
-/// What is said late is judged in the order of the log, on both sides of it.
+/// A late report is checked in log order, against the reports before and after it.
 #[test]
 fn g3_an_offset_falls_from_one_coordinator_to_the_next() {
-    // The offsets in the order of the log, by other members each, and which falls.
+    // The offsets in log order, each from a different member, and the one that decreases.
     let table = [
         ([5, 6, 8], true, None),
         ([5, 4, 8], true, Some("offset 4 from member b (__consumer_offsets-0 offset 1)")),
@@ -248,13 +252,13 @@ fn g3_an_offset_falls_from_one_coordinator_to_the_next() {
     for (offsets, late, falls) in table {
         let mut t = Cluster::new();
         let [first, second, third] = offsets.map(|offset| {
-            t.reign = LeaderEpoch(i32::from(t.end(OFFSETS) == 2));
+            t.term = LeaderEpoch(i32::from(t.end(OFFSETS) == 2));
             t.offset(offset, None)
         });
         let last =
             if late { [(2, third, 1), (1, second, 0)] } else { [(1, second, 0), (2, third, 1)] };
-        for (number, at, reign) in [(0, first, 0)].into_iter().chain(last) {
-            t.reign = LeaderEpoch(reign);
+        for (number, at, term) in [(0, first, 0)].into_iter().chain(last) {
+            t.term = LeaderEpoch(term);
             t.counts(offsets[number], at, (["a", "b", "c"][number], 1), None);
         }
         let codes: &[&str] = if falls.is_some() { &["G3"] } else { &[] };
@@ -264,8 +268,8 @@ fn g3_an_offset_falls_from_one_coordinator_to_the_next() {
     }
 }
 
-/// KAFKA-14505, over a change of coordinators: the one that ends the transaction has read the
-/// record that its predecessor wrote, and says late, behind the staged one.
+/// KAFKA-14505 across a coordinator change: the coordinator that ends the transaction has loaded
+/// its predecessor's record, which follows the pending one and is reported late.
 #[test]
 fn g3_a_successor_brings_back_an_older_record() {
     for late in [false, true] {
@@ -277,11 +281,11 @@ fn g3_a_successor_brings_back_an_older_record() {
             t.counts(6, plain, ("a", 1), None);
         }
         t.decide(1, true);
-        t.reign = LeaderEpoch(1);
+        t.term = LeaderEpoch(1);
         t.marker(OFFSETS, 1, true);
         t.counts(5, staged, ("a", 1), Some(PRODUCER));
         if late {
-            t.reign = LeaderEpoch(0);
+            t.term = LeaderEpoch(0);
             t.counts(6, plain, ("a", 1), None);
         }
         assert_eq!(t.codes(), ["G3"], "{late}");
@@ -289,7 +293,7 @@ fn g3_a_successor_brings_back_an_older_record() {
 }
 
 #[test]
-fn j8_a_member_need_not_read_on_what_its_group_gave_to_another() {
+fn j8_member_need_not_read_a_reassigned_partition() {
     for (owner, codes) in [("a", &["J8"][..]), ("b", &[])] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -330,9 +334,9 @@ fn g4_an_offset_of_a_member_of_an_earlier_generation() {
     assert_eq!(t.codes(), ["G4"]);
 }
 
-/// KIP-1251: `a` has partition 0 since epoch 1, or was given it back in epoch 3.
+/// KIP-1251: `a` has had partition 0 since epoch 1, or was reassigned it in epoch 3.
 #[test]
-fn g4_an_earlier_epoch_counts_for_what_a_member_has_kept_since() {
+fn g4_earlier_epoch_is_valid_for_partitions_owned_since_then() {
     for (by_epochs, kept, codes) in
         [(true, true, &[][..]), (true, false, &["G4"]), (false, true, &["G4"])]
     {
@@ -361,9 +365,9 @@ fn g4_an_offset_of_a_member_that_the_group_does_not_have() {
     }
 }
 
-/// KIP-1251: the answer that takes a member further is on its way.
+/// KIP-1251: the response with the member's new epoch is still in flight.
 #[test]
-fn g4_a_member_of_the_new_protocol_may_be_an_epoch_late_with_what_it_has_had() {
+fn g4_kip_848_member_may_commit_kept_partitions_with_an_old_epoch() {
     let table = [(true, &[0][..], &[][..]), (true, &[1], &["G4"]), (false, &[0], &["G4"])];
     for (speaks_new, had, codes) in table {
         let mut t = Cluster::new();
@@ -378,26 +382,26 @@ fn g4_a_member_of_the_new_protocol_may_be_an_epoch_late_with_what_it_has_had() {
     }
 }
 
-/// KAFKA-20634: its place in the log is another one's, in whose group the member is not.
+/// KAFKA-20634: another coordinator wrote that log offset, and its group does not have the member.
 #[test]
-fn g4_a_deposed_coordinator_counts_what_another_one_has_overwritten() {
+fn g4_replaced_coordinator_reports_an_overwritten_commit() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
-    t.reign = LeaderEpoch(1);
+    t.term = LeaderEpoch(1);
     t.group(2, &[("b", 2, &[0])]);
     let at = t.offset(5, None);
-    t.reign = LeaderEpoch(0);
+    t.term = LeaderEpoch(0);
     t.counts(5, at, ("a", 1), None);
     assert_eq!(t.codes(), ["G4"]);
 }
 
-/// Its successor did not say anything of the group, which it has as it was.
+/// The successor has not reported the group, which is unchanged.
 #[test]
 fn g4_a_successor_takes_offsets_of_a_member_that_it_does_not_have() {
     for (by, codes) in [(("a", 1), &[][..]), (("b", 1), &["G4"])] {
         let mut t = Cluster::new();
         t.group(1, &[("a", 1, &[0])]);
-        t.reign = LeaderEpoch(1);
+        t.term = LeaderEpoch(1);
         let at = t.offset(5, None);
         t.counts(5, at, by, None);
         assert_eq!(t.codes(), codes, "{by:?}");
@@ -405,13 +409,13 @@ fn g4_a_successor_takes_offsets_of_a_member_that_it_does_not_have() {
 }
 
 #[test]
-fn g2_what_a_coordinator_says_late_brings_no_believer_back() {
+fn g2_late_report_does_not_restore_a_removed_member() {
     let mut t = Cluster::new();
     t.group(1, &[("a", 1, &[0])]);
     t.checkers.rebalanced(1, "g", &assigned("a", 1, &[0]));
-    t.reign = LeaderEpoch(1);
+    t.term = LeaderEpoch(1);
     t.group(2, &[("b", 2, &[0])]);
-    t.reign = LeaderEpoch(0);
+    t.term = LeaderEpoch(0);
     t.group(1, &[("a", 1, &[0]), ("b", 1, &[])]);
     t.checkers.rebalanced(2, "g", &assigned("b", 2, &[0]));
     t.expect_nothing();
@@ -447,7 +451,7 @@ fn commit_is_answered(t: &mut Cluster, error: ErrorCode) {
 }
 
 #[test]
-fn g4_a_commit_of_who_had_lost_its_place_is_taken() {
+fn g4_commit_from_a_fenced_member_is_accepted() {
     let mut t = Cluster::new();
     t.group(2, &[("b", 2, &[0])]);
     commit_request(&mut t, "b", 2, ErrorCode::None);
@@ -478,8 +482,7 @@ fn g4_a_join_that_is_reported_after_the_commit_has_arrived_may_give_its_epoch() 
     }
 }
 
-/// Consumer 1 asks where to begin, and is told, after ten records were acknowledged of which some
-/// were deleted.
+/// Consumer 1 resets its offset after ten records were acknowledged and some were deleted.
 fn begins(policy: OffsetReset, to: OffsetReset, offset: i64) -> Vec<&'static str> {
     let mut t = Cluster::with(|settings| settings.reset = policy);
     for number in 1..=10 {
@@ -501,7 +504,7 @@ fn begins(policy: OffsetReset, to: OffsetReset, offset: i64) -> Vec<&'static str
 }
 
 #[test]
-fn g7_a_consumer_begins_where_its_policy_says() {
+fn g7_consumer_starts_at_its_reset_policy() {
     use OffsetReset::{Earliest, Latest, None};
     let table = [
         (Earliest, Earliest, 4, true),
@@ -534,7 +537,7 @@ fn g6_an_acknowledged_offset_that_is_in_no_log() {
 }
 
 #[test]
-fn g6_judges_what_comes_after_many_commits() {
+fn g6_still_applies_after_many_commits() {
     for counted in [true, false] {
         let mut t = Cluster::new();
         for offset in 1..=200 {
@@ -554,7 +557,7 @@ fn g6_judges_what_comes_after_many_commits() {
 }
 
 #[test]
-fn g6_a_coordinator_counts_what_is_not_committed() {
+fn g6_coordinator_reports_an_uncommitted_offset() {
     let mut t = Cluster::new();
     t.counts(5, 0, ("a", 1), None);
     assert_eq!(t.codes(), ["G6"]);
@@ -591,7 +594,7 @@ fn fetch_offset(t: &mut Cluster, correlation: u32, answer: Option<i64>) {
 }
 
 #[test]
-fn g6_a_coordinator_tells_what_the_log_does_not_say() {
+fn g6_fetched_offset_differs_from_the_log() {
     let mut t = Cluster::new();
     t.checkers.at(Instant::ZERO, 1);
     fetch_offset(&mut t, 1, None);
@@ -609,8 +612,8 @@ fn g6_a_coordinator_tells_what_the_log_does_not_say() {
     assert_eq!(t.codes(), ["G6"], "the coordinator has not read its log");
 }
 
-/// What a broker says that has applied so much of the metadata log, after `orders` was made again
-/// and 3 was committed for it, perhaps.
+/// Checks the offset that a broker returns at a given metadata offset, after `orders` was recreated
+/// and offset 3 was optionally committed for it.
 fn begins_anew(knows: bool, commits: bool, offset: i64) -> Vec<&'static str> {
     let mut t = Cluster::new();
     t.checkers.at(Instant::ZERO, 1);
@@ -639,14 +642,14 @@ fn begins_anew(knows: bool, commits: bool, offset: i64) -> Vec<&'static str> {
 }
 
 #[test]
-fn g6_an_offset_from_before_its_topic_was_made_again() {
+fn g6_offset_from_before_the_topic_was_recreated() {
     let table = [
         (true, false, -1, true),
         (true, false, 5, false),
         (true, true, 3, true),
         (true, true, 5, false),
         (true, true, -1, false),
-        // It does not know yet, and tells what was true.
+        // The broker has not applied the deletion yet, so the old offset is valid.
         (false, false, 5, true),
     ];
     for (knows, commits, offset, holds) in table {
@@ -656,7 +659,7 @@ fn g6_an_offset_from_before_its_topic_was_made_again() {
 }
 
 #[test]
-fn g3_a_topic_that_was_made_again_begins_anew() {
+fn g3_offsets_restart_in_a_recreated_topic() {
     let mut t = Cluster::new();
     for (offset, member, topic_id) in [(10, "a", Uuid([1; 4])), (5, "b", Uuid([2; 4]))] {
         let at = t.offset(offset, None);
@@ -666,13 +669,13 @@ fn g3_a_topic_that_was_made_again_begins_anew() {
 }
 
 #[test]
-fn r10_a_generation_falls_or_gives_something_else() {
+fn r10_generation_decreases_or_changes_its_assignment() {
     type Member = (&'static str, Option<&'static str>, &'static str);
     let first: [Member; 2] = [("a", None, "0"), ("b", Some("i"), "1")];
     let table: [(i32, &[Member], bool); 7] = [
         (6, &[("a", None, "0,1")], true),
         (5, &first, true),
-        // KIP-345: the same place, under another id.
+        // KIP-345: the same static member with a new member ID.
         (5, &[("a", None, "0"), ("c", Some("i"), "1")], true),
         (5, &[("a", None, "0,1")], false),
         (5, &[("c", None, "0"), ("b", Some("i"), "1")], false),
@@ -701,13 +704,13 @@ fn r10_a_group_that_was_removed_begins_again() {
     t.expect_nothing();
 }
 
-/// A value that begins with an epoch.
+/// Returns a value that starts with an epoch.
 fn epoch(epoch: i32) -> Vec<u8> {
     [&[0, 0][..], &epoch.to_be_bytes()].concat()
 }
 
 #[test]
-fn r10_an_epoch_falls_or_gives_something_else() {
+fn r10_epoch_decreases_or_changes_its_assignment() {
     let value = |number| Some(epoch(number));
     type Records<'a> = &'a [(i16, &'a str, Option<Vec<u8>>)];
     let table: [(Records<'_>, bool); 9] = [
@@ -733,7 +736,7 @@ fn r10_an_epoch_falls_or_gives_something_else() {
 }
 
 #[test]
-fn g2_a_member_is_told_something_else_than_the_log_has_of_its_generation() {
+fn g2_sync_group_assignment_differs_from_the_log() {
     for (member, generation, given, holds) in
         [("a", 5, "0", true), ("a", 5, "1", false), ("a", 4, "0", false), ("c", 5, "", false)]
     {
@@ -763,14 +766,14 @@ fn g2_a_member_is_told_something_else_than_the_log_has_of_its_generation() {
 }
 
 #[test]
-fn a_refused_commit_counts_if_its_member_had_lost_its_place() {
+fn rejected_commit_is_counted_if_its_member_was_fenced() {
     let mut t = Cluster::new();
     t.group(2, &[("b", 2, &[0])]);
     commit_request(&mut t, "b", 2, ErrorCode::RebalanceInProgress);
     commit_request(&mut t, "a", 1, ErrorCode::NotCoordinator);
     assert_eq!(t.checkers.refused_commits(), 0);
     commit_request(&mut t, "a", 1, ErrorCode::UnknownMemberId);
-    // KIP-345: its successor is in the same generation.
+    // KIP-345: the replacement member is in the same generation.
     commit_request(&mut t, "a", 2, ErrorCode::FencedInstanceId);
     assert_eq!(t.checkers.refused_commits(), 2);
     t.expect_nothing();

@@ -1,9 +1,9 @@
-//! Long histories: logs lose their beginnings, and checkers forget them.
+//! Tests long histories, in which retention deletes records and the checkers forget them.
 
 use super::*;
 
 #[test]
-fn an_empty_log_may_begin_where_retention_has_been_and_only_there() {
+fn an_empty_log_may_start_only_at_a_deleted_offset() {
     for (trimmed, codes) in [(true, &[][..]), (false, &["R8"])] {
         let mut t = Script::new();
         for (id, base) in records(1, 3).iter().zip(0..) {
@@ -21,7 +21,7 @@ fn an_empty_log_may_begin_where_retention_has_been_and_only_there() {
 }
 
 #[test]
-fn what_retention_removed_is_forgotten_and_what_is_kept_is_still_judged() {
+fn deleted_records_are_forgotten_and_the_rest_are_still_checked() {
     let mut t = Script::new();
     let ids = records(1, 3);
     for (id, base) in ids.iter().zip(0..) {

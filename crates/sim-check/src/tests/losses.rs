@@ -1,10 +1,11 @@
-//! What disks lose, what of it the protocol survives, and who may be elected after it.
+//! Tests disk losses: which ones the protocol tolerates, and which replicas may be elected
+//! afterward.
 
 use seedlog::machine::SurvivedLog;
 
 use super::*;
 
-/// What a broker's disk kept of the partition.
+/// Returns the partition data that survived on a broker's disk.
 fn kept(batches: &[Bytes]) -> Survived {
     let log = SurvivedLog {
         log: DATA,
@@ -15,7 +16,7 @@ fn kept(batches: &[Bytes]) -> Survived {
     Survived { files: Vec::new(), logs: vec![log] }
 }
 
-/// A batch in which a bit of the last record has flipped.
+/// Returns a batch with a flipped bit in its last record.
 fn rotten(batch: &Bytes) -> Bytes {
     let mut bytes = batch.to_vec();
     *bytes.last_mut().unwrap() ^= 1;
@@ -30,9 +31,9 @@ impl Script {
 }
 
 #[test]
-fn rot_is_a_loss_that_excuses_as_any_other() {
+fn corruption_counts_as_a_loss() {
     let whole = batch(0, 0, &records(1, 1));
-    // B1 holds the record as long as it has lost nothing itself.
+    // B1 holds the record until it loses data itself.
     for (losers, excused) in [(&[B2][..], false), (&[B2, B3], false), (&[B2, B3, B1], true)] {
         let mut t = Script::new();
         t.append(&[B1, B2, B3], 0, &whole);
@@ -51,7 +52,7 @@ fn rot_is_a_loss_that_excuses_as_any_other() {
 
 #[test]
 fn one_loss_is_too_many_only_if_a_reassignment_has_left_one_copy() {
-    // B3 never has the record. B2 removes its log, rightly or not, and B1 loses its disk.
+    // B3 never has the record. B2 removes its log, validly or not, and B1 loses its disk.
     for (replicas, expected) in [([B1, B3], &[][..]), ([B1, B2], &["R11"])] {
         let mut t = Script::new();
         t.append(&[B1, B2], 0, &batch(0, 0, &records(1, 1)));
@@ -65,7 +66,7 @@ fn one_loss_is_too_many_only_if_a_reassignment_has_left_one_copy() {
 }
 
 #[test]
-fn the_loss_of_what_is_committed_only_afterwards_counts() {
+fn loss_of_a_batch_that_is_committed_later_counts() {
     let mut t = Script::new();
     t.append(&[B1, B2, B3], 0, &batch(0, 0, &records(1, 1)));
     t.restarts(B2, &kept(&[]));
@@ -90,7 +91,7 @@ fn a_batch_is_lost_though_a_truncated_one_has_come_back_in_its_place() {
 }
 
 #[test]
-fn the_loss_of_what_is_never_committed_excuses_nothing() {
+fn loss_of_a_batch_that_is_never_committed_does_not_count() {
     let mut t = Script::new();
     let lost = batch(0, 0, &records(1, 1));
     t.append(&[B1, B2, B3], 0, &lost);
@@ -104,7 +105,7 @@ fn the_loss_of_what_is_never_committed_excuses_nothing() {
 }
 
 #[test]
-fn who_was_admitted_to_the_isr_again_has_lost_nothing_any_more() {
+fn rejoining_the_isr_clears_a_loss() {
     let mut t = Script::new();
     let whole = batch(0, 0, &records(1, 1));
     t.append(&[B1, B2], 0, &whole);

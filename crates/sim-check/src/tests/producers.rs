@@ -1,4 +1,4 @@
-//! P1-P6, and the Jepsen anomalies of single partitions.
+//! Tests P1-P6 and the single-partition Jepsen anomalies.
 
 use super::*;
 
@@ -33,7 +33,7 @@ fn p1_sequences_wrap_at_their_maximum() {
     t.expect_nothing();
     t.append(&[B1, B2, B3], 4, &batch_of(4, 0, 0, 4, &records(5, 1)));
     t.mark(B1, 0, 5, true);
-    assert_eq!(t.codes(), ["P1"], "a number that is the right one, but for the wrap");
+    assert_eq!(t.codes(), ["P1"], "the sequence number is correct only if it does not wrap");
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn produce(batch: Bytes) -> Arc<Request> {
     }))
 }
 
-/// What is found when b1 refuses a batch as out of order, with `held` in its log, so many events
-/// after it arrived.
+/// Returns the violations when b1, with `held` in its log, rejects a batch as out of order a given
+/// number of events after it arrived.
 fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
     let mut t = Script::new();
     for (base, batch) in (0..).zip(held) {
@@ -99,14 +99,14 @@ fn refused(held: &[Bytes], sent: Bytes, later: u64) -> Vec<&'static str> {
 }
 
 #[test]
-fn p6_a_retry_of_what_is_there_is_refused() {
+fn p6_retry_of_a_logged_batch_is_rejected() {
     let one = |base: i64| batch(base, 0, &records(1 + base.unsigned_abs(), 1));
     let held: Vec<Bytes> = (0..6).map(one).collect();
     let none: Vec<&str> = Vec::new();
     assert_eq!(refused(&held, one(1), 0), ["P6"]);
-    assert_eq!(refused(&held, one(0), 0), none, "the sixth last may be forgotten");
+    assert_eq!(refused(&held, one(0), 0), none, "the sixth most recent batch may be forgotten");
     assert_eq!(refused(&held, one(7), 0), none, "a gap");
-    assert_eq!(refused(&held, one(1), 1), none, "it may have come after the refusal");
+    assert_eq!(refused(&held, one(1), 1), none, "the batch may have arrived after the rejection");
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn j3_a_failed_send_that_is_committed_after_all() {
 }
 
 #[test]
-fn j4_an_acknowledged_record_that_a_consumer_never_met() {
+fn j4_consumer_reads_past_a_missing_acknowledged_record() {
     let mut t = committed(&[batch(0, 0, &records(1, 2))]);
     t.poll(0, records(1, 1)[0]);
     t.poll(1, records(2, 1)[0]);
@@ -190,7 +190,7 @@ fn j5_only_what_is_deleted_may_be_left_out() {
 }
 
 #[test]
-fn j5_what_a_log_begins_behind_is_deleted_although_its_batch_is_there() {
+fn j5_records_below_the_log_start_are_deleted_even_if_their_batch_remains() {
     let mut t = committed(&[batch(0, 0, &records(1, 3))]);
     t.poll(0, records(1, 1)[0]);
     let (file, value) = (FileKey::LogStart(DATA), log::encode_offset(Offset(2)));
@@ -216,7 +216,7 @@ fn j7_acknowledgements_in_another_order_than_the_sends() {
 }
 
 #[test]
-fn j8_an_acknowledged_record_that_nobody_read_in_the_end() {
+fn j8_acknowledged_record_is_never_read() {
     let mut t = committed(&[batch(0, 0, &records(1, 2))]);
     t.acknowledged(records(1, 1)[0], 0);
     t.acknowledged(records(2, 1)[0], 1);
@@ -227,15 +227,17 @@ fn j8_an_acknowledged_record_that_nobody_read_in_the_end() {
 
 #[test]
 fn a_send_in_doubt_may_be_committed_later() {
-    // Neither acknowledged nor failed for sure: a timeout, or an error after the append.
+    // The send was neither acknowledged nor definitely failed, as after a timeout or an error after
+    // the append.
     let t = committed(&[batch(0, 0, &records(1, 1))]);
     t.expect_nothing();
 }
 
 #[test]
-fn duplicates_without_idempotence_are_no_anomaly() {
+fn duplicates_are_allowed_without_idempotence() {
     let mut t = Script::new();
-    t.checkers.settings.promises = Promises { no_duplicates: false, ordered: false, durable: true };
+    t.checkers.settings.promises =
+        ProducerGuarantees { no_duplicates: false, ordered: false, durable: true };
     for base in [0, 1] {
         let mut builder = Builder::new().at(Offset(base), LeaderEpoch(0));
         builder.append(Timestamp(1), None, Some(&records(1, 1)[0].to_value(16)));

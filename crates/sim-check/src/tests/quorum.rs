@@ -1,4 +1,4 @@
-//! K1-K9.
+//! Tests K1-K9.
 
 use super::*;
 
@@ -22,7 +22,7 @@ fn k2_a_quorum_leader_without_a_committed_record() {
     t.expect("K2");
 }
 
-/// It was elected, stood still, and goes on: an epoch later others have committed more.
+/// A leader is elected, paused and resumed. Meanwhile, the next epoch has committed more records.
 #[test]
 fn a_quorum_leader_that_was_replaced_lacks_what_came_after_it() {
     for (epoch, late) in [(QuorumEpoch(2), true), (QuorumEpoch(4), false)] {
@@ -55,9 +55,9 @@ fn k4_a_quorum_high_watermark_that_falls() {
     assert_eq!(t.codes(), ["K4"]);
 }
 
-/// A deposed leader that was paused answers what came while it slept.
+/// A replaced leader resumes and processes the requests that arrived while it was paused.
 #[test]
-fn a_deposed_quorum_leader_learns_late_what_was_committed_and_forgets_nothing() {
+fn replaced_quorum_leader_may_advance_its_high_watermark_late_but_not_lower_it() {
     let mut t = Script::new();
     let (known, epoch) = (t.metadata_end, QuorumEpoch(2));
     t.note(C2, Event::RoleChanged { epoch, role: RaftRole::Leader, leader: C2 });
@@ -124,7 +124,7 @@ fn k7_two_states_after_the_same_record() {
 }
 
 #[test]
-fn k8_a_leader_that_loads_a_snapshot_and_one_of_what_is_not_committed() {
+fn k8_leader_loads_a_snapshot_or_snapshot_is_uncommitted() {
     let mut t = Script::new();
     let point = LogPoint { epoch: LeaderEpoch(1), offset: Offset(1) };
     let epoch = QuorumEpoch(2);

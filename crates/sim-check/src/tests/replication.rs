@@ -1,4 +1,4 @@
-//! R1-R11.
+//! Tests R1-R11.
 
 use seedlog::message::partition::{AlterPartition, AlterPartitionRequest};
 
@@ -92,7 +92,7 @@ fn r5_a_leader_that_does_not_wait_for_a_candidate() {
 }
 
 #[test]
-fn r6_a_replaced_leader_that_a_second_copy_of_its_request_has_deceived() {
+fn r6_replaced_leader_after_a_duplicated_alter_partition() {
     for (copies, expected) in [(2, &[][..]), (1, &["R6"])] {
         let mut t = Script::new();
         t.change(isr(&[B1]));
@@ -144,7 +144,7 @@ fn r6_a_followers_high_watermark_may_fall() {
 }
 
 #[test]
-fn r7_registrations_that_make_no_sense() {
+fn r7_inconsistent_partition_metadata() {
     for (change, rule) in [
         (PartitionChange { leader: Some(B1), ..isr(&[B2, B3]) }, "leader"),
         (isr(&[B1, B2, C1]), "within"),
@@ -192,15 +192,15 @@ fn r10_a_partition_epoch_that_falls() {
     state.partition_epoch = PartitionEpoch(7);
     t.checkers.partitions.entry(next).or_default().registered(
         Some(&state),
-        &Surroundings {
+        &PartitionContext {
             image: Some(&older),
             min_insync_replicas: 2,
             current: &|_| false,
-            has_heard: &|_| true,
+            has_min_isr: &|_| true,
         },
         &|_| false,
         true,
-        &mut t.checkers.tally,
+        &mut t.checkers.checks,
     );
     t.expect("R10");
 }

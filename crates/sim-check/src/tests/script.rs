@@ -1,4 +1,4 @@
-//! The shortest ways to feed checkers with a history.
+//! A builder for test histories.
 
 use super::*;
 
@@ -13,13 +13,13 @@ pub const C1: NodeId = NodeId(101);
 pub const C2: NodeId = NodeId(102);
 pub const C3: NodeId = NodeId(103);
 
-/// Checkers, and the shortest ways to feed them.
+/// Checkers, with shorthand methods that feed them events.
 pub struct Script {
     pub checkers: Checkers,
     pub metadata_end: Offset,
 }
 
-/// Registrations and unfencings take turns in the metadata log.
+/// Registration and unfencing records alternate in the metadata log.
 pub fn epoch_of(node: NodeId) -> BrokerEpoch {
     BrokerEpoch(2 * i64::from(node.0 - 1))
 }
@@ -28,7 +28,8 @@ pub fn records(first: u64, count: u64) -> Vec<RecordId> {
     (first..first + count).map(|number| RecordId { source: 1, number }).collect()
 }
 
-/// A batch at `base` in `epoch` of producer 9, whose sequence is its base offset.
+/// Returns a batch from producer 9 at `base` in `epoch`. Its sequence number equals its base
+/// offset.
 pub fn batch(base: i64, epoch: i32, ids: &[RecordId]) -> Bytes {
     batch_of(base, epoch, 0, i32::try_from(base).unwrap(), ids)
 }
@@ -45,13 +46,14 @@ pub fn batch_of(base: i64, epoch: i32, session: i16, sequence: i32, ids: &[Recor
 }
 
 impl Script {
-    /// Three brokers and three controllers, one partition on all brokers led by b1 in epoch 0.
+    /// Creates three brokers, three controllers and one fully replicated partition that b1 leads in
+    /// epoch 0.
     pub fn new() -> Self {
         Script::with(|_| {})
     }
 
     pub fn with(change: impl FnOnce(&mut CheckSettings)) -> Self {
-        let promises = Promises { no_duplicates: true, ordered: true, durable: true };
+        let promises = ProducerGuarantees { no_duplicates: true, ordered: true, durable: true };
         let mut settings = CheckSettings {
             voters: vec![C1, C2, C3],
             promises,
@@ -145,7 +147,7 @@ impl Script {
         }
     }
 
-    /// A follower drops its log and begins again where its leader's begins.
+    /// Makes a follower discard its log and restart at its leader's log start offset.
     pub fn begins_again(&mut self, node: NodeId, at: i64) {
         self.begins(node, at);
         self.effect(node, Effect::Truncate { log: DATA, to: Offset::ZERO });

@@ -1,4 +1,4 @@
-//! T1-T10, G1b, and the Jepsen anomalies of transactions.
+//! Tests T1-T10, G1b and the transactional Jepsen anomalies.
 
 use seedlog::event::TransactionState;
 use seedlog::machine::SurvivedLog;
@@ -13,8 +13,7 @@ use super::*;
 const COMMIT: Decision = Decision::Commit;
 const ABORT: Decision = Decision::Abort;
 
-/// A transaction with a record in each partition, which its coordinator has decided to
-/// commit.
+/// Writes a record to each partition in a transaction that its coordinator decides to commit.
 fn decided(t: &mut Cluster) {
     t.begin(0);
     t.sent(1, &ids(&[1, 2]));
@@ -24,7 +23,7 @@ fn decided(t: &mut Cluster) {
     t.decide(1, true);
 }
 
-/// That transaction, committed and answered.
+/// Commits and acknowledges that transaction.
 fn committed(t: &mut Cluster) {
     decided(t);
     t.checkers.transaction_ended(transaction(1), COMMIT, &Outcome::Done);
@@ -32,7 +31,7 @@ fn committed(t: &mut Cluster) {
     t.marker(P1, 1, true);
 }
 
-/// A transaction with a record in the first partition, aborted in epoch 0.
+/// Writes a record to the first partition in a transaction that is aborted in epoch 0.
 fn aborted(t: &mut Cluster) {
     t.begin(0);
     t.sent(1, &ids(&[1]));
@@ -43,7 +42,7 @@ fn aborted(t: &mut Cluster) {
 }
 
 #[test]
-fn a_healthy_history_is_not_flagged_and_every_check_has_looked() {
+fn a_valid_history_passes_and_evaluates_every_check() {
     let mut t = Cluster::new();
     aborted(&mut t);
     t.checkers.transaction_ended(transaction(1), ABORT, &Outcome::Done);
@@ -60,7 +59,11 @@ fn a_healthy_history_is_not_flagged_and_every_check_has_looked() {
     t.poll(2, ids(&[2])[0]);
     t.checkers.ended();
     t.expect("T7");
-    assert_eq!(t.checkers.violations().len(), 1, "acted on what is not in the log: T7 alone");
+    assert_eq!(
+        t.checkers.violations().len(),
+        1,
+        "acting on an uncommitted decision violates only T7"
+    );
     use Check::{
         AtomicVisibility, LegalTransition, MarkerAttribution, NoAbortedRead, NoHangingTransaction,
         OutcomeTruth,
@@ -91,7 +94,7 @@ fn t1_a_step_from_a_state_that_the_log_does_not_have() {
     t.decide(1, true);
     t.complete(1);
     t.expect_nothing();
-    // A coordinator that has not read the log to its end.
+    // The coordinator has not loaded the whole log.
     t.write(1, TransactionState::Empty);
     let mut builder = Builder::new();
     builder.append(Timestamp(1), Some(b"t"), Some(b"entry"));
@@ -112,7 +115,7 @@ fn t1_a_transaction_that_is_complete_before_its_last_marker() {
 }
 
 #[test]
-fn t1_an_abort_of_nothing_gives_a_new_epoch() {
+fn t1_aborting_an_empty_transaction_bumps_the_epoch() {
     let mut t = Cluster::new();
     t.transit(0, TransactionState::Empty);
     t.decide(1, false);
@@ -153,7 +156,7 @@ fn t2_a_late_marker_of_the_transaction_before() {
 }
 
 #[test]
-fn t2_a_commit_that_nobody_asked_for() {
+fn t2_commit_was_not_requested() {
     let mut t = Cluster::new();
     t.begin(0);
     t.sent(1, &ids(&[1]));
@@ -164,7 +167,7 @@ fn t2_a_commit_that_nobody_asked_for() {
 }
 
 #[test]
-fn t2_a_partition_that_its_coordinator_knows_nothing_of() {
+fn t2_partition_was_not_added_to_the_transaction() {
     let mut t = Cluster::new();
     t.begin(0);
     t.data(COPIES, 0, 0, &ids(&[1]));
@@ -191,7 +194,7 @@ fn t3_a_transaction_that_is_committed_here_and_aborted_there() {
 }
 
 #[test]
-fn t4_a_reader_of_committed_data_gets_what_is_undecided_or_aborted() {
+fn t4_read_committed_consumer_gets_an_undecided_or_aborted_record() {
     for decided in [false, true] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -207,7 +210,7 @@ fn t4_a_reader_of_committed_data_gets_what_is_undecided_or_aborted() {
 }
 
 #[test]
-fn t4_a_reader_of_everything_may_get_it() {
+fn t4_read_uncommitted_consumer_may_get_any_record() {
     let mut t = Cluster::with(|settings| settings.isolation = IsolationLevel::ReadUncommitted);
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
@@ -235,11 +238,11 @@ fn j5_j8_aborted_records_are_not_left_out() {
     t.checkers.ended();
     assert_eq!(t.codes(), ["J8"]);
     t.poll(4, ids(&[4])[0]);
-    assert_eq!(t.codes(), ["J8"], "no J5: what was left out is aborted");
+    assert_eq!(t.codes(), ["J8"], "J5 holds because the skipped records are aborted");
 }
 
 #[test]
-fn t5_a_transaction_that_nobody_ends() {
+fn t5_transaction_never_ends() {
     let mut t = Cluster::new();
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
@@ -249,7 +252,7 @@ fn t5_a_transaction_that_nobody_ends() {
 }
 
 #[test]
-fn t5_a_transaction_hangs_that_is_open_for_longer_than_it_can_be() {
+fn t5_transaction_hangs_past_its_limit() {
     let hangs = |t: &mut Cluster, seconds: u64| {
         t.checkers.at(Instant::ZERO + Duration::from_secs(seconds), seconds);
         t.checkers.hanging_transaction().is_some()
@@ -261,12 +264,12 @@ fn t5_a_transaction_hangs_that_is_open_for_longer_than_it_can_be() {
         if decided {
             t.decide(1, true);
         }
-        // Thirty seconds for its producer, ten until coordinators have settled.
+        // The limit is 30 seconds for the producer plus 10 seconds for coordinators to settle.
         let limit = if decided { 10 } else { 40 };
         assert!(!hangs(&mut t, limit), "{decided}");
         assert!(hangs(&mut t, limit + 1), "{decided}");
     }
-    // One is aborted in time, another begins.
+    // One transaction is aborted in time, and another begins.
     let mut t = Cluster::new();
     t.begin(0);
     t.data(P0, 0, 0, &ids(&[1]));
@@ -279,7 +282,7 @@ fn t5_a_transaction_hangs_that_is_open_for_longer_than_it_can_be() {
     assert!(hangs(&mut t, 76));
 }
 
-/// B1 answers a fetch with that last stable offset.
+/// Makes B1 send a Fetch response with this last stable offset.
 fn stable_at(t: &mut Cluster, stable: i64) -> Vec<&'static str> {
     let partition = FetchedPartition {
         topic: TopicRef::Id(TOPIC),
@@ -307,9 +310,10 @@ fn t6_a_last_stable_offset_above_an_open_transaction() {
     assert_eq!(stable_at(&mut t, 1), ["T6"]);
 }
 
-/// The first record of an open transaction is deleted; the second one is its own, or another's.
+/// The first record of an open transaction is deleted. The second record belongs to the same or
+/// another transaction.
 #[test]
-fn t6_what_is_deleted_of_an_open_transaction_holds_nobody_back() {
+fn t6_deleted_records_do_not_limit_the_last_stable_offset() {
     for (own, codes) in [(false, &[][..]), (true, &["T6"])] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -392,7 +396,7 @@ fn t8_a_zombie_goes_on_after_its_name_has_another_producer_id() {
 }
 
 #[test]
-fn t9_what_the_application_was_told_is_not_what_is() {
+fn t9_reported_outcome_differs_from_the_marker() {
     let refused = Outcome::Failed(ErrorCode::ProducerFenced);
     let unknown = Outcome::Unknown(ErrorCode::RequestTimedOut);
     for (asked, outcome, commit, holds) in [
@@ -442,7 +446,7 @@ fn t9_a_committed_transaction_that_never_becomes_visible() {
     t.expect("T9");
 }
 
-/// No broker has anything of a partition any more.
+/// Deletes a partition's data on every broker.
 fn lose(t: &mut Cluster, id: PartitionId, log: LogId, topic: &str) {
     let name = Arc::new(LogName::Partition { topic: topic.into(), id });
     let logs = vec![SurvivedLog { log, name, headers: Bytes::new(), chunks: Vec::new() }];
@@ -484,8 +488,8 @@ fn t2_a_coordinator_whose_log_is_lost_excuses_its_own_producers_only() {
 }
 
 #[test]
-fn p4_a_record_may_pass_for_its_producers_older_one_if_the_log_of_its_epoch_is_lost() {
-    // Source 2 is a later life of the first record's sender.
+fn p4_record_may_be_taken_for_a_retry_if_its_epoch_was_lost() {
+    // Source 2 is a later incarnation of the first record's producer.
     for (producer, source, is_lost, is_excused) in [
         (PRODUCER, 2, true, true),
         (PRODUCER, 2, false, false),
@@ -504,7 +508,7 @@ fn p4_a_record_may_pass_for_its_producers_older_one_if_the_log_of_its_epoch_is_l
 }
 
 #[test]
-fn t10_a_committed_transaction_whose_offsets_nobody_wrote() {
+fn t10_offsets_of_a_committed_transaction_are_missing() {
     for written in [true, false] {
         let mut t = Cluster::new();
         t.begin(0);
@@ -602,7 +606,7 @@ fn g0_concurrent_transactions_may_write_in_any_order() {
 }
 
 #[test]
-fn p1_p5_markers_and_coordinators_have_no_numbers_but_epochs() {
+fn p1_p5_markers_and_coordinator_batches_have_epochs_but_no_sequences() {
     let mut t = Cluster::new();
     committed(&mut t);
     t.begin(1);
@@ -615,7 +619,7 @@ fn p1_p5_markers_and_coordinators_have_no_numbers_but_epochs() {
 }
 
 #[test]
-fn what_is_forgotten_with_the_log_is_forgotten_here() {
+fn state_of_deleted_records_is_freed() {
     let mut t = Cluster::new();
     for round in 0..100 {
         let epoch = i16::try_from(round).unwrap();

@@ -1,4 +1,4 @@
-//! Transactions as their applications know them: T2, T3, T9 and G1b.
+//! Checks transactions as their applications see them: T2, T3, T9 and G1b.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,30 +9,31 @@ use rustc_hash::FxBuildHasher;
 use seedlog::ids::{Offset, PartitionId, ProducerId};
 use seedlog::op::{Outcome, Position};
 
+use super::super::checks::{Check, CheckResults};
+use super::super::naming;
 use super::super::payload::RecordId;
-use super::super::tally::{Check, Tally};
-use super::super::words;
 use super::view::Closed;
+use crate::subject::{Subject, detail};
 
-/// Transactions remembered, oldest forgotten first: bounds memory in endless runs.
+/// The number of remembered transactions. The oldest are evicted first, to bound memory.
 const REMEMBERED: usize = 1 << 13;
 
-/// One transaction of an application: the session that began it (as in [`RecordId::source`]), and
-/// its number there.
+/// Identifies an application's transaction by its session (as in [`RecordId::source`]) and its
+/// number in that session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionRef {
     pub source: u32,
     pub number: u64,
 }
 
-/// `2 of p1`, to follow the word transaction.
+/// Formats as `2 of p1`, to follow the word "transaction".
 impl fmt::Display for TransactionRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} of {}", self.number, words::producer(self.source))
+        write!(f, "{} of {}", self.number, naming::producer(self.source))
     }
 }
 
-/// How a transaction is to end.
+/// Whether a transaction commits or aborts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Decision {
     Commit,
@@ -52,51 +53,56 @@ impl Decision {
     }
 }
 
-/// What an application was told of its transaction's end.
+/// The transaction outcome that was reported to an application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EndAnswer {
+enum ReportedOutcome {
     Done(Decision),
-    /// Its commit surely has not happened.
+    /// The commit definitely did not happen.
     NotCommitted,
     Unknown,
 }
 
-/// A decision of a coordinator: the producer id, and the offset in the coordinator's log.
+/// A coordinator's decision: the producer ID and the offset in the coordinator's log.
 pub type DecisionId = (ProducerId, Offset);
 
 #[derive(Clone, Debug, Default)]
 struct Transaction {
-    /// Records sent that no marker has ended yet, with the partition that acknowledged them.
+    /// The sent records that no marker has ended yet, each with the partition that acknowledged it.
     missing: IndexMap<RecordId, Option<PartitionId>, FxBuildHasher>,
-    /// What the application asked for last.
+    /// The decision that the application last requested.
     asked: Option<Decision>,
-    told: Option<EndAnswer>,
-    /// How the first marker ended records of it, and where.
+    reported: Option<ReportedOutcome>,
+    /// The decision and position of the first marker that ended records of this transaction.
     fate: Option<(Decision, PartitionId, Offset)>,
     /// The coordinator's decision that the first marker carried out.
     decided: Option<DecisionId>,
-    /// Partitions in which a marker has ended records of it.
+    /// The partitions in which a marker has ended records of this transaction.
     ended_in: Vec<PartitionId>,
-    /// Consumer offsets that are committed with it.
+    /// The consumer offsets that the transaction commits.
     offsets: Vec<(Arc<str>, Position)>,
 }
 
-/// All transactions that are remembered.
+/// All remembered transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
     transactions: IndexMap<TransactionRef, Transaction, FxBuildHasher>,
     /// The transaction of each record that no marker has ended yet.
     owners: IndexMap<RecordId, TransactionRef, FxBuildHasher>,
-    /// The transaction that each decision has ended.
+    /// The transaction that each decision ended.
     decisions: IndexMap<DecisionId, TransactionRef, FxBuildHasher>,
 }
 
-/// For reports: a record, with its partition if one has acknowledged it.
+/// Describes a record, with its partition if it was acknowledged.
 fn sent_to(record: RecordId, partition: Option<PartitionId>) -> String {
     match partition {
         Some(partition) => format!("record {record} for {partition}"),
         None => format!("record {record}"),
     }
+}
+
+/// Adds a record, and the partition that acknowledged it, to a subject.
+fn add_sent(subject: Subject, (record, partition): (&RecordId, &Option<PartitionId>)) -> Subject {
+    subject.record(*record).maybe(*partition, Subject::partition)
 }
 
 impl Clients {
@@ -111,13 +117,13 @@ impl Clients {
         self.transactions.entry(id).or_default()
     }
 
-    /// An application sends a record in a transaction.
+    /// Records that an application sends a record in a transaction.
     pub fn sent(&mut self, id: TransactionRef, record: RecordId) {
         self.transaction(id).missing.insert(record, None);
         self.owners.insert(record, id);
     }
 
-    /// A record was acknowledged, perhaps one of a transaction.
+    /// Records the partition that acknowledged a record, if the record is transactional.
     pub fn acknowledged(&mut self, record: RecordId, by: PartitionId) {
         let Some(id) = self.owners.get(&record) else { return };
         let transaction = self.transactions.get_mut(id);
@@ -126,29 +132,30 @@ impl Clients {
         }
     }
 
-    /// An application commits consumer offsets with a transaction.
+    /// Records the consumer offsets that an application sends in a transaction.
     pub fn offsets(&mut self, id: TransactionRef, group: &str, positions: &[Position]) {
         let group: Arc<str> = Arc::from(group);
         let positions = positions.iter().map(|position| (Arc::clone(&group), position.clone()));
         self.transaction(id).offsets.extend(positions);
     }
 
-    /// T10. The offsets that a committed transaction has sent are in the group's log.
+    /// T10: the offsets of a committed transaction are in the group's log.
     pub fn check_offsets(
         &mut self,
         id: TransactionRef,
         written: impl Fn(&str, &Position) -> bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
-        // Of several offsets for one partition the last counts.
+        // The last offset for each partition takes effect.
         let mut last: BTreeMap<(&str, &str, i32), &Position> = BTreeMap::new();
         let offsets = std::mem::take(&mut self.transaction(id).offsets);
         for (group, position) in &offsets {
             last.insert((group, &position.topic, position.partition), position);
         }
         for ((group, topic, partition), position) in last {
-            tally.expect(Check::OffsetOutputAtomic, written(group, position), || {
-                format!(
+            checks.expect(Check::OffsetOutputAtomic, written(group, position), || {
+                detail!(
+                    [transaction(id), group(group), at_topic(topic, partition, position.offset)],
                     "transaction {id} was reported as committed, but its commit of \
                      {topic}-{partition} offset {} for group {group:?} is not in \
                      __consumer_offsets",
@@ -158,76 +165,86 @@ impl Clients {
         }
     }
 
-    /// An application asks for the end of a transaction.
+    /// Records that an application requests a commit or abort.
     pub fn ending(&mut self, id: TransactionRef, decision: Decision) {
         self.transaction(id).asked = Some(decision);
     }
 
-    /// The partition in which a marker has first ended records of a transaction.
+    /// Returns the partition of the first marker that ended records of a transaction.
     pub fn first_marked(&self, id: TransactionRef) -> Option<PartitionId> {
         self.transactions.get(&id)?.fate.map(|(_, partition, _)| partition)
     }
 
-    /// The producer id of the decision that the first marker of a transaction has carried out.
+    /// Returns the producer ID of the decision behind a transaction's first marker.
     pub fn decided_for(&self, id: TransactionRef) -> Option<ProducerId> {
         self.transactions.get(&id)?.decided.map(|(producer, _)| producer)
     }
 
-    /// The application has its answer. `placed`: whether a record, acknowledged by that partition,
-    /// is in a committed log, or may have been.
+    /// Checks the outcome that an application received. `placed` returns whether a record that a
+    /// partition acknowledged is, or may have been, in a committed log.
     pub fn ended(
         &mut self,
         id: TransactionRef,
         decision: Decision,
         outcome: &Outcome,
         placed: impl Fn(RecordId, Option<PartitionId>) -> bool,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
-        let told = match outcome {
-            Outcome::Done => EndAnswer::Done(decision),
-            Outcome::Failed(_) if decision == Decision::Commit => EndAnswer::NotCommitted,
-            // An abort that fails says little: the coordinator may have aborted already, by timeout
-            // or for a new producer.
+        let reported = match outcome {
+            Outcome::Done => ReportedOutcome::Done(decision),
+            Outcome::Failed(_) if decision == Decision::Commit => ReportedOutcome::NotCommitted,
+            // A failed abort proves nothing. The coordinator may have already aborted, after a
+            // timeout or for a new producer.
             Outcome::Failed(_)
             | Outcome::Unknown(_)
             | Outcome::Sent { .. }
             | Outcome::Polled(_)
             | Outcome::Rebalanced(_)
             | Outcome::Committed(_)
-            | Outcome::Answered(_) => EndAnswer::Unknown,
+            | Outcome::Answered(_) => ReportedOutcome::Unknown,
         };
         let transaction = self.transaction(id);
-        transaction.told = Some(told);
-        transaction.check_truth(id, tally);
-        if told == EndAnswer::Done(Decision::Commit) {
+        transaction.reported = Some(reported);
+        transaction.check_truth(id, checks);
+        if reported == ReportedOutcome::Done(Decision::Commit) {
             let lost = transaction.missing.iter().find(|(record, at)| !placed(**record, **at));
-            tally.expect(Check::OutcomeTruth, lost.is_none(), || {
-                let lost = lost.map(|(record, at)| sent_to(*record, *at)).unwrap_or_default();
-                format!(
-                    "transaction {id} was reported as committed, but its {lost} is in no committed \
-                     log"
+            checks.expect(Check::OutcomeTruth, lost.is_none(), || {
+                let sent = lost.map(|(record, at)| sent_to(*record, *at)).unwrap_or_default();
+                detail!(
+                    [transaction(id), maybe(lost, add_sent)],
+                    "transaction {id} was reported as committed, but its {sent} is not in any \
+                     committed log"
                 )
             });
         }
     }
 
-    /// A marker ended records. `decided`: the coordinator's decision that it carries out.
+    /// Checks a marker that ended records. `decided` is the coordinator's decision that it carries
+    /// out.
     pub fn closed(
         &mut self,
         partition: PartitionId,
         closed: &Closed,
         decided: Option<DecisionId>,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Some(open) = &closed.open else { return };
         let mut owner = None;
         for (record, offset) in &open.records {
             let Some(id) = self.owners.swap_remove(record) else { continue };
-            // A marker without a decision was reported already.
+            // A marker without a decision was already reported.
             let same = *owner.get_or_insert(id) == id || decided.is_none();
-            tally.expect(Check::MarkerAttribution, same, || {
-                let owner = owner.map(|owner| owner.to_string()).unwrap_or_default();
-                format!(
+            checks.expect(Check::MarkerAttribution, same, || {
+                let first = owner;
+                let owner = first.map(|first| first.to_string()).unwrap_or_default();
+                detail!(
+                    [
+                        at(partition, closed.marker),
+                        transaction(id),
+                        maybe(first, Subject::transaction),
+                        record(*record),
+                        offset(*offset)
+                    ],
                     "the marker at {partition} offset {} ends both transaction {owner} and \
                      transaction {id} (record {record} at offset {offset})",
                     closed.marker
@@ -238,13 +255,13 @@ impl Clients {
             }
         }
         let Some(id) = owner else { return };
-        self.attribute(id, partition, closed, decided, tally);
+        self.attribute(id, partition, closed, decided, checks);
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
-        transaction.close(id, partition, closed, tally);
+        transaction.close(id, partition, closed, checks);
     }
 
-    /// A marker ended records of a producer whose decisions may be lost: any end may come of that.
-    pub fn closed_somehow(&mut self, closed: &Closed) {
+    /// Applies a marker without checks, for a producer whose decisions may be lost.
+    pub fn closed_unchecked(&mut self, closed: &Closed) {
         for (record, _) in closed.open.iter().flat_map(|open| &open.records) {
             let owner = self.owners.swap_remove(record);
             if let Some(transaction) = owner.and_then(|id| self.transactions.get_mut(&id)) {
@@ -253,14 +270,14 @@ impl Clients {
         }
     }
 
-    /// T2: one decision for each transaction, one transaction for each decision.
+    /// T2: each transaction has one decision, and each decision has one transaction.
     fn attribute(
         &mut self,
         id: TransactionRef,
         partition: PartitionId,
         closed: &Closed,
         decided: Option<DecisionId>,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Some(decided) = decided else { return };
         if self.decisions.len() > 2 * REMEMBERED {
@@ -268,43 +285,47 @@ impl Clients {
         }
         let owner = *self.decisions.entry(decided).or_insert(id);
         let marker = closed.marker;
-        tally.expect(Check::MarkerAttribution, owner == id, || {
-            format!(
+        checks.expect(Check::MarkerAttribution, owner == id, || {
+            detail!(
+                [at(partition, marker), transaction(id), transaction(owner)],
                 "the marker at {partition} offset {marker} ends records of transaction {id}, but \
                  its coordinator wrote it to end transaction {owner}"
             )
         });
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         let first = *transaction.decided.get_or_insert(decided);
-        tally.expect(Check::MarkerAttribution, first == decided, || {
-            format!(
+        checks.expect(Check::MarkerAttribution, first == decided, || {
+            detail!(
+                [at(partition, marker), transaction(id)],
                 "transaction {id} is decided twice, at offsets {} and {} of its coordinator's log; \
                  the marker at {partition} offset {marker} carries out the second",
-                first.1, decided.1
+                first.1,
+                decided.1
             )
         });
     }
 
-    /// At the end: what was committed is visible, all of it. `excused`: a partition has lost more
-    /// than it promises to survive.
-    pub fn run_ended(&self, excused: impl Fn(PartitionId) -> bool, tally: &mut Tally) {
+    /// T9: at the end of the run, every record of a committed transaction is visible. `excused`
+    /// returns whether a partition lost more data than the protocol tolerates.
+    pub fn run_ended(&self, excused: impl Fn(PartitionId) -> bool, checks: &mut CheckResults) {
         for (id, transaction) in &self.transactions {
-            if transaction.told != Some(EndAnswer::Done(Decision::Commit)) {
+            if transaction.reported != Some(ReportedOutcome::Done(Decision::Commit)) {
                 continue;
             }
             let mut missing = transaction.missing.iter();
             let missing = missing.find(|(_, at)| !at.is_some_and(&excused));
-            tally.expect(Check::OutcomeTruth, missing.is_none(), || {
-                let missing = missing.map(|(record, at)| sent_to(*record, *at)).unwrap_or_default();
-                format!(
-                    "transaction {id} was reported as committed, but its {missing} never became \
+            checks.expect(Check::OutcomeTruth, missing.is_none(), || {
+                let sent = missing.map(|(record, at)| sent_to(*record, *at)).unwrap_or_default();
+                detail!(
+                    [transaction(*id), maybe(missing, add_sent)],
+                    "transaction {id} was reported as committed, but its {sent} never became \
                      visible"
                 )
             });
         }
     }
 
-    /// How many transactions it remembers.
+    /// Returns the number of remembered transactions.
     pub fn size(&self) -> usize {
         self.transactions.len()
     }
@@ -316,50 +337,56 @@ impl Transaction {
         id: TransactionRef,
         partition: PartitionId,
         closed: &Closed,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let (decision, marker) = (Decision::of(closed.commit), closed.marker);
-        tally.expect(
+        checks.expect(
             Check::MarkerAttribution,
             decision == Decision::Abort || self.asked == Some(Decision::Commit),
             || {
-                format!(
+                detail!(
+                    [at(partition, marker), transaction(id)],
                     "the marker at {partition} offset {marker} commits transaction {id}, but its \
-                     application has not asked to commit it"
+                     application has not requested a commit"
                 )
             },
         );
         let twice = self.ended_in.contains(&partition);
-        tally.expect(Check::IntermediateRead, !twice, || {
-            format!(
-                "transaction {id} ends a second time at {partition} offset {marker}, so readers \
-                 could see only a part of it"
+        checks.expect(Check::IntermediateRead, !twice, || {
+            detail!(
+                [at(partition, marker), transaction(id)],
+                "transaction {id} ends a second time at {partition} offset {marker}, so \
+                 consumers could see only part of it"
             )
         });
         self.ended_in.push(partition);
         let (first, there, at) = *self.fate.get_or_insert((decision, partition, marker));
-        tally.expect(Check::AtomicVisibility, first == decision, || {
-            format!(
+        checks.expect(Check::AtomicVisibility, first == decision, || {
+            detail!(
+                [at(there, at), at(partition, marker), transaction(id)],
                 "transaction {id} is {} by the marker at {there} offset {at}, but {} by the marker \
                  at {partition} offset {marker}",
                 first.done(),
                 decision.done()
             )
         });
-        self.check_truth(id, tally);
+        self.check_truth(id, checks);
     }
 
-    /// T9: what the application was told is what the markers say.
-    fn check_truth(&self, id: TransactionRef, tally: &mut Tally) {
-        let (Some(told), Some((fate, partition, marker))) = (self.told, self.fate) else { return };
-        let (holds, told) = match told {
-            EndAnswer::Done(decision) => (decision == fate, decision.done()),
-            EndAnswer::NotCommitted => (fate != Decision::Commit, "definitely not committed"),
-            EndAnswer::Unknown => return,
+    /// T9: the reported outcome matches the markers.
+    fn check_truth(&self, id: TransactionRef, checks: &mut CheckResults) {
+        let (Some(reported), Some((fate, partition, marker))) = (self.reported, self.fate) else {
+            return;
         };
-        tally.expect(Check::OutcomeTruth, holds, || {
-            format!(
-                "transaction {id} was reported as {told}, but the marker at {partition} offset \
+        let (holds, reported) = match reported {
+            ReportedOutcome::Done(decision) => (decision == fate, decision.done()),
+            ReportedOutcome::NotCommitted => (fate != Decision::Commit, "definitely not committed"),
+            ReportedOutcome::Unknown => return,
+        };
+        checks.expect(Check::OutcomeTruth, holds, || {
+            detail!(
+                [at(partition, marker), transaction(id)],
+                "transaction {id} was reported as {reported}, but the marker at {partition} offset \
                  {marker} {} it",
                 fate.done()
             )

@@ -1,7 +1,7 @@
-//! What transaction coordinators decide: T1, T7.
+//! Checks the decisions of transaction coordinators: T1, T7.
 //!
-//! A coordinator reports each record when it appends it. Whether that record was committed is read
-//! from the partition's committed log, not taken from the coordinator.
+//! A coordinator reports each record when it appends it. Whether the record was committed is read
+//! from the partition's committed log, not from the coordinator.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,29 +12,30 @@ use seedlog::event::{TransactionNote, TransactionState};
 use seedlog::ids::{LeaderEpoch, Offset, PartitionId, ProducerEpoch, ProducerId, TopicName};
 use seedlog::time::Instant;
 
-use super::super::tally::{Check, Tally};
+use super::super::checks::{Check, CheckResults};
 use super::view::Closed;
+use crate::subject::detail;
 
-/// Decisions remembered of one producer id.
+/// The number of decisions that are remembered for each producer ID.
 const REMEMBERED: usize = 8;
-/// Producer ids that something is remembered of, oldest forgotten first.
+/// The number of remembered producer IDs. The oldest are evicted first.
 const PRODUCERS: usize = 1 << 10;
 
-/// A record of a coordinator's log: its shard, its offset and the leader epoch of its batch.
+/// The partition, offset and leader epoch of a record in `__transaction_state`.
 type ShardPosition = (i32, Offset, LeaderEpoch);
 
-/// The coordinators' log, as it is committed.
+/// The committed contents of `__transaction_state`.
 #[derive(Clone, Debug, Default)]
 pub struct CoordinatorLog {
-    /// What was appended and is not known to be committed.
+    /// The appended records that are not yet known to be committed.
     appended: BTreeMap<ShardPosition, Arc<TransactionNote>>,
-    /// The state that each transactional id has in the committed log.
+    /// The state of each transactional ID in the committed log.
     states: BTreeMap<Arc<str>, Durable>,
     decisions: IndexMap<ProducerId, VecDeque<Decided>, FxBuildHasher>,
-    /// Producers whose decisions may have been lost with their log, beyond what the protocol
-    /// promises to survive.
+    /// The producers whose decisions may be lost, because their log lost more data than the
+    /// protocol tolerates.
     blind: BTreeSet<ProducerId>,
-    /// The shard that has written of each producer id.
+    /// The coordinator partition of each producer ID.
     shards: BTreeMap<ProducerId, i32>,
 }
 
@@ -49,31 +50,31 @@ struct Durable {
     written_in: LeaderEpoch,
 }
 
-/// The transaction that a decision ends: its producer and its partitions.
+/// The producer ID and partitions of the transaction that a decision ends.
 pub type Scope = (ProducerId, Arc<[(TopicName, i32)]>);
 
 /// A transition that is in the committed log.
 #[derive(Clone, Debug)]
 pub struct Committed {
     pub note: Arc<TransactionNote>,
-    /// The transaction that it completes, if it does and that one is known.
+    /// The transaction that the transition completes, if there is a known one.
     pub completes: Option<Scope>,
 }
 
 /// A decision that is in the committed log.
 #[derive(Clone, Debug)]
 pub struct Decided {
-    /// The epoch that its markers have.
+    /// The producer epoch of its markers.
     pub epoch: ProducerEpoch,
     pub commit: bool,
     pub partitions: Arc<[(TopicName, i32)]>,
-    /// Where it is in the coordinator's log.
+    /// The offset in the coordinator's log.
     pub at: Offset,
     /// The epoch of the coordinator that wrote it.
     pub written_in: LeaderEpoch,
 }
 
-/// Whether one state may follow another. KIP-890 also allows to abort an empty transaction.
+/// Returns whether a state transition is legal. KIP-890 also allows aborting an empty transaction.
 fn is_legal(from: TransactionState, to: TransactionState) -> bool {
     use TransactionState::{
         CompleteAbort, CompleteCommit, Dead, Empty, Ongoing, PrepareAbort, PrepareCommit,
@@ -87,19 +88,22 @@ fn is_legal(from: TransactionState, to: TransactionState) -> bool {
         PrepareAbort => idle || from == Ongoing,
         CompleteCommit => from == PrepareCommit,
         CompleteAbort => from == PrepareAbort,
-        // It is never written to the log.
+        // This state is never written to the log.
         PrepareEpochFence => false,
     }
 }
 
 impl CoordinatorLog {
-    /// A coordinator appended the record of a transition.
-    pub fn appended(&mut self, note: &Arc<TransactionNote>, tally: &mut Tally) {
-        tally.expect(Check::LegalTransition, is_legal(note.from, note.to), || {
-            format!(
+    /// Checks a transition that a coordinator appended.
+    pub fn appended(&mut self, note: &Arc<TransactionNote>, checks: &mut CheckResults) {
+        checks.expect(Check::LegalTransition, is_legal(note.from, note.to), || {
+            detail!(
+                [process(&note.transactional_id)],
                 "the coordinator of {:?} moves its transaction from {:?} to {:?}, which the \
                  protocol does not allow",
-                note.transactional_id, note.from, note.to
+                note.transactional_id,
+                note.from,
+                note.to
             )
         });
         let key = (note.shard, note.offset, note.coordinator_epoch);
@@ -115,38 +119,43 @@ impl CoordinatorLog {
         self.shards.get(&producer).copied()
     }
 
-    /// A coordinator acts on a transition as committed; `committed` is how far its log really is.
-    pub fn claimed(&self, note: &TransactionNote, committed: Offset, tally: &mut Tally) {
-        tally.expect(Check::SingleDecision, note.offset < committed, || {
-            format!(
+    /// T7: a coordinator acts on a transition only after it is committed. `committed` is the true
+    /// high watermark of its log.
+    pub fn claimed(&self, note: &TransactionNote, committed: Offset, checks: &mut CheckResults) {
+        checks.expect(Check::SingleDecision, note.offset < committed, || {
+            detail!(
+                [transition(note), offset(committed)],
                 "the coordinator of {:?} acts on {:?} at __transaction_state-{} offset {}, but \
-                 only what is below offset {committed} is committed",
-                note.transactional_id, note.to, note.shard, note.offset
+                 only records below offset {committed} are committed",
+                note.transactional_id,
+                note.to,
+                note.shard,
+                note.offset
             )
         });
     }
 
-    /// A batch of a coordinator's log was committed. Returns the transitions in it.
+    /// Applies a committed batch of a coordinator's log. Returns its transitions.
     pub fn committed(
         &mut self,
         shard: i32,
         (base, last): (Offset, Offset),
         epoch: LeaderEpoch,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) -> Vec<Committed> {
         let mut durable = Vec::new();
         while let Some(((_, offset, written), note)) = self.next_below(shard, last) {
-            // Others were truncated before they were committed.
+            // The other records were truncated before they were committed.
             if offset >= base && written == epoch {
                 let completes = self.completes(&note);
-                self.durable(&note, tally);
+                self.durable(&note, checks);
                 durable.push(Committed { note, completes });
             }
         }
         durable
     }
 
-    /// Takes the first record of a shard that was appended at or below `last`.
+    /// Removes and returns a partition's first appended record at or below `last`.
     fn next_below(
         &mut self,
         shard: i32,
@@ -166,23 +175,28 @@ impl CoordinatorLog {
         Some((known.producer, Arc::clone(&decided.partitions)))
     }
 
-    fn durable(&mut self, note: &TransactionNote, tally: &mut Tally) {
+    fn durable(&mut self, note: &TransactionNote, checks: &mut CheckResults) {
         let id = &note.transactional_id;
         let known = self.states.get(id);
         let state = known.map_or(TransactionState::Empty, |known| known.state);
-        tally.expect(Check::LegalTransition, state == note.from, || {
-            format!(
+        checks.expect(Check::LegalTransition, state == note.from, || {
+            detail!(
+                [transition(note)],
                 "the coordinator of {id:?} moves its transaction from {:?} to {:?} at \
                  __transaction_state-{} offset {}, but its state was {state:?}",
-                note.from, note.to, note.shard, note.offset
+                note.from,
+                note.to,
+                note.shard,
+                note.offset
             )
         });
         if let Some(known) = known {
             let falls = known.producer == note.producer_id && note.producer_epoch < known.epoch;
-            tally.expect(Check::EpochsMonotone, !falls, || {
-                format!(
-                    "the epoch of {id:?} (producer id {}) falls to {} at __transaction_state-{} \
-                     offset {}, from {} at offset {}",
+            checks.expect(Check::EpochsMonotone, !falls, || {
+                detail!(
+                    [transition(note), offset(known.offset)],
+                    "the epoch of {id:?} (producer id {}) decreases to {} at \
+                     __transaction_state-{} offset {}, from {} at offset {}",
                     note.producer_id,
                     note.producer_epoch,
                     note.shard,
@@ -197,7 +211,7 @@ impl CoordinatorLog {
             return;
         }
         let (producer, epoch) = (note.producer_id, note.producer_epoch);
-        let (state, offset, since) = (note.to, note.offset, tally.now());
+        let (state, offset, since) = (note.to, note.offset, checks.now());
         let written_in = note.coordinator_epoch;
         let durable = Durable { state, producer, epoch, offset, since, written_in };
         self.states.insert(Arc::clone(id), durable);
@@ -218,7 +232,8 @@ impl CoordinatorLog {
         }
     }
 
-    /// Whether a producer's transaction is ongoing in the committed log, and since when that is so.
+    /// Returns whether a producer's transaction is ongoing in the committed log, and the time of
+    /// its last transition.
     #[must_use]
     pub fn standing(&self, producer: ProducerId) -> (bool, Instant) {
         let known = self.states.values().find(|known| known.producer == producer);
@@ -227,41 +242,43 @@ impl CoordinatorLog {
         })
     }
 
-    /// The epoch of the coordinator that wrote the last record of a transactional id.
+    /// Returns the epoch of the coordinator that wrote the last record of a transactional ID.
     #[must_use]
     pub fn written_in(&self, transactional_id: &str) -> Option<LeaderEpoch> {
         self.states.get(transactional_id).map(|known| known.written_in)
     }
 
-    /// T2. Finds the decision that a marker carries out, and compares the two. A marker that ends
-    /// no records is not checked: it may repeat an old decision.
+    /// T2: finds the decision that a marker carries out, and compares the two. A marker that ends
+    /// no records is not checked, because it may repeat an old decision.
     pub fn check_marker(
         &self,
         id: PartitionId,
         named: Option<&(TopicName, i32)>,
         closed: &Closed,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) -> Option<(ProducerId, Offset)> {
         let open = closed.open.as_ref().filter(|_| !self.is_blind(closed.producer))?;
         let Closed { producer, epoch, marker, .. } = *closed;
         let decided = self.decision(producer, epoch);
         let fits = decided.is_some_and(|decided| decided.commit == closed.commit);
-        let enrolled = |name| decided.is_some_and(|decided| decided.partitions.contains(name));
+        let was_added = |name| decided.is_some_and(|decided| decided.partitions.contains(name));
         let kind = if closed.commit { "commit" } else { "abort" };
-        tally.expect(Check::MarkerAttribution, fits, || {
+        checks.expect(Check::MarkerAttribution, fits, || {
             let decided = match decided {
                 Some(decided) if decided.commit => "decided to commit",
                 Some(_) => "decided to abort",
                 None => "has no committed decision",
             };
-            format!(
+            detail!(
+                [at(id, marker), offset(open.first)],
                 "the {kind} marker at {id} offset {marker} ends the records of producer id \
                  {producer} (epoch {epoch}) from offset {}, but its coordinator {decided}",
                 open.first
             )
         });
-        tally.expect(Check::MarkerAttribution, !fits || named.is_none_or(enrolled), || {
-            format!(
+        checks.expect(Check::MarkerAttribution, !fits || named.is_none_or(was_added), || {
+            detail!(
+                [at(id, marker), offset(open.first)],
                 "the {kind} marker at {id} offset {marker} ends the records of producer id \
                  {producer} from offset {}, but that partition was not added to the transaction",
                 open.first
@@ -270,7 +287,7 @@ impl CoordinatorLog {
         decided.filter(|_| fits).map(|decided| (producer, decided.at))
     }
 
-    /// Decisions on a producer's transactions may have been lost.
+    /// Records that the decisions for a producer may be lost.
     pub fn lost(&mut self, producer: ProducerId) {
         self.blind.insert(producer);
         if self.blind.len() > PRODUCERS {
@@ -278,13 +295,13 @@ impl CoordinatorLog {
         }
     }
 
-    /// Whether decisions on a producer's transactions may have been lost.
+    /// Returns whether the decisions for a producer may be lost.
     #[must_use]
     pub fn is_blind(&self, producer: ProducerId) -> bool {
         self.blind.contains(&producer)
     }
 
-    /// The last decision of a producer that has that epoch.
+    /// Returns the last decision for a producer with this epoch.
     #[must_use]
     pub fn decision(&self, producer: ProducerId, epoch: ProducerEpoch) -> Option<&Decided> {
         self.decisions.get(&producer)?.iter().rev().find(|decided| decided.epoch == epoch)

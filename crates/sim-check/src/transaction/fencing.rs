@@ -1,4 +1,4 @@
-//! Producers that were replaced: T8.
+//! Checks that replaced producers are fenced: T8.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,25 +8,27 @@ use seedlog::event::TransactionNote;
 use seedlog::ids::{PartitionId, ProducerEpoch, ProducerId};
 use seedlog::record::BatchHeader;
 
+use super::super::checks::{Check, CheckResults};
 use super::super::shadow::ShadowBatch;
-use super::super::tally::{Check, Tally};
+use crate::subject::detail;
 
-/// Producer ids remembered, the lowest forgotten first: ids are given in growing order.
+/// The number of remembered producer IDs. The lowest are evicted first, because IDs are assigned in
+/// increasing order.
 const REMEMBERED: usize = 1 << 12;
 
-/// The epochs and producer ids that fence older producers.
+/// The epochs and producer IDs that fence older producers.
 #[derive(Clone, Debug, Default)]
 pub struct Fences {
-    /// The newest epoch that InitProducerId has given out for each producer id.
+    /// The newest epoch that InitProducerId has returned for each producer ID.
     epochs: BTreeMap<ProducerId, ProducerEpoch>,
-    /// The producer id that each transactional id has in the coordinators' log.
+    /// The producer ID of each transactional ID in the coordinators' log.
     ids: BTreeMap<Arc<str>, ProducerId>,
-    /// Producer ids that were replaced, each with the new one of its transactional id: the epochs
-    /// had run out, or the transactional id had expired.
+    /// Each replaced producer ID with its successor. An ID is replaced when its epochs are
+    /// exhausted or its transactional ID expires.
     replaced: BTreeMap<ProducerId, ProducerId>,
 }
 
-/// What fences a producer.
+/// The newer epoch or producer ID that fences a producer.
 #[derive(Clone, Copy, Debug)]
 enum Fence {
     Epoch(ProducerEpoch),
@@ -43,7 +45,7 @@ impl fmt::Display for Fence {
 }
 
 impl Fences {
-    /// InitProducerId was answered.
+    /// Records the epoch in an InitProducerId response.
     pub fn answered(&mut self, producer: ProducerId, epoch: ProducerEpoch) {
         let fence = self.epochs.entry(producer).or_insert(epoch);
         *fence = epoch.max(*fence);
@@ -52,8 +54,8 @@ impl Fences {
         }
     }
 
-    /// The coordinators' log has this producer id for a transactional id. If there was another one
-    /// before, all its transactions are over.
+    /// Records the committed producer ID of a transactional ID. All transactions of its previous
+    /// producer ID have ended.
     pub fn named(&mut self, note: &TransactionNote) {
         let producer = note.producer_id;
         if self.replaced.contains_key(&producer) {
@@ -74,20 +76,21 @@ impl Fences {
         by_id.or(later.map(Fence::Epoch))
     }
 
-    /// T8. InitProducerId is answered after the markers of the old transaction, so a batch that is
-    /// committed now was appended after that answer.
+    /// T8: a fenced producer writes no batch. The InitProducerId response follows the markers of
+    /// the old transaction, so a batch that is committed now was appended after that response.
     pub fn appended(
         &self,
         id: PartitionId,
         batch: &ShadowBatch,
         header: &BatchHeader,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let (producer, epoch) = (header.producer_id, header.producer_epoch);
         let fence = self.fence(producer, epoch);
-        tally.expect(Check::Fencing, fence.is_none(), || {
+        checks.expect(Check::Fencing, fence.is_none(), || {
             let fence = fence.map(|fence| fence.to_string()).unwrap_or_default();
-            format!(
+            detail!(
+                [partition(id), batch(batch)],
                 "producer id {producer} wrote {id} {} with producer epoch {epoch}, though it was \
                  fenced: its successor has {fence}",
                 batch.describe()
@@ -95,15 +98,19 @@ impl Fences {
         });
     }
 
-    /// T8. A decision on a transaction was committed: its producer must not have been fenced.
-    pub fn decided(&self, note: &TransactionNote, tally: &mut Tally) {
+    /// T8: a committed decision is not for a fenced producer.
+    pub fn decided(&self, note: &TransactionNote, checks: &mut CheckResults) {
         let fence = self.fence(note.producer_id, note.producer_epoch);
-        tally.expect(Check::Fencing, fence.is_none(), || {
+        checks.expect(Check::Fencing, fence.is_none(), || {
             let fence = fence.map(|fence| fence.to_string()).unwrap_or_default();
-            format!(
+            detail!(
+                [process(&note.transactional_id)],
                 "the coordinator of {:?} writes {:?} for producer id {} with epoch {}, though it \
                  was fenced: its successor has {fence}",
-                note.transactional_id, note.to, note.producer_id, note.producer_epoch
+                note.transactional_id,
+                note.to,
+                note.producer_id,
+                note.producer_epoch
             )
         });
     }

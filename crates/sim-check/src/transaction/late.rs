@@ -1,7 +1,7 @@
-//! EndTxn requests that arrive when the producer is already in its next transaction.
+//! Detects EndTxn requests that arrive after the producer has begun its next transaction.
 //!
-//! Before KIP-890 all transactions of a producer had the same epoch, so a coordinator could not
-//! tell a late request from a current one.
+//! Before KIP-890, all transactions of a producer share one epoch, so a coordinator cannot
+//! distinguish a late request from a current one.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,28 +10,29 @@ use seedlog::ids::ProducerId;
 use seedlog::message::Request;
 use seedlog::message::transaction::TransactionVersion;
 
-use crate::is_stray;
+use crate::is_fuzz_client;
 
-/// How many requests are remembered. One that is overtaken by more is not recognised as late.
+/// The number of remembered requests. A request that more than this many overtake is not detected
+/// as late.
 const REMEMBERED: usize = 256;
 
-/// The transactions of each producer, by the requests that it has sent.
+/// The transactions of each producer, inferred from its requests.
 #[derive(Clone, Debug, Default)]
 pub struct Ends {
-    /// How many transactions each has begun, and whether it has asked for the end of the last.
+    /// How many transactions each producer has begun, and whether it sent EndTxn for the last one.
     begun: BTreeMap<ProducerId, (u64, bool)>,
-    /// EndTxn requests, each with the number of the transaction that it was meant for.
+    /// EndTxn requests, each with the number of the transaction that it was sent for.
     sent: VecDeque<(Arc<Request>, u64)>,
-    /// The last EndTxn request that arrived, if it was late: in which event, and of which producer.
+    /// The event and producer of the last EndTxn request that arrived, if it was late.
     late: Option<(u64, ProducerId)>,
 }
 
 impl Ends {
-    /// A client sends a request.
+    /// Observes a request that a client sends.
     pub fn sent(&mut self, request: &Arc<Request>) {
         if let Request::EndTxn(end) = &**request {
-            // Strays have no records that a late end could harm.
-            if end.version != TransactionVersion::V1 || is_stray(&end.transactional_id) {
+            // Fuzzing clients have no records that a late EndTxn could affect.
+            if end.version != TransactionVersion::V1 || is_fuzz_client(&end.transactional_id) {
                 return;
             }
             let (number, asked) = self.begun.entry(end.producer_id).or_default();
@@ -47,7 +48,7 @@ impl Ends {
         }
     }
 
-    /// The first thing that a producer asks for after an end begins another transaction.
+    /// Begins a new transaction if this is the producer's first request after an EndTxn.
     fn begins(&mut self, producer: ProducerId) {
         if let Some((number, asked @ true)) = self.begun.get_mut(&producer) {
             *number += 1;
@@ -55,7 +56,7 @@ impl Ends {
         }
     }
 
-    /// A request arrives at a broker.
+    /// Observes a request that arrives at a broker.
     pub fn arrived(&mut self, event: u64, request: &Arc<Request>) {
         let Request::EndTxn(end) = &**request else { return };
         let mut sent = self.sent.iter();
@@ -64,7 +65,7 @@ impl Ends {
         self.late = (*number < now).then_some((event, end.producer_id));
     }
 
-    /// Whether a coordinator decides in this event because of a late request of that producer.
+    /// Returns whether a late EndTxn request from this producer arrived in this event.
     #[must_use]
     pub fn is_late(&self, event: u64, producer: ProducerId) -> bool {
         self.late == Some((event, producer))

@@ -1,7 +1,7 @@
-//! Markers that arrive when their transaction is complete, as another request has brought them.
+//! Detects markers that arrive after another request has completed their transaction.
 //!
-//! Of a producer from before KIP-890 a leader takes a marker with the epoch of the open
-//! transaction. KIP-1228 has changed that for the second version only.
+//! For a producer without KIP-890, a leader accepts a marker that has the epoch of the open
+//! transaction. KIP-1228 changes this only for transaction version 2.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,20 +13,21 @@ use seedlog::record::{BatchHeader, Control};
 
 use crate::shadow::{ShadowBatch, ShadowLog};
 
-/// How many requests are remembered. One that is overtaken by more is not recognised as late.
+/// The number of remembered requests. A request that more than this many overtake is not detected
+/// as late.
 const REMEMBERED: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub struct Markers {
-    /// Requests with markers of the first version, each with the producers that have completed a
-    /// transaction since it was sent.
+    /// Requests with version 1 markers, each with the producers that have completed a transaction
+    /// since it was sent.
     sent: VecDeque<(Arc<Request>, Vec<ProducerId>)>,
-    /// Those producers of the last one that arrived, and in which event it did.
+    /// The event in which the last such request arrived, and the producers for which it was late.
     late: (u64, Vec<ProducerId>),
 }
 
 impl Markers {
-    /// A broker sends a request.
+    /// Observes a request that a broker sends.
     pub fn sent(&mut self, request: &Arc<Request>) {
         let Request::WriteTxnMarkers(write) = &**request else { return };
         if write.markers.iter().any(|marker| marker.version == TransactionVersion::V1) {
@@ -51,8 +52,8 @@ impl Markers {
         }
     }
 
-    /// Whether a batch that is appended in this event is such a marker, ends the next transaction,
-    /// and is not fenced by its coordinator's epoch.
+    /// Returns whether a batch appended in this event is a late marker that ends the next
+    /// transaction and is not fenced by its coordinator epoch.
     #[must_use]
     pub fn ends_the_next<'a>(
         &self,

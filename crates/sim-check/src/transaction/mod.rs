@@ -1,8 +1,8 @@
-//! Transactions: T1-T10.
+//! Checks transactions: T1-T10.
 //!
-//! Three views of them are held against each other: what applications asked for and were told
-//! ([`client`]), what coordinators decided ([`coordinator`]), and what markers in committed logs
-//! make of the records ([`view`]).
+//! Three views are compared: what applications requested and received ([`client`]), what
+//! coordinators decided ([`coordinator`]), and how the markers in committed logs end the records
+//! ([`view`]).
 
 mod client;
 mod coordinator;
@@ -29,22 +29,23 @@ use seedlog::record::BatchHeader;
 use seedlog::time::{Duration, Instant, millis};
 
 use super::Checkers;
-use super::hole::Hole;
+use super::checks::{Check, CheckResults};
+use super::known_issue::KnownIssue;
+use super::naming;
 use super::partition::Partition;
 use super::payload::RecordId;
 use super::retry::partition_id;
 use super::shadow::{ShadowBatch, ShadowLog};
-use super::tally::{Check, Tally};
-use super::words;
+use crate::subject::{Detail, detail};
 pub use client::{Decision, TransactionRef};
 use coordinator::Committed;
 pub use view::{Closed, Fate, PartitionTransactions};
 
-/// How long coordinators may take to find each other and the leaders of partitions, without any
+/// How long coordinators may take to find each other and the partition leaders when there are no
 /// faults.
 const SETTLING: Duration = Duration::from_secs(10);
 
-/// Everything the oracle knows of transactions.
+/// The checkers' state for transactions.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
     views: IndexMap<PartitionId, PartitionTransactions, FxBuildHasher>,
@@ -58,31 +59,31 @@ pub struct Transactions {
 }
 
 impl Transactions {
-    /// A data or control batch of a partition was committed.
+    /// Checks a committed data or control batch. If it is a marker, returns what it ends.
     pub fn committed(
         &mut self,
         (id, named): (PartitionId, Option<&(TopicName, i32)>),
         batch: &ShadowBatch,
         header: &BatchHeader,
         records: &[(RecordId, Offset)],
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) -> Option<Closed> {
         if !header.is_transactional() {
             return None;
         }
-        // A coordinator whose log has lost an epoch gives it out again.
+        // A coordinator whose log lost an epoch reissues it.
         if !header.is_control() && !self.coordinators.is_blind(header.producer_id) {
-            self.fences.appended(id, batch, header, tally);
+            self.fences.appended(id, batch, header, checks);
         }
         let mut closed = {
             let view = self.views.entry(id).or_default();
-            view.committed(batch, header, records, tally.now())?
+            view.committed(batch, header, records, checks.now())?
         };
-        let decided = self.coordinators.check_marker(id, named, &closed, tally);
+        let decided = self.coordinators.check_marker(id, named, &closed, checks);
         if self.coordinators.is_blind(closed.producer) {
-            self.clients.closed_somehow(&closed);
+            self.clients.closed_unchecked(&closed);
         } else {
-            self.clients.closed(id, &closed, decided, tally);
+            self.clients.closed(id, &closed, decided, checks);
         }
         closed.decided = decided.map(|(_, at)| at);
         self.marked(id, &closed);
@@ -99,13 +100,13 @@ impl Transactions {
         }
     }
 
-    /// Whether no transaction is visible in part to a reader of committed data.
+    /// Returns whether no transaction is partially visible to `read_committed` consumers.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.partial.is_whole()
     }
 
-    /// What became of a batch's records.
+    /// Returns the fate of a batch's records.
     #[must_use]
     pub fn fate(&self, id: PartitionId, batch: &ShadowBatch) -> Fate {
         let Some(view) = self.views.get(&id) else { return Fate::Visible };
@@ -113,7 +114,7 @@ impl Transactions {
         header.map_or(Fate::Visible, |header| view.fate(&header))
     }
 
-    /// Whether readers are to get a batch's records.
+    /// Returns whether consumers with this isolation level should receive a batch's records.
     #[must_use]
     pub fn is_readable(&self, id: PartitionId, batch: &ShadowBatch, by: IsolationLevel) -> bool {
         match by {
@@ -122,13 +123,13 @@ impl Transactions {
         }
     }
 
-    /// T4. A consumer of committed data got the record at that place.
+    /// T4: a record that a `read_committed` consumer received is not aborted or undecided.
     pub fn check_read(
         &self,
         consumer: u32,
         (id, offset): (PartitionId, Offset),
         committed: &ShadowLog,
-        tally: &mut Tally,
+        checks: &mut CheckResults,
     ) {
         let Some(view) = self.views.get(&id) else { return };
         let Some(batch) = committed.at(offset).filter(|batch| batch.base <= offset) else { return };
@@ -137,29 +138,30 @@ impl Transactions {
             return;
         }
         let fate = view.fate(&header);
-        tally.expect(Check::NoAbortedRead, fate == Fate::Visible, || {
+        checks.expect(Check::NoAbortedRead, fate == Fate::Visible, || {
             let what = match fate {
                 Fate::Visible => "committed",
                 Fate::Aborted => "aborted",
                 Fate::Undecided => "still open",
             };
-            format!(
+            detail!(
+                [consumer(consumer), at(id, offset)],
                 "{} read {id} offset {offset} with read_committed, but its transaction (producer \
                  id {}, epoch {}) is {what}",
-                words::consumer(consumer),
+                naming::consumer(consumer),
                 header.producer_id,
                 header.producer_epoch
             )
         });
     }
 
-    /// Where the first undecided record of a partition is.
+    /// Returns the offset of a partition's first undecided record.
     #[must_use]
     pub fn first_open(&self, id: PartitionId) -> Option<Offset> {
         Some(self.views.get(&id)?.first_open()?.0)
     }
 
-    /// Up to this offset, committed records were shown to the checks of applications.
+    /// Returns the offset below which committed records were passed to the application checks.
     #[must_use]
     pub fn shown(&self, id: PartitionId) -> Offset {
         self.views.get(&id).map_or(Offset::ZERO, |view| view.shown)
@@ -181,12 +183,12 @@ impl Transactions {
         self.partial.removed(topic);
     }
 
-    /// A record was acknowledged, perhaps one of a transaction.
+    /// Records the partition that acknowledged a record, if the record is transactional.
     pub fn acknowledged(&mut self, record: RecordId, by: PartitionId) {
         self.clients.acknowledged(record, by);
     }
 
-    /// How many transactions it remembers.
+    /// Returns the number of remembered transactions.
     #[must_use]
     pub fn size(&self) -> usize {
         self.views.values().map(PartitionTransactions::size).sum::<usize>()
@@ -195,7 +197,7 @@ impl Transactions {
     }
 }
 
-/// Whether a coordinators' log has lost more than it promises to survive.
+/// Returns whether a coordinator partition lost more data than the protocol tolerates.
 fn has_excused(
     image: &Image,
     partitions: &IndexMap<PartitionId, Partition, FxBuildHasher>,
@@ -205,14 +207,20 @@ fn has_excused(
     partitions.iter().any(|(id, log)| log.excused && Some(&id.topic) == topic)
 }
 
+fn still_open((id, first, producer): (PartitionId, Offset, ProducerId)) -> String {
+    format!(
+        "a transaction of producer id {producer} that began at {id} offset {first} is still open"
+    )
+}
+
 impl Checkers {
-    /// An application sends a record in a transaction. To be called before the record can be in any
-    /// log.
+    /// Records that an application sends a record in a transaction. Call it before the record can
+    /// reach a log.
     pub fn transaction_sent(&mut self, transaction: TransactionRef, record: RecordId) {
         self.transactions.clients.sent(transaction, record);
     }
 
-    /// An application commits a group's positions with a transaction.
+    /// Records that an application sends a group's offsets in a transaction.
     pub fn transaction_offsets(
         &mut self,
         transaction: TransactionRef,
@@ -222,28 +230,28 @@ impl Checkers {
         self.transactions.clients.offsets(transaction, group, positions);
     }
 
-    /// An application asks for the end of its transaction. To be called before the request can have
-    /// gone out.
+    /// Records that an application requests a commit or abort. Call it before the request can be
+    /// sent.
     pub fn transaction_ending(&mut self, transaction: TransactionRef, decision: Decision) {
         self.transactions.clients.ending(transaction, decision);
     }
 
-    /// An application was answered to its request for the end of a transaction.
+    /// Checks the outcome of an application's commit or abort.
     pub fn transaction_ended(
         &mut self,
         transaction: TransactionRef,
         decision: Decision,
         outcome: &Outcome,
     ) {
-        // Its decision may be lost between the first marker and the answer.
+        // The decision may be lost between the first marker and the response.
         if self.transactions.clients.decided_for(transaction).is_some_and(|it| self.is_orphan(it)) {
             return;
         }
-        let Checkers { transactions, groups, history, partitions, image, tally, .. } = self;
+        let Checkers { transactions, groups, history, partitions, image, checks, .. } = self;
         let excused = |id: PartitionId| partitions.get(&id).is_none_or(|log| log.excused);
         let Transactions { clients, views, .. } = transactions;
-        // A hole may open between the marker and the answer.
-        if tally.holes.any() && clients.first_marked(transaction).is_some_and(excused) {
+        // A known Kafka issue may occur between the marker and the response.
+        if checks.issues.any() && clients.first_marked(transaction).is_some_and(excused) {
             return;
         }
         // Retention may delete a record before its transaction ends.
@@ -252,27 +260,28 @@ impl Checkers {
         let placed = |record, at: Option<PartitionId>| {
             history.is_placed(record) || at.is_some_and(|at| excused(at) || is_open(record, at))
         };
-        clients.ended(transaction, decision, outcome, placed, tally);
+        clients.ended(transaction, decision, outcome, placed, checks);
         let lost = has_excused(image, partitions, CoordinatorKind::Transaction);
         if decision == Decision::Commit && *outcome == Outcome::Done && !lost {
             let written = |group: &str, position: &Position| {
                 let shard = seedlog::coordinator::shard_of(image, CoordinatorKind::Group, group);
                 shard.is_none_or(excused) || groups.is_written(group, position)
             };
-            transactions.clients.check_offsets(transaction, written, tally);
+            transactions.clients.check_offsets(transaction, written, checks);
         }
     }
 
-    /// A partition in which a transaction is still open, if there is one: readers of committed data
-    /// get nothing beyond. None once everything has settled.
+    /// Describes a transaction that is still open and blocks `read_committed` consumers. Returns
+    /// `None` if all have ended.
     #[must_use]
     pub fn open_transaction(&self) -> Option<String> {
+        self.first_open_transaction().map(still_open)
+    }
+
+    fn first_open_transaction(&self) -> Option<(PartitionId, Offset, ProducerId)> {
         let open = |(id, view): (&PartitionId, &PartitionTransactions)| {
             let (first, producer) = view.first_open()?;
-            Some(format!(
-                "a transaction of producer id {producer} that began at {id} offset {first} is \
-                 still open"
-            ))
+            Some((*id, first, producer))
         };
         self.judged_views().find_map(open)
     }
@@ -282,12 +291,12 @@ impl Checkers {
         self.transactions.views.iter().filter(move |(id, _)| judged(id))
     }
 
-    /// T5. A transaction that is open for too long. An ongoing one may last for its timeout, and is
-    /// then aborted by its coordinator. One that is decided, or that no coordinator knows, ends at
-    /// once.
+    /// T5: describes a transaction that has been open for too long, if any. An ongoing transaction
+    /// may last until its timeout, when its coordinator aborts it. A decided transaction, or one
+    /// without coordinator state, must end promptly.
     #[must_use]
     pub fn hanging_transaction(&self) -> Option<String> {
-        let now = self.tally.now();
+        let now = self.checks.now();
         let hangs = |producer: ProducerId, since: Instant| {
             let (ongoing, changed) = self.transactions.coordinators.standing(producer);
             let (since, allowed) = match ongoing {
@@ -309,18 +318,21 @@ impl Checkers {
         ))
     }
 
-    /// T5, T9: the run is over.
+    /// Runs the final checks for T5 and T9.
     pub(super) fn transactions_ended(&mut self) {
         if self.transactions.views.is_empty() {
             return;
         }
-        let open = self.open_transaction();
-        let Checkers { transactions, partitions, image, tally, .. } = self;
-        tally.expect(Check::NoHangingTransaction, open.is_none(), || open.unwrap_or_default());
-        // If decisions were lost, a transaction may be aborted that was reported as committed.
+        let open = self.first_open_transaction();
+        let Checkers { transactions, partitions, image, checks, .. } = self;
+        checks.expect(Check::NoHangingTransaction, open.is_none(), || {
+            let Some((id, first, producer)) = open else { return Detail::default() };
+            detail!([at(id, first)], "{}", still_open((id, first, producer)))
+        });
+        // If decisions were lost, a transaction that was reported as committed may be aborted.
         if !has_excused(image, partitions, CoordinatorKind::Transaction) {
             let excused = |id: PartitionId| partitions.get(&id).is_none_or(|log| log.excused);
-            transactions.clients.run_ended(excused, tally);
+            transactions.clients.run_ended(excused, checks);
         }
     }
 
@@ -328,45 +340,45 @@ impl Checkers {
         if note.from.decision().is_some() && !note.committed {
             self.transactions.markers.completed(note.producer_id);
         }
-        let is_late = self.transactions.ends.is_late(self.tally.event(), note.producer_id);
+        let is_late = self.transactions.ends.is_late(self.checks.event(), note.producer_id);
         let decides = !note.committed && note.to.decision().is_some();
-        if decides && is_late && self.tally.holes.excuse(Hole::LateEnd) {
-            // It ends a part of the next transaction, which may damage whatever depends on that.
+        if decides && is_late && self.checks.issues.excuse(KnownIssue::LateEnd) {
+            // The request ends part of the next transaction, which may corrupt any dependent data.
             self.partitions.values_mut().for_each(|partition| partition.excused = true);
         }
-        let Checkers { transactions, image, partitions, tally, .. } = self;
+        let Checkers { transactions, image, partitions, checks, .. } = self;
         let Some(topic) = image.names.get(CoordinatorKind::Transaction.topic()) else { return };
         let Some(log) = partitions.get(&PartitionId { topic: *topic, partition: note.shard })
         else {
             return;
         };
         if log.excused {
-            // Decisions may be lost, so markers of this producer cannot be checked from now on.
+            // Decisions may be lost, so this producer's markers can no longer be checked.
             transactions.coordinators.lost(note.producer_id);
             return;
         }
         if note.committed {
-            transactions.coordinators.claimed(note, log.true_high_watermark(), tally);
+            transactions.coordinators.claimed(note, log.true_high_watermark(), checks);
         } else {
-            transactions.coordinators.appended(note, tally);
+            transactions.coordinators.appended(note, checks);
         }
     }
 
-    /// A batch of `__transaction_state` was committed.
+    /// Checks a committed batch of `__transaction_state`.
     pub(super) fn decisions_committed(&mut self, shard: i32, batch: &ShadowBatch) {
-        // Only invariants have to know when no transaction is visible in part.
+        // Only user-defined invariants need consistent cuts.
         let watched = self.applications.watches_cuts();
         let coordinators = &mut self.transactions.coordinators;
         let at = (batch.base, batch.last);
         for Committed { note, completes } in
-            coordinators.committed(shard, at, batch.epoch, &mut self.tally)
+            coordinators.committed(shard, at, batch.epoch, &mut self.checks)
         {
             if let Some((producer, partitions)) = completes {
                 self.check_complete(&note, producer, &partitions);
             }
             let Transactions { fences, partial, .. } = &mut self.transactions;
             if note.to.decision().is_some() {
-                fences.decided(&note, &mut self.tally);
+                fences.decided(&note, &mut self.checks);
             }
             fences.named(&note);
             if watched && note.to == TransactionState::PrepareCommit {
@@ -382,8 +394,8 @@ impl Checkers {
         }
     }
 
-    /// T1. A transaction is complete when all its markers are written, and the producer's next one
-    /// does not begin before.
+    /// T1: a transaction completes only after all its markers are written, and before the
+    /// producer's next one begins.
     fn check_complete(
         &mut self,
         note: &TransactionNote,
@@ -396,22 +408,24 @@ impl Checkers {
             let since = self.transactions.views.get(&id)?.open_since(producer)?;
             Some((id, since))
         });
-        self.tally.expect(Check::LegalTransition, open.is_none(), || {
-            let open = open.map(|(id, since)| format!("{id} offset {since}")).unwrap_or_default();
-            format!(
+        self.checks.expect(Check::LegalTransition, open.is_none(), || {
+            let Some((id, since)) = open else { return Detail::default() };
+            detail!(
+                [process(&note.transactional_id), at(id, since)],
                 "the coordinator of {:?} writes {:?}, but no marker has ended the records of \
-                 producer id {producer} from {open}",
-                note.transactional_id, note.to
+                 producer id {producer} from {id} offset {since}",
+                note.transactional_id,
+                note.to
             )
         });
     }
 
-    /// A coordinator gives a producer its epoch.
+    /// Records the epoch that a coordinator returned to a producer.
     pub(super) fn producer_answered(&mut self, producer: ProducerId, epoch: ProducerEpoch) {
         self.transactions.fences.answered(producer, epoch);
     }
 
-    /// T6. A broker answers a fetch: its last stable offset is not beyond an open transaction.
+    /// T6: the last stable offset in a Fetch response does not pass an open transaction.
     pub(super) fn fetch_answered(&mut self, node: NodeId, response: &FetchResponse) {
         if self.transactions.views.is_empty() {
             return;
@@ -428,11 +442,12 @@ impl Checkers {
             let Some(log) = self.partitions.get(&id).filter(|log| !log.excused) else { continue };
             let bound = log.first_undecided(view).unwrap_or(log.true_high_watermark());
             let stable = answer.last_stable_offset;
-            self.tally.expect(Check::LastStableBound, stable <= bound, || {
-                format!(
-                    "{} gives readers {stable} as the last stable offset, but {id} offset {bound} \
-                     is in an open transaction or not yet committed",
-                    words::server(node)
+            self.checks.expect(Check::LastStableBound, stable <= bound, || {
+                detail!(
+                    [server(node), at(id, bound)],
+                    "{} reports {stable} as the last stable offset, but {id} offset {bound} is \
+                     in an open transaction or not yet committed",
+                    naming::server(node)
                 )
             });
         }

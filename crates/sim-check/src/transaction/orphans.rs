@@ -1,8 +1,8 @@
-//! Producers whose coordinator's log has lost more than the protocol promises to survive.
+//! Exempts producers whose coordinator's log lost more data than the protocol tolerates.
 //!
-//! If a decision is lost, the next one may differ. If it is lost that a partition was added, no
-//! marker comes there: the transaction stays open, or ends with a later one. Only an operator can
-//! mend that (KIP-664). If an epoch is lost, the next session gets it again.
+//! If a decision is lost, the next one may differ. If the addition of a partition is lost, that
+//! partition gets no marker, and the transaction stays open or ends with a later one. Only an
+//! operator can fix that (KIP-664). If an epoch is lost, the next session gets it again.
 
 use seedlog::ids::{Offset, PartitionId, ProducerId};
 use seedlog::message::coordinator::CoordinatorKind;
@@ -19,15 +19,17 @@ impl Checkers {
         log.is_blind(producer) || shard.is_some_and(|shard| self.has_lost_records(shard))
     }
 
-    /// A batch is about to be judged. The coordinator may never write of its producer again.
+    /// Marks a batch's producer as exempt before the batch is checked, because the coordinator may
+    /// never write another record for it.
     pub(crate) fn note_orphan(&mut self, header: &BatchHeader) {
         if header.is_transactional() && self.is_orphan(header.producer_id) {
             self.transactions.coordinators.lost(header.producer_id);
         }
     }
 
-    /// A record was acknowledged. If two sessions have one epoch, a partition takes the first
-    /// batch of the second for a repetition, and answers with the offset of the other's.
+    /// Exempts a partition if an acknowledged record was mistaken for a duplicate. When two
+    /// sessions share an epoch, the partition treats the second session's first batch as a retry
+    /// and returns the offset of the first session's batch.
     pub(crate) fn note_twin(&mut self, record: RecordId, id: PartitionId, at: Offset) {
         let Some(partition) = self.partitions.get(&id).filter(|_| !self.history.is_placed(record))
         else {
@@ -42,8 +44,8 @@ impl Checkers {
         self.partitions[&id].excused |= is_twin;
     }
 
-    /// Whether a transaction may stay open in a partition for ever: its marker may be lost, or its
-    /// coordinator may have forgotten it.
+    /// Returns whether a transaction may stay open in a partition forever, because its marker or
+    /// its coordinator state may be lost.
     #[must_use]
     pub fn may_hang(&self, id: PartitionId) -> bool {
         let mut open = self.transactions.views.get(&id).into_iter().flat_map(|it| it.all_open());

@@ -1,8 +1,9 @@
-//! When readers of committed data see no transaction in part.
+//! Detects consistent cuts: moments when no transaction is partially visible to `read_committed`
+//! consumers.
 //!
-//! A transaction becomes visible in one partition after the other, as its markers are written, and
-//! later still where an earlier transaction is open (KIP-98). Until then, a reader of several
-//! partitions sees a part of it, and what must hold between transactions cannot be checked.
+//! A transaction becomes visible one partition at a time as its markers are written, and later
+//! where an earlier transaction is open (KIP-98). Until then, a consumer of several partitions sees
+//! only part of it, and invariants that hold between transactions cannot be checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,35 +11,35 @@ use seedlog::ids::{Offset, PartitionId, TopicId};
 
 use super::client::DecisionId;
 
-/// Commits that are not visible everywhere.
+/// The commits that are not yet visible in all their partitions.
 #[derive(Clone, Debug, Default)]
 pub struct PartialCommits {
     commits: BTreeMap<DecisionId, DecidedCommit>,
-    /// Markers in committed logs that readers may not have reached.
+    /// The committed markers that consumers may not have reached.
     markers: BTreeMap<(PartitionId, Offset), DecisionId>,
-    /// A marker has committed records without a known decision: from now on nobody can tell when no
-    /// transaction is visible in part.
+    /// Whether a marker committed records without a known decision. Consistent cuts cannot be
+    /// detected after that.
     blind: bool,
 }
 
 #[derive(Clone, Debug)]
 struct DecidedCommit {
-    /// Partitions in which it is not visible yet.
+    /// The partitions in which the commit is not yet visible.
     left: BTreeSet<PartitionId>,
-    /// Whether a part of it may be visible.
+    /// Whether part of the commit may be visible.
     begun: bool,
 }
 
 impl PartialCommits {
-    /// A commit was decided, of what is written to these partitions.
+    /// Records a decision to commit the writes to these partitions.
     pub fn decided(&mut self, decision: DecisionId, partitions: BTreeSet<PartitionId>) {
         if !partitions.is_empty() {
             self.commits.insert(decision, DecidedCommit { left: partitions, begun: false });
         }
     }
 
-    /// A marker of a commit is in a partition's committed log. `decision`: the one that it carries
-    /// out, if that is known; `ends`: whether it ends any records.
+    /// Records a committed commit marker. `decision` is the decision that it carries out, if known.
+    /// `ends` is whether it ends any records.
     pub fn marked(
         &mut self,
         (id, marker): (PartitionId, Offset),
@@ -55,7 +56,7 @@ impl PartialCommits {
         }
     }
 
-    /// Readers are shown everything of a partition below an offset.
+    /// Records that a partition is visible below `upto`.
     pub fn shown(&mut self, id: PartitionId, upto: Offset) {
         let below = (id, Offset(i64::MIN))..(id, upto);
         while let Some((&place, &decision)) = self.markers.range(below.clone()).next() {
@@ -72,20 +73,20 @@ impl PartialCommits {
         }
     }
 
-    /// A topic is gone, and what was written to it.
+    /// Forgets a deleted topic.
     pub fn removed(&mut self, topic: TopicId) {
         self.markers.retain(|(id, _), _| id.topic != topic);
         let all: Vec<DecisionId> = self.commits.keys().copied().collect();
         all.into_iter().for_each(|decision| self.seen(decision, |left| left.topic != topic));
     }
 
-    /// Whether no commit is visible in part.
+    /// Returns whether no commit is partially visible.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         !self.blind && !self.commits.values().any(|commit| commit.begun)
     }
 
-    /// How many commits it remembers.
+    /// Returns the number of remembered commits and markers.
     #[must_use]
     pub fn size(&self) -> usize {
         self.commits.len() + self.markers.len()

@@ -1,8 +1,8 @@
-//! Coordinators that were replaced, have not heard of it, and agree to a request from memory.
+//! Detects replaced coordinators that accept a request from stale in-memory state.
 //!
-//! A coordinator writes nothing for a request that changes nothing, so it does not find out that it
-//! no longer leads. Before KIP-890 all transactions of a producer had the same epoch, so it takes a
-//! request of a later one for a repetition.
+//! A coordinator writes nothing for a request that changes nothing, so it does not detect that it
+//! is no longer the leader. Before KIP-890, all transactions of a producer share one epoch, so it
+//! treats a request for a later transaction as a retry.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,15 +13,15 @@ use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::transaction::TransactionVersion;
 use seedlog::message::{Request, Response};
 
-use crate::{Checkers, Hole, is_stray};
+use crate::{Checkers, KnownIssue, is_fuzz_client};
 
-/// How many requests are remembered until they are answered.
+/// The number of pending requests that are remembered.
 const REMEMBERED: usize = 64;
 
-/// Who is asked, and how the answer is addressed.
+/// Identifies a request by broker, connection and correlation ID.
 type Address = (NodeId, ConnId, CorrelationId);
 
-/// Requests to coordinators that only the first version has, or that name it.
+/// Pending coordinator requests of transaction version 1.
 #[derive(Clone, Debug, Default)]
 pub struct OldRequests(VecDeque<(Address, Arc<Request>)>);
 
@@ -47,25 +47,26 @@ impl OldRequests {
 }
 
 impl Checkers {
-    /// [`Hole::ReplacedCoordinator`]: it adds partitions to a transaction that its successor has
-    /// decided, or reports an end although its successor has gone on with that producer.
+    /// Detects [`KnownIssue::ReplacedCoordinator`]: a coordinator adds partitions to a transaction
+    /// that its successor has decided, or acknowledges an EndTxn although its successor has
+    /// continued with that producer.
     pub(crate) fn coordinator_answered(&mut self, address: Address, response: &Response) {
         let Some(request) = self.transactions.old_requests.take(address) else { return };
         let log = &self.transactions.coordinators;
         let decided_in = |producer, epoch| log.decision(producer, epoch).map(|it| it.written_in);
         let (id, overtaken_in) = match (&*request, response) {
-            (Request::AddPartitionsToTxn(add), Response::AddPartitionsToTxn(told))
+            (Request::AddPartitionsToTxn(add), Response::AddPartitionsToTxn(reply))
                 if let [add] = &add.transactions[..]
-                    && told.transactions.iter().flat_map(|it| &it.1).any(|it| it.2.is_ok()) =>
+                    && reply.transactions.iter().flat_map(|it| &it.1).any(|it| it.2.is_ok()) =>
             {
                 (&add.transactional_id, decided_in(add.producer_id, add.producer_epoch))
             }
-            (Request::AddOffsetsToTxn(add), Response::AddOffsetsToTxn(told))
-                if told.error.is_ok() =>
+            (Request::AddOffsetsToTxn(add), Response::AddOffsetsToTxn(reply))
+                if reply.error.is_ok() =>
             {
                 (&add.transactional_id, decided_in(add.producer_id, add.producer_epoch))
             }
-            (Request::EndTxn(end), Response::EndTxn(told)) if told.error.is_ok() => {
+            (Request::EndTxn(end), Response::EndTxn(reply)) if reply.error.is_ok() => {
                 (&end.transactional_id, log.written_in(&end.transactional_id))
             }
             (_, _) => return,
@@ -73,9 +74,9 @@ impl Checkers {
         let shard = shard_of(&self.image, CoordinatorKind::Transaction, id);
         let Some(shard) = shard.and_then(|shard| self.partitions.get(&shard)) else { return };
         let (node, ..) = address;
-        // Strays have no records that it could harm.
-        let is_harmful = overtaken_in > shard.last_led_by(node) && !is_stray(id);
-        if is_harmful && self.tally.holes.excuse(Hole::ReplacedCoordinator) {
+        // Fuzzing clients have no records that this could affect.
+        let is_harmful = overtaken_in > shard.last_led_by(node) && !is_fuzz_client(id);
+        if is_harmful && self.checks.issues.excuse(KnownIssue::ReplacedCoordinator) {
             self.partitions.values_mut().for_each(|partition| partition.excused = true);
         }
     }

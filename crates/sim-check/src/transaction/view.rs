@@ -1,6 +1,6 @@
-//! What a reader of committed data may see of one partition, told from its committed log alone.
+//! Derives what a `read_committed` consumer may see of one partition from its committed log alone.
 //!
-//! A broker's own last stable offset is never asked: it may be wrong.
+//! A broker's own last stable offset is never used, because it may be wrong.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,7 +11,7 @@ use seedlog::time::Instant;
 use super::super::payload::RecordId;
 use super::super::shadow::ShadowBatch;
 
-/// What became of a record.
+/// The transaction outcome of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
     Visible,
@@ -24,13 +24,13 @@ pub enum Fate {
 #[derive(Clone, Debug, Default)]
 pub struct PartitionTransactions {
     open: BTreeMap<ProducerId, OpenTransaction>,
-    /// The same, by where they begin.
+    /// The open transactions by first offset.
     firsts: BTreeMap<Offset, ProducerId>,
-    /// Aborted ones: where each begins, and its marker.
+    /// The marker offset of each aborted transaction, by producer ID and first offset.
     aborted: BTreeMap<(ProducerId, Offset), Offset>,
-    /// The same, in the order of their markers.
+    /// The aborted transactions in marker order.
     order: VecDeque<(Offset, ProducerId, Offset)>,
-    /// Records below this offset were shown to the checks of applications.
+    /// The offset below which records were passed to the application checks.
     pub shown: Offset,
 }
 
@@ -38,15 +38,15 @@ pub struct PartitionTransactions {
 #[derive(Clone, Debug)]
 pub struct OpenTransaction {
     pub first: Offset,
-    /// When that was committed.
+    /// When the first batch was committed.
     pub since: Instant,
-    /// The epoch of its first batch, and of its last.
+    /// The epochs of the first and last batch.
     pub epochs: (ProducerEpoch, ProducerEpoch),
     pub records: Vec<(RecordId, Offset)>,
 }
 
-/// A marker, and what it ends: nothing if its transaction wrote nothing here, or had a marker
-/// before.
+/// A marker and the records that it ends. It ends none if its transaction wrote nothing here or
+/// already had a marker.
 #[derive(Clone, Debug)]
 pub struct Closed {
     pub producer: ProducerId,
@@ -54,12 +54,12 @@ pub struct Closed {
     pub commit: bool,
     pub marker: Offset,
     pub open: Option<OpenTransaction>,
-    /// The offset of the decision that it carries out, in the coordinator's log.
+    /// The offset of the marker's decision in the coordinator's log.
     pub decided: Option<Offset>,
 }
 
 impl PartitionTransactions {
-    /// A batch was committed. Returns what it ends, if it is a marker.
+    /// Applies a committed batch. If it is a marker, returns what it ends.
     pub fn committed(
         &mut self,
         batch: &ShadowBatch,
@@ -99,7 +99,7 @@ impl PartitionTransactions {
         Some(Closed { producer, epoch, commit, marker, open, decided: None })
     }
 
-    /// What became of the records of a batch.
+    /// Returns the fate of a batch's records.
     #[must_use]
     pub fn fate(&self, header: &BatchHeader) -> Fate {
         if !header.is_transactional() {
@@ -116,37 +116,37 @@ impl PartitionTransactions {
         }
     }
 
-    /// Whether a record is in an open transaction, still in the log or deleted already.
+    /// Returns whether a record is in an open transaction, even if it was deleted from the log.
     #[must_use]
     pub fn is_open(&self, record: RecordId) -> bool {
         self.open.values().any(|open| open.records.iter().any(|(known, _)| *known == record))
     }
 
-    /// Where the open transaction of a producer begins.
+    /// Returns the first offset of a producer's open transaction.
     #[must_use]
     pub fn open_since(&self, producer: ProducerId) -> Option<Offset> {
         self.open.get(&producer).map(|open| open.first)
     }
 
-    /// Where the first undecided record is.
+    /// Returns the offset and producer ID of the first undecided record.
     #[must_use]
     pub fn first_open(&self) -> Option<(Offset, ProducerId)> {
         self.firsts.first_key_value().map(|(first, producer)| (*first, *producer))
     }
 
-    /// All open transactions: whose, where each begins, and since when.
+    /// Returns the producer ID, first offset and start time of each open transaction.
     pub fn all_open(&self) -> impl Iterator<Item = (ProducerId, Offset, Instant)> {
         self.open.iter().map(|(producer, open)| (*producer, open.first, open.since))
     }
 
-    /// No replica has what was committed below `start` any more.
+    /// Forgets the aborted transactions below `start`, which no replica has anymore.
     pub fn trimmed(&mut self, start: Offset) {
         while let Some((_, producer, first)) = self.order.pop_front_if(|(last, ..)| *last < start) {
             self.aborted.remove(&(producer, first));
         }
     }
 
-    /// How many transactions it remembers.
+    /// Returns the number of remembered transactions.
     #[must_use]
     pub fn size(&self) -> usize {
         self.open.len() + self.aborted.len()

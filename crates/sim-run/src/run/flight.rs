@@ -1,4 +1,4 @@
-//! Which event sent the message that another one received.
+//! Matches each received message with the event that sent it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -7,10 +7,10 @@ use seedlog::ids::{ConnId, CorrelationId};
 use seedlog::message::Request;
 use seedlog_sim_world::ProcessId;
 
-/// A request as one end knows it.
+/// Identifies a request at one end of its connection.
 pub type End = (ProcessId, ConnId, CorrelationId);
 
-/// A request and its answer, by rows.
+/// The rows at which a request and its response were sent and received.
 #[derive(Clone, Debug)]
 struct Flight {
     api: &'static str,
@@ -24,8 +24,8 @@ struct Flight {
 #[derive(Clone, Debug, Default)]
 pub struct Flights {
     all: Vec<Flight>,
-    /// By their address: a message is the same in memory at both ends. Kept, so that no other gets
-    /// that address.
+    /// Requests by memory address, which is the same at both ends. The `Weak` prevents reuse of the
+    /// address.
     requests: BTreeMap<usize, (Weak<Request>, usize)>,
     senders: BTreeMap<End, usize>,
     receivers: BTreeMap<End, usize>,
@@ -44,7 +44,7 @@ impl Flights {
         self.all.push(flight);
     }
 
-    /// The row that has sent the request that arrives.
+    /// Records the arrival of a request. Returns the row that sent it.
     pub fn arrived(&mut self, row: usize, end: End, request: &Arc<Request>) -> Option<usize> {
         let (_, flight) = self.requests.get(&address(request))?;
         self.receivers.insert(end, *flight);
@@ -59,14 +59,14 @@ impl Flights {
         }
     }
 
-    /// The row that has sent the answer that arrives.
+    /// Records the arrival of a response. Returns the row that sent it.
     pub fn returned(&mut self, row: usize, end: End) -> Option<usize> {
         let flight = &mut self.all[*self.senders.get(&end)?];
         flight.returned.get_or_insert(row);
         flight.answered
     }
 
-    /// Requests and answers, by the rows of both ends.
+    /// Returns each request and response as its sending row, receiving row and API name.
     pub fn arrows(&self) -> Vec<(usize, Option<usize>, &'static str)> {
         let arrows = self.all.iter().flat_map(|flight| {
             let answer = flight.answered.map(|sent| (sent, flight.returned, flight.api));

@@ -1,13 +1,14 @@
-//! One line of what a run is told in.
+//! One line of a timeline.
 
 use seedlog::time::{Instant, millis};
+pub use seedlog_sim_check::mentions;
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::World;
 
-/// A place in a run. Faults strike between events, so an event's number alone does not name it.
+/// A point in a run. Faults are injected between events, so the event number alone is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
-    /// The number of the last event, as `sim trace` has it.
+    /// The number of the last event, as `sim trace` prints it.
     pub event: u64,
     pub time: Instant,
 }
@@ -20,45 +21,35 @@ impl Moment {
         Moment { event: world.events(), time: world.now() }
     }
 
-    /// Simulated milliseconds.
+    /// Returns the simulated time in milliseconds.
     #[must_use]
     pub fn ms(self) -> i64 {
         millis(self.time.since(Instant::ZERO))
     }
 }
 
-/// Somebody did something.
+/// One action in a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
     pub at: Moment,
-    /// One process or several; empty: the network, or an operator.
+    /// The name of one or more processes. Empty for the network or an operator.
     pub who: String,
     pub what: String,
-    /// If it tells of a fault: which of the run's, from 0.
+    /// The zero-based index of the fault that this line describes, if any.
     pub fault: Option<usize>,
 }
 
 impl Line {
-    /// `   3.142 s  b1  leads orders-0`
+    /// Formats the line with its time: `   3.142 s  b1  leads orders-0`.
     #[must_use]
     pub fn print(&self) -> String {
         let (s, ms) = (self.at.ms() / 1_000, self.at.ms() % 1_000);
         format!("{s:>4}.{ms:03} s  {:<3} {}", self.who, self.what)
     }
 
-    /// `b1 leads orders-0`
+    /// Formats the line without its time: `b1 leads orders-0`.
     #[must_use]
     pub fn sentence(&self) -> String {
         format!("{} {}", self.who, self.what).trim_start().to_owned()
     }
-}
-
-/// Whether a text names something: the word by itself, and not as part of a longer one.
-#[must_use]
-pub fn mentions(text: &str, word: &str) -> bool {
-    let part = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-    !word.is_empty()
-        && text.match_indices(word).any(|(at, _)| {
-            !part(text[..at].chars().next_back()) && !part(text[at + word.len()..].chars().next())
-        })
 }

@@ -1,4 +1,5 @@
-//! Names for the ids that a cluster makes up: of topics, deleted ones too, and of groups' members.
+//! Readable names for generated IDs: topic IDs, including those of deleted topics, and group member
+//! IDs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,15 +7,15 @@ use std::sync::Arc;
 use seedlog::machine::{Effect, LogName};
 use seedlog::message::Request;
 
-/// Names by id. Forks share them until one learns another.
+/// Names by ID. Forks share the map until one of them adds a name.
 #[derive(Clone, Debug, Default)]
 pub struct Names(Arc<BTreeMap<String, Arc<str>>>);
 
-/// What a coordinator puts behind a client's name to make a classic member's id of it.
+/// The pattern of the suffix that a coordinator appends to a client ID to form a classic member ID.
 const MEMBER_SUFFIX: &[u8] = b"-00000000-00000000-00000000";
 
 impl Names {
-    /// Looks for new ids in an effect of the process `who`.
+    /// Records any new ID in an effect of the process `who`.
     #[inline]
     pub fn learn(&mut self, who: &Arc<str>, effect: &Effect) {
         if let Effect::Create { name, .. } = effect
@@ -30,7 +31,7 @@ impl Names {
         }
     }
 
-    /// A text with names in the place of ids.
+    /// Returns the text with IDs replaced by names.
     #[must_use]
     pub fn apply(&self, mut text: String) -> String {
         for (id, name) in self.0.iter() {
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_goes_by_the_name_of_its_client() {
+    fn member_ids_are_replaced_by_client_names() {
         let names = Names(Arc::new([("6e6eb516".to_owned(), "k2".into())].into()));
         let text = "é k1-00000003-0000000a-00000002 and 6e6eb516 hold orders-00000001";
         assert_eq!(names.apply(text.into()), "é k1 and k2 hold orders-00000001");

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use seedlog::event::Mark;
 use seedlog::time::{Instant, millis};
-use seedlog_sim_check::{Check, Checkers, Hole};
+use seedlog_sim_check::{Check, Checkers, Hole, Subject};
+use seedlog_sim_cluster::scenario::claims::ClaimKind;
 use seedlog_sim_cluster::scenario::require::{PROMISES, is_counter};
 use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
 use seedlog_sim_world::Fault;
@@ -42,7 +43,7 @@ impl Verdict {
     }
 }
 
-/// One broken promise.
+/// One violation of an invariant or claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub code: String,
@@ -51,27 +52,29 @@ pub struct Finding {
     pub at_ms: i64,
     pub event: u64,
     pub detail: String,
+    /// The processes, partitions, groups and records that the finding concerns.
+    pub subject: Subject,
 }
 
 impl Finding {
-    /// Names of the findings for a panic in the core or the simulator, and for one in a user's
+    /// The names of the findings for a panic in the core or simulator, and for a panic in user
     /// code.
     pub const PANICS: [&'static str; 2] = ["Panic", "UsersPanic"];
 
-    /// Whether the same promise is broken, wherever and whenever.
+    /// Returns whether both findings violate the same invariant, regardless of time and place.
     #[must_use]
     pub fn is_like(&self, other: &Finding) -> bool {
         (&self.code, &self.name, &self.claim) == (&other.code, &other.name, &other.claim)
     }
 
-    /// Whether it breaks what its scenario claims.
+    /// Returns whether the finding violates a claim of the scenario.
     #[must_use]
     pub fn is_of_claims(&self) -> bool {
         self.code == PROMISES[2]
     }
 
-    /// Whether it is about applications, so that a [`Story`](super::Story) of what they did
-    /// explains it.
+    /// Returns whether the finding concerns applications, so that the application timeline explains
+    /// it.
     #[must_use]
     pub fn is_of_applications(&self) -> bool {
         self.code.starts_with(['A', 'U'])
@@ -81,14 +84,14 @@ impl Finding {
     }
 }
 
-/// A run's result. The same run always gives the same bytes.
+/// The result of a run. The same run always produces the same report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     pub scenario: String,
     pub claim: String,
     pub seed: u64,
     pub verdict: Verdict,
-    /// Why it is undecided.
+    /// The reason for an undecided verdict.
     pub why: String,
     pub digest: String,
     pub events: u64,
@@ -100,28 +103,28 @@ pub struct Report {
     pub consumed: u64,
     pub leaders: u64,
     pub controllers: u64,
-    /// What coordinators and applications did, by the names that `require` uses.
+    /// Counters of coordinators and applications, by the names that `require` uses.
     pub counters: Vec<(String, u64)>,
-    /// The settings that its seed has drawn.
+    /// The settings that were drawn from the seed.
     pub drawn: Vec<(String, String)>,
-    /// Whether faults were limited to what the cluster survives; if not, only safety was checked.
+    /// Whether the fault budget was enforced. If not, only safety was checked.
     pub atlas_on: bool,
     pub faults: Vec<(String, u64)>,
-    /// Permanent faults that were left out, since the cluster would not have survived them.
+    /// The number of permanent faults that were blocked because they would exceed the fault budget.
     pub held_back: u64,
-    /// Code, name, checked, violations.
+    /// The code, name, evaluation count and violation count of each check.
     pub checks: Vec<(String, String, u64, u64)>,
     pub sometimes: Vec<(String, u64)>,
-    /// Holes that Kafka has itself, and how often they were met.
+    /// The known Kafka issues that occurred, with their counts.
     pub holes: Vec<(Hole, u64)>,
     pub findings: Vec<Finding>,
-    /// What became of the records.
+    /// The delivery report.
     pub account: Vec<Statement>,
-    /// Latencies of sends, and from producers to consumers.
+    /// Send latencies and end-to-end latencies.
     pub latencies: Vec<(&'static str, Percentiles)>,
-    /// The command that repeats this run.
+    /// The command that reproduces this run.
     pub repro: String,
-    /// Whether its scenario has a script.
+    /// Whether the scenario has a script.
     pub is_scripted: bool,
 }
 
@@ -180,17 +183,19 @@ impl Judge<'_> {
                 at_ms: millis(violation.at.since(Instant::ZERO)),
                 event: violation.event,
                 detail: violation.detail.clone(),
+                subject: violation.subject.clone(),
             }));
         }
         self.judge(ending, &mut report);
+        let named = |text| self.watch.names.apply(self.view.name_topics(text));
         for finding in &mut report.findings {
-            let detail = self.view.name_topics(std::mem::take(&mut finding.detail));
-            finding.detail = self.watch.names.apply(detail);
+            finding.detail = named(std::mem::take(&mut finding.detail));
+            finding.subject.rename(named);
         }
         report
     }
 
-    /// The counters of coordinators and applications that are not 0.
+    /// Returns the nonzero counters of coordinators and applications.
     fn counters(&self) -> Vec<(String, u64)> {
         let (coordinators, checkers) = (self.view.coordinators, self.watch.checkers.as_ref());
         let mut list: Vec<(String, u64)> = vec![
@@ -216,33 +221,39 @@ impl Judge<'_> {
         all.filter_map(|(name, percentiles)| Some((name, percentiles?))).collect()
     }
 
-    /// The claims and limits of the scenario that were broken.
+    /// Returns the violated claims and limits of the scenario.
     fn broken_claims(&self, report: &Report) -> Vec<Finding> {
         let claims = self.view.scenario.claims.iter();
         let harms = claims.filter_map(|claim| {
             let broken = delivery::broken(claim, &self.view.scenario.claims, &report.account);
-            broken.map(|(detail, at)| (claim.to_string(), detail, at))
+            broken
+                .map(|(detail, at)| (claim.to_string(), detail, at, claim.harm == ClaimKind::Lost))
         });
         let limits = self.view.scenario.limits.iter().filter_map(|limit| {
             let (found, Limit { name, at_most }) = (report.count(&limit.name), limit);
             let detail = || format!("{name} may be {at_most} at most, and is {found}");
-            let text = || (format!("{name} <= {at_most}"), detail(), None);
+            let text = || (format!("{name} <= {at_most}"), detail(), None, false);
             (found > *at_most).then(text)
         });
         let since_begin = |at: Instant| millis(at.since(Instant::ZERO));
-        let finding = |(claim, detail, at): (String, String, Option<Instant>)| Finding {
-            code: PROMISES[2].into(),
-            name: "Claims".into(),
-            claim: format!("the scenario claims {claim}"),
-            at_ms: at.map_or(report.simulated_ms, since_begin),
-            event: report.events,
-            detail,
+        let finding = |(claim, detail, at, is_loss): (String, String, Option<Instant>, bool)| {
+            let mut subject = Subject::from_text(&detail);
+            subject.is_loss = is_loss;
+            Finding {
+                code: PROMISES[2].into(),
+                name: "Claims".into(),
+                claim: format!("the scenario claims {claim}"),
+                at_ms: at.map_or(report.simulated_ms, since_begin),
+                event: report.events,
+                detail,
+                subject,
+            }
         };
         harms.chain(limits).map(finding).collect()
     }
 
     fn judge(&self, ending: &Ending, report: &mut Report) {
-        // A broken claim counts even if the script could not go on.
+        // A violated claim counts even if the script could not continue.
         if report.findings.is_empty() {
             report.findings = self.broken_claims(report);
         }
@@ -255,7 +266,7 @@ impl Judge<'_> {
             report.why.clone_from(why);
             return;
         }
-        // No false green: a run that did not do what the scenario asks for proves nothing.
+        // A run that did not meet the scenario's requirements proves nothing, so it is undecided.
         let survivable: &[Requirement] =
             if report.atlas_on { &self.view.scenario.atlas.require } else { &[] };
         for requirement in self.view.scenario.require.iter().chain(survivable) {
@@ -271,8 +282,8 @@ impl Judge<'_> {
         }
         if self.is_idle() {
             report.verdict = Verdict::Undecided;
-            report.why = "nothing was done: no client sends, no script and no fault; give it \
-                          workload.producers, or what else it is about"
+            report.why = "nothing was done: the scenario has no sends, script or faults; set \
+                 workload.producers, or add applications, steps or faults"
                 .into();
             return;
         }
@@ -284,11 +295,11 @@ impl Judge<'_> {
         let idle = |fault: &Fault| self.view.world.delivered_faults().get(*fault) == 0;
         if let Some(fault) = self.view.scenario.asks_for().into_iter().find(idle) {
             report.verdict = Verdict::Undecided;
-            report.why = format!("asked for {}, and none was delivered", fault.name());
+            report.why = format!("asked for {}, but no such fault was injected", fault.name());
         }
     }
 
-    /// Whether the scenario has no clients that write, no script and no faults.
+    /// Returns whether the scenario has no writing clients, script or faults.
     fn is_idle(&self) -> bool {
         let Scenario { workload, apps, feeds, steps, faults, .. } = self.view.scenario;
         workload.producers == 0
@@ -298,7 +309,7 @@ impl Judge<'_> {
             && faults.is_empty()
     }
 
-    /// The command line of this run.
+    /// Returns the command that reproduces this run.
     #[must_use]
     pub fn repro(&self) -> String {
         let file = shell_word(&self.view.scenario.file);
@@ -311,7 +322,7 @@ impl Judge<'_> {
     }
 }
 
-/// A word of a command line, quoted where a shell would read something else.
+/// Returns a command-line argument, quoted if a shell would interpret it.
 #[must_use]
 pub fn shell_word(text: &str) -> String {
     if text.chars().all(|c| c.is_alphanumeric() || "=._-/".contains(c)) {
@@ -321,7 +332,7 @@ pub fn shell_word(text: &str) -> String {
 }
 
 impl Report {
-    /// The codes of the promises that were broken, each once.
+    /// Returns the distinct codes of the violated invariants.
     #[must_use]
     pub fn broken(&self) -> Vec<String> {
         let mut codes: Vec<String> = self.findings.iter().map(|one| one.code.clone()).collect();
@@ -330,20 +341,20 @@ impl Report {
         codes
     }
 
-    /// Whether a promise was broken.
+    /// Returns whether an invariant was violated or the run panicked.
     #[must_use]
     pub fn is_red(&self) -> bool {
         matches!(self.verdict, Verdict::Violated | Verdict::Panicked)
     }
 
-    /// How often a rare branch was reached.
+    /// Returns how often a coverage point was reached.
     #[must_use]
     pub fn reached(&self, mark: Mark) -> u64 {
         let known = self.sometimes.iter().find(|(name, _)| name == mark.name());
         known.map_or(0, |(_, count)| *count)
     }
 
-    /// A counter by the name that `require` uses.
+    /// Returns a counter by the name that `require` uses.
     #[must_use]
     pub fn count(&self, name: &str) -> u64 {
         let listed = |list: &[(String, u64)], wanted: &str| {
@@ -370,7 +381,7 @@ impl Report {
         }
     }
 
-    /// The object of `--json`.
+    /// Returns the object that `--json` prints.
     #[must_use]
     pub fn json(&self) -> Value {
         let pairs = |list: &[(String, u64)]| {

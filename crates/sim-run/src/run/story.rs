@@ -1,4 +1,4 @@
-//! What the applications of a run did before a promise of theirs was broken, in a few lines.
+//! The application timeline: what applications did before a violation.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,38 +12,42 @@ use seedlog::event::{
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::machine::{Effect, Input};
 use seedlog::op::{Outcome, SendRecord};
-use seedlog_sim_check::RecordId;
+use seedlog_sim_check::{RecordId, Subject};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::scenario::script::{Role, Who};
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
 use super::Finding;
-use super::chronicle::{Part, moved};
-use super::line::{Line, Moment, mentions};
+use super::chronicle::{Part, moved, offset_committed};
+use super::line::{Line, Moment};
 use super::refused::refused;
 
-/// How many lines of each kind are printed at most: the newest.
+/// The maximum number of lines of each kind. The newest lines are kept.
 const RECORDS: usize = 16;
-const LIVES: usize = 12;
+const LIFECYCLES: usize = 12;
 const MOVES: usize = 8;
 const COMMITS: usize = 8;
-const REFUSALS: usize = 6;
+const ERRORS: usize = 6;
 
-/// For a broken claim, lines from this long before until this long after it are printed.
+/// How long before and after a violated claim lines are shown.
 const AROUND_MS: (i64, i64) = (3_000, 10_000);
 
-/// For a lack of progress, errors that clients got within this time before it are printed.
+/// How long before a lack of progress client errors are shown.
 const RECENT_MS: i64 = 30_000;
 
-/// Keeps a line for everything that applications and the brokers around them did.
+/// Records a line for each action of the applications and for related broker events.
 #[derive(Clone, Debug)]
-pub struct Story {
-    /// The groups of applications.
+pub struct AppTimeline {
+    /// The consumer groups of the applications.
     groups: Vec<Arc<str>>,
     entries: Vec<Entry>,
 }
 
-/// A line, and what decides whether it is told.
+/// Former name of [`AppTimeline`].
+#[doc(hidden)]
+pub use AppTimeline as Story;
+
+/// A line, with the data that decides whether it is shown.
 #[derive(Clone, Debug)]
 struct Entry {
     line: Line,
@@ -52,28 +56,48 @@ struct Entry {
 
 #[derive(Clone, Debug)]
 enum About {
-    /// Work on a record or a request: the text that names it, and the keys of the records that came
-    /// in and went out.
-    Record { words: Vec<String>, keys: Vec<Bytes> },
-    /// A process began, or ended.
+    /// An application processed a record or a request. `keys` holds the keys of the input and
+    /// output records.
+    Record { input: Work, keys: Vec<Bytes> },
+    /// A process started, stopped, paused or resumed.
     Lifecycle,
-    /// Partitions have other owners.
+    /// Partition ownership or a consumer's position changed.
     Move,
-    /// A partition has another leader.
+    /// A partition has a new leader.
     Leader,
-    /// A transaction was committed or aborted, or a group committed an offset: then `past` has the
-    /// partition and that offset.
-    Commit { past: Option<(String, i64)> },
-    /// A client's request was answered by an error, at that simulated time.
-    Refusal { ms: i64, what: String },
+    /// A transaction was committed or aborted, or a group committed an offset. For an offset
+    /// commit, `past` holds the partition and the offset.
+    Commit { past: Option<(String, Offset)> },
+    /// A client received an error at this simulated time.
+    Error { ms: i64, what: String },
+}
+
+/// The input that an application processed.
+#[derive(Clone, Debug)]
+enum Work {
+    /// The record at this partition and offset.
+    Record(String, Offset),
+    /// The request with this ID.
+    Request(Arc<str>),
+}
+
+impl Work {
+    fn is_in(&self, subject: &Subject) -> bool {
+        match self {
+            Work::Record(partition, offset) => {
+                subject.positions.iter().any(|(name, at)| (name, at) == (partition, offset))
+            }
+            Work::Request(id) => subject.has_token(id),
+        }
+    }
 }
 
 impl Entry {
-    /// `is_named`: whether the finding names its record.
-    fn told(&self, is_named: bool) -> (Line, Part) {
+    /// Returns the line and its role. `is_named` is whether the finding concerns its record.
+    fn shown(&self, is_named: bool) -> (Line, Part) {
         let part = match self.about {
             About::Record { .. } if is_named => Part::Record,
-            About::Refusal { .. } => Part::Record,
+            About::Error { .. } => Part::Record,
             About::Record { .. } => Part::Work,
             About::Move => Part::Owner,
             About::Lifecycle | About::Leader | About::Commit { .. } => Part::Known,
@@ -82,33 +106,33 @@ impl Entry {
     }
 }
 
-/// What a process does.
+/// Returns the verb phrase for a lifecycle change.
 pub(super) fn verb(change: Lifecycle) -> &'static str {
     match change {
         Lifecycle::Started => "starts",
         Lifecycle::Crashed => "crashes",
-        Lifecycle::PowerLost => "loses its power",
-        Lifecycle::Halted => "stops itself",
-        Lifecycle::Paused => "stands still",
-        Lifecycle::Resumed => "goes on",
+        Lifecycle::PowerLost => "loses power",
+        Lifecycle::Halted => "halts",
+        Lifecycle::Paused => "is paused",
+        Lifecycle::Resumed => "resumes",
         Lifecycle::Wiped => "has an empty disk",
     }
 }
 
-impl Story {
+impl AppTimeline {
     #[must_use]
     pub fn new(groups: Vec<Arc<str>>) -> Self {
-        Story { groups, entries: Vec::new() }
+        AppTimeline { groups, entries: Vec::new() }
     }
 
-    fn tell(&mut self, world: &World<Process>, process: ProcessId, what: &str, about: About) {
+    fn push(&mut self, world: &World<Process>, process: ProcessId, what: &str, about: About) {
         let who = world.name(process).to_string();
         let line = Line { at: Moment::of(world), who, what: what.to_owned(), fault: None };
         self.entries.push(Entry { line, about });
     }
 
     pub fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
-        self.tell(world, process, verb(change), About::Lifecycle);
+        self.push(world, process, verb(change), About::Lifecycle);
     }
 
     pub fn delivered(
@@ -123,9 +147,9 @@ impl Story {
             return;
         }
         let Some(error) = refused(response) else { return };
-        let told = format!("is answered {error} to its {}", response.api().name());
-        let what = format!("{} {told}", world.name(process));
-        self.tell(world, process, &told, About::Refusal { ms: Moment::of(world).ms(), what });
+        let shown = format!("receives {error} for its {} request", response.api().name());
+        let what = format!("{} {shown}", world.name(process));
+        self.push(world, process, &shown, About::Error { ms: Moment::of(world).ms(), what });
     }
 
     pub fn effects(
@@ -153,8 +177,8 @@ impl Story {
             {
                 let (topic, partition) = (&note.topic, note.partition);
                 let what =
-                    format!("has no place in {topic}-{partition}: begins at {}", note.offset);
-                self.tell(world, process, &what, About::Move);
+                    format!("has no position in {topic}-{partition} and starts at {}", note.offset);
+                self.push(world, process, &what, About::Move);
             }
         }
     }
@@ -165,15 +189,15 @@ impl Story {
             return;
         };
         let what = format!("leads {}-{}", topic.name, id.partition);
-        self.tell(world, process, &what, About::Leader);
+        self.push(world, process, &what, About::Leader);
     }
 
     fn decided(&mut self, world: &World<Process>, process: ProcessId, note: &TransactionNote) {
         if let Some(commit) = note.to.decision().filter(|_| note.committed) {
             let what = if commit { "committed" } else { "aborted" };
             let id = &note.transactional_id;
-            let what = format!("decides that the transaction of {id} is {what}");
-            self.tell(world, process, &what, About::Commit { past: None });
+            let what = format!("records the transaction of {id} as {what}");
+            self.push(world, process, &what, About::Commit { past: None });
         }
     }
 
@@ -181,35 +205,38 @@ impl Story {
         if !self.groups.contains(&note.group) {
             return;
         }
-        let OffsetNote { group, topic, partition, offset, .. } = note;
-        let what = format!("has group {group} at {topic}-{partition} offset {offset}");
-        let past = Some((format!("{topic}-{partition} offset "), offset.0));
-        self.tell(world, process, &what, About::Commit { past });
+        let past = Some((format!("{}-{}", note.topic, note.partition), note.offset));
+        self.push(world, process, &offset_committed(note), About::Commit { past });
     }
 
     fn noted(&mut self, world: &World<Process>, process: ProcessId, note: &ApplicationNote) {
-        let named = |id: &Arc<str>| About::Record { words: vec![id.to_string()], keys: Vec::new() };
+        let named = |id: &Arc<str>| About::Record {
+            input: Work::Request(Arc::clone(id)),
+            keys: Vec::new(),
+        };
         let (what, about) = match note {
             ApplicationNote::Worked(note) => (worked(note), about(note)),
             ApplicationNote::Unsent(note) => {
                 let what = format!("{} {} {}", world.name(process), note.to, why(&note.outcome));
-                (unsent(note), About::Refusal { ms: Moment::of(world).ms(), what })
+                (unsent(note), About::Error { ms: Moment::of(world).ms(), what })
             }
             ApplicationNote::Rebalanced { change, .. } => (moved(change), About::Move),
             ApplicationNote::Applied(note) => {
                 let (by, id) = (&note.by, &note.id);
-                (format!("does request {id} for {by}: {}", changes(&note.changes)), named(id))
+                (format!("applies request {id} for {by}: {}", changes(&note.changes)), named(id))
             }
             ApplicationNote::Retried { id, attempt, .. } => {
-                (format!("will try {id} again, for the {attempt}. time"), named(id))
+                (format!("schedules a retry of {id} (attempt {attempt})"), named(id))
             }
-            ApplicationNote::DeadLettered { id, .. } => (format!("gives {id} up"), named(id)),
+            ApplicationNote::DeadLettered { id, .. } => {
+                (format!("sends {id} to the dead letter topic"), named(id))
+            }
             ApplicationNote::Duplicate { id, .. } => {
-                (format!("knows {id} already: does nothing"), named(id))
+                (format!("skips {id} as a duplicate"), named(id))
             }
             ApplicationNote::Restored(note) => {
                 let (changelog, partition, upto) = (&note.changelog, note.partition, note.upto);
-                let what = format!("has read its state from {changelog}-{partition} up to {upto}");
+                let what = format!("restores its state from {changelog}-{partition} up to {upto}");
                 (what, About::Move)
             }
             ApplicationNote::Processed { .. }
@@ -217,81 +244,81 @@ impl Story {
             | ApplicationNote::Astray(_)
             | ApplicationNote::Counters { .. } => return,
         };
-        self.tell(world, process, &what, about);
+        self.push(world, process, &what, about);
     }
 
-    /// The lines that explain a finding. `key` is the key of the record that it is about.
+    /// Returns the lines that explain a finding. `key` is the key of the affected record.
     #[must_use]
     pub fn lines_about(&self, finding: &Finding, key: Option<&Bytes>) -> Vec<String> {
         self.about(finding, key).iter().map(|(line, _)| line.print()).collect()
     }
 
-    /// The same, each with its part in the story.
+    /// Like [`Self::lines_about`], but returns each line with its role in the timeline.
     pub(super) fn about(&self, finding: &Finding, key: Option<&Bytes>) -> Vec<(Line, Part)> {
         if finding.is_of_claims() {
             return self.lines_around(finding.at_ms);
         }
-        let (named, others) = self.records(&finding.detail, key);
+        let (named, others) = self.records(&finding.subject, key);
         let is_stuck = finding.code == "L0";
-        let mut told: Vec<&Entry> = Vec::new();
+        let mut shown: Vec<&Entry> = Vec::new();
         if is_stuck {
-            // The record that it is stuck on, and the next ones.
-            told.extend(newest(&named, RECORDS / 4));
-            told.extend(self.beyond(&finding.detail, RECORDS - told.len()));
+            // Show the record that blocks progress, and the records after it.
+            shown.extend(newest(&named, RECORDS / 4));
+            shown.extend(self.beyond(&finding.subject, RECORDS - shown.len()));
         } else {
-            told.extend(newest(&named, RECORDS / 2));
-            told.extend(newest(&others, RECORDS - told.len()));
+            shown.extend(newest(&named, RECORDS / 2));
+            shown.extend(newest(&others, RECORDS - shown.len()));
         }
-        let events = || told.iter().map(|line| line.line.at.event);
+        let events = || shown.iter().map(|line| line.line.at.event);
         let last = events().max().unwrap_or(u64::MAX);
         let within = (events().min().unwrap_or(0), last);
-        told.extend(self.around(within, LIVES, |about| matches!(about, About::Lifecycle)));
-        told.extend(self.around(within, MOVES, |about| matches!(about, About::Move)));
-        told.extend(self.around(within, COMMITS, |about| matches!(about, About::Commit { .. })));
+        shown.extend(self.around(within, LIFECYCLES, |about| matches!(about, About::Lifecycle)));
+        shown.extend(self.around(within, MOVES, |about| matches!(about, About::Move)));
+        shown.extend(self.around(within, COMMITS, |about| matches!(about, About::Commit { .. })));
         if is_stuck {
-            told.extend(self.refusals(finding.at_ms));
+            shown.extend(self.errors(finding.at_ms));
         }
         // Lines are stored in order of time, so their addresses sort them by time.
-        told.sort_by_key(|line| std::ptr::from_ref::<Entry>(line));
-        told.dedup_by(|a, b| std::ptr::eq(*a, *b));
+        shown.sort_by_key(|line| std::ptr::from_ref::<Entry>(line));
+        shown.dedup_by(|a, b| std::ptr::eq(*a, *b));
         let is_named = |entry: &Entry| named.iter().any(|it| std::ptr::eq(*it, entry));
-        told.into_iter().map(|entry| entry.told(is_named(entry))).collect()
+        shown.into_iter().map(|entry| entry.shown(is_named(entry))).collect()
     }
 
-    /// Starts, stops, new leaders, rebalances and errors around a time.
+    /// Returns the lifecycle changes, leader changes, rebalances and errors around a time.
     fn lines_around(&self, ms: i64) -> Vec<(Line, Part)> {
         let times = ms - AROUND_MS.0..=ms + AROUND_MS.1;
         let lines = self.entries.iter().filter(|line| times.contains(&line.line.at.ms()));
         let lines = lines.filter(|line| {
             matches!(
                 line.about,
-                About::Lifecycle | About::Leader | About::Move | About::Refusal { .. }
+                About::Lifecycle | About::Leader | About::Move | About::Error { .. }
             )
         });
-        lines.take(LIVES + MOVES).map(|entry| entry.told(false)).collect()
+        lines.take(LIFECYCLES + MOVES).map(|entry| entry.shown(false)).collect()
     }
 
-    /// The lines about records that a finding names, and those about other records with the same
-    /// keys.
-    fn records(&self, detail: &str, key: Option<&Bytes>) -> (Vec<&Entry>, Vec<&Entry>) {
+    /// Returns the lines about the subject's records, and the lines about other records with the
+    /// same keys.
+    fn records(&self, subject: &Subject, key: Option<&Bytes>) -> (Vec<&Entry>, Vec<&Entry>) {
         let mut sought: BTreeSet<&Bytes> = key.into_iter().collect();
         let (mut named, mut others) = (Vec::new(), Vec::new());
         let mut passed = BTreeSet::new();
         for line in &self.entries {
             match &line.about {
-                About::Record { words, keys } => {
-                    let is_named = words.iter().any(|word| mentions(detail, word));
-                    let quoted = |key: &&Bytes| key.len() > 1 && detail.contains(&quote(key));
-                    sought.extend(keys.iter().filter(|key| is_named || quoted(key)));
+                About::Record { input, keys } => {
+                    let is_named = input.is_in(subject);
+                    let has_key = |key: &&Bytes| key.len() > 1 && subject.has_key(key);
+                    sought.extend(keys.iter().filter(|key| is_named || has_key(key)));
                     if is_named {
                         named.push(line);
                     } else {
                         others.push((line, keys));
                     }
                 }
-                // The first commit past the offset that the finding names.
+                // Include the first commit past the subject's offset.
                 About::Commit { past: Some((place, offset)) } => {
-                    let at = number_after(detail, place);
+                    let at = subject.offset_in(place);
                     if at.is_some_and(|at| at < *offset) && passed.insert(place) {
                         named.push(line);
                     }
@@ -300,7 +327,7 @@ impl Story {
                 | About::Lifecycle
                 | About::Move
                 | About::Leader
-                | About::Refusal { .. } => {}
+                | About::Error { .. } => {}
             }
         }
         let concerns = |keys: &[Bytes]| keys.iter().any(|key| sought.contains(key));
@@ -308,27 +335,25 @@ impl Story {
         (named, others.into_iter().map(|(line, _)| line).collect())
     }
 
-    /// The latest line about each record after the offset that `detail` names, nearest first.
-    fn beyond(&self, detail: &str, most: usize) -> Vec<&Entry> {
-        let mut last: BTreeMap<i64, &Entry> = BTreeMap::new();
+    /// Returns the latest line about each record after the subject's offset, nearest first.
+    fn beyond(&self, subject: &Subject, most: usize) -> Vec<&Entry> {
+        let mut last: BTreeMap<Offset, &Entry> = BTreeMap::new();
         for line in &self.entries {
-            let About::Record { words, .. } = &line.about else { continue };
-            for (place, offset) in words.iter().filter_map(|word| word.rsplit_once(' ')) {
-                let at = number_after(detail, &format!("{place} "));
-                if let Some(offset) = at.and_then(|at| offset.parse().ok().filter(|o| *o > at)) {
-                    last.insert(offset, line);
-                }
+            if let About::Record { input: Work::Record(partition, offset), .. } = &line.about
+                && subject.offset_in(partition).is_some_and(|at| at < *offset)
+            {
+                last.insert(*offset, line);
             }
         }
         last.into_values().take(most).collect()
     }
 
-    /// The latest errors that clients got before a finding, each kind once. Of several in one event
-    /// the first is kept: it is the cause.
-    fn refusals(&self, found_ms: i64) -> Vec<&Entry> {
+    /// Returns the latest client errors before a finding, one of each kind. Of several errors in
+    /// one event, keeps the first, because it caused the others.
+    fn errors(&self, found_ms: i64) -> Vec<&Entry> {
         let mut last: BTreeMap<&str, &Entry> = BTreeMap::new();
         for line in &self.entries {
-            let About::Refusal { ms, what } = &line.about else { continue };
+            let About::Error { ms, what } = &line.about else { continue };
             let is_other =
                 last.get(&**what).is_none_or(|before| before.line.at.event != line.line.at.event);
             if *ms >= found_ms - RECENT_MS && is_other {
@@ -337,12 +362,12 @@ impl Story {
         }
         let mut newest: Vec<&Entry> = last.into_values().collect();
         newest.sort_by_key(|line| Reverse(line.line.at.event));
-        newest.truncate(REFUSALS);
+        newest.truncate(ERRORS);
         newest
     }
 
-    /// Lines of one kind: the last few before a range of events, those within it, then those after
-    /// it.
+    /// Returns lines of one kind: the last few before a range of events, those within it, and then
+    /// those after it.
     fn around(
         &self,
         (first, last): (u64, u64),
@@ -359,19 +384,12 @@ impl Story {
     }
 }
 
-/// The last lines, `most` at most.
+/// Returns at most the last `most` lines.
 fn newest<'l, 's>(lines: &'s [&'l Entry], most: usize) -> &'s [&'l Entry] {
     &lines[lines.len().saturating_sub(most)..]
 }
 
-/// The number that follows a word in a text.
-fn number_after(text: &str, word: &str) -> Option<i64> {
-    let (_, rest) = text.split_once(word)?;
-    let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-    rest[..digits].parse().ok()
-}
-
-/// Bytes as quoted text, cut if they are long.
+/// Returns the bytes as quoted text, shortened if they are long.
 fn quote(bytes: &Bytes) -> String {
     const LONGEST: usize = 60;
     let text = format!("{bytes:?}");
@@ -379,7 +397,7 @@ fn quote(bytes: &Bytes) -> String {
     if text.len() <= LONGEST {
         return text.to_owned();
     }
-    // `Bytes` prints only ASCII, so that the cut is never inside a character.
+    // `Bytes` prints only ASCII, so the cut is never inside a character.
     format!("{}..\" ({} bytes)", &text[..LONGEST], bytes.len())
 }
 
@@ -392,9 +410,9 @@ fn text_of(bytes: Option<&Bytes>) -> String {
 fn worked(note: &WorkedNote) -> String {
     let WorkedNote { topic, partition, offset, key, attempt, emitted, again_after, .. } = note;
     let mut text =
-        format!("works on {topic}-{partition} offset {offset} ({})", text_of(key.as_ref()));
+        format!("processes {topic}-{partition} offset {offset} ({})", text_of(key.as_ref()));
     if *attempt > 1 {
-        let _ = write!(text, " for the {attempt}. time");
+        let _ = write!(text, " on attempt {attempt}");
     }
     let sent = |record: &SendRecord| {
         let (key, value) = (record.key.as_ref(), record.value.as_ref());
@@ -402,7 +420,7 @@ fn worked(note: &WorkedNote) -> String {
     };
     match (again_after, &emitted[..]) {
         (Some(delay), _) => {
-            let _ = write!(text, ": again in {delay:?}");
+            let _ = write!(text, ": retries in {delay:?}");
         }
         (None, []) => text.push_str(": emits nothing"),
         (None, emitted) => {
@@ -413,10 +431,10 @@ fn worked(note: &WorkedNote) -> String {
     text
 }
 
-/// `balance:account-0 +100 (is 300)`
+/// Formats balance changes, such as `balance:account-0 +100 (now 300)`.
 fn changes(changes: &[AppliedChange]) -> String {
     let one = |AppliedChange { key, delta, balance }: &AppliedChange| {
-        format!("{key} {delta:+} (is {balance})")
+        format!("{key} {delta:+} (now {balance})")
     };
     changes.iter().map(one).collect::<Vec<String>>().join(", ")
 }
@@ -424,7 +442,7 @@ fn changes(changes: &[AppliedChange]) -> String {
 fn unsent(note: &UnsentNote) -> String {
     let UnsentNote { topic, partition, offset, to, outcome } = note;
     let why = why(outcome);
-    format!("cannot send to {to} what it emits for {topic}-{partition} offset {offset}: {why}")
+    format!("cannot send the output for {topic}-{partition} offset {offset} to {to}: {why}")
 }
 
 fn why(outcome: &Outcome) -> String {
@@ -442,13 +460,14 @@ fn why(outcome: &Outcome) -> String {
 fn about(note: &WorkedNote) -> About {
     let WorkedNote { topic, partition, offset, key, emitted, .. } = note;
     let keys = key.iter().chain(emitted.iter().filter_map(|record| record.key.as_ref()));
-    let words = vec![format!("{topic}-{partition} offset {offset}")];
-    About::Record { words, keys: keys.cloned().collect() }
+    let input = Work::Record(format!("{topic}-{partition}"), *offset);
+    About::Record { input, keys: keys.cloned().collect() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::mentions;
 
     fn entry(event: u64, about: About) -> Entry {
         let line = Line {
@@ -465,7 +484,10 @@ mod tests {
     }
 
     fn work(offset: u64, key: &'static str) -> About {
-        About::Record { words: vec![format!("in-0 offset {offset}")], keys: vec![key.into()] }
+        About::Record {
+            input: Work::Record("in-0".into(), Offset(offset.cast_signed())),
+            keys: vec![key.into()],
+        }
     }
 
     fn finding(detail: &str) -> Finding {
@@ -475,13 +497,14 @@ mod tests {
             claim: String::new(),
             at_ms: 0,
             event: 90,
-            detail: detail.into(),
+            detail: String::new(),
+            subject: Subject::from_text(detail),
         }
     }
 
     #[test]
-    fn a_story_is_of_what_a_finding_names_and_of_whoever_was_about() {
-        let past = |offset| About::Commit { past: Some(("in-0 offset ".into(), offset)) };
+    fn timeline_shows_the_subject_records_and_surrounding_events() {
+        let past = |offset| About::Commit { past: Some(("in-0".into(), Offset(offset))) };
         let lines = vec![
             entry(1, About::Lifecycle),
             entry(2, About::Move),
@@ -494,7 +517,7 @@ mod tests {
             entry(40, work(12, "other")),
             entry(50, work(13, "seat 2")),
         ];
-        let story = Story { groups: Vec::new(), entries: lines };
+        let story = AppTimeline { groups: Vec::new(), entries: lines };
         let lines_about =
             |detail: &str, key: Option<&Bytes>| words(&story.lines_about(&finding(detail), key));
         let all = "1 2 20 21 22 23 30 50";
@@ -504,13 +527,13 @@ mod tests {
         assert_eq!(
             lines_about("in-0 offset 3 was dropped", None),
             "1 2 21 22 23 30",
-            "it was never given"
+            "the record was never processed"
         );
     }
 
     #[test]
-    fn what_makes_no_progress_is_told_with_what_it_was_refused_last() {
-        let refusal = |ms, what: &str| About::Refusal { ms, what: what.into() };
+    fn lack_of_progress_shows_the_latest_errors() {
+        let refusal = |ms, what: &str| About::Error { ms, what: what.into() };
         let lines = vec![
             entry(10, refusal(69_999, "long ago")),
             entry(20, work(3, "k")),
@@ -521,7 +544,7 @@ mod tests {
             entry(40, refusal(90_000, "moved")),
             entry(50, refusal(99_000, "too large")),
         ];
-        let story = Story { groups: Vec::new(), entries: lines };
+        let story = AppTimeline { groups: Vec::new(), entries: lines };
         let lines_about = |code: &str| {
             let detail = "group g of the app has come to in-0 offset 3 and no further";
             story.lines_about(
@@ -534,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_claim_is_told_with_who_went_and_led_around_it() {
+    fn violated_claim_shows_nearby_lifecycle_and_leader_changes() {
         let at = |event, ms, about| {
             let Entry { line, about } = entry(event, about);
             let time = line.at.time + seedlog::time::Duration::from_millis(ms);
@@ -548,20 +571,20 @@ mod tests {
             at(5, 60_000, About::Move),
             at(6, 60_001, About::Leader),
         ];
-        let story = Story { groups: Vec::new(), entries: lines };
+        let story = AppTimeline { groups: Vec::new(), entries: lines };
         let found = Finding { code: "S2".into(), at_ms: 50_000, ..finding("5 records are gone") };
         assert_eq!(words(&story.lines_about(&found, None)), "2 3 5");
     }
 
     #[test]
-    fn a_story_is_short() {
+    fn timeline_length_is_bounded() {
         let lines = (0..1_000).flat_map(|event| {
             [work(event, "k"), About::Lifecycle, About::Move, About::Commit { past: None }]
                 .map(|about| entry(event, about))
         });
-        let story = Story { groups: Vec::new(), entries: lines.collect() };
-        let told = story.lines_about(&finding("in-0 offset 7"), Some(&"k".into()));
-        assert_eq!(told.len(), RECORDS + LIVES + MOVES + COMMITS);
-        assert!(mentions(&words(&told), "7"), "{told:?}");
+        let story = AppTimeline { groups: Vec::new(), entries: lines.collect() };
+        let shown = story.lines_about(&finding("in-0 offset 7"), Some(&"k".into()));
+        assert_eq!(shown.len(), RECORDS + LIFECYCLES + MOVES + COMMITS);
+        assert!(mentions(&words(&shown), "7"), "{shown:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! What a page shows of one run: its story, its events and messages, and its replicas.
+//! The data that the HTML page shows for one run: its timeline, events, messages and replicas.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -7,15 +7,15 @@ use serde::Serialize;
 
 use crate::command::execute;
 use crate::run::diagram::{Fact, Kind, Replica, Row};
-use crate::run::{Diagram, Finding, Line, Moment, Report, Run, mentions};
+use crate::run::{Diagram, Finding, Line, Moment, Report, Run};
 use crate::scenario::script::Role;
 
-/// Replicas of more partitions than this are not shown.
+/// The maximum number of partitions whose replicas are shown.
 const MOST_PARTITIONS: usize = 4;
 
 #[derive(Serialize)]
-struct StoryLine {
-    /// Its row.
+struct TimelineLine {
+    /// The index of the line's row.
     event: usize,
     ms: i64,
     who: String,
@@ -23,7 +23,7 @@ struct StoryLine {
 }
 
 #[derive(Serialize)]
-struct Broken {
+struct ShownViolation {
     code: String,
     name: String,
     claim: String,
@@ -39,11 +39,11 @@ struct Column {
 #[derive(Serialize)]
 pub struct Shown {
     verdict: &'static str,
-    broken: Option<Broken>,
-    /// How many events the run has, of which the page may have only some.
+    broken: Option<ShownViolation>,
+    /// The number of events in the run. The page may show fewer.
     total: usize,
     end: Option<usize>,
-    story: Vec<StoryLine>,
+    story: Vec<TimelineLine>,
     happened: Vec<String>,
     processes: Vec<Column>,
     events: Vec<Row>,
@@ -66,24 +66,21 @@ const fn role(role: Role) -> &'static str {
 }
 
 impl Shown {
-    /// Makes the run. `story`: what is told of it, if that is known. `about`: the finding whose
-    /// partitions are shown.
+    /// Executes the run and collects its data. `story` is the timeline, if it is already known.
+    /// `about` is the finding whose partitions are shown.
     pub fn of(mut run: Run, story: Option<&[Line]>, about: Option<&Finding>) -> Shown {
         run.narrate();
         run.watch.diagram = Some(Diagram::new(run.cluster.clone()));
         let report = execute::advance(&mut run, |_| true);
         let finding = report.findings.first();
-        let diagram = run.watch.diagram.take().expect("it was put there");
-        let chronicle = run.watch.chronicle.as_ref().expect("it was put there");
+        let diagram = run.watch.diagram.take().expect("it was set before the run");
+        let chronicle = run.watch.chronicle.as_ref().expect("it was set before the run");
         let named = |text: String| run.watch.names.apply(text);
         let who = run.cluster.everybody().map(|process| run.cluster.who(process));
         let mut shown = Shown {
             verdict: report.verdict.name(),
-            broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| Broken {
-                code,
-                name,
-                claim,
-                detail,
+            broken: finding.cloned().map(|Finding { code, name, claim, detail, .. }| {
+                ShownViolation { code, name, claim, detail }
             }),
             total: diagram.rows.len(),
             end: finding.and(diagram.rows.len().checked_sub(1)),
@@ -104,7 +101,7 @@ impl Shown {
         let own = || run.story(finding, &[], execute::STORY);
         for line in story.map_or_else(own, <[Line]>::to_vec) {
             let (event, Line { at, who, what, .. }) = (shown.row_of(&line), line);
-            shown.story.push(StoryLine { event, ms: at.ms(), who, what });
+            shown.story.push(TimelineLine { event, ms: at.ms(), who, what });
         }
         if let Some(finding) = finding {
             shown.mark_past(&chronicle.events_about(finding, &named));
@@ -112,7 +109,7 @@ impl Shown {
         shown
     }
 
-    /// The first row of a moment.
+    /// Returns the first row at a moment.
     pub fn row(&self, at: Moment) -> usize {
         let row =
             self.events.partition_point(|it| (it.number, it.ns) < (at.event, at.time.as_nanos()));
@@ -132,12 +129,12 @@ impl Shown {
         own.map_or(first, |(row, _)| row)
     }
 
-    /// Marks the events that concern the broken promise, and those whose messages brought them
-    /// about.
+    /// Marks the events that concern the violation, and the events whose messages caused them.
     fn mark_past(&mut self, concerning: &BTreeSet<u64>) {
-        let told: BTreeSet<usize> = self.story.iter().map(|it| it.event).chain(self.end).collect();
+        let pinned: BTreeSet<usize> =
+            self.story.iter().map(|it| it.event).chain(self.end).collect();
         for (at, row) in self.events.iter_mut().enumerate() {
-            row.past = told.contains(&at) || concerning.contains(&row.number);
+            row.past = pinned.contains(&at) || concerning.contains(&row.number);
         }
         let causes =
             self.messages.iter().filter(|(_, to, _)| to.is_some_and(|to| self.events[to].past));
@@ -146,12 +143,12 @@ impl Shown {
         }
     }
 
-    /// Leaves out what says least, until its data take so many bytes at most.
+    /// Removes the least informative data until the JSON is at most `bytes` long.
     pub fn fit(&mut self, bytes: usize) {
         fn size(of: &impl Serialize) -> usize {
             super::page::json(of).len()
         }
-        // Whole partitions go, the last first: a part of a log would show a wrong state.
+        // Remove whole partitions, the last first, because a partial log would show a wrong state.
         while size(&self.replicas) > bytes / 2 {
             let last = self.replicas.last().map(|replica| replica.partition.clone());
             self.replicas.retain(|replica| Some(&replica.partition) != last.as_ref());
@@ -164,12 +161,14 @@ impl Shown {
         }
     }
 
-    /// Keeps so many rows: the story, faults, what has a name, and then what is nearest to these.
+    /// Keeps `most` rows. Prefers the timeline, then faults and lifecycle changes, then relevant or
+    /// annotated rows, and then the rows nearest to the timeline.
     fn thin_out(&mut self, most: usize) {
-        let told: BTreeSet<usize> = self.story.iter().map(|it| it.event).chain(self.end).collect();
+        let pinned: BTreeSet<usize> =
+            self.story.iter().map(|it| it.event).chain(self.end).collect();
         let mut kept: Vec<usize> = (0..self.events.len()).collect();
         kept.sort_by_cached_key(|at| {
-            let (row, near) = (&self.events[*at], told.iter().map(|it| it.abs_diff(*at)).min());
+            let (row, near) = (&self.events[*at], pinned.iter().map(|it| it.abs_diff(*at)).min());
             (Reverse((near == Some(0), row.is_news(), row.past, !row.notes.is_empty())), near)
         });
         kept.truncate(most);
@@ -180,7 +179,7 @@ impl Shown {
         let messages = messages
             .filter_map(|(from, to, api)| Some((place(*from)?, Some(place((*to)?)?), *api)));
         self.messages = messages.collect();
-        // A change shows with the next row that is left.
+        // A change in a removed row moves to the next remaining row.
         let replicas = self.replicas.iter_mut().flat_map(|it| &mut it.steps).map(|it| &mut it.at);
         let facts = self.facts.iter_mut().flat_map(|it| &mut it.steps).map(|it| &mut it.at);
         let story = self.story.iter_mut().map(|line| &mut line.event);
@@ -190,19 +189,20 @@ impl Shown {
     }
 }
 
-/// What became of the records, where nothing else is to be told.
+/// Returns the first lines of the delivery report if the run has no violation.
 fn happened(report: &Report) -> Vec<String> {
     const MOST: usize = 4;
     let account = report.account.iter().filter(|_| !report.is_red()).take(MOST);
     account.map(|statement| format!("{}: {}", statement.what, statement.why)).collect()
 }
 
-/// The logs that a finding is about, or else the first partitions.
+/// Returns the replicas of the finding's partitions, or of the first partitions if it has none.
 fn chosen(mut replicas: Vec<Replica>, finding: Option<&Finding>) -> Vec<Replica> {
-    let (code, detail) = finding.map_or(("", ""), |it| (&it.code, &it.detail));
-    let is_named = |replica: &Replica| match replica.partition == Replica::METADATA {
-        true => code.starts_with('K'),
-        false => mentions(detail, &replica.partition),
+    let is_named = |replica: &Replica| {
+        finding.is_some_and(|it| match replica.partition == Replica::METADATA {
+            true => it.code.starts_with('K'),
+            false => it.subject.has_partition(&replica.partition),
+        })
     };
     match replicas.iter().any(is_named) {
         true => replicas.retain(is_named),

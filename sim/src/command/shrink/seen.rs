@@ -1,4 +1,5 @@
-//! Watches a script break its promise: what was new when each step acted, and who had which part.
+//! Observes a failing script: the conditions that became true before each step, and the roles of
+//! the servers.
 
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::time::{Duration, Instant};
@@ -6,52 +7,55 @@ use seedlog::time::{Duration, Instant};
 use super::draft::rename;
 use super::terms::terms;
 use crate::command::execute;
-use crate::run::{Evaluator, Phase, Run, mentions};
+use crate::run::{Evaluator, Phase, Run};
 use crate::scenario::script::{NodeExpr, Part, Role};
 
-/// More partitions than this are not looked at: what they do says little.
+/// The maximum number of partitions that are observed. More add little information.
 const PARTITIONS: usize = 2;
 
 pub struct Seen {
-    /// The partitions that the finding names, or else the first ones.
+    /// The finding's partitions, or the first partitions if it has none.
     pub parts: Vec<Part>,
-    /// The replicas of each partition of the first one's topic, when the script began.
+    /// The replicas of each partition in the first partition's topic, at the start of the script.
     pub placed: Vec<Vec<i32>>,
-    /// The parts that servers may have.
+    /// Lists the roles that servers may have.
     pub roles: Vec<(&'static str, NodeExpr)>,
-    /// A send to each of those partitions, unless it is an application's own.
+    /// A send action for each of `parts`, except for topics that belong to an application.
     pub sends: Vec<String>,
-    /// One for each step that was reached.
+    /// One entry for each step that was reached.
     pub steps: Vec<Sight>,
 }
 
-/// How things were when a step acted.
+/// The state when a step ran.
 pub struct Sight {
-    /// How long it had waited.
+    /// How long the step waited.
     pub waited: Duration,
-    /// Conditions that had come true meanwhile, and how long before; the latest first.
+    /// The conditions that became true during the wait, each with its age, the latest first.
     pub news: Vec<(String, Duration)>,
     pub roles: Vec<Played>,
 }
 
-/// A server has a part.
+/// A server and its role.
 pub struct Played {
-    /// What the script calls it: `b1`, `$old`.
+    /// The server's name in the script: `b1`, `$old`.
     pub word: String,
-    /// What the zoo calls those with that part.
+    /// The name that zoo scenarios use for this role.
     pub name: &'static str,
     pub part: NodeExpr,
 }
 
-/// The value of a term, the one before, and when it changed.
+/// A term's current value, its previous value, and the time of the change.
 type Change = (Option<i64>, Option<i64>, Instant);
 
 pub fn watch(mut run: Run) -> Seen {
     let report = execute::finish(run.clone());
-    let (code, detail) = report.findings.first().map_or(("", ""), |it| (&it.code, &it.detail));
+    let finding = report.findings.first();
+    let code = finding.map_or("", |it| &it.code);
+    let is_named =
+        |part: &Part| finding.is_some_and(|it| it.subject.has_partition(&part.to_string()));
     let mut parts = run.view().partitions();
-    if parts.iter().any(|part| mentions(detail, &part.to_string())) {
-        parts.retain(|part| mentions(detail, &part.to_string()));
+    if parts.iter().any(is_named) {
+        parts.retain(is_named);
     }
     parts.truncate(PARTITIONS);
     let (terms, offered) = (terms(&run, code, &parts), roles(&run, &parts));
@@ -68,16 +72,16 @@ pub fn watch(mut run: Run) -> Seen {
             (players, placed) = (cast(), placement(run, &parts));
             time
         });
-        // The step has acted already: what counts is how things were before this event.
+        // The step has already run, so use the state from before this event.
         while steps.len() < now.script.position().1 {
             let news = terms.iter().zip(&values).filter(|(_, (.., at))| at > since);
             let news = news.filter_map(|(term, (value, before, at))| {
-                Some((in_words_of(&now, term.news(*before, (*value)?)?), time.since(*at)))
+                Some((with_bound_names(&now, term.news(*before, (*value)?)?), time.since(*at)))
             });
             let mut news: Vec<_> = news.collect();
             news.sort_by_key(|(_, ago)| *ago);
             let roles = offered.iter().zip(&players).filter_map(|((name, part), player)| {
-                let word = in_words_of(&now, run.cluster.who((*player)?).to_string());
+                let word = with_bound_names(&now, run.cluster.who((*player)?).to_string());
                 Some(Played { word, name, part: part.clone() })
             });
             steps.push(Sight { waited: time.since(*since), news, roles: roles.collect() });
@@ -104,8 +108,8 @@ fn placement(run: &Run, parts: &[Part]) -> Vec<Vec<i32>> {
     states.map(|state| state.replicas.iter().map(|node| node.0).collect()).collect()
 }
 
-/// A line with the names that the script has given to servers.
-fn in_words_of(now: &Evaluator<'_>, mut line: String) -> String {
+/// Replaces server names in a line with the variables that the script has bound to them.
+fn with_bound_names(now: &Evaluator<'_>, mut line: String) -> String {
     for (name, _) in now.view.scenario.steps.iter().flat_map(|step| &step.bind) {
         if let Some(process) = now.node(&NodeExpr::Bound(name.clone())) {
             rename(&mut line, &now.view.cluster.who(process).to_string(), &format!("${name}"));
@@ -114,7 +118,7 @@ fn in_words_of(now: &Evaluator<'_>, mut line: String) -> String {
     line
 }
 
-/// The parts that servers may have.
+/// Lists the roles that servers may have.
 fn roles(run: &Run, parts: &[Part]) -> Vec<(&'static str, NodeExpr)> {
     let mut roles = vec![("active", NodeExpr::Controller)];
     roles.extend([1, 2].map(|number| ("standby", NodeExpr::Standby(number))));

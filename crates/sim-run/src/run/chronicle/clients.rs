@@ -1,52 +1,53 @@
-//! What producers and consumers learn from their clients, in words.
+//! Describes the results that producers and consumers receive from their clients.
 
 use seedlog::op::{ConsumedRecord, Outcome, Rebalance};
 use seedlog_sim_check::Decision;
 use seedlog_sim_cluster::scenario::script::{Role, Who};
 
-use super::told::{About, Shape, Told, Weight, decision, offsets, partitions};
+use super::description::{About, Description, Shape, Weight, decision, offsets, partitions};
 use crate::workload::{ClientEvent, Sent};
 
-/// What is told of an event, and of whom. Nobody: of a group as a whole.
-pub fn did(event: &ClientEvent) -> (Option<Who>, Vec<Told>) {
+/// Describes a client event. Returns no process for an event of a whole group.
+pub fn describe_event(event: &ClientEvent) -> (Option<Who>, Vec<Description>) {
     let producer = |source: u32| Some(Who { role: Role::Producer, number: source / 1_000 + 1 });
     let reader = |index: u32| Some(Who { role: Role::Consumer, number: index + 1 });
     let transacts = |source: u32, weight, what| {
         let id = producer(source).map(|who| who.to_string()).unwrap_or_default();
-        (producer(source), vec![About::Transaction(id).says(weight, what)])
+        (producer(source), vec![About::Transaction(id).describe(weight, what)])
     };
     match event {
         ClientEvent::Sent(sent) => {
             (producer(sent.record.source), ended(sent).into_iter().collect())
         }
         ClientEvent::Polled { consumer, records } => {
-            let told = stretches(records).map(|(part, offsets)| {
+            let described = ranges(records).map(|(part, offsets)| {
                 let what = format!("reads {part} {offsets}");
-                let told = About::Records(part).says(Weight::Usual, what);
-                told.shaped(Shape::Sequel("read by", format!(" at {offsets}")))
+                let described = About::Records(part).describe(Weight::Routine, what);
+                described.shaped(Shape::FollowUp("read by", format!(" at {offsets}")))
             });
-            (reader(*consumer), told.collect())
+            (reader(*consumer), described.collect())
         }
         ClientEvent::Worked { group, records } => {
-            let told = stretches(records).map(|(part, offsets)| {
+            let described = ranges(records).map(|(part, offsets)| {
                 let what = format!("group {group} has processed {part} {offsets}");
-                About::Group(group.to_string()).says(Weight::Aside, what)
+                About::Group(group.to_string()).describe(Weight::Minor, what)
             });
-            (None, told.collect())
+            (None, described.collect())
         }
         ClientEvent::Joined(transaction, record) => {
             let what = format!("sends {record} in its transaction {}", transaction.number);
-            transacts(transaction.source, Weight::Aside, what)
+            transacts(transaction.source, Weight::Minor, what)
         }
         ClientEvent::Ended(transaction, decided, outcome) => {
             let (kind, number) = (decision(*decided == Decision::Commit), transaction.number);
-            let how = failure(outcome).unwrap_or_else(|| "is done".into());
-            let what = format!("is told that the {kind} of its transaction {number} {how}");
-            transacts(transaction.source, Weight::Usual, what)
+            let how = failure(outcome).unwrap_or_else(|| "has succeeded".into());
+            let what = format!("sees that the {kind} of its transaction {number} {how}");
+            transacts(transaction.source, Weight::Routine, what)
         }
         ClientEvent::Rebalanced { consumer, group, change } => {
-            let told = About::Group(group.to_string()).says(Weight::Usual, moved(change));
-            (reader(*consumer), vec![told])
+            let described =
+                About::Group(group.to_string()).describe(Weight::Routine, moved(change));
+            (reader(*consumer), vec![described])
         }
         ClientEvent::Fed(_)
         | ClientEvent::Offsets(..)
@@ -56,15 +57,15 @@ pub fn did(event: &ClientEvent) -> (Option<Who>, Vec<Told>) {
     }
 }
 
-fn ended(Sent { record, topic, outcome, .. }: &Sent) -> Option<Told> {
+fn ended(Sent { record, topic, outcome, .. }: &Sent) -> Option<Description> {
     let Outcome::Sent { partition, offset, .. } = outcome else {
-        let what = format!("is told that the send of {record} {}", failure(outcome)?);
-        return Some(About::Everything.says(Weight::Aside, what));
+        let what = format!("sees that the send of {record} {}", failure(outcome)?);
+        return Some(About::Everything.describe(Weight::Minor, what));
     };
     let part = format!("{topic}-{partition}");
     let what = format!("has {record} acknowledged at {part} offset {offset}");
-    let told = About::Records(part).says(Weight::Usual, what);
-    Some(told.shaped(Shape::Sequel("acknowledged to", format!(" up to {offset}"))))
+    let described = About::Records(part).describe(Weight::Routine, what);
+    Some(described.shaped(Shape::FollowUp("acknowledged to", format!(" up to {offset}"))))
 }
 
 fn failure(outcome: &Outcome) -> Option<String> {
@@ -77,8 +78,8 @@ fn failure(outcome: &Outcome) -> Option<String> {
     }
 }
 
-/// Partitions, each with the offsets from its first record to its last.
-fn stretches(records: &[ConsumedRecord]) -> impl Iterator<Item = (String, String)> {
+/// Returns each partition of the records with its offset range.
+fn ranges(records: &[ConsumedRecord]) -> impl Iterator<Item = (String, String)> {
     let parts = records.chunk_by(|a, b| (&a.topic, a.partition) == (&b.topic, b.partition));
     parts.map(|all| {
         let (first, last) = (&all[0], &all[all.len() - 1]);
@@ -88,10 +89,10 @@ fn stretches(records: &[ConsumedRecord]) -> impl Iterator<Item = (String, String
 
 pub fn moved(change: &Rebalance) -> String {
     match change {
-        Rebalance::Revoked(all) => format!("is to give up {}", partitions(all)),
+        Rebalance::Revoked(all) => format!("has {} revoked", partitions(all)),
         Rebalance::Lost(all) => format!("has lost {}", partitions(all)),
         Rebalance::Assigned(all, metadata) => {
-            format!("gets {} (generation {})", partitions(all), metadata.generation)
+            format!("is assigned {} (generation {})", partitions(all), metadata.generation)
         }
     }
 }

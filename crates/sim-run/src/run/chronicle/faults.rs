@@ -1,4 +1,4 @@
-//! Faults, their ends, and what operators do, in words.
+//! Describes faults, their ends, and operator actions.
 
 use std::collections::BTreeMap;
 
@@ -9,48 +9,49 @@ use seedlog_sim_cluster::scenario::script::{
 };
 use seedlog_sim_world::MessageKind;
 
-use super::told::list;
+use super::description::list;
 use crate::delivery::seconds;
 
-/// What is held back, by the names that scripts give.
+/// Descriptions of held messages, by the name of the hold in the script.
 pub type Held = BTreeMap<String, String>;
 
-/// Whom an action befalls, and what. `line` is the script's own. None: processes tell it
-/// themselves.
+/// Returns the affected process and a description of an action. `line` is the script line. Returns
+/// `None` if the processes' own events describe the action.
 pub fn done(action: &Action, line: &str, held: &mut Held) -> Option<(String, String)> {
     let of = |who: &dyn ToString, what: &str| Some((who.to_string(), what.to_owned()));
     let operator = |what: String| of(&"", &format!("an operator {what}"));
     match action {
         Action::Process(act, who) => of(who, process(*act)?),
-        Action::Power(who, _) => of(who, "loses its power"),
-        Action::Isolate(who) => of(who, "is cut off from everybody"),
+        Action::Power(who, _) => of(who, "loses power"),
+        Action::Isolate(who) => of(who, "is isolated from all other processes"),
         Action::Clock(who, act) => of(who, &clock(*act)),
         Action::Disk(who, act) => of(who, &disk(act)),
         Action::Link(act, from, to, both) => of(&"", &link(*act, from, to, *both)),
-        Action::HealAll => of(&"", "the whole network works again"),
+        Action::HealAll => of(&"", "all network faults are healed"),
         Action::Hold(hold) => {
             let (which, what) = messages(hold);
             held.insert(hold.name.clone(), what.clone());
             of(&"", &format!("the network holds back {which}{what}"))
         }
         Action::Release(name, _) => {
-            of(&"", &format!("the network lets go the {}", held.get(name)?))
+            of(&"", &format!("the network releases the {}", held.get(name)?))
         }
-        Action::Drop(name) => of(&"", &format!("the network loses the {}", held.get(name)?)),
+        Action::Drop(name) => of(&"", &format!("the network drops the {}", held.get(name)?)),
         Action::Elect(part, false) => operator(format!("elects the preferred leader of {part}")),
         Action::Elect(part, true) => operator(format!("forces an unclean election of {part}")),
-        Action::Reassign(part, to) => {
-            operator(format!("moves {part} to [{}]", list(to.iter().map(ToString::to_string), "")))
-        }
-        Action::CancelReassignment(part) => operator(format!("cancels the move of {part}")),
+        Action::Reassign(part, to) => operator(format!(
+            "reassigns {part} to [{}]",
+            list(to.iter().map(ToString::to_string), "")
+        )),
+        Action::CancelReassignment(part) => operator(format!("cancels the reassignment of {part}")),
         Action::Create(topic, ..) => operator(format!("creates the topic {topic}")),
         Action::Delete(topic) => operator(format!("deletes the topic {topic}")),
-        Action::Grow(topic, to) => operator(format!("gives {topic} {to} partitions")),
+        Action::Grow(topic, to) => operator(format!("expands {topic} to {to} partitions")),
         Action::SetConfig(topic, name, value) => {
             let value = value.as_deref().unwrap_or("its default");
             operator(format!("sets {name} of {topic} to {value}"))
         }
-        Action::Tool(_) => operator(format!("makes a request: {line}")),
+        Action::Tool(_) => operator(format!("sends a request: {line}")),
         Action::Trim(..) => operator(format!("deletes records: {line}")),
         Action::Send(..)
         | Action::Flush(_)
@@ -66,11 +67,11 @@ pub fn done(action: &Action, line: &str, held: &mut Held) -> Option<(String, Str
 const fn process(act: ProcessAct) -> Option<&'static str> {
     Some(match act {
         ProcessAct::Crash | ProcessAct::Restart => "crashes",
-        ProcessAct::Pause => "stands still",
+        ProcessAct::Pause => "is paused",
         ProcessAct::Wipe => "loses its disk",
         ProcessAct::Shutdown => "is shut down",
         ProcessAct::Reset => "loses its connections",
-        ProcessAct::Abandon => "stays away for good",
+        ProcessAct::Abandon => "stays down permanently",
         ProcessAct::Start | ProcessAct::Resume => return None,
     })
 }
@@ -83,8 +84,8 @@ fn clock(act: ClockAct) -> String {
     match act {
         ClockAct::Forward(by) => format!("has its clock set forward by {}", time(by)),
         ClockAct::Back(by) => format!("has its clock set back by {}", time(by)),
-        ClockAct::Freeze => "has a clock that stands".into(),
-        ClockAct::Thaw => "has a clock that goes again".into(),
+        ClockAct::Freeze => "has its clock frozen".into(),
+        ClockAct::Thaw => "has its clock unfrozen".into(),
     }
 }
 
@@ -92,7 +93,7 @@ fn disk(act: &DiskAct) -> String {
     match act {
         DiskAct::Error => "has a disk whose next write fails".into(),
         DiskAct::Full => "has a full disk".into(),
-        DiskAct::Ok => "has a sound disk again".into(),
+        DiskAct::Ok => "has a healthy disk again".into(),
         DiskAct::Stall(stall) => format!("has a disk that stalls for {}", time(*stall)),
         DiskAct::Slow(_) => "has a slow disk".into(),
         DiskAct::Rot(_) => "has a bit flipped on its disk".into(),
@@ -106,16 +107,16 @@ fn link(act: LinkAct, from: &ProcessSet, to: &ProcessSet, both: bool) -> String 
         LinkAct::Cut => format!("the network is cut {way}"),
         LinkAct::Clog => format!("the network holds back everything {way}"),
         LinkAct::Lag(_) => format!("the network is slow {way}"),
-        LinkAct::Heal => format!("the network works again {way}"),
+        LinkAct::Heal => format!("the network is healed {way}"),
     }
 }
 
-/// `one `, and `Fetch answer from b1 to b2`
+/// Returns the quantifier (`one `) and the description (`Fetch response from b1 to b2`) of a hold.
 fn messages(hold: &MessageHold) -> (&'static str, String) {
     let api = hold.api.map(|api| format!("{} ", Api::name(api))).unwrap_or_default();
     let kind = match hold.kind {
         MessageKind::Request => "request",
-        MessageKind::Response => "answer",
+        MessageKind::Response => "response",
     };
     let end = |word: &str, who: &ProcessSet| match *who == ProcessSet::Everybody {
         true => String::new(),

@@ -1,25 +1,25 @@
-//! Makes one line of what belongs together: all that a process does in one step, and a write with
-//! what follows from it.
+//! Merges related entries into one line: all actions of a process in one step, and a write with its
+//! consequences.
 
 use std::fmt::Write as _;
 
 use super::Entry;
-use super::told::{About, Shape, Weight};
+use super::description::{About, Shape, Weight};
 use crate::run::line::Line;
 
-/// A line takes no more of its step once it is this long.
+/// The maximum length of a line that merges entries of one step.
 const LONG: usize = 130;
 
-/// One line of a story.
+/// One line of a timeline.
 pub struct Joined {
     pub first: Entry,
-    /// The higher, the more it is worth its place.
+    /// Lines with higher scores are kept first.
     pub score: i64,
-    /// `copied by`, `b1`, ` up to 3`
-    sequels: Vec<(&'static str, String, String)>,
+    /// The consequences of a write, such as (`copied by`, `b1`, ` up to 3`).
+    follow_ups: Vec<(&'static str, String, String)>,
 }
 
-/// Joins entries, which come with their scores.
+/// Merges scored entries into lines.
 pub fn join(entries: impl Iterator<Item = (Entry, i64)>) -> Vec<Joined> {
     let mut lines: Vec<Joined> = Vec::new();
     for (entry, score) in entries {
@@ -31,9 +31,9 @@ pub fn join(entries: impl Iterator<Item = (Entry, i64)>) -> Vec<Joined> {
         {
             Some(line) => line.follow(entry, score),
             None => match lines.last_mut().filter(|last| last.has_step_of(&entry)) {
-                Some(last) => last.go_on(entry, score),
+                Some(last) => last.extend(entry, score),
                 None => {
-                    lines.push(Joined { first: entry, score, sequels: Vec::new() });
+                    lines.push(Joined { first: entry, score, follow_ups: Vec::new() });
                 }
             },
         }
@@ -42,28 +42,28 @@ pub fn join(entries: impl Iterator<Item = (Entry, i64)>) -> Vec<Joined> {
 }
 
 impl Joined {
-    /// Whether a sequel may be told in this line or an earlier one. It must not seem to have come
-    /// before a fault, a change or a long wait that it came after.
+    /// Returns whether a consequence may be merged into this line or an earlier one. It must not
+    /// appear before a fault, change or long wait that preceded it.
     fn may_be_passed(&self, entry: &Entry) -> bool {
-        // It would read as if what was acknowledged had been copied.
-        let misleads = matches!(self.first.shape, Shape::Sequel("acknowledged to", _))
-            && matches!(entry.shape, Shape::Sequel("copied by", _));
-        matches!(entry.shape, Shape::Sequel(..))
-            && matches!(self.first.shape, Shape::Write | Shape::Sequel(..))
+        // The line would imply that the record was replicated before it was acknowledged.
+        let misleads = matches!(self.first.shape, Shape::FollowUp("acknowledged to", _))
+            && matches!(entry.shape, Shape::FollowUp("copied by", _));
+        matches!(entry.shape, Shape::FollowUp(..))
+            && matches!(self.first.shape, Shape::Write | Shape::FollowUp(..))
             && !misleads
             && entry.line.at.ms() - self.first.line.at.ms() < super::LATE_MS
     }
 
     fn follow(&mut self, entry: Entry, score: i64) {
-        let Shape::Sequel(verb, rest) = entry.shape else { return };
+        let Shape::FollowUp(verb, rest) = entry.shape else { return };
         self.score = self.score.max(score);
-        let begins_so = matches!(self.first.shape, Shape::Sequel(first, _) if first == verb);
+        let begins_so = matches!(self.first.shape, Shape::FollowUp(first, _) if first == verb);
         if begins_so && self.first.line.who == entry.line.who && rest.starts_with(" up to") {
             self.first.line.what = entry.line.what;
             return;
         }
-        self.sequels.retain(|(old, who, _)| (*old, who) != (verb, &entry.line.who));
-        self.sequels.push((verb, entry.line.who, rest));
+        self.follow_ups.retain(|(old, who, _)| (*old, who) != (verb, &entry.line.who));
+        self.follow_ups.push((verb, entry.line.who, rest));
     }
 
     fn has_step_of(&self, entry: &Entry) -> bool {
@@ -71,36 +71,37 @@ impl Joined {
         (own.at, &own.who) == (other.at, &other.who)
             && !own.who.is_empty()
             && other.fault.is_none()
-            && self.sequels.is_empty()
+            && self.follow_ups.is_empty()
             && (own.fault.is_none() || entry.about == About::Everything)
-            && !(self.first.weight == Weight::Change && matches!(entry.shape, Shape::Sequel(..)))
+            && !(self.first.weight == Weight::Change && matches!(entry.shape, Shape::FollowUp(..)))
             && own.what.len() + other.what.len() <= LONG
     }
 
-    fn go_on(&mut self, entry: Entry, score: i64) {
+    fn extend(&mut self, entry: Entry, score: i64) {
         let _ = write!(self.first.line.what, "; {}", entry.line.what);
         self.score = self.score.max(score);
         self.first.weight = self.first.weight.max(entry.weight);
         (self.first.about, self.first.shape) = (entry.about, entry.shape);
-        if let Shape::Sequel(..) = self.first.shape {
+        if let Shape::FollowUp(..) = self.first.shape {
             self.first.shape = Shape::Write;
         }
     }
 
-    pub fn is_usual(&self) -> bool {
-        self.first.weight <= Weight::Usual
+    pub fn is_routine(&self) -> bool {
+        self.first.weight <= Weight::Routine
     }
 
-    /// `writes p1 #1 at orders-0 offset 0; copied by b2, b3; committed; acknowledged to p1`
+    /// Formats the line: `writes p1 #1 at orders-0 offset 0; copied by b2, b3; committed;
+    /// acknowledged to p1`.
     pub fn line(&self) -> Line {
         let mut line = self.first.line.clone();
         let last = last_offset(&line.what).to_owned();
-        let mut left: Vec<_> = self.sequels.iter().collect();
+        let mut left: Vec<_> = self.follow_ups.iter().collect();
         while let Some((verb, _, rest)) = left.first().copied() {
             let same = left.extract_if(.., |(other, _, like)| (other, like) == (verb, rest));
             let mut who: Vec<&str> = same.map(|(_, who, _)| &**who).collect();
             who.sort_unstable();
-            // Who did it, and how far, is said only if the line does not say it already.
+            // Omit the process and the offset if the line already has them.
             let is_same = rest.rsplit(' ').next() == Some(&last) && !rest.contains("offsets");
             let rest = if is_same || self.first.line.what.ends_with(rest.trim_start_matches(" at"))
             {
@@ -117,7 +118,7 @@ impl Joined {
     }
 }
 
-/// The 5 of `offset 5` and of `offsets 3 to 5`.
+/// Returns the `5` of `offset 5` or `offsets 3 to 5`.
 fn last_offset(what: &str) -> &str {
     let rest = what.rsplit_once(" offset").map_or("", |(_, rest)| rest);
     rest.split([' ', ';']).nth(if rest.starts_with('s') { 3 } else { 1 }).unwrap_or_default()

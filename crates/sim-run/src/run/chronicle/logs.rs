@@ -1,4 +1,4 @@
-//! What servers write to their logs, cut from them and find in them, in words.
+//! Describes appends, truncations and the state of logs after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,23 @@ use seedlog_sim_cluster::cluster::{Cluster, Process};
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{ProcessId, World};
 
-use super::told::{About, Shape, Told, Weight, list, node, nodes, offsets, records};
+use super::description::{About, Description, Shape, Weight, list, node, nodes, offsets, records};
 
 pub const TRUNCATES: &str = "truncates its log";
 
-/// A partition's log; none: the metadata log.
+/// A partition's log, or `None` for the metadata log.
 type Log = Option<PartitionId>;
 
-/// What was written so far.
+/// The batches written so far.
 #[derive(Clone, Debug, Default)]
 pub struct Logs {
     ends: BTreeMap<(ProcessId, Log), Offset>,
-    /// Batches by offset, leader epoch and checksum: whoever writes one first is its leader.
+    /// Batches by offset, leader epoch and checksum. The first process to write a batch is its
+    /// leader.
     written: BTreeSet<(Log, Offset, i32, u32)>,
 }
 
-/// A process that does something with its disk.
+/// A server process, with access to its state and disk.
 #[derive(Clone, Copy)]
 pub struct Server<'a> {
     pub world: &'a World<Process>,
@@ -36,7 +37,8 @@ pub struct Server<'a> {
 }
 
 impl Server<'_> {
-    /// None also for a broker's copy of the metadata log, which decides nothing.
+    /// Returns the log behind a handle. Returns `None` if it is unknown or a broker's copy of the
+    /// metadata log, which does not affect the quorum.
     fn log(&self, log: LogId) -> Option<Log> {
         let (_, name) = self.world.disk(self.process).logs().find(|(id, _)| *id == log)?;
         match &**name {
@@ -47,7 +49,7 @@ impl Server<'_> {
         }
     }
 
-    /// The end of a replica's log, and its high watermark.
+    /// Returns the log end offset and the high watermark of a replica.
     pub fn marks(&self, id: PartitionId) -> Option<(Offset, Offset)> {
         let replica = self.world.node(self.process)?.broker()?.replica(id)?;
         Some((replica.log().end_offset(), replica.high_watermark()))
@@ -63,7 +65,7 @@ fn about(log: Log, of: fn(String) -> About) -> About {
 }
 
 impl Logs {
-    pub fn effect(&mut self, server: Server<'_>, effect: &Effect) -> Vec<Told> {
+    pub fn effect(&mut self, server: Server<'_>, effect: &Effect) -> Vec<Description> {
         if let Effect::Append { log, batch, .. } = effect
             && let (Some(log), Ok(header)) = (server.log(*log), BatchHeader::parse(batch))
         {
@@ -75,7 +77,7 @@ impl Logs {
         let cut = end.map(|end| {
             let gone = offsets(*to, Offset(end.0 - 1));
             let what = format!("{TRUNCATES}: drops {} {gone}", name(log));
-            about(log, About::Replicas).says(Weight::Trouble, what)
+            about(log, About::Replicas).describe(Weight::Anomaly, what)
         });
         cut.into_iter().collect()
     }
@@ -86,13 +88,14 @@ impl Logs {
         log: Log,
         header: &BatchHeader,
         batch: &Bytes,
-    ) -> Vec<Told> {
+    ) -> Vec<Description> {
         let (first, last, epoch) = (header.base_offset, header.last_offset(), header.leader_epoch);
         self.ends.insert((server.process, log), Offset(last.0 + 1));
         let (name, about) = (name(log), about(log, About::Records));
         if !self.written.insert((log, first, epoch.0, header.crc)) {
-            let told = about.says(Weight::Usual, format!("copies {name} up to offset {last}"));
-            return vec![told.shaped(Shape::Sequel("copied by", format!(" up to {last}")))];
+            let described =
+                about.describe(Weight::Routine, format!("copies {name} up to offset {last}"));
+            return vec![described.shaped(Shape::FollowUp("copied by", format!(" up to {last}")))];
         }
         let place = format!("{name} {}", offsets(first, last));
         let (what, decided) = match log {
@@ -103,11 +106,11 @@ impl Logs {
             }
         };
         let decided = decided.iter().filter_map(|(_, record)| decision(record, server.cluster));
-        decided.chain([about.says(Weight::Usual, what).shaped(Shape::Write)]).collect()
+        decided.chain([about.describe(Weight::Routine, what).shaped(Shape::Write)]).collect()
     }
 
-    /// What a server that starts misses on its disk.
-    pub fn started(&mut self, server: Server<'_>) -> Vec<Told> {
+    /// Describes the batches that are missing or damaged on the disk of a starting server.
+    pub fn started(&mut self, server: Server<'_>) -> Vec<Description> {
         let disk = server.world.disk(server.process);
         let own = self.ends.iter_mut().filter(|((process, _), _)| *process == server.process);
         let missed = own.filter_map(|((_, log), end)| {
@@ -124,28 +127,29 @@ impl Logs {
                 }
                 None => return None,
             };
-            Some(about(*log, About::Replicas).says(Weight::Trouble, what))
+            Some(about(*log, About::Replicas).describe(Weight::Anomaly, what))
         });
         missed.collect()
     }
 }
 
-/// What a disk answers.
-pub fn answered(server: Server<'_>, input: &Input) -> Option<Told> {
+/// Describes a failed write or a completed flush.
+pub fn answered(server: Server<'_>, input: &Input) -> Option<Description> {
     if let Input::Lost { log } = input {
         let log = server.log(*log)?;
-        let what = format!("hears from its disk that a write to {} has failed", name(log));
-        return Some(about(log, About::Replicas).says(Weight::Trouble, what));
+        let what = format!("gets a disk error on a write to {}", name(log));
+        return Some(about(log, About::Replicas).describe(Weight::Anomaly, what));
     }
-    // Only the quorum promises anything of what is flushed.
+    // Only the metadata quorum depends on flushes for safety.
     let Input::Flushed { log, upto } = input else { return None };
     let last = upto.offset.0 - 1;
-    let told = About::Quorum.says(Weight::Aside, format!("has flushed metadata offset {last}"));
-    let told = told.shaped(Shape::Sequel("flushed by", format!(" up to {last}")));
-    server.log(*log)?.is_none().then_some(told)
+    let described =
+        About::Quorum.describe(Weight::Minor, format!("has flushed metadata offset {last}"));
+    let described = described.shaped(Shape::FollowUp("flushed by", format!(" up to {last}")));
+    server.log(*log)?.is_none().then_some(described)
 }
 
-/// What a batch holds, with the numbers by which brokers tell its producer's batches apart.
+/// Describes the content of a batch, with its producer ID, epoch and sequence number.
 pub fn content(header: &BatchHeader, batch: &Bytes) -> String {
     let (id, epoch, sequence) = (header.producer_id, header.producer_epoch, header.base_sequence);
     let producer = format!("producer id {id}, epoch {epoch}");
@@ -163,16 +167,16 @@ pub fn content(header: &BatchHeader, batch: &Bytes) -> String {
     }
 }
 
-/// What the active controller decides.
-fn decision(record: &MetadataRecord, cluster: &Cluster) -> Option<Told> {
+/// Describes a metadata record that the active controller writes.
+fn decision(record: &MetadataRecord, cluster: &Cluster) -> Option<Description> {
     Some(if let MetadataRecord::RegisterBroker { node: broker, epoch, .. } = record {
         let what = format!("registers {} with broker epoch {epoch}", node(*broker, cluster));
-        About::Brokers.says(Weight::Usual, what)
+        About::Brokers.describe(Weight::Routine, what)
     } else if let MetadataRecord::BrokerChange { node: broker, fenced, .. } = record {
         let broker = node(*broker, cluster);
         match fenced {
-            true => About::Brokers.says(Weight::Usual, format!("fences {broker}")),
-            false => About::Brokers.says(Weight::Aside, format!("counts {broker} as alive")),
+            true => About::Brokers.describe(Weight::Routine, format!("fences {broker}")),
+            false => About::Brokers.describe(Weight::Minor, format!("unfences {broker}")),
         }
     } else if let MetadataRecord::PartitionChange { id, change } = record {
         let PartitionChange { replicas, isr, elr, leader, .. } = change;
@@ -181,10 +185,11 @@ fn decision(record: &MetadataRecord, cluster: &Cluster) -> Option<Told> {
             sets.filter_map(|(set, all)| Some(format!("{set} {}", nodes(all.as_ref()?, cluster))));
         let leader = leader.map(|leader| format!("leader {}", node(leader, cluster)));
         let news = Some(list(leader.into_iter().chain(sets), "")).filter(|it| !it.is_empty())?;
-        About::Replicas(id.to_string()).says(Weight::Change, format!("sets for {id}: {news}"))
+        About::Replicas(id.to_string()).describe(Weight::Change, format!("updates {id}: {news}"))
     } else if let MetadataRecord::ProducerIds { node: broker, next, .. } = record {
-        let what = format!("gives {} a block of producer ids below {next}", node(*broker, cluster));
-        About::Quorum.says(Weight::Change, what)
+        let what =
+            format!("allocates {} a block of producer IDs below {next}", node(*broker, cluster));
+        About::Quorum.describe(Weight::Change, what)
     } else {
         return None;
     })

@@ -1,4 +1,4 @@
-//! Requests and answers in words: those that decide something, and any that come late or in vain.
+//! Describes requests and responses that change state, arrive late or fail.
 
 use seedlog::ids::{NodeId, Offset};
 use seedlog::message::commit::{CommittedPartition, Committer};
@@ -9,12 +9,12 @@ use seedlog::message::{Records, Request, Response};
 use seedlog::record::BatchHeader;
 use seedlog_sim_cluster::cluster::Cluster;
 
+use super::description::{About, Description, Shape, Weight, decision, list, nodes, partition};
 use super::logs::content;
-use super::told::{About, Shape, Told, Weight, decision, list, nodes, partition};
 use crate::run::refused::refused;
 
-/// What a request asks for, as words that go on from "asks".
-pub fn wishes(request: &Request, cluster: &Cluster) -> Vec<(About, String)> {
+/// Describes the purposes of a request, as phrases that follow the words "a request".
+pub fn purposes(request: &Request, cluster: &Cluster) -> Vec<(About, String)> {
     if let Request::Produce(produce) = request {
         let parts = produce.partitions.iter().filter_map(|asked| {
             let (part, batch) =
@@ -49,18 +49,18 @@ pub fn wishes(request: &Request, cluster: &Cluster) -> Vec<(About, String)> {
         });
         markers.collect()
     } else {
-        wish(request).into_iter().collect()
+        purpose(request).into_iter().collect()
     }
 }
 
-fn wish(request: &Request) -> Option<(About, String)> {
+fn purpose(request: &Request) -> Option<(About, String)> {
     Some(if let Request::EndTxn(end) = request {
         let (kind, epoch) = (decision(end.commit), end.producer_epoch);
         let what = format!("to {kind} its transaction (epoch {epoch})");
         (About::Transaction(end.transactional_id.to_string()), what)
     } else if let Request::InitProducerId(init) = request {
         let id = init.transactional_id.as_ref()?;
-        (About::Transaction(id.to_string()), format!("to take over the transactional id {id}"))
+        (About::Transaction(id.to_string()), format!("to initialize the transactional ID {id}"))
     } else if let Request::OffsetCommit(commit) = request {
         offsets(&commit.committer, &commit.partitions, "")
     } else if let Request::TxnOffsetCommit(commit) = request {
@@ -68,7 +68,7 @@ fn wish(request: &Request) -> Option<(About, String)> {
     } else if let Request::Store(request) = request {
         (About::Store, stored(request)?)
     } else if let Request::BrokerRegistration(_) = request {
-        (About::Brokers, "to be registered".into())
+        (About::Brokers, "to register".into())
     } else {
         return None;
     })
@@ -87,7 +87,7 @@ fn stored(request: &StoreRequest) -> Option<String> {
             let once = once
                 .as_ref()
                 .map_or("no idempotency key".into(), |key| format!("idempotency key {key}"));
-            format!("to do request {request} ({once}, {})", token(fence))
+            format!("to apply request {request} ({once}, {})", token(fence))
         }
         StoreRequest::Claim { fences } => {
             let all = fences.iter().map(|it| format!("token {} for {}", it.token, it.scope));
@@ -104,44 +104,52 @@ fn offsets(by: &Committer, all: &[CommittedPartition], how: &str) -> (About, Str
     (About::Group(by.group.to_string()), what)
 }
 
-/// What is told of a request when it is sent. Of most, what comes of them says enough.
-pub fn sent(request: &Request, cluster: &Cluster) -> Vec<Told> {
-    let (whom, weight, shape) = if let Request::AlterPartition(_) = request {
-        ("the controller ", Weight::Usual, Shape::Line)
+/// Describes the sending of a request. Most requests are omitted because their effects are shown.
+pub fn sent(request: &Request, cluster: &Cluster) -> Vec<Description> {
+    let (peer, weight, shape) = if let Request::AlterPartition(_) = request {
+        ("the controller ", Weight::Routine, Shape::Line)
     } else if let Request::OffsetCommit(_) | Request::TxnOffsetCommit(_) = request {
-        ("", Weight::Usual, Shape::Write)
+        ("", Weight::Routine, Shape::Write)
     } else if let Request::EndTxn(_) = request {
-        ("", Weight::Usual, Shape::Line)
+        ("", Weight::Routine, Shape::Line)
     } else if let Request::InitProducerId(_) = request {
-        ("", Weight::Aside, Shape::Line)
+        ("", Weight::Minor, Shape::Line)
     } else if let Request::Store(_) = request {
-        ("the store ", Weight::Usual, Shape::Line)
+        ("the store ", Weight::Routine, Shape::Line)
     } else {
         return Vec::new();
     };
-    let told = |(about, wish): (About, String)| {
-        about.says(weight, format!("asks {whom}{wish}")).shaped(shape.clone())
+    let described = |(about, purpose): (About, String)| {
+        about.describe(weight, format!("sends {peer}a request {purpose}")).shaped(shape.clone())
     };
-    wishes(request, cluster).into_iter().map(told).collect()
+    purposes(request, cluster).into_iter().map(described).collect()
 }
 
-/// What is told of the answer to a request of `whom`.
-pub fn answered(request: &Request, response: &Response, whom: &str, of: &Cluster) -> Vec<Told> {
+/// Describes the response to a request from `peer`.
+pub fn answered(
+    request: &Request,
+    response: &Response,
+    peer: &str,
+    of: &Cluster,
+) -> Vec<Description> {
     if let (Request::Fetch(fetch), Response::Fetch(answer)) = (request, response) {
-        answer.partitions.iter().filter_map(|part| fetched(fetch, part, whom)).collect()
+        answer.partitions.iter().filter_map(|part| fetched(fetch, part, peer)).collect()
     } else if let Response::Produce(answer) = response {
         let refused = answer.partitions.iter().filter(|part| !part.error.is_ok());
-        let told = refused.map(|refused| {
+        let described = refused.map(|refused| {
             let part = partition(&refused.topic, refused.partition);
-            let what = format!("answers {} to a write of {whom} to {part}", refused.error);
-            About::Records(part).says(Weight::Usual, what)
+            let what = format!("returns {} to {peer} for a write to {part}", refused.error);
+            About::Records(part).describe(Weight::Routine, what)
         });
-        told.collect()
+        described.collect()
     } else if let Some(error) = refused(response) {
-        let told = |(about, wish): (About, String)| {
-            about.says(Weight::Aside, format!("answers {error} to {whom}, which asks {wish}"))
+        let described = |(about, purpose): (About, String)| {
+            about.describe(
+                Weight::Minor,
+                format!("returns {error} to {peer} for the request {purpose}"),
+            )
         };
-        wishes(request, of).into_iter().map(told).collect()
+        purposes(request, of).into_iter().map(described).collect()
     } else if let Response::OffsetFetch(answer) = response {
         let groups = answer.groups.iter().map(|group| {
             let places = group.partitions.iter().map(|it| {
@@ -151,9 +159,11 @@ pub fn answered(request: &Request, response: &Response, whom: &str, of: &Cluster
                     offset => format!("{part} offset {offset}"),
                 }
             });
-            let what =
-                format!("tells {whom} that its group has committed {}", list(places, "nothing"));
-            About::Group(group.group.to_string()).says(Weight::Usual, what)
+            let what = format!(
+                "reports to {peer} that its group has committed {}",
+                list(places, "nothing")
+            );
+            About::Group(group.group.to_string()).describe(Weight::Routine, what)
         });
         groups.collect()
     } else if let (Request::Vote(vote), Response::Vote(answer)) = (request, response)
@@ -162,14 +172,14 @@ pub fn answered(request: &Request, response: &Response, whom: &str, of: &Cluster
     {
         let (epoch, end, last) = (vote.epoch, vote.last.offset, vote.last.epoch);
         let what =
-            format!("votes in epoch {epoch} for {whom}, whose log ends at {end} with epoch {last}");
-        vec![About::Quorum.says(Weight::Change, what)]
+            format!("votes in epoch {epoch} for {peer}, whose log ends at {end} with epoch {last}");
+        vec![About::Quorum.describe(Weight::Change, what)]
     } else {
         Vec::new()
     }
 }
 
-fn fetched(fetch: &FetchRequest, answer: &FetchedPartition, whom: &str) -> Option<Told> {
+fn fetched(fetch: &FetchRequest, answer: &FetchedPartition, peer: &str) -> Option<Description> {
     let part = || partition(&answer.topic, answer.partition);
     if let Some(point) = answer.diverging {
         let mut asked = fetch.partitions.iter();
@@ -177,13 +187,13 @@ fn fetched(fetch: &FetchRequest, answer: &FetchedPartition, whom: &str) -> Optio
             asked.find(|it| it.topic == answer.topic && it.partition == answer.partition)?;
         let (end, last) = (asked.fetch_offset, asked.last_fetched_epoch);
         let what = format!(
-            "tells {whom} (log end {end}, last epoch {last}) that their logs of {} differ: \
+            "reports to {peer} (log end {end}, last epoch {last}) that their logs of {} diverge: \
              epoch {} ends at {}",
             part(),
             point.epoch,
             point.offset
         );
-        return Some(About::Replicas(part()).says(Weight::Trouble, what));
+        return Some(About::Replicas(part()).describe(Weight::Anomaly, what));
     }
     let Records::Stored(range) = &answer.records else { return None };
     (fetch.isolation == Isolation::ReadCommitted).then(|| {
@@ -191,12 +201,12 @@ fn fetched(fetch: &FetchRequest, answer: &FetchedPartition, whom: &str) -> Optio
         let aborted =
             aborted.map(|it| format!("producer id {} from {}", it.producer_id, it.first_offset));
         let what = format!(
-            "serves {whom} {} {} (read_committed; last stable offset {}; aborted: {})",
+            "serves {peer} {} {} (read_committed; last stable offset {}; aborted: {})",
             part(),
-            super::told::offsets(range.from, Offset(range.to.0 - 1)),
+            super::description::offsets(range.from, Offset(range.to.0 - 1)),
             answer.last_stable_offset,
             list(aborted, "nothing")
         );
-        About::Served(part()).says(Weight::Aside, what)
+        About::Served(part()).describe(Weight::Minor, what)
     })
 }

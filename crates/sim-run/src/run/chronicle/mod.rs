@@ -1,21 +1,21 @@
-//! A run in Kafka's words: who came and went, who led, what was written, acknowledged, cut and
-//! decided.
+//! The cluster timeline: a run described in Kafka terms, such as restarts, leader changes, writes,
+//! acknowledgments, truncations and transaction decisions.
 //!
-//! - `faults`, `network`, `logs`, `notes`, `messages` and `clients` put single events into words
-//!   (`told`);
-//! - `subject` finds those that concern a broken promise, `join` makes one line of those that
-//!   belong together, and `choose` keeps the lines that say most.
+//! - `faults`, `network`, `logs`, `notes`, `messages` and `clients` describe single events, with
+//!   the types in `description`.
+//! - `relevance` finds the entries that concern a violation, `join` merges related entries into one
+//!   line, and `choose` keeps the most informative lines.
 
 mod choose;
 mod clients;
+mod description;
 mod faults;
 mod join;
 mod logs;
 mod messages;
 mod network;
 mod notes;
-mod subject;
-mod told;
+mod relevance;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,31 +33,31 @@ use super::flight::{End, Flights};
 use super::line::{Line, Moment};
 use crate::delivery::seconds;
 use crate::workload::ClientEvent;
-pub use choose::{Part, Question};
+pub use choose::{Part, Query};
 pub(super) use clients::moved;
+use description::{About, Description, Weight};
 use logs::{Logs, Server};
 use network::Network;
-pub(super) use notes::members;
-use told::{About, Told, Weight};
+pub(super) use notes::{members, offset_committed};
 
-/// A request that was under way for so many milliseconds may have been overtaken by events.
+/// A request that was in flight for this many milliseconds is shown as delayed.
 const LATE_MS: i64 = 200;
 
-/// Keeps words for every event that has a name among the users of Kafka.
+/// Records a description of every event that is meaningful to a Kafka user.
 #[derive(Clone, Debug)]
-pub struct Chronicle {
+pub struct Timeline {
     cluster: Cluster,
     entries: Vec<Entry>,
-    /// How many entries there were when the cluster began to serve.
+    /// The number of entries when the cluster became ready.
     booted: usize,
-    /// Every step of a process: `flights` names them by their places.
+    /// Every step of every process. `flights` refers to steps by index.
     steps: Vec<(ProcessId, Moment)>,
     flights: Flights,
-    /// Requests without an answer yet, and whose they are.
+    /// Requests that await a response, with their senders.
     open: BTreeMap<End, (Arc<Request>, ProcessId)>,
-    /// What brokers were asked to write: a second time is a retry.
+    /// The writes that brokers have received. A repeated write is a retry.
     produced: BTreeSet<String>,
-    /// The partitions in which coordinators keep groups and transactions.
+    /// The coordinator partition of each group and transaction.
     shards: BTreeMap<About, String>,
     network: Network,
     logs: Logs,
@@ -65,20 +65,24 @@ pub struct Chronicle {
     faults: Vec<Line>,
 }
 
+/// Former name of [`Timeline`].
+#[doc(hidden)]
+pub use Timeline as Chronicle;
+
 #[derive(Clone, Debug)]
 struct Entry {
     line: Line,
-    /// None: no step of a process.
+    /// `None` if the entry is not a step of a process.
     process: Option<ProcessId>,
     about: About,
     weight: Weight,
-    shape: told::Shape,
+    shape: description::Shape,
 }
 
-impl Chronicle {
+impl Timeline {
     #[must_use]
     pub fn new(cluster: Cluster) -> Self {
-        Chronicle {
+        Timeline {
             cluster,
             entries: Vec::new(),
             booted: 0,
@@ -94,45 +98,45 @@ impl Chronicle {
         }
     }
 
-    /// All faults, in order.
+    /// Returns all faults in order.
     #[must_use]
     pub fn faults(&self) -> &[Line] {
         &self.faults
     }
 
-    /// The cluster serves: of its start, what has come of it is enough.
+    /// Marks the end of startup. Timelines show only the state that startup produced.
     pub(super) fn booted(&mut self) {
         self.booted = self.entries.len();
     }
 
     pub(super) fn healed(&mut self, world: &World<Process>) {
-        let what = "faults end: the network delivers again, also what it has held back";
-        let weight = if self.held.is_empty() { Weight::Aside } else { Weight::Change };
-        let told = About::Everything.says(weight, what.into());
-        self.tell(Moment::of(world), None, (!self.faults.is_empty()).then_some(told));
+        let what = "faults end: the network recovers and delivers the messages it held back";
+        let weight = if self.held.is_empty() { Weight::Minor } else { Weight::Change };
+        let described = About::Everything.describe(weight, what.into());
+        self.push(Moment::of(world), None, (!self.faults.is_empty()).then_some(described));
     }
 
-    fn tell(
+    fn push(
         &mut self,
         at: Moment,
         process: Option<ProcessId>,
-        all: impl IntoIterator<Item = Told>,
+        all: impl IntoIterator<Item = Description>,
     ) {
-        for Told { what, about, weight, shape } in all {
+        for Description { what, about, weight, shape } in all {
             let who = process.map(|it| self.cluster.who(it).to_string()).unwrap_or_default();
             let line = Line { at, who, what, fault: None };
             self.entries.push(Entry { line, process, about, weight, shape });
         }
     }
 
-    /// A fault, its end, or what an operator does. `what` is its line in a script.
+    /// Records a fault, the end of a fault or an operator action. `what` is its script line.
     pub fn action(&mut self, world: &World<Process>, action: &Action, what: String) {
         let Some((who, what)) = faults::done(action, &what, &mut self.held) else { return };
         let fault = (action.doing() == Doing::Fault).then_some(self.faults.len());
         let line = Line { at: Moment::of(world), who, what, fault };
         self.faults.extend(fault.map(|_| line.clone()));
-        let weight = if fault.is_some() { Weight::Trouble } else { Weight::Usual };
-        let (about, shape) = (About::Everything, told::Shape::Line);
+        let weight = if fault.is_some() { Weight::Anomaly } else { Weight::Routine };
+        let (about, shape) = (About::Everything, description::Shape::Line);
         self.entries.push(Entry { line, process: None, about, weight, shape });
     }
 
@@ -141,20 +145,20 @@ impl Chronicle {
         let has_run = self.steps.iter().rev().any(|(of, _)| *of == process);
         self.steps.push((process, at));
         let what = match change {
-            Lifecycle::Started if has_run => "starts again",
+            Lifecycle::Started if has_run => "restarts",
             Lifecycle::Halted => "stops",
-            Lifecycle::Resumed => "goes on",
-            // All start at the beginning, and faults have lines of their own.
+            Lifecycle::Resumed => "resumes",
+            // The first start is not informative, and faults have their own lines.
             Lifecycle::Started
             | Lifecycle::Crashed
             | Lifecycle::PowerLost
             | Lifecycle::Paused
             | Lifecycle::Wiped => return,
         };
-        self.tell(at, Some(process), [About::Everything.says(Weight::Change, what.into())]);
+        self.push(at, Some(process), [About::Everything.describe(Weight::Change, what.into())]);
         if change == Lifecycle::Started {
             let missed = self.logs.started(Server { world, cluster: &self.cluster, process });
-            self.tell(at, Some(process), missed);
+            self.push(at, Some(process), missed);
         }
     }
 
@@ -162,44 +166,53 @@ impl Chronicle {
         let (at, step) = (Moment::of(world), self.steps.len());
         if let Some((sender, sent)) = self.steps.last().copied() {
             let lost = self.network.lost(world);
-            self.tell(sent, Some(sender), lost);
+            self.push(sent, Some(sender), lost);
         }
         self.steps.push((process, at));
-        let doubled = self.network.doubled(world, input);
-        self.tell(at, Some(process), doubled);
+        let duplicated = self.network.duplicated(world, input);
+        self.push(at, Some(process), duplicated);
         if let Input::Request { from, correlation, request } = input {
             let end = (process, *from, *correlation);
             let Some(sent) = self.flights.arrived(step, end, request) else { return };
             let (sender, sent) = self.steps[sent];
             self.open.insert(end, (Arc::clone(request), sender));
-            let told = self.untimely(request, world.name(sender), at.ms() - sent.ms());
-            self.tell(at, Some(process), told);
+            let described = self.late_or_retried(request, world.name(sender), at.ms() - sent.ms());
+            self.push(at, Some(process), described);
         } else if let Input::Response { conn, correlation, .. } = input {
             self.flights.returned(step, (process, *conn, *correlation));
         } else {
-            let told = logs::answered(Server { world, cluster: &self.cluster, process }, input);
-            self.tell(at, Some(process), told);
+            let described =
+                logs::answered(Server { world, cluster: &self.cluster, process }, input);
+            self.push(at, Some(process), described);
         }
     }
 
-    /// A request that comes late, or once more.
-    fn untimely(&mut self, request: &Request, sender: &str, age_ms: i64) -> Vec<Told> {
+    /// Describes a request that is delayed or retried.
+    fn late_or_retried(
+        &mut self,
+        request: &Request,
+        sender: &str,
+        age_ms: i64,
+    ) -> Vec<Description> {
         let writes = matches!(request, Request::Produce(_));
         if age_ms < LATE_MS && !writes {
             return Vec::new();
         }
-        let wishes = messages::wishes(request, &self.cluster).into_iter();
-        let told = wishes.filter_map(|(about, wish)| {
+        let purposes = messages::purposes(request, &self.cluster).into_iter();
+        let described = purposes.filter_map(|(about, purpose)| {
             let is_retry =
-                writes && !self.produced.insert(wish.clone()) && wish.contains(['#', '(']);
+                writes && !self.produced.insert(purpose.clone()) && purpose.contains(['#', '(']);
             if age_ms >= LATE_MS {
                 let age = seconds(age_ms.unsigned_abs());
-                let what = format!("gets a request that {sender} sent {age} ago, {wish}");
-                return Some(about.says(Weight::Trouble, what));
+                let what = format!("receives a request that {sender} sent {age} ago, {purpose}");
+                return Some(about.describe(Weight::Anomaly, what));
             }
-            is_retry.then(|| about.says(Weight::Usual, format!("is asked once more {wish}")))
+            is_retry.then(|| {
+                about
+                    .describe(Weight::Routine, format!("receives a retry of the request {purpose}"))
+            })
         });
-        told.collect()
+        described.collect()
     }
 
     pub fn effects(&mut self, world: &World<Process>, process: ProcessId, effects: &[Effect]) {
@@ -207,7 +220,7 @@ impl Chronicle {
         self.network.sent(effects);
         for effect in effects {
             let server = Server { world, cluster: &self.cluster, process };
-            let told = if let Effect::Send { conn, correlation, request } = effect {
+            let described = if let Effect::Send { conn, correlation, request } = effect {
                 self.flights.sent(step, (process, *conn, *correlation), request);
                 messages::sent(request, &self.cluster)
             } else if let Effect::Respond { to, correlation, response } = effect {
@@ -216,24 +229,24 @@ impl Chronicle {
                 let Some((request, sender)) = self.open.remove(&end) else { continue };
                 messages::answered(&request, response, world.name(sender), &self.cluster)
             } else if let Effect::Note(event) = effect {
-                let Some(told) = notes::noted(event, server) else { continue };
-                self.shards.extend(shard(event).map(|shard| (told.about.clone(), shard)));
-                vec![told]
+                let Some(described) = notes::noted(event, server) else { continue };
+                self.shards.extend(shard(event).map(|shard| (described.about.clone(), shard)));
+                vec![described]
             } else {
                 self.logs.effect(server, effect)
             };
-            self.tell(Moment::of(world), Some(process), told);
+            self.push(Moment::of(world), Some(process), described);
         }
     }
 
     pub(super) fn client_did(&mut self, event: &ClientEvent, time: Instant) {
         let at = Moment { time, ..self.steps.last().map_or(Moment::START, |(_, at)| *at) };
-        let (who, told) = clients::did(event);
-        self.tell(at, who.map(|who| self.cluster.process(who)), told);
+        let (who, described) = clients::describe_event(event);
+        self.push(at, who.map(|who| self.cluster.process(who)), described);
     }
 }
 
-/// The partition in which a coordinator has written what it notes.
+/// Returns the coordinator partition that stores the change in a transaction or group event.
 fn shard(event: &Event) -> Option<String> {
     let (kind, number) = if let Event::Transaction(note) = event {
         (CoordinatorKind::Transaction, note.shard)

@@ -1,4 +1,5 @@
-//! What chance does to single messages, in words. No action says it: the world only counts it.
+//! Describes random loss and duplication of single messages. These have no action, so they are
+//! detected from the world's fault counters.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +8,14 @@ use seedlog::message::Api;
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{Fault, World};
 
-use super::told::{About, Told, Weight};
+use super::description::{About, Description, Weight};
 
 #[derive(Clone, Debug, Default)]
 pub struct Network {
-    /// What the last step has sent.
+    /// The messages that the last step sent.
     last: BTreeSet<(Api, &'static str)>,
     lost: u64,
-    doubled: u64,
+    duplicated: u64,
 }
 
 impl Network {
@@ -24,36 +25,37 @@ impl Network {
             if let Effect::Send { request, .. } = effect {
                 self.last.insert((request.api(), "request"));
             } else if let Effect::Respond { response, .. } = effect {
-                self.last.insert((response.api(), "answer"));
+                self.last.insert((response.api(), "response"));
             }
         }
     }
 
-    /// Whether something of the last step was lost.
-    pub fn lost(&mut self, world: &World<Process>) -> Option<Told> {
+    /// Describes the loss of a message from the last step, if there was one.
+    pub fn lost(&mut self, world: &World<Process>) -> Option<Description> {
         let counts = world.delivered_faults();
         let lost = counts.get(Fault::Loss) + counts.get(Fault::Break);
         let is_new = std::mem::replace(&mut self.lost, lost) < lost;
         let (api, _) = self.last.first().filter(|_| is_new)?;
         let all: Vec<String> =
             self.last.iter().map(|(api, kind)| format!("{} {kind}", api.name())).collect();
-        Some(told(*api, format!("sends one {} that the network loses", all.join(" or "))))
+        Some(described(*api, format!("sends one {} that the network drops", all.join(" or "))))
     }
 
-    /// Whether a request is a second copy. That of an answer does nothing.
-    pub fn doubled(&mut self, world: &World<Process>, input: &Input) -> Option<Told> {
-        let doubled = world.delivered_faults().get(Fault::Duplicate);
-        let is_copy = std::mem::replace(&mut self.doubled, doubled) < doubled;
+    /// Describes a duplicated request. Duplicated responses have no effect and are ignored.
+    pub fn duplicated(&mut self, world: &World<Process>, input: &Input) -> Option<Description> {
+        let duplicated = world.delivered_faults().get(Fault::Duplicate);
+        let is_copy = std::mem::replace(&mut self.duplicated, duplicated) < duplicated;
         let Input::Request { request, .. } = input else { return None };
         let api = request.api();
         let is_news = is_copy
             && !matches!(api, Api::Fetch | Api::QuorumFetch | Api::Metadata | Api::BrokerHeartbeat);
-        is_news
-            .then(|| told(api, format!("gets one {} request twice from the network", api.name())))
+        is_news.then(|| {
+            described(api, format!("receives a duplicate {} request from the network", api.name()))
+        })
     }
 }
 
-fn told(api: Api, what: String) -> Told {
+fn described(api: Api, what: String) -> Description {
     let about = if api == Api::QuorumFetch { About::Quorum } else { About::Everything };
-    about.says(Weight::Change, what)
+    about.describe(Weight::Change, what)
 }

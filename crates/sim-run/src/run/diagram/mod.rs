@@ -1,5 +1,5 @@
-//! What a page shows of a run: every event with the message that brought it, every replica's log,
-//! and what became of transactions, groups and accounts.
+//! The data for the HTML page of a run: every event with the message that caused it, every
+//! replica's log, and the states of transactions, groups and accounts.
 
 mod track;
 
@@ -19,21 +19,21 @@ pub use track::{Fact, Replica, Tracks};
 /// One event.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
-    /// Its number, as `sim trace` has it.
+    /// The event number, as `sim trace` prints it.
     #[serde(skip)]
     pub number: u64,
-    /// The same, as a name: `12.1` is the first thing that was done after event 12.
+    /// The row label. `12.1` is the first action after event 12.
     pub n: String,
     /// Nanoseconds of simulated time.
     #[serde(rename = "ms", serialize_with = "milliseconds")]
     pub ns: u64,
-    /// Its process; none: a fault, or what an operator does.
+    /// The process. `None` for a fault or an operator action.
     pub p: Option<u32>,
     pub kind: Kind,
     pub what: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// Whether it led to the broken promise.
+    /// Whether the event led to the violation.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub past: bool,
 }
@@ -49,14 +49,14 @@ pub enum Kind {
 }
 
 impl Row {
-    /// Whether it is no mere message, timer or write.
+    /// Returns whether the row is a fault or a lifecycle change.
     #[must_use]
     pub fn is_news(&self) -> bool {
         matches!(self.kind, Kind::Process | Kind::Fault)
     }
 }
 
-/// Keeps a row for every event.
+/// Records a row for every event.
 #[derive(Clone, Debug)]
 pub struct Diagram {
     cluster: Cluster,
@@ -72,13 +72,13 @@ impl Diagram {
         Diagram { cluster, rows: Vec::new(), flights, tracks }
     }
 
-    /// Messages by the rows in which they were sent and received.
+    /// Returns each message as its sending row, receiving row and API name.
     #[must_use]
     pub fn messages(&self) -> Vec<(usize, Option<usize>, &'static str)> {
         self.flights.arrows()
     }
 
-    /// A row for the present event, or for something that is done after it.
+    /// Adds a row for the current event, or for an action after it.
     fn row(&mut self, world: &World<Process>, p: Option<ProcessId>, kind: Kind, what: &str) {
         let number = world.events();
         let n = match self.rows.iter().rev().take_while(|row| row.number == number).count() {
@@ -94,11 +94,11 @@ impl Diagram {
         self.rows.len().saturating_sub(1)
     }
 
-    /// What is done to the cluster. What clients do shows where they do it.
+    /// Adds a row for a fault or repair. Client operations appear in the rows of the clients.
     pub fn action(&mut self, world: &World<Process>, doing: Doing, what: &str) {
         match doing {
             Doing::Fault => self.row(world, None, Kind::Fault, what),
-            // The process says so itself.
+            // The lifecycle event of the process adds this row.
             Doing::Repair if what.starts_with("start ") => {}
             Doing::Repair => self.row(world, None, Kind::Process, what),
             Doing::Operation => {}
@@ -109,24 +109,27 @@ impl Diagram {
         let next = self.rows.len();
         let by = |sent: Option<usize>| {
             let of = sent.and_then(|row| self.rows[row].p).map(ProcessId);
-            of.map_or_else(|| "somebody".to_owned(), |of| self.cluster.who(of).to_string())
+            of.map_or_else(
+                || "an unknown process".to_owned(),
+                |of| self.cluster.who(of).to_string(),
+            )
         };
         let (kind, what) = match input {
             Input::Wake => (Kind::Timer, "timer".to_owned()),
-            Input::Opened { .. } => (Kind::Message, "a connection is open".into()),
-            Input::Closed { .. } => (Kind::Message, "a connection is closed".into()),
-            Input::Identified { .. } => (Kind::Message, "a connection says whose it is".into()),
+            Input::Opened { .. } => (Kind::Message, "a connection opens".into()),
+            Input::Closed { .. } => (Kind::Message, "a connection closes".into()),
+            Input::Identified { .. } => (Kind::Message, "a connection is authenticated".into()),
             Input::Request { from, correlation, request } => {
                 let sender = self.flights.arrived(next, (process, *from, *correlation), request);
                 (Kind::Message, format!("{} request from {}", request.api().name(), by(sender)))
             }
             Input::Response { conn, correlation, response } => {
                 let sender = self.flights.returned(next, (process, *conn, *correlation));
-                let told = format!("{} answer from {}", response.api().name(), by(sender));
+                let told = format!("{} response from {}", response.api().name(), by(sender));
                 (Kind::Message, format!("{told}{}", refused(response)))
             }
-            Input::Flushed { upto, .. } => (Kind::Disk, format!("on disk below {}", upto.offset)),
-            Input::Saved { .. } => (Kind::Disk, "a small file is on disk".into()),
+            Input::Flushed { upto, .. } => (Kind::Disk, format!("flushed below {}", upto.offset)),
+            Input::Saved { .. } => (Kind::Disk, "a file is saved".into()),
             Input::Loaded { .. } => (Kind::Disk, "records are read from disk".into()),
             Input::Lost { .. } | Input::LostFile { .. } => {
                 (Kind::Disk, "a write has failed".into())
@@ -149,7 +152,7 @@ impl Diagram {
     }
 
     pub fn lifecycle(&mut self, world: &World<Process>, process: ProcessId, change: Lifecycle) {
-        // A fault has a row already.
+        // A fault already has a row.
         if matches!(change, Lifecycle::Started | Lifecycle::Halted) {
             self.row(world, Some(process), Kind::Process, verb(change));
         }
@@ -157,7 +160,7 @@ impl Diagram {
     }
 }
 
-/// Microseconds are enough.
+/// Serializes nanoseconds as milliseconds with three decimal places.
 fn milliseconds<S: Serializer>(ns: &u64, to: S) -> Result<S::Ok, S::Error> {
     let text = format!("{}.{:03}", ns / 1_000_000, ns / 1_000 % 1_000);
     text.parse::<serde_json::Number>().map_err(S::Error::custom)?.serialize(to)
@@ -167,7 +170,7 @@ fn refused(response: &Response) -> String {
     super::refused::refused(response).map(|error| format!(": {error}")).unwrap_or_default()
 }
 
-/// What an application asks its client for.
+/// Describes a call from an application to its client.
 fn called(op: &Op) -> String {
     let text = format!("{op:?}");
     let word = text.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default();

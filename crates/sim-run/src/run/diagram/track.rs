@@ -1,4 +1,4 @@
-//! Replicas, transactions, groups and accounts, as they change from event to event.
+//! Tracks the changes of replicas, transactions, groups and accounts from event to event.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 use serde::Serialize;
 
-/// One replica, change by change.
+/// The history of one replica.
 #[derive(Clone, Debug, Serialize)]
 pub struct Replica {
     pub partition: String,
@@ -24,7 +24,7 @@ pub struct Replica {
     end: i64,
 }
 
-/// What an event has changed about a replica.
+/// The changes that one event made to a replica.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Step {
     pub at: usize,
@@ -53,7 +53,7 @@ pub struct Batch {
     pub what: String,
 }
 
-/// Something that has one state at a time.
+/// The state history of a transaction, group, account or the quorum.
 #[derive(Clone, Debug, Serialize)]
 pub struct Fact {
     pub kind: &'static str,
@@ -67,16 +67,16 @@ pub struct State {
     pub is: String,
 }
 
-/// All that changes.
+/// All tracked histories.
 #[derive(Clone, Debug, Default)]
 pub struct Tracks {
-    /// No partition: the metadata log of a controller.
+    /// A key without a partition is the metadata log of a controller.
     replicas: BTreeMap<(Option<PartitionId>, ProcessId), Replica>,
     facts: BTreeMap<(&'static str, String), Vec<State>>,
 }
 
 impl Tracks {
-    /// All replicas; `named` puts the names of topics in the place of their ids.
+    /// Returns all replicas. `named` replaces topic IDs with names.
     pub fn replicas(&self, named: impl Fn(String) -> String) -> Vec<Replica> {
         let all = self.replicas.iter().map(|((id, _), replica)| Replica {
             partition: id.map_or_else(|| Replica::METADATA.into(), |id| named(id.to_string())),
@@ -202,7 +202,7 @@ impl Tracks {
                     replica.step(at).role = Some("down");
                 }
                 Lifecycle::Wiped => replica.cut(at, 0),
-                // What was not flushed may be gone.
+                // Unflushed batches may have been lost.
                 Lifecycle::Started => {
                     replica.step(at).role = Some("starting");
                     let Some(log) = replica.log else { continue };
@@ -222,7 +222,7 @@ impl Tracks {
 impl Replica {
     pub const METADATA: &'static str = "__cluster_metadata-0";
 
-    /// What a controller notes of its part in the quorum.
+    /// Records a controller's change of quorum role or high watermark.
     fn voted(&mut self, at: usize, event: &Event) {
         if let Event::RoleChanged { role, epoch, .. } = event {
             let role = match role {
@@ -242,7 +242,7 @@ impl Replica {
         if self.steps.last().is_none_or(|step| step.at != at) {
             self.steps.push(Step { at, ..Step::default() });
         }
-        self.steps.last_mut().expect("it was just made")
+        self.steps.last_mut().expect("a step was just pushed")
     }
 
     fn append(&mut self, at: usize, batch: &bytes::Bytes) {

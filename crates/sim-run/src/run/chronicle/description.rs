@@ -1,12 +1,12 @@
-//! What is told of one event, and words that several tellers share.
+//! The description of one event, and shared formatting functions.
 
 use seedlog::ids::{NodeId, Offset, PartitionId, TopicName, TopicRef};
 use seedlog_sim_check::RecordId;
 use seedlog_sim_cluster::cluster::Cluster;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
-    /// Goes on from the name of whoever does it.
+pub struct Description {
+    /// The phrase that follows the name of the process.
     pub what: String,
     pub about: About,
     pub weight: Weight,
@@ -15,59 +15,59 @@ pub struct Told {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum About {
-    /// A fault or its end, which may matter to anything.
+    /// A fault or its end, which may affect anything.
     Everything,
-    /// Who is registered and fenced.
+    /// Broker registration and fencing.
     Brokers,
     /// The metadata quorum.
     Quorum,
-    /// Who leads a partition and who is in sync.
+    /// The leader and ISR of a partition.
     Replicas(String),
-    /// What is written to a partition and read from it.
+    /// Writes to and reads from a partition.
     Records(String),
-    /// What readers of committed data are served of it.
+    /// `read_committed` fetch responses for a partition.
     Served(String),
-    /// What applications ask of the store beside them.
+    /// Requests from applications to their external store.
     Store,
     Group(String),
-    /// A transactional id, or the producer that has it.
+    /// A transactional ID, or the producer that uses it.
     Transaction(String),
 }
 
-/// How much a line says, where there is no room for all.
+/// The priority of a line when not all lines fit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Weight {
-    /// The lines around it let one guess it.
-    Aside,
-    /// The daily work of a cluster.
-    Usual,
-    /// Somebody has another part from now on.
+    /// It can be inferred from the surrounding lines.
+    Minor,
+    /// Routine work of a cluster.
+    Routine,
+    /// The role of a process changes.
     Change,
-    /// It does not happen while all is well.
-    Trouble,
+    /// It does not happen in a healthy cluster.
+    Anomaly,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
     Line,
-    /// Something is written. What follows from it is told in the same line.
+    /// A write. Its consequences are appended to the same line.
     Write,
-    /// What follows from a write, and how that is said in its line: `copied by`, the names of all
-    /// who did the same, `up to 3`.
-    Sequel(&'static str, String),
-    /// How things stand. Told only of the moment when the cluster begins to serve.
+    /// A consequence of a write. It is appended to the write's line as the verb (`copied by`), the
+    /// names of the processes, and the suffix (`up to 3`).
+    FollowUp(&'static str, String),
+    /// A state. It is shown only for the moment when the cluster becomes ready.
     State,
 }
 
 impl About {
-    pub fn says(self, weight: Weight, what: String) -> Told {
-        Told { what, about: self, weight, shape: Shape::Line }
+    pub fn describe(self, weight: Weight, what: String) -> Description {
+        Description { what, about: self, weight, shape: Shape::Line }
     }
 }
 
-impl Told {
-    pub fn shaped(self, shape: Shape) -> Told {
-        Told { shape, ..self }
+impl Description {
+    pub fn shaped(self, shape: Shape) -> Description {
+        Description { shape, ..self }
     }
 }
 
@@ -82,34 +82,34 @@ pub fn partition(topic: &TopicRef, partition: i32) -> String {
     }
 }
 
-/// `a, b`, or `none` if there is nothing.
+/// Joins items as `a, b`. Returns `none` if there are no items.
 pub fn list(all: impl IntoIterator<Item = String>, none: &str) -> String {
     let all: Vec<String> = all.into_iter().collect();
     if all.is_empty() { none.into() } else { all.join(", ") }
 }
 
-/// `orders-0, orders-1`
+/// Formats partitions as `orders-0, orders-1`.
 pub fn partitions(all: &[(TopicName, i32)]) -> String {
     list(all.iter().map(|(topic, partition)| format!("{topic}-{partition}")), "nothing")
 }
 
 pub fn node(node: NodeId, cluster: &Cluster) -> String {
-    cluster.of_node(node).map_or_else(|| "nobody".into(), |it| cluster.who(it).to_string())
+    cluster.of_node(node).map_or_else(|| "none".into(), |it| cluster.who(it).to_string())
 }
 
-/// `[b1, b2]`
+/// Formats nodes as `[b1, b2]`.
 pub fn nodes(all: &[NodeId], cluster: &Cluster) -> String {
     let mut all = all.to_vec();
     all.sort_unstable();
     format!("[{}]", list(all.into_iter().map(|one| node(one, cluster)), ""))
 }
 
-/// `offset 3`, `offsets 3 to 5`
+/// Formats a range as `offset 3` or `offsets 3 to 5`.
 pub fn offsets(first: Offset, last: Offset) -> String {
     if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") }
 }
 
-/// `p1 #3, p1 #4`, or only how many there are if no producer of the workload has made them.
+/// Formats records as `p1 #3, p1 #4`, or as a count if they are not from a workload producer.
 pub fn records(ids: &[RecordId], count: usize) -> String {
     match ids {
         [] if count == 1 => "a record".into(),

@@ -1,21 +1,23 @@
-//! What was checked how often, and what was found.
+//! The list of invariants, and the counts and violations of a run.
 
 use seedlog::time::Instant;
 use strum::VariantArray;
 
-use super::hole::Holes;
+use super::known_issue::KnownIssues;
+use super::subject::{Detail, Subject};
 
-/// Three texts for each invariant, side by side: strum's messages may be missing, these may not.
+/// Defines [`Check`] with a required code, name and description for each variant. A macro is used
+/// because strum's messages are optional.
 macro_rules! checks {
     ($($variant:ident = $code:literal $name:literal $claim:literal,)*) => {
-        /// An invariant, by its code.
+        /// An invariant that the simulator checks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray)]
         pub enum Check {
             $(#[doc = concat!($name, ": ", $claim)] $variant,)*
         }
 
         impl Check {
-            /// The code that scenarios and reports use.
+            /// Returns the code that scenarios and reports use.
             #[must_use]
             pub const fn code(self) -> &'static str {
                 match self { $(Check::$variant => $code,)* }
@@ -26,7 +28,7 @@ macro_rules! checks {
                 match self { $(Check::$variant => $name,)* }
             }
 
-            /// What must be true, in one sentence.
+            /// Returns a one-sentence description of the invariant.
             #[must_use]
             pub const fn claim(self) -> &'static str {
                 match self { $(Check::$variant => $claim,)* }
@@ -37,135 +39,147 @@ macro_rules! checks {
 
 checks! {
     LogMatching = "R1" "LogMatching"
-        "below both high watermarks, two replicas hold the same batches",
+        "two replicas hold the same batches below both of their high watermarks",
     EpochOffsetUnique = "R2" "EpochOffsetUnique"
-        "an (epoch, offset) is created at most once, with one content",
+        "each (leader epoch, offset) is written with only one content",
     LeaderCompleteness = "R3" "LeaderCompleteness"
-        "a leader in the current epoch holds everything that was ever committed",
+        "the leader of the current epoch holds every committed record",
     CandidateCompleteness = "R4" "LeaderCandidateCompleteness"
-        "every running member of ISR and ELR holds everything that was ever committed",
+        "every running member of the ISR and ELR holds every committed record",
     QuorumSuperset = "R5" "ReplicationQuorumSuperset"
-        "the ISR that a leader waits for contains all whom the controller may elect",
+        "the ISR that a leader waits for contains every replica that the controller may elect",
     ConsistentRead = "R6" "ConsistentRead"
-        "what was committed at an offset never changes, and no leader's high watermark falls",
+        "the record committed at an offset never changes, and a leader's high watermark never \
+         decreases",
     MetadataSane = "R7" "MetadataSane"
-        "a partition's registration makes sense: ISR within replicas, leader in ISR, ELR apart from ISR",
+        "partition metadata is consistent: the ISR is within the replicas, the leader is in the \
+         ISR, and the ELR and ISR are disjoint",
     Bounds = "R8" "Bounds" "log start <= high watermark <= log end",
     OneLeaderPerEpoch = "R9" "OneLeaderPerEpoch"
         "at most one broker leads a partition in a leader epoch",
     EpochsMonotone = "R10" "EpochsMonotone"
-        "no epoch ever falls in durable state, and an incarnation of a broker has one",
+        "no durable epoch decreases, and each broker incarnation has only one epoch",
     AckedDurable = "R11" "AckedDurable"
-        "a record acknowledged with acks=all is committed, and some replica still holds it",
+        "a record acknowledged with acks=all is committed and remains on at least one replica",
     Compaction = "R12" "CompactionKeeps"
-        "compaction removes only what a newer record of its key replaces, what was aborted, and \
-         tombstones whose time is over",
+        "compaction removes only superseded records, aborted records and expired tombstones",
     ElectionSafety = "K1" "ElectionSafety" "at most one controller leads a quorum epoch",
     QuorumLeaderCompleteness = "K2" "QuorumLeaderCompleteness"
         "a new quorum leader holds every committed metadata record",
     QuorumLogMatching = "K3" "QuorumLogMatching"
-        "equal (epoch, offset) in two metadata logs means equal content, and so do committed offsets",
+        "metadata logs have the same content at each (epoch, offset) and at each committed offset",
     MonotonicHighWatermark = "K4" "MonotonicHighWatermark"
-        "the high watermark that quorum leaders report never falls",
+        "the high watermark that quorum leaders report never decreases",
     MajorityReachedHighWatermark = "K5" "MajorityReachedHighWatermark"
         "a majority of voters has flushed everything below the leader's high watermark",
-    VoteOnce = "K6" "VoteOnce" "a voter gives its durable vote once per epoch",
+    VoteOnce = "K6" "VoteOnce" "a voter casts at most one durable vote per epoch",
     StateMachineAgreement = "K7" "StateMachineAgreement"
-        "all who applied the metadata log up to an offset have the same state",
+        "all nodes that applied the metadata log up to the same offset have the same state",
     SnapshotDiscipline = "K8" "SnapshotAtLogStart"
         "a snapshot covers only committed records, and a leader never loads one",
     NoUncommittedReply = "K9" "NoUncommittedReply"
-        "the controller answers only with what is committed",
+        "the controller's responses reflect only committed metadata",
     SequenceContiguity = "P1" "SequenceContiguity"
         "a producer session's committed batches have contiguous sequences from 0",
-    NoDuplicate = "P2" "NoDuplicate" "an idempotent session commits no record twice",
+    NoDuplicate = "P2" "NoDuplicate" "an idempotent producer session never commits a record twice",
     ProducerOrder = "P3" "ProducerOrder"
-        "the log holds one session's records in the order in which they were sent",
+        "the log holds the records of a producer session in the order they were sent",
     AckTruth = "P4" "AckTruth" "an acknowledged offset holds exactly the acknowledged record",
     ProducerEpochMonotone = "P5" "ProducerEpochMonotone"
-        "a producer's epochs never fall along a partition",
+        "a producer's epoch never decreases within a partition's log",
     RetryRecognised = "P6" "RetryRecognised"
-        "a batch that is among its producer's last five in a leader's log is not refused as out of order",
-    InconsistentOffsets = "J1" "inconsistent-offsets" "all who read an offset read the same record",
-    Duplicate = "J2" "duplicate" "a record is at one offset only",
-    AbortedRead = "J3" "G1a" "a record whose send failed for sure is never read",
-    LostWrite = "J4" "lost-write" "no acknowledged record is missing between records that are read",
-    PollSkip = "J5" "poll-skip" "a consumer's polls leave out no record",
-    NonmonotonicPoll = "J6" "nonmonotonic-poll" "a consumer's polls never go back",
+        "a retry of one of the producer's last five batches in the leader's log is not rejected \
+         as out of order",
+    InconsistentOffsets = "J1" "inconsistent-offsets"
+        "all consumers read the same record at an offset",
+    Duplicate = "J2" "duplicate" "each record is committed at only one offset",
+    AbortedRead = "J3" "G1a" "a record whose send definitely failed is never read",
+    LostWrite = "J4" "lost-write"
+        "no acknowledged record is missing between records that were read",
+    PollSkip = "J5" "poll-skip" "a consumer's polls never skip a record",
+    NonmonotonicPoll = "J6" "nonmonotonic-poll" "a consumer's polls never move backward",
     NonmonotonicSend = "J7" "nonmonotonic-send"
-        "a producer's acknowledged sends have growing offsets",
-    Unseen = "J8" "unseen" "at the end every acknowledged record was read",
+        "a producer's acknowledged sends have increasing offsets",
+    Unseen = "J8" "unseen" "every acknowledged record is read by the end of the run",
     IntermediateRead = "J9" "G1b"
-        "no reader sees a part of what a transaction wrote to a partition",
+        "a consumer never sees only part of a transaction's writes to a partition",
     PrecommittedRead = "J10" "precommitted-read"
-        "a transaction reads nothing that it wrote itself",
+        "a transaction never reads its own writes",
     CircularRead = "J11" "G1c"
-        "no transactions read from each other in a circle",
+        "transactions never read each other's writes in a cycle",
     StaleRead = "J12" "stale-balance"
-        "no request to a ledger acts on a balance that another has changed meanwhile",
+        "no ledger request acts on a balance that another request has since changed",
     LegalTransition = "T1" "LegalTxnTransition"
-        "a transactional id goes from one state to the next only as the protocol allows",
+        "a transactional ID makes only the state transitions that the protocol allows",
     MarkerAttribution = "T2" "MarkerAttribution"
-        "a marker ends exactly the open records of one transaction, the way its coordinator decided",
+        "a marker ends exactly the open records of one transaction, as its coordinator decided",
     AtomicVisibility = "T3" "AtomicVisibility"
-        "all records of a transaction become visible, or none",
+        "either all records of a transaction become visible, or none do",
     NoAbortedRead = "T4" "NoAbortedRead"
-        "who reads committed data gets no record whose transaction is aborted or undecided",
+        "a read_committed consumer receives no record of an aborted or open transaction",
     NoHangingTransaction = "T5" "NoHangingTxn"
-        "at the end no transaction is open, and nothing is held back from readers",
+        "at the end of the run, no open transaction blocks read_committed consumers",
     LastStableBound = "T6" "LSOBound"
-        "a broker's last stable offset is not above the first undecided record",
+        "a broker's last stable offset never passes the first record of an open transaction",
     SingleDecision = "T7" "SingleDecision"
-        "a transaction is decided once, and nobody is told before that is in the committed log",
+        "a transaction is decided once, and the decision takes effect only after it is committed \
+         to the log",
     Fencing = "T8" "Fencing"
-        "once a producer has its epoch, nothing of an earlier epoch of its id is added",
+        "after a producer receives its epoch, no write from an earlier epoch of its ID is accepted",
     OutcomeTruth = "T9" "OutcomeTruth"
-        "what a client was told of its transaction is what readers see",
+        "the transaction outcome reported to a client matches what consumers see",
     OffsetOutputAtomic = "T10" "OffsetOutputAtomic"
-        "a group's offsets of a transaction are applied if and only if its records are visible",
-    SingleOwner = "G1" "SingleOwner" "a partition belongs to one member of a group at most",
+        "a transaction's offset commits are applied if and only if its records are visible",
+    SingleOwner = "G1" "SingleOwner" "a partition is assigned to at most one member of a group",
     NoTwoBelievers = "G2" "NoTwoBelievers"
-        "no two members of a group that are not fenced believe that they own a partition",
+        "no two unfenced members of a group act as the owner of the same partition",
     OffsetMonotone = "G3" "OffsetMonotone"
-        "a group's committed offset never falls unless somebody resets it",
+        "a group's committed offset never decreases unless it is reset",
     CommitFencing = "G4" "CommitFencing"
-        "an offset is accepted only from a member of the group as it is then",
+        "an offset commit is accepted only from a current member of the group",
     AckedCommitDurable = "G6" "AckedCommitDurable"
-        "an offset that was acknowledged is in the committed log, and stays",
+        "an acknowledged offset commit is in the committed log and is not lost",
     ResetPolicy = "G7" "ResetPolicy"
-        "a consumer without a place begins where its reset policy says, and leaves out nothing else",
-    AtLeastOnce = "A1" "AtLeastOnce" "every input record below its group's offset was processed",
+        "a consumer without a position starts where auto.offset.reset specifies, and skips \
+         nothing else",
+    AtLeastOnce = "A1" "AtLeastOnce"
+        "every input record below the group's committed offset was processed",
     ExactlyOnce = "A2" "ExactlyOnce"
-        "an input record is delivered as what is to be made of it, and no more often than promised",
-    PerKeyOrder = "A3" "PerKeyOrder" "what is made of one key's records keeps their order",
-    Conservation = "L1" "Conservation" "money is neither made nor lost",
+        "each input record produces its expected output, no more often than the delivery \
+         guarantee allows",
+    PerKeyOrder = "A3" "PerKeyOrder" "the outputs for one key keep the order of their inputs",
+    Conservation = "L1" "Conservation" "money is neither created nor lost",
     NoOverdraft = "L2" "NoOverdraft" "no account falls below its limit",
     NoDoubleSpend = "L3" "NoDoubleSpend"
-        "no request moves its money twice, and no funding pays for more than its amount",
+        "no request moves its money twice, and no funding pays out more than its amount",
     DeterministicFold = "L4" "DeterministicFold"
-        "an account's state is what its committed postings add up to",
-    UserInvariant = "U1" "user" "what a user's own invariant says",
+        "an account's state equals the sum of its committed postings",
+    UserInvariant = "U1" "user" "a user-defined invariant holds",
     AnsweredInTime = "D1" "AnsweredInTime"
-        "a request is answered once, as soon as it can be, and within the time that it names",
-    NoFlood = "D2" "NoFlood" "nobody tries the same again and again without a pause",
+        "each request gets one response, as soon as possible and within its timeout",
+    NoFlood = "D2" "NoFlood" "no process retries the same request repeatedly without backoff",
     TrueAnswer = "D3" "TrueAnswer"
-        "what a broker answers is true of its replicas, and it refuses nobody without cause",
+        "a broker's responses match the state of its replicas, and every error has a cause",
     JustReplica = "D4" "JustReplica"
-        "roles follow the metadata, and ISRs and high watermarks the fetches of their epoch",
+        "replica roles follow the metadata, and ISRs and high watermarks follow the fetches of \
+         their epoch",
     LogKnowledge = "D5" "LogKnowledge"
-        "what a log knows of epochs, producers and transactions is what its batches say",
+        "a log's epoch, producer and transaction state matches its batches",
     LogKeeping = "D6" "LogKeeping"
-        "a log is flushed, deleted and compacted when its settings say so, and deleted no sooner",
+        "a log is flushed, deleted and compacted as its settings specify, and never deleted early",
     JustVoter = "D7" "JustVoter"
-        "a controller votes, leads and gives up only with cause, and saves what it promises",
+        "a controller votes, leads and resigns only as Raft allows, and persists its votes and \
+         epochs",
     JustController = "D8" "JustController"
-        "the controller does what it is rightly asked, and changes nothing without cause",
+        "the controller carries out valid requests and makes no change without a cause",
     JustClient = "D9" "JustClient"
-        "a client answers each call once and in time, and keeps to its settings",
+        "a client completes each call once and on time, and follows its settings",
     Calm = "D10" "Calm"
-        "after the faults a time comes in which nobody is refused, fenced, reset or kept waiting",
+        "after faults end, the cluster stabilizes: no request is rejected or delayed, and no \
+         process is fenced or reset",
     JustCoordinator = "D11" "JustCoordinator"
-        "a coordinator puts out whoever is silent or late and nobody else, and heeds no old epoch",
+        "a coordinator removes exactly the members and transactions that time out, and rejects \
+         old epochs",
 }
 
 impl Check {
@@ -248,97 +262,122 @@ impl Check {
         }
     }
 
-    #[expect(clippy::as_conversions, reason = "nothing else gives a variant's place")]
+    fn is_about_quorum(self) -> bool {
+        self.code().starts_with('K') || self == Check::JustVoter
+    }
+
+    /// Returns whether the check concerns the records that consumers fetch.
+    const fn is_about_reads(self) -> bool {
+        matches!(
+            self,
+            Check::InconsistentOffsets
+                | Check::LostWrite
+                | Check::PollSkip
+                | Check::Unseen
+                | Check::IntermediateRead
+                | Check::PrecommittedRead
+                | Check::CircularRead
+                | Check::NoAbortedRead
+                | Check::LastStableBound
+        )
+    }
+
+    #[expect(clippy::as_conversions, reason = "only a cast returns the index of a variant")]
     const fn index(self) -> usize {
         self as usize
     }
 }
 
-/// How often an invariant was checked, and how often it was broken.
+/// How often an invariant was checked and how often it was violated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
     pub checked: u64,
     pub violations: u64,
 }
 
-/// One broken invariant.
+/// One violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub check: Check,
     /// Simulated time.
     pub at: Instant,
-    /// The number of the event after which it was seen.
+    /// The number of the event after which the violation was detected.
     pub event: u64,
-    /// The facts that contradict each other.
+    /// A message that describes the conflicting facts.
     pub detail: String,
+    /// The processes, partitions, groups and records that the violation concerns.
+    pub subject: Subject,
 }
 
-/// Details kept per run; a broken core breaks its promises thousands of times.
+/// The maximum number of violations kept per run. A faulty core can cause thousands.
 const KEPT: usize = 32;
 
-/// Counts of every check and the first violations.
+/// The counts of every check, and the first violations.
 #[derive(Clone, Debug)]
-pub struct Tally {
+pub struct CheckResults {
     counts: [Count; Check::ALL.len()],
     violations: Vec<Violation>,
-    pub holes: Holes,
+    pub issues: KnownIssues,
     now: Instant,
     event: u64,
 }
 
-impl Default for Tally {
+impl Default for CheckResults {
     fn default() -> Self {
-        Tally {
+        CheckResults {
             counts: [Count::default(); Check::ALL.len()],
             violations: Vec::new(),
-            holes: Holes::default(),
+            issues: KnownIssues::default(),
             now: Instant::ZERO,
             event: 0,
         }
     }
 }
 
-impl Tally {
-    /// Sets the time and the number of the event that is being looked at.
+impl CheckResults {
+    /// Sets the time and number of the current event.
     pub fn at(&mut self, now: Instant, event: u64) {
         self.now = now;
         self.event = event;
     }
 
-    /// The number of the event that is being looked at.
+    /// Returns the number of the current event.
     #[must_use]
     pub fn event(&self) -> u64 {
         self.event
     }
 
-    /// The simulated time of the event that is being looked at.
+    /// Returns the simulated time of the current event.
     #[must_use]
     pub fn now(&self) -> Instant {
         self.now
     }
 
-    /// An invariant was checked so many times, and held.
+    /// Records that an invariant held `times` times.
     pub fn held(&mut self, check: Check, times: u64) {
         self.counts[check.index()].checked += times;
     }
 
-    /// An invariant was checked once; `holds` says whether it held.
+    /// Records one evaluation of an invariant. Calls `detail` only if `holds` is false.
     #[inline]
-    pub fn expect(&mut self, check: Check, holds: bool, detail: impl FnOnce() -> String) {
+    pub(crate) fn expect(&mut self, check: Check, holds: bool, detail: impl FnOnce() -> Detail) {
         self.held(check, 1);
         if !holds {
             self.violated(check, detail);
         }
     }
 
-    /// Apart, so that the words of a violation do not stand in the way of every check.
+    /// Records a violation. Kept out of line so that formatting does not slow down passing checks.
     #[cold]
     #[inline(never)]
-    fn violated(&mut self, check: Check, detail: impl FnOnce() -> String) {
+    fn violated(&mut self, check: Check, detail: impl FnOnce() -> Detail) {
         self.counts[check.index()].violations += 1;
         if self.violations.len() < KEPT {
-            let violation = Violation { check, at: self.now, event: self.event, detail: detail() };
-            self.violations.push(violation);
+            let Detail { text, mut subject } = detail();
+            subject.is_quorum = check.is_about_quorum();
+            subject.is_read = check.is_about_reads();
+            let (at, event) = (self.now, self.event);
+            self.violations.push(Violation { check, at, event, detail: text, subject });
         }
     }
 
@@ -347,7 +386,7 @@ impl Tally {
         self.counts[check.index()]
     }
 
-    /// The first violations, in the order in which they were seen.
+    /// Returns the first violations, in the order of detection.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations

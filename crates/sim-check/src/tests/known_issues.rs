@@ -1,15 +1,16 @@
-//! Holes of Kafka's own are known by their exact steps: what is near and is none is a violation.
+//! Tests that known Kafka issues are recognized by their exact steps, and that similar histories
+//! are violations.
 
 use seedlog::event::TransactionState;
 use seedlog::message::commit::{CommittedPartition, Committer, TxnOffsetCommitRequest};
 use seedlog::message::transaction::{AddOffsetsToTxnRequest, EndTxnRequest};
 
-use super::applications::{duty, plain, processed};
+use super::applications::{plain, processed, spec};
 use super::cluster::{Cluster, OFFSETS, PRODUCER};
 use super::*;
 
 impl Script {
-    fn holes(&self) -> Vec<(Hole, u64)> {
+    fn holes(&self) -> Vec<(KnownIssue, u64)> {
         self.checkers.holes().collect()
     }
 
@@ -23,7 +24,8 @@ impl Script {
         self.note(B1, Event::Isr { partition: P0, view: Arc::new(view) });
     }
 
-    /// min.insync.replicas becomes 3; B1 has heard of it, or only of what was before.
+    /// Raises `min.insync.replicas` to 3. B1 has applied either the change or only earlier
+    /// metadata.
     fn raise(&mut self, heard: bool) {
         self.hears(self.metadata_end + -1);
         self.commit_metadata(&[MetadataRecord::Config {
@@ -41,7 +43,7 @@ impl Script {
     }
 }
 
-/// B3 leaves the ISR with the first record, and B1 commits a second one without it.
+/// B3 leaves the ISR with the first record, and B1 commits a second record without it.
 fn left_behind(heard: bool, had: bool, eligible: bool, shown: bool) -> Script {
     let mut t = Script::new();
     if shown {
@@ -67,17 +69,17 @@ fn left_behind(heard: bool, had: bool, eligible: bool, shown: bool) -> Script {
 }
 
 #[test]
-fn a_minimum_that_was_raised_behind_the_leader() {
+fn min_isr_is_raised_before_the_leader_applies_it() {
     let t = left_behind(false, true, true, false);
     t.expect_nothing();
-    assert_eq!(t.holes(), [(Hole::RaisedMinimum, 1)]);
+    assert_eq!(t.holes(), [(KnownIssue::RaisedMinimum, 1)]);
     let shown = left_behind(false, true, true, true);
     assert_eq!(shown.codes(), ["R4"]);
     assert!(!shown.holes().is_empty());
     for (heard, had, eligible, near) in [
-        (true, true, true, "the leader has heard of it"),
-        (false, false, true, "it lacks more than that"),
-        (false, true, false, "it is in the ISR"),
+        (true, true, true, "the leader has applied the change"),
+        (false, false, true, "the replica lacks earlier records too"),
+        (false, true, false, "the replica is in the ISR"),
     ] {
         let t = left_behind(heard, had, eligible, false);
         t.expect("R4");
@@ -94,7 +96,7 @@ fn a_replica_that_was_left_behind_does_no_harm_until_it_is_elected() {
 }
 
 #[test]
-fn a_leader_that_commits_with_too_few_after_another_was_elected() {
+fn replaced_leader_commits_with_too_few_replicas() {
     let (own, other) = (batch(0, 0, &records(1, 1)), batch(0, 1, &records(2, 1)));
     for (heard, view, elected_has, codes, holes) in [
         (false, &[B1, B2][..], None, &[][..], 1),
@@ -118,15 +120,16 @@ fn a_leader_that_commits_with_too_few_after_another_was_elected() {
     }
 }
 
-/// A batch is committed and deleted; B3 leads then, and takes another one of that number.
-fn forgotten(anew: bool, knows: bool, number: i32) -> Script {
+/// A batch is committed and deleted. B3 then becomes leader and accepts another batch with the same
+/// sequence number.
+fn forgotten(restart: bool, knows: bool, number: i32) -> Script {
     let mut t = Script::new();
     let ids = records(1, 2);
     t.append(&[B1, B2], 0, &batch_of(0, 0, 0, 0, &ids[..1]));
     t.change(isr(&[B1, B2]));
     t.mark(B1, 0, 1, true);
     t.begins(B1, 1);
-    if anew {
+    if restart {
         t.begins_again(B3, 1);
     } else {
         t.append(&[B3], 0, &batch_of(0, 0, 0, 0, &ids[..1]));
@@ -152,13 +155,13 @@ fn a_producer_that_a_follower_has_forgotten() {
     for number in [0, 5] {
         let t = forgotten(true, false, number);
         t.expect_nothing();
-        assert_eq!(t.holes(), [(Hole::ForgottenProducer, 1)], "{number}");
+        assert_eq!(t.holes(), [(KnownIssue::ForgottenProducer, 1)], "{number}");
     }
-    for (anew, knows, near) in [
-        (false, false, "it has had the batch itself"),
-        (true, true, "it knows the producer from a later one"),
+    for (restart, knows, near) in [
+        (false, false, "the leader once held the batch"),
+        (true, true, "the leader has the producer's state from a later batch"),
     ] {
-        let t = forgotten(anew, knows, 0);
+        let t = forgotten(restart, knows, 0);
         t.expect("P2");
         assert_eq!(t.holes(), [], "{near}");
     }
@@ -181,11 +184,11 @@ fn a_leader_that_has_forgotten_a_producer_is_removed_before_its_batch_is_committ
     t.leads(B2, 2);
     t.mark(B2, 2, 2, true);
     t.expect_nothing();
-    assert_eq!(t.holes(), [(Hole::ForgottenProducer, 1)]);
+    assert_eq!(t.holes(), [(KnownIssue::ForgottenProducer, 1)]);
 }
 
-/// A producer asks for an end, and has begun its next transaction when that request comes.
-fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(Hole, u64)> {
+/// A producer's EndTxn request arrives after it has begun its next transaction.
+fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(KnownIssue, u64)> {
     let mut t = Cluster::new();
     let send = |t: &mut Cluster, request: Request| {
         let request = Arc::new(request);
@@ -225,13 +228,13 @@ fn ends(version: TransactionVersion, begins: bool, other: bool) -> Vec<(Hole, u6
 #[test]
 fn a_request_that_ends_the_next_transaction() {
     use TransactionVersion::{V1, V2};
-    assert_eq!(ends(V1, true, false), [(Hole::LateEnd, 1)]);
-    assert_eq!(ends(V1, false, false), [], "it is meant for this one");
-    assert_eq!(ends(V1, true, true), [], "another request has ended it");
-    assert_eq!(ends(V2, true, false), [], "each has an epoch of its own");
+    assert_eq!(ends(V1, true, false), [(KnownIssue::LateEnd, 1)]);
+    assert_eq!(ends(V1, false, false), [], "the request is for this transaction");
+    assert_eq!(ends(V1, true, true), [], "another request ended the transaction");
+    assert_eq!(ends(V2, true, false), [], "each transaction has its own epoch");
 }
 
-/// One transaction: the offset that its producer sends, those that the group's log gets, and
+/// One transaction: the offset that its producer sends, the offsets that reach the group's log, and
 /// whether it commits.
 type Offsets<'a> = (i64, &'a [i64], bool);
 
@@ -278,7 +281,7 @@ fn commit_offsets(t: &mut Cluster, version: TransactionVersion, transactions: &[
     }
 }
 
-fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Hole, u64)> {
+fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(KnownIssue, u64)> {
     let mut t = Cluster::new();
     commit_offsets(&mut t, version, transactions);
     t.holes()
@@ -288,36 +291,48 @@ fn offsets(version: TransactionVersion, transactions: &[Offsets<'_>]) -> Vec<(Ho
 fn offsets_that_join_a_later_transaction() {
     use TransactionVersion::{V1, V2};
     let (first, aborted): (Offsets, Offsets) = ((5, &[5], true), (9, &[9], false));
-    let hole = [(Hole::LateCommit, 1)];
-    assert_eq!(offsets(V1, &[first, (7, &[7, 5], true)]), hole, "they take the group back");
-    assert_eq!(offsets(V1, &[first, (7, &[7, 5, 5], true)]), hole, "also in two copies");
-    assert_eq!(offsets(V1, &[aborted, (7, &[7, 9], true)]), hole, "or past what was aborted");
-    assert_eq!(offsets(V2, &[first, (7, &[7, 5], true)]), [], "each has an epoch of its own");
+    let known_issue = [(KnownIssue::LateCommit, 1)];
+    assert_eq!(
+        offsets(V1, &[first, (7, &[7, 5], true)]),
+        known_issue,
+        "late offsets rewind the group"
+    );
+    assert_eq!(
+        offsets(V1, &[first, (7, &[7, 5, 5], true)]),
+        known_issue,
+        "duplicated late offsets rewind the group"
+    );
+    assert_eq!(
+        offsets(V1, &[aborted, (7, &[7, 9], true)]),
+        known_issue,
+        "late offsets move the group past aborted records"
+    );
+    assert_eq!(offsets(V2, &[first, (7, &[7, 5], true)]), [], "each transaction has its own epoch");
     for (before, next, why) in [
-        (first, (7, &[5, 7][..], true), "its own come last"),
-        (first, (7, &[7, 5], false), "it is aborted"),
-        (first, (7, &[7, 3], true), "nobody has sent that offset"),
-        (first, (5, &[5, 5], true), "they change nothing"),
-        (first, (3, &[3], true), "the application goes back itself"),
-        (aborted, (9, &[9], true), "it sends the same again"),
+        (first, (7, &[5, 7][..], true), "the transaction's own offsets come last"),
+        (first, (7, &[7, 5], false), "the transaction is aborted"),
+        (first, (7, &[7, 3], true), "that offset was never sent"),
+        (first, (5, &[5, 5], true), "the late offsets change nothing"),
+        (first, (3, &[3], true), "the application rewinds on purpose"),
+        (aborted, (9, &[9], true), "the producer sends the same offset again"),
     ] {
         assert_eq!(offsets(V1, &[before, next]), [], "{why}");
     }
 }
 
 #[test]
-fn late_offsets_excuse_records_that_are_left_out_only_if_they_take_the_group_forward() {
+fn late_offsets_exempt_skipped_records_only_if_they_advance_the_group() {
     for (transactions, broken) in [
         ([(2, &[2][..], false), (1, &[1, 2], true)], &[][..]),
         ([(2, &[2], true), (3, &[3, 2], true)], &["A1"]),
     ] {
-        let mut t = duty(Promise::ExactlyOnce, None);
+        let mut t = spec(DeliveryGuarantee::ExactlyOnce, None);
         plain(&mut t, P0, &[1, 2, 3]);
         processed(&mut t, 0);
         commit_offsets(&mut t, TransactionVersion::V1, &transactions);
         t.checkers.ended();
-        assert_eq!(t.holes(), [(Hole::LateCommit, 1)]);
+        assert_eq!(t.holes(), [(KnownIssue::LateCommit, 1)]);
         assert_eq!(t.codes(), broken);
-        assert!(!t.checkers.has_lost_records(P0), "its log is judged as before");
+        assert!(!t.checkers.has_lost_records(P0), "the log is still checked");
     }
 }

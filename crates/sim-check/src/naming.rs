@@ -1,57 +1,61 @@
-//! Wording that the texts of violations share, so that they name things as the rest of the output
-//! does.
+//! Names for processes, offsets and keys, shared by violation messages and other simulator output.
 
 use bytes::Bytes;
 use seedlog::ids::{NodeId, Offset};
 
-/// So many sources of records belong to one producer.
-pub const LIVES: u32 = 1_000;
+/// The number of record sources reserved for each producer, one for each incarnation.
+pub const INCARNATIONS: u32 = 1_000;
 
-/// Node ids above are controllers'. Checkers know no cluster, so this repeats how it numbers them.
-const CONTROLLER_BASE: i32 = 100;
+/// Former name of [`INCARNATIONS`].
+#[doc(hidden)]
+pub use INCARNATIONS as LIVES;
 
-/// `b1` or `c1`.
+/// Controller node IDs start above this value. Broker node IDs are at or below it.
+pub const CONTROLLER_BASE: i32 = 100;
+
+/// Returns the name of a broker or controller, such as `b1` or `c1`.
 pub fn server(NodeId(id): NodeId) -> String {
     if id > CONTROLLER_BASE { format!("c{}", id - CONTROLLER_BASE) } else { format!("b{id}") }
 }
 
-/// `b1, b2`, or `nobody`.
+/// Returns a list such as `b1, b2`, or `none`.
 pub fn servers<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
     let nodes = nodes.into_iter().filter(|node| **node != NodeId::NONE);
     let names: Vec<String> = nodes.map(|node| server(*node)).collect();
-    if names.is_empty() { "nobody".into() } else { names.join(", ") }
+    if names.is_empty() { "none".into() } else { names.join(", ") }
 }
 
-/// `k1` for index 0.
+/// Returns the name of a consumer: `k1` for index 0.
 pub fn consumer(index: u32) -> String {
     format!("k{}", index + 1)
 }
 
-/// `p1`, or `p1.2` in its second life. A source counts both producers and lives from 0.
+/// Returns the name of a producer: `p1`, or `p1.2` in its second incarnation. `source` counts
+/// producers and incarnations from 0.
 pub fn producer(source: u32) -> String {
-    match (source / LIVES + 1, source % LIVES + 1) {
+    match (source / INCARNATIONS + 1, source % INCARNATIONS + 1) {
         (producer, 1) => format!("p{producer}"),
-        (producer, life) => format!("p{producer}.{life}"),
+        (producer, incarnation) => format!("p{producer}.{incarnation}"),
     }
 }
 
-/// Who commits for a group: admins, and consumers that join no group, have no member id.
+/// Names the sender of an offset commit. Admin clients and standalone consumers have no member ID.
 pub fn member(id: &str) -> String {
     if id.is_empty() { "a client outside the group".into() } else { format!("member {id}") }
 }
 
-/// A group's committed offset, which may be missing or removed.
+/// Formats a committed offset, which may be missing or deleted.
 pub fn offset(offset: Option<Offset>) -> String {
     let offset = offset.filter(|offset| *offset != Offset::NONE);
     offset.map_or_else(|| "no offset".into(), |offset| format!("offset {offset}"))
 }
 
-/// A key or a value. Escaped as in stories, which look for their keys in these texts.
+/// Formats a key or value as a quoted, escaped string, or as `null`.
 pub fn bytes(bytes: Option<&Bytes>) -> String {
     bytes.map_or_else(|| "null".into(), |bytes| format!("{bytes:?}").trim_start_matches('b').into())
 }
 
-/// `once`, `twice`, `3 times`.
+/// Formats a count as `once`, `twice` or `3 times`.
 pub fn times(count: u64) -> String {
     match count {
         1 => "once".into(),
@@ -68,7 +72,7 @@ mod tests {
     fn names_count_from_one() {
         assert_eq!([0, 1, 1_000, 2_002].map(producer), ["p1", "p1.2", "p2", "p3.3"]);
         assert_eq!(servers(&[NodeId(1), NodeId(100), NodeId(101)]), "b1, b100, c1");
-        assert_eq!(servers(&[NodeId::NONE]), "nobody");
+        assert_eq!(servers(&[NodeId::NONE]), "none");
         assert_eq!(consumer(0), "k1");
     }
 }

@@ -1,0 +1,370 @@
+//! Checks the outputs of a user's processor: A1, A2.
+//!
+//! Without an expected-output function, a [`ProcessingSpec`] requires only that records below the
+//! group's committed offset were processed. With one, it also requires the right outputs. Inputs
+//! are identified by position, and outputs by content.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use indexmap::IndexMap;
+use rustc_hash::FxBuildHasher;
+use seedlog::event::{ApplicationNote, Event, WorkedNote};
+use seedlog::ids::{Offset, TopicName};
+use seedlog::op::{ConsumedRecord, SendRecord};
+
+use super::super::checks::{Check, CheckResults};
+use super::super::group::Groups;
+use super::super::naming;
+use super::{DeliveryGuarantee, Visible};
+use crate::panics::attribute_panic;
+use crate::subject::{Subject, detail};
+
+type Make = dyn Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync;
+
+/// A function that returns the expected outputs of a record: the key, value and topic of each. An
+/// empty topic means the application's first output topic.
+#[derive(Clone)]
+pub struct ExpectedOutputs(Arc<Make>);
+
+impl ExpectedOutputs {
+    #[must_use]
+    pub fn new(make: impl Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static) -> Self {
+        ExpectedOutputs(Arc::new(make))
+    }
+}
+
+impl fmt::Debug for ExpectedOutputs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ExpectedOutputs")
+    }
+}
+
+/// Specifies how an application must process its input records.
+#[derive(Clone, Debug)]
+pub struct ProcessingSpec {
+    pub inputs: Vec<TopicName>,
+    /// The output topics. If `makes` is set, no other client may write to them.
+    pub outputs: Vec<TopicName>,
+    /// Other topics that the application may write to, such as its changelog.
+    pub others: Vec<TopicName>,
+    /// The group whose committed offsets mark records as processed.
+    pub group: Arc<str>,
+    pub promise: DeliveryGuarantee,
+    /// The expected outputs of each record, if they are known.
+    pub makes: Option<ExpectedOutputs>,
+}
+
+/// The topic, partition and offset of a record.
+type TopicPosition = (TopicName, i32, Offset);
+
+fn at((topic, partition, offset): &TopicPosition) -> String {
+    format!("{topic}-{partition} offset {offset}")
+}
+
+/// An output record, identified by its content.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Output {
+    topic: TopicName,
+    key: Option<Bytes>,
+    value: Option<Bytes>,
+}
+
+impl fmt::Display for Output {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Output { topic, key, value } = self;
+        let told = |bytes: &Option<Bytes>| naming::bytes(bytes.as_ref());
+        write!(f, "key {}, value {} in {topic}", told(key), told(value))
+    }
+}
+
+/// How often an output is expected and how often it was written.
+#[derive(Clone, Debug, Default)]
+struct OutputCount {
+    due: u64,
+    made: u64,
+    /// The last input that requires this output.
+    input: Option<TopicPosition>,
+    /// Where the output was last written.
+    output: Option<TopicPosition>,
+}
+
+/// One application and the observed state of its records.
+#[derive(Clone, Debug)]
+struct WatchedApp {
+    spec: ProcessingSpec,
+    /// Each input record, with the indexes in `outputs` of its expected outputs.
+    inputs: BTreeMap<TopicPosition, Vec<usize>>,
+    processed: BTreeSet<TopicPosition>,
+    outputs: IndexMap<Output, OutputCount, FxBuildHasher>,
+    /// Whether a known Kafka issue moved the group's offset backward.
+    is_set_back: bool,
+    /// Whether a known Kafka issue moved the group's offset past unprocessed records.
+    is_set_forward: bool,
+}
+
+/// All applications that have a processing specification.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessingSpecs(Vec<WatchedApp>);
+
+impl ProcessingSpecs {
+    #[must_use]
+    pub fn new(duties: &[ProcessingSpec]) -> Self {
+        let watched = |spec: &ProcessingSpec| WatchedApp {
+            spec: spec.clone(),
+            inputs: BTreeMap::new(),
+            processed: BTreeSet::new(),
+            outputs: IndexMap::default(),
+            is_set_back: false,
+            is_set_forward: false,
+        };
+        ProcessingSpecs(duties.iter().map(watched).collect())
+    }
+
+    pub fn watches(&self, topic: &TopicName) -> bool {
+        self.0.iter().any(|each| {
+            let makes = each.spec.makes.is_some() && each.spec.outputs.contains(topic);
+            makes || each.spec.inputs.contains(topic)
+        })
+    }
+
+    /// Returns whether a topic's records may be derived from other records and carry their IDs.
+    pub fn derives(&self, topic: &TopicName) -> bool {
+        self.0.iter().any(|each| each.spec.outputs.contains(topic))
+    }
+
+    /// Returns whether an event reports what an application processed or emitted.
+    #[must_use]
+    pub fn concerns(&self, event: &Event) -> bool {
+        let Event::Application(note) = event else { return false };
+        let is_work =
+            matches!(**note, ApplicationNote::Processed { .. } | ApplicationNote::Worked(_));
+        !self.0.is_empty() && is_work
+    }
+
+    pub fn visible(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
+        for watched in &mut self.0 {
+            if watched.spec.inputs.contains(visible.topic) {
+                watched.came_in(visible);
+            } else if watched.spec.makes.is_some() && watched.spec.outputs.contains(visible.topic) {
+                watched.made(visible, checks);
+            }
+        }
+    }
+
+    pub fn set_back(&mut self, group: &str) {
+        for watched in self.0.iter_mut().filter(|each| *each.spec.group == *group) {
+            watched.is_set_back = true;
+        }
+    }
+
+    pub fn set_forward(&mut self, group: &str) {
+        for watched in self.0.iter_mut().filter(|each| *each.spec.group == *group) {
+            watched.is_set_forward = true;
+        }
+    }
+
+    /// Checks an application event.
+    pub fn noted(&mut self, event: &Event, checks: &mut CheckResults) {
+        let Event::Application(note) = event else { return };
+        if let ApplicationNote::Worked(note) = &**note {
+            for watched in self.0.iter().filter(|each| each.spec.group == note.group) {
+                watched.worked(note, checks);
+            }
+        }
+        let ApplicationNote::Processed { group, topic, partition, offset } = &**note else {
+            return;
+        };
+        for watched in self.0.iter_mut().filter(|each| each.spec.group == *group) {
+            watched.processed((topic.clone(), *partition, *offset), checks);
+        }
+    }
+
+    /// Runs the final checks for applications whose guarantee is in `judged`. Skips inputs that
+    /// were deleted or compacted away (`is_gone`).
+    pub fn ended(
+        &self,
+        judged: &[DeliveryGuarantee],
+        groups: &Groups,
+        is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
+        checks: &mut CheckResults,
+    ) {
+        let is_judged = |it: &&WatchedApp| judged.contains(&it.spec.promise) && !it.is_set_forward;
+        for watched in self.0.iter().filter(is_judged) {
+            watched.ended(groups, &is_gone, checks);
+        }
+    }
+}
+
+fn place(visible: &Visible<'_>) -> TopicPosition {
+    (visible.topic.clone(), visible.partition, visible.record.offset)
+}
+
+impl WatchedApp {
+    fn came_in(&mut self, visible: &Visible<'_>) {
+        let record = visible.record;
+        let input = place(visible);
+        let due = self.spec.makes.as_ref().map_or_else(Vec::new, |makes| {
+            let headers = record
+                .headers
+                .iter()
+                .map(|(key, value)| (Arc::from(&*String::from_utf8_lossy(key)), value.clone()));
+            let consumed = ConsumedRecord {
+                topic: visible.topic.clone(),
+                partition: visible.partition,
+                offset: record.offset,
+                timestamp: record.timestamp,
+                key: record.key.clone(),
+                value: record.value.clone(),
+                headers: headers.collect(),
+            };
+            attribute_panic(
+                || format!("the expected-output function for {}", at(&input)),
+                || (makes.0)(&consumed),
+            )
+        });
+        let mut numbers = Vec::new();
+        for SendRecord { topic, key, value, .. } in due {
+            let topic = match self.spec.outputs.first() {
+                Some(first) if topic.is_empty() => first.clone(),
+                Some(_) | None => topic,
+            };
+            let entry = self.outputs.entry(Output { topic, key, value });
+            numbers.push(entry.index());
+            let count = entry.or_default();
+            count.due += 1;
+            count.input = Some(input.clone());
+        }
+        self.inputs.insert(input, numbers);
+    }
+
+    /// A2: every output is expected for some input, and is written no more often than the guarantee
+    /// allows.
+    fn made(&mut self, visible: &Visible<'_>, checks: &mut CheckResults) {
+        let Visible { topic, record, .. } = *visible;
+        let (key, value) = (record.key.clone(), record.value.clone());
+        let output = Output { topic: topic.clone(), key, value };
+        let here = place(visible);
+        let count = self.outputs.entry(output.clone()).or_default();
+        count.made += 1;
+        let before = count.output.replace(here.clone());
+        let OutputCount { due, made, input, .. } = &*count;
+        let once = self.spec.promise != DeliveryGuarantee::AtLeastOnce && !self.is_set_back;
+        let holds = *due > 0 && (*made <= *due || !once);
+        checks.expect(Check::ExactlyOnce, holds, || match (input, before) {
+            (Some(input), Some(before)) => detail!(
+                [key(output.key.as_ref()), position(input), position(&before), position(&here)],
+                "{output} was written {}, last at {} and at {}, but is expected {}, for {}",
+                naming::times(*made),
+                at(&before),
+                at(&here),
+                naming::times(*due),
+                at(input)
+            ),
+            (Some(_), None) | (None, _) => {
+                detail!(
+                    [key(output.key.as_ref()), position(&here)],
+                    "{output} was written at {}, but is not expected for any input record",
+                    at(&here)
+                )
+            }
+        });
+    }
+
+    /// A2: the application emits only to its declared topics.
+    fn worked(&self, note: &WorkedNote, checks: &mut CheckResults) {
+        let ProcessingSpec { outputs, others, makes, .. } = &self.spec;
+        // The output of a record that will be retried is discarded.
+        if makes.is_none() || note.again_after.is_some() || note.emitted.is_empty() {
+            return;
+        }
+        let is_due = |topic: &TopicName| outputs.contains(topic) || others.contains(topic);
+        let undeclared = note.emitted.iter().find(|emitted| !is_due(&emitted.topic));
+        checks.expect(Check::ExactlyOnce, undeclared.is_none(), || {
+            let SendRecord { topic, key, value, .. } =
+                undeclared.expect("the check failed").clone();
+            let input = (note.topic.clone(), note.partition, note.offset);
+            detail!(
+                [key(key.as_ref()), position(&input)],
+                "{} was emitted for {}, but {topic:?} is not an output topic of the application",
+                Output { topic: topic.clone(), key, value },
+                at(&input)
+            )
+        });
+    }
+
+    /// A2: with at-most-once delivery, no record is processed twice.
+    fn processed(&mut self, input: TopicPosition, checks: &mut CheckResults) {
+        let again = self.processed.contains(&input);
+        if self.spec.promise == DeliveryGuarantee::AtMostOnce && !self.is_set_back {
+            let group = &self.spec.group;
+            checks.expect(Check::ExactlyOnce, !again, || {
+                detail!(
+                    [group(group), position(&input)],
+                    "group {group:?} processed {} twice",
+                    at(&input)
+                )
+            });
+        }
+        self.processed.insert(input);
+    }
+
+    /// A1: the records below the group's committed offset were processed, and their outputs were
+    /// written.
+    fn ended(
+        &self,
+        groups: &Groups,
+        is_gone: impl Fn(&TopicName, i32, Offset) -> bool,
+        checks: &mut CheckResults,
+    ) {
+        let mut wanted: BTreeMap<usize, u64> = BTreeMap::new();
+        for (input, due) in &self.inputs {
+            let (topic, partition, offset) = input;
+            let committed = groups.committed(&self.spec.group, &(topic.clone(), *partition));
+            let is_done = committed.is_some_and(|committed| *offset < committed);
+            if !is_done || is_gone(topic, *partition, *offset) {
+                continue;
+            }
+            let done = || {
+                let group = &self.spec.group;
+                let committed = committed.unwrap_or_default();
+                format!(
+                    "{} is below offset {committed}, which group {group:?} committed",
+                    at(input)
+                )
+            };
+            checks.expect(Check::AtLeastOnce, self.processed.contains(input), || {
+                detail!(
+                    [group(&self.spec.group), position(input), maybe(committed, Subject::offset)],
+                    "{}, but it was never processed",
+                    done()
+                )
+            });
+            for number in due {
+                let times = wanted.entry(*number).or_insert(0);
+                *times += 1;
+                let (output, count) = self
+                    .outputs
+                    .get_index(*number)
+                    .expect("the index refers to an existing output");
+                checks.expect(Check::AtLeastOnce, count.made >= *times, || match count.made {
+                    0 => detail!(
+                        [group(&self.spec.group), position(input), key(output.key.as_ref())],
+                        "{}, but its output is missing: {output}",
+                        done()
+                    ),
+                    made => {
+                        detail!(
+                            [group(&self.spec.group), position(input), key(output.key.as_ref())],
+                            "{}, but {output} was written only {}",
+                            done(),
+                            naming::times(made)
+                        )
+                    }
+                });
+            }
+        }
+    }
+}
