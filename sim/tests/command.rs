@@ -154,10 +154,7 @@ fn crashes_finds_a_recovery_bug_in_a_run_without_faults() {
     let (_, again) =
         output.lines().find_map(|line| line.split_once(" --seed ")).expect("a command");
     let (code, output) = sim(&format!("crashes --seed {again}"), &[&quiet], &[]);
-    assert!(
-        code == 1 && output.contains(" 1 violated") && output.contains("starts again"),
-        "{output}"
-    );
+    assert!(code == 1 && output.contains(" 1 violated") && output.contains("restarts"), "{output}");
 }
 
 /// Returns whether a text contains the code of any check as a word.

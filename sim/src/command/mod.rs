@@ -145,16 +145,19 @@ mod tests {
                 format!("run {good} --seed x"),
                 format!("invalid value 'x' for '--seed <SEED>': {seed}"),
             ),
-            (format!("run {bytes}"), format!("{bytes}:3: is no UTF-8 text; save it as UTF-8")),
+            (format!("run {bytes}"), format!("{bytes}:3: is not valid UTF-8; save it as UTF-8")),
             (
                 format!("run {empty}"),
-                format!("{empty}: says nothing; begin with a comment that states its claim"),
+                format!(
+                    "{empty}: the scenario is empty; start it with a comment that states its \
+                     claim"
+                ),
             ),
             (
                 format!("run {folder}"),
                 format!(
-                    "{folder}: cannot be read: Is a directory (os error 21); name a scenario file, \
-                     or one that `sim new` lists"
+                    "{folder}: cannot be read: Is a directory (os error 21); name a scenario \
+                     file, or a built-in scenario that `sim new` lists"
                 ),
             ),
             (
@@ -198,23 +201,26 @@ mod tests {
     #[test]
     fn an_unknown_scenario_gets_a_suggestion() {
         let there = file("there.toml", b"# A claim.\n");
-        let unknown = "neither a file nor a scenario of `sim` has that name";
+        let unknown = "no such file or built-in scenario";
         let missing = "cannot be read: No such file or directory (os error 2)";
         let table = [
             (
                 "sweep slow-network consumer-crsh".into(),
                 format!(
-                    "consumer-crsh: {unknown}; did you mean \"consumer-crash\"? (`sim new` tells \
-                     what each is)"
+                    "consumer-crsh: {unknown}; did you mean \"consumer-crash\"? (`sim new` \
+                     describes each one)"
                 ),
             ),
             (
                 "run mine.toml".into(),
-                format!("mine.toml: {missing}; name a scenario file, or one that `sim new` lists"),
+                format!(
+                    "mine.toml: {missing}; name a scenario file, or a built-in scenario that \
+                     `sim new` lists"
+                ),
             ),
             (
                 "run full-disk.toml".into(),
-                format!("full-disk.toml: {missing}; `sim new full-disk` writes it"),
+                format!("full-disk.toml: {missing}; create it with `sim new full-disk`"),
             ),
             (
                 format!("new consumer-crash {there}"),
@@ -229,7 +235,7 @@ mod tests {
     #[test]
     fn an_invalid_application_is_reported_in_one_line() {
         let app = file("app.toml", b"# A claim.\n[[app]]\nkind = \"copi\"\n");
-        let what = "app[0].kind: unknown kind of application \"copi\"; did you mean \"copy\"?";
+        let what = "app[0].kind: unknown application kind \"copi\"; did you mean \"copy\"?";
         assert_eq!(sim(&format!("sim run {app}")), Err(format!("{app}:3: {what}")));
     }
 

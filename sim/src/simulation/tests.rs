@@ -47,10 +47,13 @@ fn a_run_with_user_code_is_reproduced_by_its_test() {
     assert!(report.count("processed") > 0 && report.count("malformed") == 0, "{report:?}");
     assert_eq!(report.repro, AGAIN);
     let text = printed(own);
-    assert!(text.ends_with(&format!("\n\n{AGAIN}")) && !text.contains("sim run"), "{text}");
+    assert!(
+        text.ends_with(&format!("\nTo reproduce:\n{AGAIN}")) && !text.contains("sim run"),
+        "{text}"
+    );
 
     let (known, path) = simulation("tickets");
-    let both = format!("\n\nsim run {} --seed 7\n{AGAIN}", path.display());
+    let both = format!("\nTo reproduce:\nsim run {} --seed 7\n{AGAIN}", path.display());
     let text = printed(known);
     assert!(text.ends_with(&both), "{text}");
 }
@@ -89,9 +92,9 @@ fn a_setup_that_would_test_nothing_is_rejected() {
     let none = "the seed range 5..5 is empty and would test nothing; use a range like 0..200";
     assert_eq!(why(|| lost().check(5..5)), none);
     assert_eq!(why(|| drop(lost().first_failure(5..5))), none);
-    let twice = "there is an application \"copy\" already: name yours otherwise";
+    let twice = "an application named \"copy\" already exists: choose another name";
     assert_eq!(why(|| drop(lost().processor("copy", |_| Lost))), twice);
-    let twice = "there is a feed \"tickets\" already: name yours otherwise";
+    let twice = "a feed named \"tickets\" already exists: choose another name";
     assert_eq!(why(|| drop(lost().feed("tickets", Clocked))), twice);
     let unnamed = |word: &str, table: &str| {
         format!(
@@ -211,7 +214,7 @@ fn a_commit_past_unprocessed_records_is_found_without_expected_output() {
     let report = wrong.first_failure(0..10).expect("a crash occurs between commit and processing");
     assert_eq!(report.broken(), ["A1"], "{report:?}");
     let detail = &report.findings[0].detail;
-    assert!(detail.ends_with("but nobody has processed it"), "{detail}");
+    assert!(detail.ends_with("but it was never processed"), "{detail}");
 }
 
 #[test]
@@ -223,15 +226,15 @@ fn the_timeline_of_a_violation_shows_application_events() {
     let report = duplicated.run(1);
     let timeline = around(duplicated.begin(&duplicated.scenario(), 1), &report);
     assert!((3..=44).contains(&timeline.len()), "{timeline:#?}");
-    for part in [" works on in-", " gets in-0", " emits out "] {
+    for part in [" processes in-", " is assigned in-0", " emits out "] {
         assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
     }
 }
 
 #[test]
 fn a_stuck_application_is_reported_with_its_record_and_error() {
-    let unsent = " cannot send to out what it emits for in-0 offset 5: MESSAGE_TOO_LARGE";
-    let answer = " is answered MESSAGE_TOO_LARGE to its Produce";
+    let unsent = " cannot send the output for in-0 offset 5 to out: MESSAGE_TOO_LARGE";
+    let answer = " receives MESSAGE_TOO_LARGE for its Produce request";
     // The record is rejected by the broker, or by the client itself.
     for (limit, expected) in
         [("topic.max.message.bytes", &[unsent, answer][..]), ("app.0.max.request.size", &[unsent])]
@@ -248,7 +251,7 @@ fn a_stuck_application_is_reported_with_its_record_and_error() {
             "an aborted and restarted transaction is not a hanging one"
         );
         let timeline = around(large.begin(&large.scenario(), 1), &report);
-        for part in [" works on in-0 offset 5 "].iter().chain(expected) {
+        for part in [" processes in-0 offset 5 "].iter().chain(expected) {
             assert!(timeline.iter().any(|line| line.contains(part)), "{part}: {timeline:#?}");
         }
     }
@@ -275,7 +278,7 @@ fn a_panic_in_user_code_names_the_application() {
     let finding = &report.findings[0];
     assert_eq!(finding.claim, "no application, feed or invariant panics");
     let (who, why) = finding.detail.split_once(", panicked: no seats at ").expect("a place");
-    assert!(who.contains(", a process of the mine, at in-"), "{who}");
+    assert!(who.contains(" (mine application), at in-"), "{who}");
     assert!(why.contains("tests.rs:"), "{why}");
 }
 

@@ -8,7 +8,8 @@ mod permanent;
 use std::sync::Arc;
 
 use super::*;
-use crate::execute::{execute, first_difference, record, replay};
+use crate::execute::{execute, first_difference, record};
+use crate::replay::replay;
 
 fn scenario(more: &str) -> (Arc<Scenario>, String) {
     let text = format!(

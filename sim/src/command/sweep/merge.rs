@@ -34,7 +34,8 @@ pub fn command(args: &MergeArgs) -> Result<u8, String> {
              early"
         )
     });
-    let failures: String = outcomes.iter().filter(|it| it.fails()).map(Outcome::failures).collect();
+    let failures: String =
+        outcomes.iter().filter(|it| it.fails()).map(Outcome::describe_failure).collect();
     outcome::tolerate_undecided(args.tolerance, &mut outcomes);
     if let Some(path) = &args.junit {
         let mut parts = args.files.iter().flat_map(|file| file.canonicalize());

@@ -85,12 +85,12 @@ pub fn summary(outcomes: &[Outcome]) -> String {
     let mut text = String::new();
     for runs in outcomes.chunk_by(|one, other| name(one) == name(other)) {
         let count = |verdict: &str| runs.iter().filter(|it| it.verdict == verdict).count();
-        let runs = counted(runs.iter().map(|_| 1).sum(), "run");
+        let total = counted(runs.iter().map(|_| 1).sum(), "run");
         let events = counted(runs.iter().map(|outcome| outcome.events).sum(), "event");
         let acked = counted(runs.iter().map(|outcome| outcome.acked).sum(), "record");
         let _ = writeln!(
             text,
-            "{}: {runs}, {} held, {} violated, {} undecided; {events}, {acked} acknowledged",
+            "{}: {total}, {} held, {} violated, {} undecided; {events}, {acked} acknowledged",
             name(&runs[0]),
             count("held"),
             count("violated"),

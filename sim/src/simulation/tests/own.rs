@@ -130,11 +130,9 @@ fn a_store_call_without_a_store_is_reported_with_a_hint() {
     let report = asking("at-least-once", "").run(0);
     assert_eq!(report.verdict, Verdict::Panicked);
     let detail = &report.findings[0].detail;
-    let hint = "it calls an external store, and has none: say `store = true` in its [[app]]";
-    assert!(
-        detail.contains(", a process of the mine, at in-") && detail.contains(hint),
-        "{detail}"
-    );
+    let hint = "the processor calls an external store, but has none: set `store = true` in its \
+         [[app]]";
+    assert!(detail.contains(" (mine application), at in-") && detail.contains(hint), "{detail}");
 }
 
 /// Defers each record a few times with a delay of zero.

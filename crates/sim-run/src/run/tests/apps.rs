@@ -47,7 +47,7 @@ impl AppKind for IdleKind {
     }
 
     fn set(&mut self, _key: &str, value: &str) -> Result<(), String> {
-        self.limit = super::number(value)?;
+        self.limit = seedlog_sim_cluster::app::number(value)?;
         Ok(())
     }
 
@@ -114,19 +114,20 @@ fn an_invalid_app_table_is_rejected_with_location_and_hint() {
         ),
         (
             "[[app]]\nkind = \"idel\"",
-            "s.toml:20: app[1].kind: unknown kind of application \"idel\"; did you mean \"idle\"?",
+            "s.toml:20: app[1].kind: unknown application kind \"idel\"; did you mean \"idle\"?",
         ),
         (
             "[[app]]\nkind = \"idle\"",
-            "s.toml:19: app[1].input: it has no input; name a topic of the scenario",
+            "s.toml:19: app[1].input: the application has no input topic; name one of the \
+             scenario's topics",
         ),
         (
             "[[app]]\nkind = \"idle\"\ninput = \"inn\"",
-            "s.toml:21: app[1].input: there is no topic \"inn\"; did you mean \"in\"?",
+            "s.toml:21: app[1].input: unknown topic \"inn\"; did you mean \"in\"?",
         ),
         (
             "[[feed]]\nkind = \"numbers\"",
-            "s.toml:19: feed[1].topic: a feed fills one topic; name one",
+            "s.toml:19: feed[1].topic: a feed writes to exactly one topic; name one topic",
         ),
         (
             "[[feed]]\nkind = \"numbers\"\ntopic = \"in\"\nevry = \"1s\"",
@@ -146,8 +147,7 @@ fn invalid_application_settings_are_rejected_with_location_and_hint() {
     let wrong = [
         (
             app("kind = \"ledgr\""),
-            "12: app[0].kind: unknown kind of application \"ledgr\"; did you mean \"ledger\"?"
-                .into(),
+            "12: app[0].kind: unknown application kind \"ledgr\"; did you mean \"ledger\"?".into(),
         ),
         (
             app("kind = \"ledger\"\ndesign = \"x\""),
@@ -155,12 +155,14 @@ fn invalid_application_settings_are_rejected_with_location_and_hint() {
         ),
         (
             app("kind = \"ledger\"\ndelivery = \"at-least-once\""),
-            "13: app[0].delivery: this ledger is exactly-once only; take it out".into(),
+            "13: app[0].delivery: this ledger application supports only exactly-once; remove \
+             the key"
+                .into(),
         ),
         (
             app("kind = \"ledger\""),
-            "9: app[0].changelog: transactions keep balances in a changelog; name a topic with as \
-             many partitions as its input has"
+            "9: app[0].changelog: the transactions design stores balances in a changelog; \
+             set it to a topic with as many partitions as the input"
                 .into(),
         ),
         (
@@ -173,11 +175,13 @@ fn invalid_application_settings_are_rejected_with_location_and_hint() {
         ),
         (
             app("kind = \"tickets\"\nformat = \"bytes\""),
-            "13: app[0].format: a tickets has no values in bytes; one of: json, avro".into(),
+            "13: app[0].format: kind tickets does not support the format bytes; one of: \
+             json, avro"
+                .into(),
         ),
         (
             app("kind = \"copy\"\nformat = \"avro\""),
-            "13: app[0].format: a copy has no values in avro; one of: bytes".into(),
+            "13: app[0].format: kind copy does not support the format avro; one of: bytes".into(),
         ),
         (
             app("kind = \"tickets\"\nworkrs = 3"),
@@ -185,15 +189,17 @@ fn invalid_application_settings_are_rejected_with_location_and_hint() {
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"in\"\noutput = \"otu\"".into(),
-            "12: app[0].output: there is no topic \"otu\"; did you mean \"out\"?".into(),
+            "12: app[0].output: unknown topic \"otu\"; did you mean \"out\"?".into(),
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"elsewhere\"".into(),
-            "11: app[0].input: there is no topic \"elsewhere\"; one of: in, out".into(),
+            "11: app[0].input: unknown topic \"elsewhere\"; one of: in, out".into(),
         ),
         (
             "[[app]]\nkind = \"copy\"\ninput = \"in\"".into(),
-            "11: app[0].output: it has no output; name a topic of the scenario".into(),
+            "11: app[0].output: the application has no output topic; name one of the \
+             scenario's topics"
+                .into(),
         ),
     ];
     assert_rejected(&wrong);
@@ -209,28 +215,31 @@ fn invalid_application_topics_and_groups_are_rejected() {
     assert_rejected(&[
         (
             format!("{topics}{retry}"),
-            "15: app[0]: there is no topic \"in-dlt\", which it writes; add it as one of [[topics]]"
+            "15: app[0]: the application writes to the topic \"in-dlt\", which is not \
+             defined; add it with [[topics]]"
                 .into(),
         ),
         (
             app("copy", "input = \"in\"\noutput = \"out\"\ngroup = \"\""),
-            "13: app[0].group: a group needs a name; name it, or leave the line out".into(),
+            "13: app[0].group: the group id is empty; set a name, or remove the line".into(),
         ),
         (
             app("copy", "input = \"in\"\noutput = [\"out\", \"in\"]"),
-            "12: app[0].output: it would work on what it writes itself: \"in\"; name another topic"
+            "12: app[0].output: the application would read its own output: \"in\" is also an \
+             input; use another topic"
                 .into(),
         ),
         (
             app("ledger", "input = \"in\"\noutput = \"out\"\nchangelog = \"in\""),
-            "13: app[0].changelog: it would work on what it writes itself: \"in\"; name another topic"
+            "13: app[0].changelog: the application would read its own output: \"in\" is also \
+             an input; use another topic"
                 .into(),
         ),
         (
             app("copy", "input = \"in\"\noutput = \"out\"\n")
                 + &app("copy", "group = \"back\"\ninput = \"out\"\noutput = \"in\""),
-            "17: app[1].output: by way of the applications above it comes back to \"out\"; name a \
-             topic that none of them reads: records would go round for ever"
+            "17: app[1].output: the earlier applications route this output back to the input \
+             \"out\"; use a topic that none of them reads, or records would loop forever"
                 .into(),
         ),
     ]);
@@ -244,8 +253,8 @@ fn producers_without_a_topic_are_rejected() {
         .expect_err("the scenario is rejected");
     assert_eq!(
         found.to_string(),
-        "s.toml:2: workload.producers: nothing is left to write for producers: feeds and \
-         applications write all; set it to 0, or add a topic"
+        "s.toml:2: workload.producers: producers have no topic, because feeds and \
+         applications write to all of them; set it to 0, or add a topic"
     );
     let manual = text.replace("keys = 2", "automatic = false");
     Scenario::parse_with("s.toml", &manual, &[], &registry()).expect("a script may send");
@@ -257,7 +266,7 @@ fn invalid_feed_settings_are_rejected_with_location_and_hint() {
     assert_rejected(&[
         (
             feed("kind = \"ticket\""),
-            "11: feed[0].kind: unknown kind of feed \"ticket\"; did you mean \"tickets\"?".into(),
+            "11: feed[0].kind: unknown feed kind \"ticket\"; did you mean \"tickets\"?".into(),
         ),
         (
             feed("kind = \"tickets\"\nformat = \"Avro\""),
@@ -371,7 +380,7 @@ fn a_feed_repeats_until_it_is_acknowledged_and_an_idle_application_is_found() {
     assert!(report.consumed >= feeder.made);
     // An application that ignores acknowledged records makes no progress.
     assert_eq!((report.verdict, report.broken()), (Verdict::Violated, vec!["L0".to_string()]));
-    let idle = "group idle of the idle has come to in-0 offset 0 and no further: ";
+    let idle = "group idle of the idle application is stuck at in-0 offset 0, ";
     assert!(report.findings[0].detail.starts_with(idle), "{report:?}");
 }
 

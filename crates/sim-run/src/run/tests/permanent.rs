@@ -7,7 +7,8 @@ use seedlog_sim_cluster::scenario::Scenario;
 use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_world::ProcessId;
 
-use crate::execute::{execute, record, replay};
+use crate::execute::{execute, record};
+use crate::replay::replay;
 use crate::run::{Phase, Run, Verdict};
 
 const KINDS: [&str; 6] = ["crash", "power", "wipe", "shutdown", "pause", "isolate"];
@@ -166,10 +167,12 @@ fn only_outages_can_be_permanent() {
     for kind in KINDS {
         assert_eq!(text(kind, "ever"), Ok(()), "{kind}");
     }
-    let expected = "s.toml:4: fault[0].for: \"lag\" takes nobody away, and does not last for \
-                    ever; say for how long, or take one of these: crash, power, wipe, shutdown, \
-                    pause, isolate";
+    let expected = "s.toml:4: fault[0].for: a \"lag\" fault cannot be permanent; give a duration, \
+                    or use one of these kinds: crash, power, wipe, shutdown, pause, isolate";
     assert_eq!(text("lag", "ever"), Err(expected.into()));
     let error = text("crash", "forever").expect_err("it is not a duration");
-    assert!(error.ends_with("found \"forever\"; or \"ever\", for who never comes back"), "{error}");
+    assert!(
+        error.ends_with("found \"forever\"; or write \"ever\" for a permanent fault"),
+        "{error}"
+    );
 }
