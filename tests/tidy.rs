@@ -1,9 +1,10 @@
-//! The house rules that no compiler checks.
-#![expect(clippy::unwrap_used, reason = "a test that cannot read the house fails")]
+//! Project rules that the compiler does not check.
+#![expect(clippy::unwrap_used, reason = "the test should fail if it cannot read the sources")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use proc_macro2::{Span, TokenStream, TokenTree};
 
@@ -14,7 +15,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Every file below a folder with that ending, in order.
+/// Returns the files under `folder` that have this extension, sorted.
 fn files(folder: &str, ending: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut folders = vec![root().join(folder)];
@@ -47,13 +48,12 @@ fn report(rule: &str, broken: &[String]) {
     assert!(broken.is_empty(), "{rule}:\n  {}", broken.join("\n  "));
 }
 
-/// The tokens of Rust text. Of its comments only those are left that document something, as
-/// attributes.
+/// Tokenizes Rust source. Doc comments become attributes, and other comments are dropped.
 fn tokens(text: &str) -> TokenStream {
     text.parse().unwrap()
 }
 
-/// Every token but the brackets, whatever group it stands in.
+/// Flattens nested groups into a list of tokens, without the brackets.
 fn leaves(code: TokenStream) -> Vec<TokenTree> {
     let inside = |token| match token {
         TokenTree::Group(group) => leaves(group.stream()),
@@ -62,8 +62,8 @@ fn leaves(code: TokenStream) -> Vec<TokenTree> {
     code.into_iter().flat_map(inside).collect()
 }
 
-/// Lines that are too long (from 1, with their columns), but for those that a single literal makes
-/// so: one that would not fit on a line of its own either.
+/// Returns the number and the width of each line that is too long. A line is exempt if it holds a
+/// literal that would not fit on a line of its own.
 fn long_lines(text: &str) -> Vec<(usize, usize)> {
     let mut tokens = leaves(tokens(text));
     tokens.retain(|token| matches!(token, TokenTree::Literal(_)));
@@ -112,17 +112,17 @@ fn nothing_is_left_unfinished() {
             }
         }
     }
-    report("finish it or file it", &broken);
+    report("finish the work, or open an issue", &broken);
 }
 
-/// What every room may use.
-const GROUND: &[&str] = &[
+/// The modules of the core that every other module may use.
+const BASE: &[&str] = &[
     "time", "rng", "ids", "error", "defect", "config", "event", "machine", "op", "channel",
     "format", "message", "access",
 ];
 
-/// The core's rooms above the ground, and the rooms that each may use beside the ground and itself.
-const ROOMS: &[(&str, &[&str])] = &[
+/// The other modules of the core, each with the modules that it may use in addition to `BASE`.
+const LAYERS: &[(&str, &[&str])] = &[
     ("record", &[]),
     ("metadata", &["record"]),
     ("log", &["record"]),
@@ -134,32 +134,12 @@ const ROOMS: &[(&str, &[&str])] = &[
     ("client", &["record", "coordinator"]),
 ];
 
-/// The modules of the simulator from the ground up: each may use those before it.
-const LAYERS: &[&str] = &[
-    "panics",
-    "value",
-    "world",
-    "codecs",
-    "check",
-    "app",
-    "scenario",
-    "cluster",
-    "conduct",
-    "fault",
-    "workload",
-    "account",
-    "run",
-    "bench",
-    "command",
-    "simulation",
-];
-
-/// A path below the crate: `["broker", "Broker"]`.
+/// A path relative to the crate root: `["broker", "Broker"]`.
 type Names = Vec<String>;
 
-/// What a file names of its crate, with the line (from 1): by `crate::` or `super::`, alone or in a
-/// group, in imports, in bodies and in macros. `module` is the file's own, and `group` the path
-/// before the braces that the code stands in.
+/// Returns every `crate::` or `super::` path in `code` with its line number, whether it is in an
+/// import, a function body or a macro. `module` is the path of the file. `group` is the path before
+/// the enclosing braces, as in `use crate::{..}`.
 fn paths(code: TokenStream, module: &[String], group: &[String]) -> Vec<(usize, Names)> {
     let code: Vec<TokenTree> = code.into_iter().collect();
     let is = |at: usize, c: char| matches!(&code[at], TokenTree::Punct(it) if it.as_char() == c);
@@ -167,19 +147,19 @@ fn paths(code: TokenStream, module: &[String], group: &[String]) -> Vec<(usize, 
     let mut found = Vec::new();
     let mut path = Names::new();
     for (at, token) in code.iter().enumerate() {
-        let goes_on = at >= 2 && is(at - 2, ':') && is(at - 1, ':');
+        let continues = at >= 2 && is(at - 2, ':') && is(at - 1, ':');
         match token {
             TokenTree::Ident(name) => {
-                if !goes_on {
-                    // What follows `as` is no path of the group.
+                if !continues {
+                    // The name after `as` is not a path in the group.
                     let is_entry = at == 0 || is(at - 1, ',');
                     path = if is_entry { group.to_vec() } else { Names::new() };
                 }
                 path.push(name.to_string());
                 let line = name.span().start().line;
-                found.extend(below_the_crate(&path, module).map(|names| (line, names)));
+                found.extend(resolve(&path, module).map(|names| (line, names)));
             }
-            TokenTree::Group(inner) if goes_on => {
+            TokenTree::Group(inner) if continues => {
                 found.extend(paths(inner.stream(), module, &path));
             }
             TokenTree::Group(inner) => {
@@ -195,9 +175,9 @@ fn paths(code: TokenStream, module: &[String], group: &[String]) -> Vec<(usize, 
     found
 }
 
-/// Where a path leads that a module names; none if it does not say that it stays in the crate, or
-/// only climbs yet.
-fn below_the_crate(path: &[String], module: &[String]) -> Option<Names> {
+/// Resolves a path that `module` uses. Returns `None` if the path does not start with `crate` or
+/// `super`, or has no name after them.
+fn resolve(path: &[String], module: &[String]) -> Option<Names> {
     if path.last().is_some_and(|name| ["crate", "super", "self"].contains(&name.as_str())) {
         return None;
     }
@@ -216,23 +196,23 @@ fn below_the_crate(path: &[String], module: &[String]) -> Option<Names> {
     Some(names)
 }
 
-/// The modules right below `parent` that a file names, with the line.
+/// Returns the direct children of `parent` that a file uses, with line numbers.
 fn modules_used(text: &str, module: &[String], parent: &[String]) -> BTreeSet<(usize, String)> {
     let below =
         |(line, path): (usize, Names)| Some((line, path.strip_prefix(parent)?.first()?.clone()));
     paths(tokens(text), module, &[]).into_iter().filter_map(below).collect()
 }
 
-fn may_use(room: &str, used: &str) -> bool {
-    if GROUND.contains(&used) || used == room {
+fn may_use(module: &str, used: &str) -> bool {
+    if BASE.contains(&used) || used == module {
         return true;
     }
-    let below = ROOMS.iter().find(|(name, _)| *name == room).map(|(_, below)| *below);
+    let below = LAYERS.iter().find(|(name, _)| *name == module).map(|(_, below)| *below);
     below.is_some_and(|below| below.contains(&used))
 }
 
 #[test]
-fn no_room_imports_upward_or_sideways() {
+fn core_modules_import_only_lower_layers() {
     let mut broken = Vec::new();
     for path in files("src", "rs") {
         let module = module_path("src", &path);
@@ -249,8 +229,7 @@ fn no_room_imports_upward_or_sideways() {
     report("import downward only", &broken);
 }
 
-/// What a file of the simulator is built from: its text without its tests, which run whole worlds
-/// and so may use everything.
+/// Returns the text of a file without its tests, which may use any module.
 fn without_tests(path: &Path) -> Option<String> {
     let name = path.display().to_string();
     if name.contains("/tests/") || name.ends_with("/tests.rs") {
@@ -261,58 +240,105 @@ fn without_tests(path: &Path) -> Option<String> {
     Some(text[..end].to_owned())
 }
 
-/// The names of modules from a folder down to a file: `["world", "disk", "log"]`.
+/// Returns the module path of a file under `folder`: `["world", "disk", "log"]`.
 fn module_path(folder: &str, path: &Path) -> Vec<String> {
     let name = path.strip_prefix(root().join(folder)).unwrap().with_extension("");
     let names = name.components().map(|part| part.as_os_str().to_str().unwrap().to_owned());
     names.filter(|name| name != "mod").collect()
 }
 
+/// Returns the modules that are part of an import cycle, or that depend on one.
+fn cyclic(mut uses: BTreeMap<String, BTreeSet<String>>) -> Vec<String> {
+    while let Some(leaf) = uses.iter().find(|(_, used)| !used.iter().any(|u| uses.contains_key(u)))
+    {
+        let leaf = leaf.0.clone();
+        uses.remove(&leaf);
+    }
+    uses.iter().map(|(name, used)| format!("{name} uses {used:?}")).collect()
+}
+
 #[test]
-fn no_layer_of_the_simulator_imports_upward() {
-    let place = |name: &str| LAYERS.iter().position(|layer| *layer == name);
+fn modules_have_no_import_cycles() {
+    // The source folder of a crate, and the module whose children are checked.
+    let parents: [(&str, &[&str]); 7] = [
+        ("sim/src", &[]),
+        ("runtime/src", &[]),
+        ("runtime/src", &["cli"]),
+        ("runtime/src", &["security"]),
+        ("crates/sim-run/src", &[]),
+        ("crates/sim-cluster/src", &[]),
+        ("crates/sim-cluster/src", &["scenario"]),
+    ];
     let mut broken = Vec::new();
-    for path in files("sim/src", "rs") {
-        let module = module_path("sim/src", &path);
-        let Some(text) = without_tests(&path).filter(|_| module != ["lib"] && module != ["main"])
-        else {
-            continue;
-        };
-        let own = place(&module[0]).unwrap_or_else(|| panic!("{} has no layer", module[0]));
-        for (line, used) in modules_used(&text, &module, &[]) {
-            if place(&used).is_none_or(|used| used > own) {
-                broken.push(format!("{}:{line}: {} uses {used}", path.display(), module[0]));
-            }
+    for (folder, parent) in parents {
+        let parent: Names = parent.iter().map(ToString::to_string).collect();
+        let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for path in files(folder, "rs") {
+            let module = module_path(folder, &path);
+            let own = module.strip_prefix(&parent[..]).and_then(<[String]>::first);
+            let (Some(own), Some(text)) = (own, without_tests(&path)) else { continue };
+            let used = modules_used(&text, &module, &parent).into_iter().map(|(_, name)| name);
+            uses.entry(own.clone()).or_default().extend(used.filter(|name| name != own));
+        }
+        assert!(uses.len() > 2, "{folder} has no module {parent:?}");
+        broken.extend(cyclic(uses).iter().map(|line| format!("{folder} {parent:?}: {line}")));
+    }
+    report("break the import cycle", &broken);
+}
+
+#[test]
+fn an_import_cycle_is_found() {
+    let graph = |edges: &[(&str, &str)]| {
+        edges.iter().map(|(from, to)| ((*from).into(), [(*to).into()].into())).collect()
+    };
+    assert_eq!(cyclic(graph(&[("a", "b"), ("b", "c")])), [""; 0]);
+    assert_eq!(cyclic(graph(&[("a", "b"), ("b", "c"), ("c", "a")])).len(), 3);
+}
+
+/// Returns the names of the crates that a package depends on without its default features.
+fn library_dependencies(package: &str) -> BTreeSet<String> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--offline", "--no-default-features", "--edges=normal", "--prefix=none"]);
+    let output = cargo.args(["--package", package]).current_dir(root()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).unwrap();
+    tree.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn libraries_do_not_depend_on_the_command_line() {
+    let forbidden: [(&str, &[&str]); 3] = [
+        ("seedlog-sim", &["clap", "ctrlc", "indicatif", "mimalloc", "tokio"]),
+        ("seedlog-runtime", &["clap", "rustyline", "seedlog-sim"]),
+        ("seedlog-wire", &["clap", "tokio"]),
+    ];
+    for (package, names) in forbidden {
+        let used = library_dependencies(package);
+        assert!(used.contains("seedlog"), "{package}: {used:?}");
+        for name in names {
+            assert!(!used.contains(*name), "{package} depends on {name}");
         }
     }
-    report("use layers below only", &broken);
 }
 
 #[test]
-fn no_files_of_the_scenario_language_need_each_other_in_a_circle() {
-    let mut uses: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for path in files("sim/src/scenario", "rs") {
-        let module = module_path("sim/src", &path);
-        let (Some(own), Some(text)) = (module.get(1), without_tests(&path)) else { continue };
-        let used = modules_used(&text, &module, &module[..1]);
-        let used = used.into_iter().map(|(_, name)| name).filter(|name| name != own);
-        uses.entry(own.clone()).or_default().extend(used);
-    }
-    // Whoever needs nobody who is left is no part of a circle.
-    while let Some(free) = uses.iter().find(|(_, used)| !used.iter().any(|u| uses.contains_key(u)))
-    {
-        let free = free.0.clone();
-        uses.remove(&free);
-    }
-    let circle: Vec<String> =
-        uses.iter().map(|(name, used)| format!("{name} uses {used:?}")).collect();
-    report("one needs the other, not both each other", &circle);
+fn the_dist_profile_optimizes_every_crate_fully() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let overrides = |profile: &str| {
+        let (_, rest) = manifest.split_once(&format!("[profile.{profile}.package]\n")).unwrap();
+        let lines = rest.lines().take_while(|line| !line.is_empty());
+        lines.filter_map(|line| line.split_once(" = ")).collect::<BTreeMap<&str, &str>>()
+    };
+    let mut levels = overrides("release");
+    levels.extend(overrides("dist"));
+    levels.retain(|_, level| *level != "{ opt-level = 3 }");
+    assert!(levels.is_empty(), "reset these in [profile.dist.package]: {levels:?}");
 }
 
-/// Whether a file may use what `.clippy.toml` forbids: the command line and its test, benchmarks,
-/// the tool for mutations, and all of the runtime, which is the real world.
+/// Returns whether a file may use what `.clippy.toml` forbids: command lines, benchmarks, the
+/// mutation tool, and the code that runs on real sockets and files.
 fn may_be_exempt(name: &str) -> bool {
-    let rooms = [
+    let prefixes = [
         "sim/src/command/",
         "sim/src/bench/",
         "sim/src/simulation/",
@@ -322,11 +348,11 @@ fn may_be_exempt(name: &str) -> bool {
         "crates/mutation-",
         "tests/released.rs",
     ];
-    rooms.iter().any(|room| name.starts_with(room))
+    prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 #[test]
-fn the_environment_is_looked_at_by_the_command_line_only() {
+fn only_command_lines_and_drivers_read_the_environment() {
     let mut broken = Vec::new();
     for (name, text) in sources() {
         let code = leaves(tokens(&text));
@@ -337,7 +363,7 @@ fn the_environment_is_looked_at_by_the_command_line_only() {
     }
     report("no exemption from determinism here", &broken);
     assert!(may_be_exempt("sim/src/command/sweep.rs"));
-    assert!(!may_be_exempt("sim/src/world/mod.rs") && !may_be_exempt("src/rng.rs"));
+    assert!(!may_be_exempt("crates/sim-world/src/lib.rs") && !may_be_exempt("src/rng.rs"));
 }
 
 #[test]
@@ -352,7 +378,7 @@ fn every_scenario_begins_with_its_claim_and_is_run_by_a_test() {
             broken.push(format!("{name}: the first line is a comment that states the claim"));
         }
         let stem = path.file_stem().unwrap().to_str().unwrap();
-        // `zoo.rs`, `holes.rs` and `shrink.rs` run whole folders.
+        // `zoo.rs`, `known_issues.rs` and `shrink.rs` run whole folders.
         let whole = ["zoo/", "holes/", "repros/"].iter().any(|folder| name.contains(folder));
         if !whole && !tests.contains(&format!("\"{stem}\"")) {
             broken.push(format!("{name}: no test in tests/ names it"));
@@ -376,7 +402,7 @@ fn a_long_line_is_found_unless_one_literal_makes_it_long() {
 }
 
 #[test]
-fn every_way_to_name_a_room_is_seen() {
+fn every_form_of_import_is_found() {
     let module = ["a", "b"].map(str::to_owned);
     let names = |text: &str, parent: &[String]| -> Vec<String> {
         modules_used(text, &module, parent).into_iter().map(|(_, name)| name).collect()
@@ -410,7 +436,7 @@ fn every_way_to_name_a_room_is_seen() {
 }
 
 #[test]
-fn direction_is_downward() {
+fn lower_layers_may_not_use_higher_ones() {
     assert!(may_use("broker", "replica"));
     assert!(!may_use("replica", "broker"));
     assert!(!may_use("broker", "controller"));
