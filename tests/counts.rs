@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use seedlog::event::Mark;
+use seedlog::event::CoveragePoint;
 use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
@@ -175,15 +175,15 @@ fn a_run_is_undecided_if_a_configured_fault_never_occurs() {
 }
 
 /// Coverage points that no scenario reaches, with the reason.
-const UNREACHED: &[(Mark, &str)] = &[(
-    Mark::NotEnoughReplicasAfterAppend,
+const UNREACHED: &[(CoveragePoint, &str)] = &[(
+    CoveragePoint::NotEnoughReplicasAfterAppend,
     "below min.insync.replicas the high watermark does not advance (KIP-966), so a waiting \
      request times out instead",
 )];
 
 #[test]
 fn every_coverage_point_is_reached_by_a_scenario() {
-    let mut left: Vec<Mark> = Mark::ALL.to_vec();
+    let mut left: Vec<CoveragePoint> = CoveragePoint::ALL.to_vec();
     let zoo = files("scenarios/zoo").into_iter().map(|path| load(&path, &["defects=none".into()]));
     let all = zoo.chain(files("scenarios").into_iter().map(|path| load(&path, &[])));
     for scenario in all {
@@ -192,7 +192,7 @@ fn every_coverage_point_is_reached_by_a_scenario() {
             left.retain(|mark| report.reached(*mark) == 0);
         }
     }
-    let expected: Vec<Mark> = UNREACHED.iter().map(|(mark, _)| *mark).collect();
-    let names = |marks: &[Mark]| marks.iter().map(|mark| mark.name()).collect::<Vec<_>>();
+    let expected: Vec<CoveragePoint> = UNREACHED.iter().map(|(mark, _)| *mark).collect();
+    let names = |marks: &[CoveragePoint]| marks.iter().map(|mark| mark.name()).collect::<Vec<_>>();
     assert_eq!(names(&left), names(&expected), "left: not reached; right: listed in UNREACHED");
 }

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use seedlog_sim::check::Hole;
+use seedlog_sim::check::KnownIssue;
 use seedlog_sim::command::execute;
 use seedlog_sim::run::{Report, Verdict};
 use seedlog_sim::scenario::Scenario;
 
 /// Returns each scenario's name and the known issue that it reproduces.
-fn scenarios() -> impl Iterator<Item = (&'static str, Hole)> {
-    let named = Hole::ALL.iter().map(|issue| (issue.name(), *issue));
-    named.chain([("late-commit-of-transaction", Hole::LateCommit)])
+fn scenarios() -> impl Iterator<Item = (&'static str, KnownIssue)> {
+    let named = KnownIssue::ALL.iter().map(|issue| (issue.name(), *issue));
+    named.chain([("late-commit-of-transaction", KnownIssue::LateCommit)])
 }
 
 fn text(name: &str) -> String {
@@ -57,8 +57,8 @@ fn without_violates_a_known_issue_is_counted_and_the_run_holds() {
 #[test]
 fn two_known_issues_are_prevented_by_a_setting() {
     for (issue, setting) in [
-        (Hole::RaisedMinimum, "broker.replica.commit.awaits.metadata.enable=true"),
-        (Hole::ForgottenProducer, "broker.replica.fetch.producer.state.enable=true"),
+        (KnownIssue::RaisedMinimum, "broker.replica.commit.awaits.metadata.enable=true"),
+        (KnownIssue::ForgottenProducer, "broker.replica.fetch.producer.state.enable=true"),
     ] {
         let report = run(&text(issue.name()), &[setting.into(), "violates=[]".into()]);
         assert_eq!(report.verdict, Verdict::Held, "{issue:?}: {:?}", report.findings.first());

@@ -61,12 +61,12 @@ fn crc32(text: &str) -> u32 {
 
 /// Scenario keys that have been renamed, as (old, new).
 const RENAMED_KEYS: [(&str, &str); 6] = [
-    ("atlas", "fault_budget"),
+    ("atlas", "fault-budget"),
     ("calm", "stabilization"),
     ("conduct", "conformance"),
     ("doubled", "duplicated"),
     ("repeated", "reprocessed"),
-    ("whims", "rare_calls"),
+    ("whims", "rare-calls"),
 ];
 
 /// Removes the comment from a line of TOML. Released scenarios have no multi-line strings.
@@ -111,7 +111,7 @@ fn normalize(text: &str) -> String {
 #[test]
 fn normalize_ignores_only_comments_blank_lines_claims_and_key_spelling() {
     let text = "# A.\nphases.calm = 1 # B.\n\n[claims]\nlost = 0\n\n[atlas]\nx = \"\\\"# calm\"\n";
-    assert_eq!(normalize(text), "phases.stabilization = 1\n[fault_budget]\nx = \"\\\"# calm\"\n");
+    assert_eq!(normalize(text), "phases.stabilization = 1\n[fault-budget]\nx = \"\\\"# calm\"\n");
 }
 
 /// A released scenario must be equivalent to its released text, or have an exact copy of that text

@@ -1,23 +1,23 @@
-//! `--http`: pages for programs that look after a node.
+//! Tests of the health and metrics endpoints that `--http` serves.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::process::Stdio;
 
 use crate::data::seedlog;
-use crate::support::{Talker, free_ports, run};
+use crate::support::{TestProcess, free_ports, run};
 
-/// The status of a page, and what it says.
+/// Sends a GET request, and returns the status code and the body.
 fn page(port: u16, path: &str) -> (u16, String) {
     request(port, &format!("GET {path}"), "")
 }
 
-/// The same of any request, by its method and path.
+/// Sends a request, and returns the status code and the body. `what` is the method and the path.
 pub fn request(port: u16, what: &str, body: &str) -> (u16, String) {
-    try_request(port, what, body).expect("it answers")
+    try_request(port, what, body).expect("the server responds")
 }
 
-/// The same of a server that may end meanwhile.
+/// Like [`request`], but returns an error if the server has exited.
 pub fn try_request(port: u16, what: &str, body: &str) -> std::io::Result<(u16, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     let head = "Host: here\r\nConnection: close\r\nContent-Length:";
@@ -30,15 +30,15 @@ pub fn try_request(port: u16, what: &str, body: &str) -> std::io::Result<(u16, S
 }
 
 #[test]
-fn a_broker_tells_whether_it_serves_and_what_it_counts() {
+fn a_broker_serves_health_readiness_and_metrics() {
     for more in [&[][..], &["--processes"]] {
         let ports = free_ports(4);
         let (port, http) = (ports.to_string(), (ports + 2).to_string());
         let mut command = seedlog();
         command.args(["up", "--brokers", "2", "--port", &port, "--http", &http]).args(more);
-        // Of one node: it cannot hold for two.
+        // This setting applies to a single node, so it must not affect a cluster of two.
         command.args(["--set", "advertised.listeners=PLAINTEXT://127.0.0.1:1"]);
-        let mut cluster = Talker::start(command.stderr(Stdio::null()));
+        let mut cluster = TestProcess::start(command.stderr(Stdio::null()));
         let bootstrap = cluster.next().split_off("bootstrap: ".len());
         let sent = ["produce", "--topic", "orders", "--bootstrap", &bootstrap];
         run(env!("CARGO_BIN_EXE_seedlog"), &sent, "one\ntwo\n");

@@ -38,9 +38,6 @@ pub struct TestProcess {
     _watchdog: Watchdog,
 }
 
-/// The name under which `pages.rs` imports [`TestProcess`].
-pub type Talker = TestProcess;
-
 impl TestProcess {
     pub fn start(command: &mut Command) -> TestProcess {
         let mut process = command

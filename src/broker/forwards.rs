@@ -12,7 +12,7 @@ use crate::coordinator::respond;
 use crate::error::ErrorCode;
 use crate::ids::ConnId;
 use crate::machine::{Effect, Effects};
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 use crate::time::{Duration, Instant, Now};
 
 /// The delay before a forwarded request is retried.
@@ -70,7 +70,7 @@ impl Forwards {
         response: &Arc<Response>,
         out: &mut Effects,
     ) {
-        if refusal::error_of(response) == ErrorCode::NotController {
+        if error_response::error_of(response) == ErrorCode::NotController {
             self.0.again(now, number);
         } else if let Some(forwarded) = self.0.take(number) {
             let (to, correlation) = forwarded.client;
@@ -81,7 +81,7 @@ impl Forwards {
     /// Responds with REQUEST_TIMED_OUT to requests that are past their deadline.
     pub(super) fn expire(&mut self, now: Instant, out: &mut Effects) {
         for late in self.0.expire(now) {
-            let answer = refusal::controlled(&late.request, ErrorCode::RequestTimedOut);
+            let answer = error_response::controlled(&late.request, ErrorCode::RequestTimedOut);
             respond(
                 late.client,
                 answer.expect("every forwarded request type has an error response"),

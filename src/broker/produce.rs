@@ -13,7 +13,7 @@ use crate::config::TimestampType;
 use crate::coordinator::respond;
 use crate::coordinator::{Requester, kind_of};
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{Offset, PartitionId};
 use crate::log::Appended;
 use crate::machine::{Effect, Effects};
@@ -176,7 +176,7 @@ fn append(
         Err(error) => {
             answer.error = error;
             if error == ErrorCode::CorruptMessage {
-                out.note(Event::Sometimes(Mark::CorruptRefused));
+                out.note(Event::Sometimes(CoveragePoint::CorruptRefused));
             }
             if error == ErrorCode::NotLeaderOrFollower {
                 answer.current_leader =
@@ -186,7 +186,7 @@ fn append(
         }
     };
     if appended.duplicate {
-        out.note(Event::Sometimes(Mark::DuplicateAnswered));
+        out.note(Event::Sometimes(CoveragePoint::DuplicateAnswered));
     }
     let replica = replicas.get(id);
     answer.base_offset = appended.base;
@@ -267,7 +267,7 @@ pub(super) fn moved(
             answer.base_offset = Offset::NONE;
         }
         if answer.error == ErrorCode::NotEnoughReplicasAfterAppend {
-            out.note(Event::Sometimes(Mark::NotEnoughReplicasAfterAppend));
+            out.note(Event::Sometimes(CoveragePoint::NotEnoughReplicasAfterAppend));
         }
         WaitResult::Over
     });
@@ -280,7 +280,7 @@ pub(super) fn moved(
 /// REQUEST_TIMED_OUT.
 pub(super) fn expire(produces: &mut Produces, now: Instant, out: &mut Effects) {
     while let Some(late) = produces.expire(now) {
-        out.note(Event::Sometimes(Mark::ProduceTimedOut));
+        out.note(Event::Sometimes(CoveragePoint::ProduceTimedOut));
         answer(late.client, late.request, out);
     }
 }

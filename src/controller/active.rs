@@ -22,7 +22,7 @@ use crate::controller::session::Sessions;
 use crate::controller::topics::{create_partitions, create_topics, delete_topics};
 use crate::controller::{Controller, ControllerSetup, Timer};
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{BrokerEpoch, ConnId, CorrelationId};
 use crate::machine::Effects;
 use crate::message::cluster::BrokerRegistrationResponse;
@@ -60,7 +60,7 @@ impl Controller {
         self.sessions = Sessions::default();
         let dropped = self.timeline.resign();
         if !dropped.is_empty() {
-            out.note(Event::Sometimes(Mark::DecisionDropped));
+            out.note(Event::Sometimes(CoveragePoint::DecisionDropped));
         }
         for (_, answer) in dropped {
             refuse(answer.to, answer.correlation, &answer.request, out);

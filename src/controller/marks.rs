@@ -1,7 +1,7 @@
 //! Coverage points for rare controller decisions, reported once they are committed.
 
 use crate::error::ErrorCode;
-use crate::event::Mark;
+use crate::event::CoveragePoint;
 use crate::ids::NodeId;
 use crate::message::Response;
 use crate::message::partition::LeaderRecovery;
@@ -9,11 +9,11 @@ use crate::metadata::{Image, MetadataRecord};
 
 /// Returns the coverage point for a record's leader election, if it is a rare kind. `image` is the
 /// state before the record.
-pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<Mark> {
+pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<CoveragePoint> {
     let MetadataRecord::PartitionChange { id, change } = record else { return None };
     let (leader, old) = (change.leader?, image.partition(*id)?);
     if leader == NodeId::NONE {
-        return (old.leader != NodeId::NONE).then_some(Mark::Leaderless);
+        return (old.leader != NodeId::NONE).then_some(CoveragePoint::Leaderless);
     }
     if old.isr.contains(&leader) {
         return None;
@@ -21,27 +21,27 @@ pub(super) fn of_record(image: &Image, record: &MetadataRecord) -> Option<Mark> 
     // At the end of a reassignment a replica may join the ISR and be elected at once. That is an
     // ordinary election.
     match change.recovery.unwrap_or(old.recovery) {
-        LeaderRecovery::Recovered => old.elr.contains(&leader).then_some(Mark::ElrElected),
+        LeaderRecovery::Recovered => old.elr.contains(&leader).then_some(CoveragePoint::ElrElected),
         LeaderRecovery::Recovering if old.last_known_elr.contains(&leader) => {
-            Some(Mark::LastLeaderElected)
+            Some(CoveragePoint::LastLeaderElected)
         }
-        LeaderRecovery::Recovering => Some(Mark::UncleanElected),
+        LeaderRecovery::Recovering => Some(CoveragePoint::UncleanElected),
     }
 }
 
 /// Returns the coverage point for a response that rejects a broker's request, if the reason is
 /// rare.
-pub(super) fn of_response(response: &Response) -> Option<Mark> {
+pub(super) fn of_response(response: &Response) -> Option<CoveragePoint> {
     if let Response::BrokerRegistration(answer) = response {
         let refused = answer.error == ErrorCode::DuplicateBrokerRegistration;
-        return refused.then_some(Mark::RegistrationRefused);
+        return refused.then_some(CoveragePoint::RegistrationRefused);
     }
     let Response::AlterPartition(answer) = response else { return None };
     let has = |error| answer.partitions.iter().any(|partition| partition.error == error);
     if has(ErrorCode::IneligibleReplica) {
-        Some(Mark::IneligibleReplica)
+        Some(CoveragePoint::IneligibleReplica)
     } else if has(ErrorCode::InvalidUpdateVersion) {
-        Some(Mark::StaleIsrRefused)
+        Some(CoveragePoint::StaleIsrRefused)
     } else {
         None
     }
@@ -64,12 +64,12 @@ mod tests {
         };
         use LeaderRecovery::{Recovered, Recovering};
         assert_eq!(elect(&image, NodeId(2), Recovered), None);
-        assert_eq!(elect(&image, NodeId::NONE, Recovered), Some(Mark::Leaderless));
+        assert_eq!(elect(&image, NodeId::NONE, Recovered), Some(CoveragePoint::Leaderless));
         fixture::edit(&mut image, id, |p| {
             (p.leader, p.isr, p.elr) = (NodeId::NONE, nodes(&[]).into(), nodes(&[2]).into());
         });
         assert_eq!(elect(&image, NodeId::NONE, Recovered), None);
-        assert_eq!(elect(&image, NodeId(2), Recovered), Some(Mark::ElrElected));
+        assert_eq!(elect(&image, NodeId(2), Recovered), Some(CoveragePoint::ElrElected));
         assert_eq!(
             elect(&image, NodeId(3), Recovered),
             None,
@@ -78,7 +78,7 @@ mod tests {
         fixture::edit(&mut image, id, |p| {
             (p.elr, p.last_known_elr) = (nodes(&[]).into(), nodes(&[1]).into());
         });
-        assert_eq!(elect(&image, NodeId(1), Recovering), Some(Mark::LastLeaderElected));
-        assert_eq!(elect(&image, NodeId(3), Recovering), Some(Mark::UncleanElected));
+        assert_eq!(elect(&image, NodeId(1), Recovering), Some(CoveragePoint::LastLeaderElected));
+        assert_eq!(elect(&image, NodeId(3), Recovering), Some(CoveragePoint::UncleanElected));
     }
 }

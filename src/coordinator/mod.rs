@@ -22,7 +22,7 @@ use crate::error::ErrorCode;
 use crate::ids::{ConnId, CorrelationId, LeaderEpoch, NodeId, Offset, ProducerId};
 use crate::machine::{Effect, Effects};
 use crate::message::coordinator::CoordinatorKind;
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 use crate::metadata::Image;
 use crate::time::{Instant, Now};
 
@@ -46,7 +46,7 @@ pub(crate) fn respond((to, correlation): Requester, response: Response, out: &mu
 
 /// Sends an error response to a coordinator request.
 pub(crate) fn refuse(to: Requester, request: &Request, error: ErrorCode, out: &mut Effects) {
-    let response = refusal::coordinated(request, error);
+    let response = error_response::coordinated(request, error);
     respond(to, response.expect("every coordinator request has an error response"), out);
 }
 

@@ -12,7 +12,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use crate::defect::Defect;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{LeaderEpoch, LogId, LogPoint, Offset};
 use crate::log::epochs::Epochs;
 use crate::log::file;
@@ -93,7 +93,7 @@ impl Log {
         let has_fallen = log.cut_before_fall(start, clean_end);
         if !is_whole || has_fallen {
             out.push(Effect::Truncate { log: id, to: log.end });
-            out.note(Event::Sometimes(Mark::TornTailCut));
+            out.note(Event::Sometimes(CoveragePoint::TornTailCut));
         }
         let first = log.index.iter().next().map(|batch| batch.base);
         let start = start.max(first.unwrap_or_default());

@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{PartitionId, ProducerEpoch, ProducerId, Uuid};
 use crate::machine::{Survived, SurvivedLog};
 use crate::message::LogRange;

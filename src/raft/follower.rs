@@ -5,7 +5,7 @@
 
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{LeaderEpoch, LogPoint, NodeId, Offset, QuorumEpoch};
 use crate::machine::{Effect, Effects};
 use crate::message::Request;
@@ -240,7 +240,7 @@ impl Raft {
             return;
         }
         self.log.truncate(to, out);
-        out.note(Event::Sometimes(Mark::MetadataTruncated));
+        out.note(Event::Sometimes(CoveragePoint::MetadataTruncated));
     }
 
     /// Appends the fetched batches up to the first invalid one. Returns `false` if there was one.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{ConnId, CorrelationId, LeaderEpoch, Offset, QuorumEpoch};
 use crate::machine::Effects;
 use crate::message::overview::{DescribeQuorumResponse, QuorumReplica};
@@ -302,7 +302,7 @@ impl Raft {
     pub(super) fn check_quorum(&mut self, now: Now, out: &mut Effects) {
         self.start_check_quorum(now);
         if self.timers.get(&Timer::CheckQuorum).is_some_and(|until| until <= now.mono) {
-            out.note(Event::Sometimes(Mark::CheckQuorumResigned));
+            out.note(Event::Sometimes(CoveragePoint::CheckQuorumResigned));
             self.resign(now, out);
         }
     }

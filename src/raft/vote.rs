@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark, RaftRole};
+use crate::event::{CoveragePoint, Event, RaftRole};
 use crate::ids::{ConnId, CorrelationId, LogPoint, NodeId};
 use crate::machine::Effects;
 use crate::message::raft::{ReplicaKey, VoteRequest, VoteResponse};
@@ -163,7 +163,7 @@ impl Raft {
             self.become_voted(now, request.candidate, out);
         }
         if request.pre_vote && !granted {
-            out.note(Event::Sometimes(Mark::PreVoteRefused));
+            out.note(Event::Sometimes(CoveragePoint::PreVoteRefused));
         }
         (ErrorCode::None, granted)
     }

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{BrokerEpoch, NodeId};
 use crate::machine::Effects;
 use crate::message::partition::{AlterPartition, AlteredPartition, LeaderRecovery};
@@ -52,7 +52,7 @@ impl Replica {
                 let joins = leader.isr().pending().is_some_and(|pending| pending.joins.is_some());
                 if leader.isr_mut().roll_back() {
                     if joins {
-                        out.note(Event::Sometimes(Mark::IsrExpandRolledBack));
+                        out.note(Event::Sometimes(CoveragePoint::IsrExpandRolledBack));
                     }
                     self.note_isr(out);
                     self.advance_high_watermark(ctx, out);

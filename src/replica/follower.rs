@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::defect::{Defect, Defects};
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark};
+use crate::event::{CoveragePoint, Event};
 use crate::ids::{LeaderEpoch, LogPoint, Offset, TopicRef};
 use crate::log::{Log, Producers};
 use crate::machine::Effects;
@@ -116,7 +116,7 @@ impl Replica {
         if !answer.error.is_ok() {
             if matches!(answer.error, ErrorCode::FencedLeaderEpoch | ErrorCode::UnknownLeaderEpoch)
             {
-                out.note(Event::Sometimes(Mark::FetchFenced));
+                out.note(Event::Sometimes(CoveragePoint::FetchFenced));
             }
             return self.back_off(ctx, answer.error);
         }
@@ -135,7 +135,7 @@ impl Replica {
         match appended {
             Err(error) => {
                 if error == ErrorCode::CorruptMessage {
-                    out.note(Event::Sometimes(Mark::CorruptFetched));
+                    out.note(Event::Sometimes(CoveragePoint::CorruptFetched));
                 }
                 self.back_off(ctx, error)
             }
@@ -216,7 +216,7 @@ impl Replica {
             return self.back_off(ctx, ErrorCode::UnknownServerError);
         }
         if self.log.end_offset() < before.offset {
-            out.note(Event::Sometimes(Mark::DivergenceTruncated));
+            out.note(Event::Sometimes(CoveragePoint::DivergenceTruncated));
         }
         Fetched::Truncated
     }
@@ -244,7 +244,7 @@ impl Replica {
             };
             self.log.reset_with(answer.log_start_offset, producers, out);
             self.end_moved(out);
-            out.note(Event::Sometimes(Mark::FollowerReset));
+            out.note(Event::Sometimes(CoveragePoint::FollowerReset));
             return Fetched::Truncated;
         }
         match answer.diverging {

@@ -88,12 +88,6 @@ pub use ProcessingSpec as Duty;
 /// Former name of [`ProducerGuarantees`].
 #[doc(hidden)]
 pub use ProducerGuarantees as Promises;
-/// Former name of [`is_fuzz_client`].
-#[doc(hidden)]
-pub use is_fuzz_client as is_stray;
-/// Former name of [`naming`].
-#[doc(hidden)]
-pub use naming as words;
 
 /// The settings that the checkers need before a run starts.
 #[derive(Clone, Debug)]

@@ -6,10 +6,6 @@ use seedlog::ids::{NodeId, Offset};
 /// The number of record sources reserved for each producer, one for each incarnation.
 pub const INCARNATIONS: u32 = 1_000;
 
-/// Former name of [`INCARNATIONS`].
-#[doc(hidden)]
-pub use INCARNATIONS as LIVES;
-
 /// Controller node IDs start above this value. Broker node IDs are at or below it.
 pub const CONTROLLER_BASE: i32 = 100;
 

@@ -31,10 +31,3 @@ pub fn attribute_panic<R>(who: impl Fn() -> String, code: impl FnOnce() -> R) ->
 pub fn take_panic_source() -> Option<String> {
     PANICKED.take()
 }
-
-/// Former name of [`attribute_panic`].
-#[doc(hidden)]
-pub use attribute_panic as blaming;
-/// Former name of [`take_panic_source`].
-#[doc(hidden)]
-pub use take_panic_source as who_panicked;

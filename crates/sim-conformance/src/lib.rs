@@ -72,9 +72,6 @@ use self::requests::Requests;
 use self::writes::Writes;
 
 pub use self::stabilization::unsettled;
-/// Former name of [`Conformance`].
-#[doc(hidden)]
-pub use Conformance as Conduct;
 
 /// The conformance checks of one run, with the reference models of every process.
 #[derive(Clone)]

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Once};
 
-use seedlog_sim_check::panics::who_panicked;
+use seedlog_sim_check::panics::take_panic_source;
 use seedlog_sim_cluster::scenario::Scenario;
 
 use crate::run::{Finding, Format, Line, Recording, Report, Run, Trace, Verdict};
@@ -80,7 +80,7 @@ pub fn panicked(run: &Run, payload: &(dyn Any + Send)) -> Report {
     report.why.clear();
     let why = why_panicked(payload);
     let [ours, users] = Finding::PANICS;
-    let (name, claim, detail) = match who_panicked() {
+    let (name, claim, detail) = match take_panic_source() {
         None => (ours, "neither the core nor the simulator panics", why),
         Some(who) => {
             (users, "no application, feed or invariant panics", format!("{who}, panicked: {why}"))

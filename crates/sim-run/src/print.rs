@@ -143,7 +143,7 @@ fn fault_budget(report: &Report) -> String {
     let mut text = String::new();
     if report.held_back > 0 {
         let blocked = counted(report.held_back, "permanent fault");
-        let hint = "set fault_budget.on = false to allow such faults";
+        let hint = "set fault-budget.on = false to allow such faults";
         text += &row("budget", &format!("the fault budget blocked {blocked}; {hint}"));
     }
     if !report.atlas_on {

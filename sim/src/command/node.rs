@@ -5,7 +5,7 @@ use std::time::UNIX_EPOCH;
 
 use seedlog::machine::Effect;
 use seedlog::time::{Duration, Now};
-use seedlog_recording::{Did, Replay, Setup, Step, Unreadable};
+use seedlog_recording::{RecordedEffect, Replay, Setup, Step, Unreadable};
 use serde_json::{Value, json};
 
 use super::cli::ReplayArgs;
@@ -178,7 +178,7 @@ fn time(now: Now) -> String {
 /// Describes the recorded effects of a step that diverged.
 fn recorded(step: &Step, at: usize) -> String {
     let Some(did) = &step.did else { return "recorded: a panic\n".to_owned() };
-    let names: Vec<&str> = did.iter().copied().map(Did::name).collect();
+    let names: Vec<&str> = did.iter().copied().map(RecordedEffect::name).collect();
     let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
     format!("recorded: {names}; effect {} differs\n", at + 1)
 }

@@ -15,7 +15,7 @@ use seedlog::ids::TopicName;
 use seedlog::op::{ConsumedRecord, SendRecord};
 
 use crate::app::{AppKind, AppTable, Feed, HostSetup, ProcessorKind, Registry};
-use crate::check::{Invariant, Makes};
+use crate::check::{ExpectedOutputs, Invariant};
 use crate::run::{Format, Report, Run, Trace, Verdict};
 use crate::scenario::Scenario;
 use seedlog_sim_run::execute::{around, finish, trace};
@@ -120,7 +120,7 @@ impl Simulation {
     where
         F: Fn(&ConsumedRecord) -> Vec<SendRecord> + Send + Sync + 'static,
     {
-        self.registry.add_promise(name, Makes::new(expected));
+        self.registry.add_promise(name, ExpectedOutputs::new(expected));
         self.added.push((Added::ExpectedOutput, name.into()));
         self
     }

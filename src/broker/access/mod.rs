@@ -23,7 +23,7 @@ use crate::ids::ConnId;
 use crate::machine::{Effect, Effects};
 use crate::message::metadata::MetadataRequest;
 use crate::message::produce::Acks;
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 use crate::metadata::Image;
 use crate::time::Instant;
 
@@ -121,8 +121,9 @@ impl Caller<'_> {
 /// Builds the error response for any request. Returns `None` for inter-node requests that have no
 /// error response.
 fn refuse(request: &Request, error: ErrorCode) -> Option<Response> {
-    let refusal = refusal::served(request, error).or_else(|| refusal::coordinated(request, error));
-    refusal.or_else(|| refusal::controlled(request, error))
+    let refusal = error_response::served(request, error)
+        .or_else(|| error_response::coordinated(request, error));
+    refusal.or_else(|| error_response::controlled(request, error))
 }
 
 const fn error_of(kind: ResourceType) -> ErrorCode {
@@ -270,7 +271,7 @@ fn undone(rest: &Request, refusals: Vec<Response>) -> Option<Response> {
     if let Response::AddPartitionsToTxn(refused) = &mut answer {
         // Each partition reports either its own error or OPERATION_NOT_ATTEMPTED.
         refused.error = ErrorCode::None;
-        let rest = refusal::coordinated(rest, ErrorCode::OperationNotAttempted);
+        let rest = error_response::coordinated(rest, ErrorCode::OperationNotAttempted);
         let Some(Response::AddPartitionsToTxn(rest)) = rest else { return Some(answer) };
         for ((_, partitions), (_, others)) in refused.transactions.iter_mut().zip(rest.transactions)
         {

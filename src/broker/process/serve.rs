@@ -17,7 +17,7 @@ use crate::machine::{Effect, Effects};
 use crate::message::metadata::MetadataRequest;
 use crate::message::store::StoreResponse;
 use crate::message::transaction::WriteTxnMarkersRequest;
-use crate::message::{Request, Response, coordinated, operator_query, quorum, refusal};
+use crate::message::{Request, Response, coordinated, error_response, operator_query, quorum};
 use crate::time::Now;
 
 impl Broker {
@@ -82,12 +82,8 @@ impl Broker {
             Request::CreateAcls(_) | Request::DeleteAcls(_)
                 if node.setup.broker.authorizer().is_none() =>
             {
-                let refusal = refusal::controlled(request, ErrorCode::SecurityDisabled);
-                respond(
-                    client,
-                    refusal.expect("every controller request has an error response"),
-                    out,
-                );
+                let refusal = error_response::controlled(request, ErrorCode::SecurityDisabled);
+                respond(client, refusal.expect("the API has an error response"), out);
             }
             Request::CreateAcls(_)
             | Request::DeleteAcls(_)
@@ -106,12 +102,8 @@ impl Broker {
             | Request::BrokerHeartbeat(_)
             | Request::AllocateProducerIds(_)
             | Request::AlterPartition(_) => {
-                let answer = refusal::controlled(request, ErrorCode::NotController);
-                respond(
-                    client,
-                    answer.expect("every controller request has an error response"),
-                    out,
-                );
+                let answer = error_response::controlled(request, ErrorCode::NotController);
+                respond(client, answer.expect("the API has an error response"), out);
             }
             Request::Store(_) => {
                 let refused = StoreResponse::Failed(ErrorCode::UnsupportedVersion);

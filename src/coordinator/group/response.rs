@@ -13,7 +13,7 @@ use crate::error::ErrorCode;
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::machine::{Effect, Effects};
 use crate::message::group::{JoinGroupResponse, SyncGroupResponse};
-use crate::message::{Request, Response, refusal};
+use crate::message::{Request, Response, error_response};
 
 /// A producer id with its epoch.
 pub(super) type Producer = (ProducerId, ProducerEpoch);
@@ -55,7 +55,8 @@ impl Step<'_> {
 }
 
 fn refused(request: &Request, error: ErrorCode) -> Response {
-    refusal::coordinated(request, error).expect("every coordinator request has an error response")
+    error_response::coordinated(request, error)
+        .expect("every coordinator request has an error response")
 }
 
 /// Maps a log append error to the error for the client (Kafka's

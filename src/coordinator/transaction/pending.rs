@@ -7,7 +7,7 @@ use crate::coordinator::transaction::{TransactionCoordinator, decide, record};
 use crate::coordinator::{Context, Journal, Requester, refuse, respond};
 use crate::defect::Defect;
 use crate::error::ErrorCode;
-use crate::event::{Event, Mark, TransactionNote, TransactionState};
+use crate::event::{CoveragePoint, Event, TransactionNote, TransactionState};
 use crate::ids::{ConnId, Offset, ProducerId};
 use crate::machine::Effects;
 use crate::message::{Request, Response};
@@ -152,7 +152,7 @@ impl TransactionCoordinator {
         };
         let rotated = |known: &Arc<Entry>| known.producer_id != entry.producer_id;
         if self.entries.get(id).is_some_and(rotated) {
-            out.note(Event::Sometimes(Mark::ProducerIdRotated));
+            out.note(Event::Sometimes(CoveragePoint::ProducerIdRotated));
         }
         let decided = entry.is_prepared();
         self.insert(Arc::clone(id), Arc::new(entry));

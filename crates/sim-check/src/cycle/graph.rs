@@ -62,6 +62,7 @@ impl Graph {
 
     /// Returns the number of operations.
     #[must_use]
+    #[expect(clippy::len_without_is_empty, reason = "no caller needs it")]
     pub fn len(&self) -> usize {
         self.names.len()
     }

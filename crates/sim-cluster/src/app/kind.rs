@@ -9,7 +9,7 @@ use seedlog::defect::Defects;
 use seedlog::ids::{Endpoint, TopicName};
 use seedlog::machine::{Effects, Survived};
 use seedlog::time::Now;
-use seedlog_sim_check::{Duty, Invariant, Pipeline};
+use seedlog_sim_check::{Invariant, Pipeline, ProcessingSpec};
 
 use super::{AppTable, Described, HostedApp, ValueFormat};
 
@@ -120,7 +120,7 @@ pub trait AppKind: Send + Sync {
 
     /// Returns the required outputs for input that only the application can decode. Return
     /// [`AppTable::duty`] if the processes report the records that they process.
-    fn duty(&self, table: &AppTable) -> Option<Duty> {
+    fn duty(&self, table: &AppTable) -> Option<ProcessingSpec> {
         let _ = table;
         None
     }

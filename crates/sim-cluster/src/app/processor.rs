@@ -9,8 +9,8 @@ use seedlog::ids::TopicName;
 use seedlog::machine::Effects;
 use seedlog::message::store::{StoreRequest, StoreResponse};
 use seedlog::op::ConsumedRecord;
-use seedlog_sim_check::Duty;
-use seedlog_sim_check::panics::blaming;
+use seedlog_sim_check::ProcessingSpec;
+use seedlog_sim_check::panics::attribute_panic;
 
 use super::{AppKind, AppTable, Application, Begin, HostSetup, HostedApp, ValueFormat};
 
@@ -48,7 +48,7 @@ where
         ValueFormat::TYPED
     }
 
-    fn duty(&self, table: &AppTable) -> Option<Duty> {
+    fn duty(&self, table: &AppTable) -> Option<ProcessingSpec> {
         Some(table.duty())
     }
 
@@ -59,7 +59,7 @@ where
                 setup.client_id, setup.table.name
             )
         };
-        host(setup, blaming(who, || (self.0)(setup)), begin, out)
+        host(setup, attribute_panic(who, || (self.0)(setup)), begin, out)
     }
 
     fn clone_box(&self) -> Box<dyn AppKind> {
@@ -107,7 +107,7 @@ impl<P: Processor> Processor for Observed<P> {
     fn process(&mut self, record: &ConsumedRecord, context: &mut Context<'_>) {
         let client = Arc::clone(context.client());
         let who = || describe(&self.kind, &client, record);
-        blaming(who, || {
+        attribute_panic(who, || {
             self.processor.process(record, context);
             expect_store(self.has_store, context);
         });
@@ -123,7 +123,7 @@ impl<P: Processor> Processor for Observed<P> {
     ) {
         let client = Arc::clone(context.client());
         let who = || describe(&self.kind, &client, record);
-        blaming(who, || {
+        attribute_panic(who, || {
             self.processor.answered(record, request, response, context);
             expect_store(self.has_store, context);
         });
@@ -132,21 +132,24 @@ impl<P: Processor> Processor for Observed<P> {
 
     fn assigned(&mut self, partitions: &[(TopicName, i32)]) {
         let who = || format!("the {} application, in `assigned`", self.kind);
-        blaming(who, || self.processor.assigned(partitions));
+        attribute_panic(who, || self.processor.assigned(partitions));
     }
 
     fn revoked(&mut self, partitions: &[(TopicName, i32)]) {
         let who = || format!("the {} application, in `revoked`", self.kind);
-        blaming(who, || self.processor.revoked(partitions));
+        attribute_panic(who, || self.processor.revoked(partitions));
     }
 
     fn closing(&mut self) {
         let who = || format!("the {} application, in `closing`", self.kind);
-        blaming(who, || self.processor.closing());
+        attribute_panic(who, || self.processor.closing());
     }
 
     fn check(&self) {
-        blaming(|| format!("the {} application, in `check`", self.kind), || self.processor.check());
+        attribute_panic(
+            || format!("the {} application, in `check`", self.kind),
+            || self.processor.check(),
+        );
     }
 }
 

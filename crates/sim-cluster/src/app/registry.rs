@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use seedlog_sim_check::Makes;
+use seedlog_sim_check::ExpectedOutputs;
 
 use super::copy::CopyKind;
 use super::ledger::{LedgerFeed, LedgerKind};
@@ -20,7 +20,7 @@ pub const STORE: &str = "store";
 pub struct Registry {
     apps: BTreeMap<Arc<str>, Box<dyn AppKind>>,
     feeds: BTreeMap<Arc<str>, Box<dyn HostedFeed>>,
-    makes: BTreeMap<Arc<str>, Makes>,
+    makes: BTreeMap<Arc<str>, ExpectedOutputs>,
     /// User-defined `[[app]]` keys, by kind.
     keys: BTreeMap<Arc<str>, Vec<Arc<str>>>,
 }
@@ -66,7 +66,7 @@ impl Registry {
     ///
     /// # Panics
     /// If it is already set.
-    pub fn add_promise(&mut self, name: &str, makes: Makes) {
+    pub fn add_promise(&mut self, name: &str, makes: ExpectedOutputs) {
         let before = self.makes.insert(name.into(), makes);
         assert!(
             before.is_none(),
@@ -87,7 +87,7 @@ impl Registry {
 
     /// Returns the expected output of this kind, if it is set.
     #[must_use]
-    pub fn makes(&self, name: &str) -> Option<Makes> {
+    pub fn makes(&self, name: &str) -> Option<ExpectedOutputs> {
         self.makes.get(name).cloned()
     }
 

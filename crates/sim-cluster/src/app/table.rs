@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::config::{AppConfig, ConsumerConfig, Delivery, ProducerConfig};
 use seedlog::ids::TopicName;
 use seedlog::time::Duration;
-use seedlog_sim_check::{Duty, Makes, Promise};
+use seedlog_sim_check::{DeliveryGuarantee, ExpectedOutputs, ProcessingSpec};
 use seedlog_sim_world::value::{Ratio, Span, parse_duration};
 
 use super::{AppKind, HostedFeed, ValueFormat};
@@ -36,7 +36,7 @@ pub struct AppTable {
     pub consumer: ConsumerConfig,
     pub producer: ProducerConfig,
     /// The expected output for each input record, if the user has specified it.
-    pub makes: Option<Makes>,
+    pub makes: Option<ExpectedOutputs>,
     /// The values of user-defined keys.
     pub own: BTreeMap<Arc<str>, Arc<str>>,
 }
@@ -44,18 +44,18 @@ pub struct AppTable {
 impl AppTable {
     /// Returns the delivery guarantee.
     #[must_use]
-    pub fn promise(&self) -> Promise {
+    pub fn promise(&self) -> DeliveryGuarantee {
         match self.config.delivery {
-            Delivery::AtMostOnce => Promise::AtMostOnce,
-            Delivery::AtLeastOnce => Promise::AtLeastOnce,
-            Delivery::ExactlyOnce => Promise::ExactlyOnce,
+            Delivery::AtMostOnce => DeliveryGuarantee::AtMostOnce,
+            Delivery::AtLeastOnce => DeliveryGuarantee::AtLeastOnce,
+            Delivery::ExactlyOnce => DeliveryGuarantee::ExactlyOnce,
         }
     }
 
     /// Returns the topics, guarantee and expected output that the application is checked against.
     #[must_use]
-    pub fn duty(&self) -> Duty {
-        Duty {
+    pub fn duty(&self) -> ProcessingSpec {
+        ProcessingSpec {
             inputs: self.input.clone(),
             outputs: self.output.clone(),
             others: self.kind.writes(self).into_iter().chain(self.changelog.clone()).collect(),

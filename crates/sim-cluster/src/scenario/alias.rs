@@ -23,8 +23,8 @@ enum Parent {
 
 pub(super) const ALIASES: &[Alias] = &[
     Alias { parent: Parent::Table(""), old: "conduct", new: "conformance" },
-    Alias { parent: Parent::Table(""), old: "atlas", new: "fault_budget" },
-    Alias { parent: Parent::Table("workload"), old: "whims", new: "rare_calls" },
+    Alias { parent: Parent::Table(""), old: "atlas", new: "fault-budget" },
+    Alias { parent: Parent::Table("workload"), old: "whims", new: "rare-calls" },
     Alias { parent: Parent::Table("phases"), old: "calm", new: "stabilization" },
     Alias { parent: Parent::Claims, old: "doubled", new: "duplicated" },
     Alias { parent: Parent::Claims, old: "repeated", new: "reprocessed" },
@@ -88,8 +88,8 @@ mod tests {
     /// Former key, current key, and two different values. The first is not the default.
     const KEYS: [(&str, &str, &str, &str); 8] = [
         ("conduct", "conformance", "true", "false"),
-        ("atlas.brokers", "fault_budget.brokers", "0", "1"),
-        ("workload.whims", "workload.rare_calls", "\"1/8\"", "\"1/2\""),
+        ("atlas.brokers", "fault-budget.brokers", "0", "1"),
+        ("workload.whims", "workload.rare-calls", "\"1/8\"", "\"1/2\""),
         ("phases.calm", "phases.stabilization", "\"3s\"", "\"5s\""),
         ("claims.doubled", "claims.duplicated", "0", "1"),
         ("claims.repeated", "claims.reprocessed", "0", "1"),
@@ -127,8 +127,8 @@ mod tests {
 
     #[test]
     fn an_override_keeps_the_other_keys_of_a_renamed_table() {
-        let found = parse("[atlas]\nbrokers = 2", &["fault_budget.on=false".into()]).unwrap();
-        assert_eq!(found, parse("[fault_budget]\nbrokers = 2\non = false", &[]).unwrap());
+        let found = parse("[atlas]\nbrokers = 2", &["fault-budget.on=false".into()]).unwrap();
+        assert_eq!(found, parse("[fault-budget]\nbrokers = 2\non = false", &[]).unwrap());
     }
 
     #[test]
@@ -145,9 +145,9 @@ mod tests {
             assert!(error.starts_with("s.toml:3: ") && error.contains("former name"), "{error}");
         }
         assert_eq!(
-            parse("[atlas]\n[fault_budget]", &[]).unwrap_err(),
-            "s.toml:2: atlas: this is the former name of fault_budget, which is also set; \
-             keep only fault_budget"
+            parse("[atlas]\n[fault-budget]", &[]).unwrap_err(),
+            "s.toml:2: atlas: this is the former name of fault-budget, which is also set; \
+             keep only fault-budget"
         );
     }
 

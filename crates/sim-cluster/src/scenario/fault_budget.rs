@@ -1,4 +1,4 @@
-//! Reads `[fault_budget]`.
+//! Reads `[fault-budget]`.
 
 use super::read::{Table, u32_of};
 use super::require::{Requirement, requirements};
@@ -21,7 +21,7 @@ pub struct FaultBudget {
     pub require: Vec<Requirement>,
 }
 
-/// Reads `[fault_budget]`.
+/// Reads `[fault-budget]`.
 pub(super) fn fault_budget(
     root: &mut Table<'_>,
     cluster: &Servers,
@@ -42,7 +42,7 @@ pub(super) fn fault_budget(
         controllers: (cluster.controllers - 1) / 2,
         require: Vec::new(),
     };
-    let Some(mut table) = root.table("fault_budget")? else { return Ok(budget) };
+    let Some(mut table) = root.table("fault-budget")? else { return Ok(budget) };
     budget.on = table.boolean("on")?;
     let place = table.place_of("require");
     let (require, limits) = requirements(&mut table, workload)?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use seedlog::event::Mark;
+use seedlog::event::CoveragePoint;
 use seedlog_sim_check::Check;
 use seedlog_sim_world::Fault;
 
@@ -53,7 +53,7 @@ fn is_counted(name: &str) -> bool {
         return Check::ALL.iter().any(|known| known.code() == code);
     }
     if let Some(mark) = name.strip_prefix("sometimes.") {
-        return Mark::ALL.iter().any(|known| known.name() == mark);
+        return CoveragePoint::ALL.iter().any(|known| known.name() == mark);
     }
     is_counter(name)
         || matches!(name, "acked" | "consumed" | "consumed.percent" | "leaders" | "controllers")

@@ -17,8 +17,7 @@ pub struct Servers {
     pub racks: Vec<String>,
 }
 
-/// Controller N has the node id `CONTROLLER_BASE + N`.
-pub const CONTROLLER_BASE: i32 = 100;
+pub use seedlog_sim_check::naming::CONTROLLER_BASE;
 
 /// Reads `[cluster]`.
 pub(super) fn cluster(root: &mut Table<'_>) -> Result<Servers, Error> {

@@ -31,7 +31,7 @@ pub struct WorkloadSettings {
     pub automatic: bool,
     /// The maximum number of records per poll.
     pub poll_records: u64,
-    /// The `rare_calls` key: the probability that a send or poll comes with a rarely used call.
+    /// The `rare-calls` key: the probability that a send or poll comes with a rarely used call.
     pub whims: Ratio,
     /// The topics that producers write to: all except those that feeds and applications write to.
     pub topics: Vec<Arc<str>>,
@@ -71,7 +71,7 @@ pub(super) fn workload(
     workload.automatic = table.boolean("automatic")?.unwrap_or(workload.automatic);
     let poll_records = table.number("poll-records", 1, limit)?;
     workload.poll_records = poll_records.unwrap_or(workload.poll_records);
-    workload.whims = table.ratio("rare_calls")?.unwrap_or(workload.whims);
+    workload.whims = table.ratio("rare-calls")?.unwrap_or(workload.whims);
     if workload.padding.high > 1 << 20 {
         return Err(table.error(
             "padding",

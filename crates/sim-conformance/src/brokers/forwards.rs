@@ -6,7 +6,7 @@ use std::sync::Arc;
 use seedlog::error::ErrorCode;
 use seedlog::ids::{ConnId, CorrelationId, ProducerId};
 use seedlog::machine::{Effect, Input};
-use seedlog::message::refusal::error_of;
+use seedlog::message::error_response::error_of;
 use seedlog::message::{Request, Response};
 use seedlog::time::{Duration, Instant};
 

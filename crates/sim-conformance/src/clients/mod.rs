@@ -35,7 +35,7 @@ use seedlog::machine::{Effect, Input, Machine as _};
 use seedlog::time::Instant;
 use seedlog_sim_cluster::app::AppTable;
 use seedlog_sim_cluster::cluster::Process;
-use seedlog_sim_cluster::cluster::stray::{self, Operator};
+use seedlog_sim_cluster::cluster::fuzz::{self, Operator};
 use seedlog_sim_cluster::scenario::script::{Role, Who};
 
 use self::admin::Admin;
@@ -211,7 +211,7 @@ impl Clients {
             }
         } else if let Effect::Connect { conn, to } = effect {
             // Fuzzing clients belong to the simulator and break the rules on purpose.
-            if scene.role == Role::Admin && conn.space() == stray::SPACE {
+            if scene.role == Role::Admin && conn.space() == fuzz::SPACE {
                 return;
             }
             // An application has one producer at a time.

@@ -7,14 +7,14 @@ use seedlog::message::Request;
 use seedlog::message::admin::{ConfigResource, ElectLeadersRequest, Election};
 use seedlog::message::partition::LeaderRecovery;
 use seedlog::metadata::PartitionImage;
-use seedlog_sim_check::words;
+use seedlog_sim_check::naming;
 
 use super::Change;
 use crate::context::CheckContext;
 use crate::operators;
 
 fn describe(state: &PartitionImage) -> String {
-    let [leader, isr, elr] = [&[state.leader], &*state.isr, &*state.elr].map(words::servers);
+    let [leader, isr, elr] = [&[state.leader], &*state.isr, &*state.elr].map(naming::servers);
     format!("leader {leader} (ISR: {isr}; ELR: {elr})")
 }
 

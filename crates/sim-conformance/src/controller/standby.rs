@@ -8,7 +8,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{ConnId, CorrelationId};
 use seedlog::machine::{Effect, Effects, Input, Machine as _};
 use seedlog::message::Api;
-use seedlog::message::refusal::error_of;
+use seedlog::message::error_response::error_of;
 use seedlog::rng::Rng;
 
 use super::fuzzed::of_broker;

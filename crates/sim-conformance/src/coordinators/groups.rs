@@ -12,7 +12,7 @@ use seedlog::machine::{Effect, Input};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
 use seedlog::record::{BatchHeader, Control};
-use seedlog_sim_cluster::cluster::stray::{errors, subject};
+use seedlog_sim_cluster::cluster::fuzz::{errors, subject};
 
 use super::model::Model;
 use super::{Cause, ShardStep, answer_to, replay};

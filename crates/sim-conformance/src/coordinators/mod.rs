@@ -28,9 +28,9 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::PartitionId;
 use seedlog::machine::{Effect, Input};
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog::message::{Request, Response, refusal};
+use seedlog::message::{Request, Response, error_response};
 use seedlog::replica::Replica;
-use seedlog_sim_cluster::cluster::stray::subject;
+use seedlog_sim_cluster::cluster::fuzz::subject;
 
 use self::groups::GroupShard;
 use self::reads::Reads;
@@ -132,7 +132,7 @@ fn answer_to<'a>(step: &Step<'a>, requester: Requester) -> Option<&'a Response> 
 }
 
 fn refused(request: &Request, error: ErrorCode) -> Response {
-    refusal::coordinated(request, error).expect("the request is a coordinator request")
+    error_response::coordinated(request, error).expect("the request is a coordinator request")
 }
 
 impl Coordinators {

@@ -7,7 +7,7 @@ use seedlog::ids::{PartitionId, TopicName};
 use seedlog::machine::Effect;
 use seedlog::message::{Request, Response};
 use seedlog::record::BatchHeader;
-use seedlog_sim_cluster::cluster::stray::errors;
+use seedlog_sim_cluster::cluster::fuzz::errors;
 
 use crate::context::{CheckContext, Step};
 use crate::stabilization::error_of;

@@ -108,7 +108,7 @@ for = "1s"
     }
     let report = run(&format!("require = [\"rebalances <= 0\"]{crashes}"));
     assert_eq!(report.broken(), ["S2"], "{:?}", report.findings);
-    assert!(report.findings[0].detail.starts_with("rebalances may be 0 at most"));
+    assert!(report.findings[0].detail.ends_with(", but the limit is 0"));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use seedlog::config::{AcksSetting, OffsetReset, ProducerConfig, SequenceRestart};
 use seedlog::defect::Defect;
 use seedlog::time::Duration;
-use seedlog_sim_check::{CheckSettings, Checkers, Pipeline, Promise, Promises};
+use seedlog_sim_check::{CheckSettings, Checkers, DeliveryGuarantee, Pipeline, ProducerGuarantees};
 use seedlog_sim_cluster::app::Counted;
 use seedlog_sim_cluster::cluster::Cluster;
 use seedlog_sim_cluster::scenario::script::Role;
@@ -21,7 +21,7 @@ pub fn checkers(scenario: &Scenario, cluster: &Cluster) -> Checkers {
         checkers.doubt_clocks();
     }
     for app in &scenario.apps {
-        if app.promise() == Promise::AtMostOnce {
+        if app.promise() == DeliveryGuarantee::AtMostOnce {
             checkers.watch_set_backs(&app.group);
         }
         checkers.watch(Box::new(Counted::new(app)));
@@ -44,7 +44,7 @@ fn readers(scenario: &Scenario) -> Vec<Pipeline> {
         input: topic.name.clone(),
         output: "".into(),
         group: Arc::clone(&group.id),
-        promise: Promise::AtLeastOnce,
+        promise: DeliveryGuarantee::AtLeastOnce,
         ordered: false,
         function: None,
     };
@@ -56,11 +56,13 @@ fn readers(scenario: &Scenario) -> Vec<Pipeline> {
 fn achievable(pipeline: Pipeline, inputs: &ProducerConfig, own: &ProducerConfig) -> Pipeline {
     let (once, safe) = (inputs.is_idempotent(), own.acks == AcksSetting::All);
     let promise = match pipeline.promise {
-        Promise::AtMostOnce if once => Promise::AtMostOnce,
-        Promise::AtLeastOnce if safe => Promise::AtLeastOnce,
-        Promise::ExactlyOnce if once => Promise::ExactlyOnce,
-        Promise::ExactlyOnce => Promise::AtLeastOnce,
-        Promise::Nothing | Promise::AtMostOnce | Promise::AtLeastOnce => Promise::Nothing,
+        DeliveryGuarantee::AtMostOnce if once => DeliveryGuarantee::AtMostOnce,
+        DeliveryGuarantee::AtLeastOnce if safe => DeliveryGuarantee::AtLeastOnce,
+        DeliveryGuarantee::ExactlyOnce if once => DeliveryGuarantee::ExactlyOnce,
+        DeliveryGuarantee::ExactlyOnce => DeliveryGuarantee::AtLeastOnce,
+        DeliveryGuarantee::Nothing
+        | DeliveryGuarantee::AtMostOnce
+        | DeliveryGuarantee::AtLeastOnce => DeliveryGuarantee::Nothing,
     };
     let ordered = pipeline.ordered && once && own.is_idempotent();
     Pipeline { promise, ordered, ..pipeline }
@@ -87,7 +89,7 @@ fn check_settings(scenario: &Scenario, cluster: &Cluster) -> CheckSettings {
     let pipelines = pipelines.chain(readers(scenario));
     CheckSettings {
         voters: voters.collect(),
-        promises: Promises {
+        promises: ProducerGuarantees {
             // With any other setting, a batch that may already be in the log is resent with a new
             // sequence number.
             no_duplicates: idempotent

@@ -1,7 +1,7 @@
 //! Reports the known Kafka issues that a run or a sweep triggered. See
 //! `docs/reference/known-kafka-issues.md`.
 
-use seedlog_sim_check::Hole;
+use seedlog_sim_check::KnownIssue;
 
 use super::Report;
 use crate::delivery::counted;
@@ -22,7 +22,7 @@ pub fn of_run(report: &Report) -> String {
 #[must_use]
 pub fn of_sweep(reports: &[Report]) -> String {
     let mut text = String::new();
-    for issue in Hole::ALL {
+    for issue in KnownIssue::ALL {
         let has_issue = |report: &&Report| report.holes.iter().any(|(it, _)| it == issue);
         let mut affected = reports.iter().filter(has_issue);
         if let Some(first) = affected.next() {

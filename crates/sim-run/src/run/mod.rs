@@ -7,9 +7,9 @@
 
 mod act;
 mod action_filter;
+mod app_timeline;
 mod boot;
 mod chance;
-mod chronicle;
 mod clients;
 mod decision;
 mod delivery_report;
@@ -34,9 +34,9 @@ mod refused;
 mod report;
 mod requests;
 mod script;
-mod story;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod tool;
 mod trace;
 mod watch;
@@ -54,9 +54,15 @@ use crate::delivery::DeliveryReport;
 use crate::fault::{Faults, Survivors};
 use crate::workload::Workload;
 
+/// Former name of [`AppTimeline`].
+#[doc(hidden)]
+pub use AppTimeline as Story;
+/// Former name of [`Timeline`].
+#[doc(hidden)]
+pub use Timeline as Chronicle;
 use action_filter::ActionFilter;
 pub use action_filter::{Size, Spare};
-pub use chronicle::Chronicle;
+pub use app_timeline::AppTimeline;
 pub use decision::Decisions;
 pub use diagram::Diagram;
 use disks::Disks;
@@ -74,7 +80,7 @@ use processes::Shutdowns;
 pub use recording::Recording;
 pub use report::{Finding, Report, Verdict, shell_word};
 pub use script::Script;
-pub use story::Story;
+pub use timeline::Timeline;
 pub use trace::{Format, Trace, shorten};
 /// Former name of [`Coverage`].
 #[doc(hidden)]

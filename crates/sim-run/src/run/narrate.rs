@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use seedlog_sim_check::Checkers;
 
-use super::chronicle::Query;
-use super::{Chronicle, Finding, Line, Run, Story};
+use super::timeline::Query;
+use super::{AppTimeline, Finding, Line, Run, Timeline};
 
 impl Run {
     /// Starts recording timelines. Does nothing if recording has already started.
     pub fn narrate(&mut self) {
         let groups = self.scenario.apps.iter().map(|app| Arc::clone(&app.group)).collect();
-        self.watch.story.get_or_insert_with(|| Story::new(groups));
-        self.watch.chronicle.get_or_insert_with(|| Chronicle::new(self.cluster.clone()));
+        self.watch.story.get_or_insert_with(|| AppTimeline::new(groups));
+        self.watch.chronicle.get_or_insert_with(|| Timeline::new(self.cluster.clone()));
     }
 
     /// Returns at most `most` lines that led to a finding. Without a finding, returns the faults

@@ -2,7 +2,7 @@
 
 use seedlog::error::ErrorCode;
 use seedlog::message::Response;
-use seedlog::message::refusal::error_of;
+use seedlog::message::error_response::error_of;
 
 /// Returns the first error in a response to a group member or a producer.
 #[must_use]

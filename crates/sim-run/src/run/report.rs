@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use seedlog::event::Mark;
+use seedlog::event::CoveragePoint;
 use seedlog::time::{Instant, millis};
-use seedlog_sim_check::{Check, Checkers, Hole, Subject};
+use seedlog_sim_check::{Check, Checkers, KnownIssue, Subject};
 use seedlog_sim_cluster::scenario::claims::ClaimKind;
-use seedlog_sim_cluster::scenario::require::{PROMISES, is_counter};
+use seedlog_sim_cluster::scenario::require::{RUN_INVARIANTS, is_counter};
 use seedlog_sim_cluster::scenario::{Limit, Requirement, Scenario};
 use seedlog_sim_world::Fault;
 
@@ -70,7 +70,7 @@ impl Finding {
     /// Returns whether the finding violates a claim of the scenario.
     #[must_use]
     pub fn is_of_claims(&self) -> bool {
-        self.code == PROMISES[2]
+        self.code == RUN_INVARIANTS[2]
     }
 
     /// Returns whether the finding concerns applications, so that the application timeline explains
@@ -116,7 +116,7 @@ pub struct Report {
     pub checks: Vec<(String, String, u64, u64)>,
     pub sometimes: Vec<(String, u64)>,
     /// The known Kafka issues that occurred, with their counts.
-    pub holes: Vec<(Hole, u64)>,
+    pub holes: Vec<(KnownIssue, u64)>,
     pub findings: Vec<Finding>,
     /// The delivery report.
     pub account: Vec<Statement>,
@@ -231,7 +231,7 @@ impl Judge<'_> {
         });
         let limits = self.view.scenario.limits.iter().filter_map(|limit| {
             let (found, Limit { name, at_most }) = (report.count(&limit.name), limit);
-            let detail = || format!("{name} may be {at_most} at most, and is {found}");
+            let detail = || format!("{name} is {found}, but the limit is {at_most}");
             let text = || (format!("{name} <= {at_most}"), detail(), None, false);
             (found > *at_most).then(text)
         });
@@ -240,7 +240,7 @@ impl Judge<'_> {
             let mut subject = Subject::from_text(&detail);
             subject.is_loss = is_loss;
             Finding {
-                code: PROMISES[2].into(),
+                code: RUN_INVARIANTS[2].into(),
                 name: "Claims".into(),
                 claim: format!("the scenario claims {claim}"),
                 at_ms: at.map_or(report.simulated_ms, since_begin),
@@ -349,7 +349,7 @@ impl Report {
 
     /// Returns how often a coverage point was reached.
     #[must_use]
-    pub fn reached(&self, mark: Mark) -> u64 {
+    pub fn reached(&self, mark: CoveragePoint) -> u64 {
         let known = self.sometimes.iter().find(|(name, _)| name == mark.name());
         known.map_or(0, |(_, count)| *count)
     }

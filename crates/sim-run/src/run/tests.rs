@@ -175,14 +175,14 @@ fn a_swarm_draws_the_fault_budget_unless_the_scenario_sets_it() {
     assert_eq!(off(""), 0);
     let drawn = off("swarm = true");
     assert!((4..=16).contains(&drawn), "{drawn} of 40");
-    assert_eq!(off("swarm = true\n[fault_budget]\non = true"), 0);
-    assert_eq!(off("[fault_budget]\non = false"), 40);
+    assert_eq!(off("swarm = true\n[fault-budget]\non = true"), 0);
+    assert_eq!(off("[fault-budget]\non = false"), 40);
 }
 
 #[test]
 fn without_a_fault_budget_only_safety_is_checked() {
     for on in [true, false] {
-        let (scenario, _) = scenario(&format!("[fault_budget]\non = {on}"));
+        let (scenario, _) = scenario(&format!("[fault-budget]\non = {on}"));
         let report = execute(&scenario, 1);
         assert_eq!((report.atlas_on, report.verdict), (on, Verdict::Held));
         // J8 (every record was read) is checked only after the liveness phase.

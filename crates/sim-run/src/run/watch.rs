@@ -16,10 +16,10 @@ use seedlog_sim_cluster::scenario::script::Role;
 use seedlog_sim_conformance::Conformance;
 use seedlog_sim_world::{Lifecycle, Observer, ProcessId, World};
 
-use super::chronicle::Chronicle;
+use super::app_timeline::AppTimeline;
 use super::diagram::Diagram;
 use super::names::Names;
-use super::story::Story;
+use super::timeline::Timeline;
 use super::trace::Trace;
 use crate::delivery::DeliveryReport;
 
@@ -31,8 +31,8 @@ pub struct Watch {
     pub checkers: Option<Checkers>,
     pub(crate) conformance: Option<Conformance>,
     pub trace: Option<Trace>,
-    pub story: Option<Story>,
-    pub chronicle: Option<Chronicle>,
+    pub story: Option<AppTimeline>,
+    pub chronicle: Option<Timeline>,
     pub diagram: Option<Diagram>,
     pub names: Names,
     /// The calls that returned in the last step.

@@ -8,7 +8,7 @@ use seedlog::op::{Op, Outcome, SendRecord};
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
 use seedlog_sim_check::Tag;
-use seedlog_sim_check::panics::blaming;
+use seedlog_sim_check::panics::attribute_panic;
 use seedlog_sim_cluster::app::{FeedTable, HostedFeed};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_world::{ProcessId, Seed, Subject, World};
@@ -104,8 +104,10 @@ impl Feeder {
             return self.call(world, record);
         }
         let mut dice = world.dice(Subject::Send(self.process), &mut self.rng);
-        let next =
-            blaming(|| format!("the feed {}", self.table.name), || self.feed.next(&mut dice));
+        let next = attribute_panic(
+            || format!("the feed {}", self.table.name),
+            || self.feed.next(&mut dice),
+        );
         let Some(mut record) = next else { return };
         if record.topic.is_empty() {
             record.topic = self.table.topic.clone();

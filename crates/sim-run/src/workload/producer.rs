@@ -7,7 +7,7 @@ use seedlog::ids::{CallId, TopicName};
 use seedlog::op::{Op, Outcome, SendRecord};
 use seedlog::rng::Rng;
 use seedlog::time::{Duration, Instant};
-use seedlog_sim_check::words::LIVES;
+use seedlog_sim_check::naming::INCARNATIONS;
 use seedlog_sim_check::{RecordId, TransactionRef};
 use seedlog_sim_cluster::cluster::Process;
 use seedlog_sim_cluster::scenario::Scenario;
@@ -64,7 +64,7 @@ struct Pending {
 /// Returns the session ID that the records of a producer's incarnation carry.
 #[must_use]
 pub fn source(producer: u32, incarnation: u32) -> u32 {
-    producer * LIVES + incarnation.min(LIVES - 1)
+    producer * INCARNATIONS + incarnation.min(INCARNATIONS - 1)
 }
 
 /// The range of call IDs per incarnation, so that incarnations never share an ID.

@@ -1,4 +1,4 @@
-//! Rare but valid client calls (`workload.rare_calls`). None of them changes the progress that a
+//! Rare but valid client calls (`workload.rare-calls`). None of them changes the progress that a
 //! client must make.
 
 use seedlog::ids::{Offset, TopicName};

@@ -57,7 +57,7 @@ pub fn scripted(small: &Recording) -> Result<Draft, Error> {
 
 /// Removes the random faults and workload, and the requirements that depend on them.
 fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
-    draft.tables.retain(|table| !["fault", "fault_budget"].contains(&&*table.name));
+    draft.tables.retain(|table| !["fault", "fault-budget"].contains(&&*table.name));
     draft.tables[0].remove(&["swarm", "require"]);
     let limits = run.scenario.limits.iter().map(|it| format!("{} <= {}", it.name, it.at_most));
     let limits: Vec<String> = limits.map(|limit| quoted(&limit)).collect();
@@ -65,7 +65,7 @@ fn remove_randomness(draft: &mut Draft, small: &Recording, run: &Run) {
         draft.tables[0].set("require", &format!("[{}]", limits.join(", ")));
     }
     if !small.atlas_on {
-        draft.set("fault_budget", "on", "false");
+        draft.set("fault-budget", "on", "false");
     }
     for network in draft.tables.iter_mut().filter(|table| table.name == "network") {
         network.keys.retain(|(key, _)| key == "delay");

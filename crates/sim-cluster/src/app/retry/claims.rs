@@ -9,7 +9,7 @@ use seedlog::event::{ApplicationNote, AppliedNote, Event};
 use seedlog::ids::TopicName;
 use seedlog::record::Record;
 use seedlog::time::{Duration, Instant, Timestamp, millis};
-use seedlog_sim_check::{Content, Invariant, Visible, words};
+use seedlog_sim_check::{Content, Invariant, Visible, naming};
 
 /// The topics and the delivery mode of a retry pipeline.
 #[derive(Clone, Debug)]
@@ -134,8 +134,8 @@ impl EachEndsOnce {
         if *delivery != Delivery::AtLeastOnce && times > state.sent {
             return Err(format!(
                 "it appears {} in the input, but {} here",
-                words::times(state.sent),
-                words::times(times)
+                naming::times(state.sent),
+                naming::times(times)
             ));
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use seedlog::client::app::tickets::Ticket;
 use seedlog::config::Delivery;
-use seedlog_sim_check::{Invariant, Values, Visible, words};
+use seedlog_sim_check::{Invariant, Values, Visible, naming};
 
 /// Every ticket is handled with its content unchanged, and each customer's tickets are handled in
 /// order.
@@ -41,7 +41,7 @@ struct TicketSeen {
 /// Formats the fields that can differ between tickets with the same id.
 fn describe(ticket: &Ticket, key: Option<&Bytes>) -> String {
     let Ticket { order_id, data, fails, handled, .. } = ticket;
-    let key = words::bytes(key);
+    let key = naming::bytes(key);
     format!("key {key}, order {order_id}, data {data:?}, fails {fails}, handled {handled}")
 }
 
@@ -94,8 +94,8 @@ impl InOrder {
         if self.delivery != Delivery::AtLeastOnce && seen.handled > seen.sent {
             return Err(format!(
                 "ticket {id} was sent {}, but was handled {}",
-                words::times(seen.sent),
-                words::times(seen.handled)
+                naming::times(seen.sent),
+                naming::times(seen.handled)
             ));
         }
         let Some(key) = key.filter(|_| self.is_ordered && seen.handled == 1) else { return Ok(()) };
@@ -107,7 +107,7 @@ impl InOrder {
                     "ticket {} was sent before {id} but handled after it, although both have key \
                      {}",
                     this.2,
-                    words::bytes(Some(key))
+                    naming::bytes(Some(key))
                 ))
             }
             Some(_) | None => Ok(()),

@@ -38,7 +38,7 @@ pub const NUMBERS: u64 = 100_000;
 /// random stream, and the prefix of their group and transactional ids.
 const NAME: &str = "stray";
 /// Groups with mostly classic members, mostly KIP-848 members, and mostly no members. Checkers
-/// recognize them by their last character: see [`seedlog_sim_check::is_stray`].
+/// recognize them by their last character: see [`seedlog_sim_check::is_fuzz_client`].
 const GROUPS: [&str; 3] = ["stray.classic\u{fdd0}", "stray.consumer\u{fdd0}", "stray.idle\u{fdd0}"];
 
 struct Fuzzer<'a> {

@@ -14,7 +14,7 @@ use seedlog::message::coordinator::{CoordinatorKind, FindCoordinatorRequest};
 use seedlog::message::{Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::{Duration, Instant, Now, earliest};
-use seedlog_sim_check::is_stray;
+use seedlog_sim_check::is_fuzz_client;
 
 use super::{errors, subject};
 
@@ -62,7 +62,7 @@ impl InFlight {
 
 fn key_of(request: &Request) -> Option<Key> {
     let (kind, keys) = subject(request)?;
-    keys.first().filter(|key| is_stray(key)).map(|key| (kind, Arc::clone(key)))
+    keys.first().filter(|key| is_fuzz_client(key)).map(|key| (kind, Arc::clone(key)))
 }
 
 impl Operator {

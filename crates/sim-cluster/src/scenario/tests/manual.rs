@@ -25,7 +25,7 @@ const TABLES: [(&str, &str, &str); 15] = [
     ("[network]", "", "\n[network]"),
     ("[disk]", "", "\n[disk]"),
     ("[clock]", "", "\n[clock]"),
-    ("[fault_budget]", "", "\n[fault_budget]"),
+    ("[fault-budget]", "", "\n[fault-budget]"),
     ("[[fault]]", "kind = \"crash\"", "\n[[fault]]"),
     ("[[step]]", "", "\n# Scripts"),
 ];

@@ -10,7 +10,7 @@ use seedlog::message::transaction::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, WriteTxnMarkersRequest,
     WriteTxnMarkersResponse, WrittenMarker,
 };
-use seedlog::message::{Request, Response, refusal};
+use seedlog::message::{Request, Response, error_response};
 
 use super::Probe;
 
@@ -41,7 +41,7 @@ impl Probe {
             _ => {
                 let error =
                     self.rng.pick(&[ErrorCode::NotController, ErrorCode::UnknownServerError]);
-                refusal::controlled(request, error)?
+                error_response::controlled(request, error)?
             }
         })
     }

@@ -13,7 +13,7 @@ use seedlog::message::produce::ProducePartition;
 use seedlog::message::transaction::{AddedTransaction, TransactionVersion};
 use seedlog::message::{Request, Response};
 use seedlog::record::BatchHeader;
-use seedlog_sim_cluster::cluster::stray::errors;
+use seedlog_sim_cluster::cluster::fuzz::errors;
 
 use crate::responses::replica;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::client::app::journal::{Command, Purpose};
 use seedlog::message::store::{Fence, StoreRequest, StoreResponse};
 use seedlog::op::{Op, Outcome};
 use seedlog::time::Instant;
@@ -58,7 +58,7 @@ impl Claims {
     pub fn ended(&mut self, is_committed: bool, expected: &mut Expectation<'_>) {
         if self.stage == Stage::Committing && is_committed {
             let fences = self.wanted.iter().map(|it| it.fence.clone()).collect();
-            expected.calls(Ask::Store(Purpose::Claim, StoreRequest::Claim { fences }));
+            expected.calls(Command::Store(Purpose::Claim, StoreRequest::Claim { fences }));
             self.stage = Stage::Calling;
         } else if self.stage == Stage::Committing {
             self.fails(expected);
@@ -77,7 +77,8 @@ impl Engine {
             let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
             self.commits.is_in_flight = !reached.is_empty();
             if self.commits.is_in_flight {
-                expected.calls(Ask::Consumer(Purpose::CommitClaimed, Op::Commit(Some(positions))));
+                expected
+                    .calls(Command::Consumer(Purpose::CommitClaimed, Op::Commit(Some(positions))));
                 self.claims.reached = reached;
             }
         } else if expected.app.store && self.claims.stage == Stage::Idle {
@@ -87,7 +88,7 @@ impl Engine {
             let may = !wanted.is_empty() && !self.commits.is_rewinding();
             if may && expected.has_come(self.claims.not_before) {
                 let scopes = wanted.iter().map(|it| Arc::clone(&it.fence.scope)).collect();
-                expected.calls(Ask::Store(Purpose::Tokens, StoreRequest::Tokens { scopes }));
+                expected.calls(Command::Store(Purpose::Tokens, StoreRequest::Tokens { scopes }));
                 (self.claims.stage, self.claims.wanted) = (Stage::Calling, wanted);
             }
         }

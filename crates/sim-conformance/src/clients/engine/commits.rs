@@ -1,7 +1,7 @@
 //! An application commits processed records, one commit at a time. With at-most-once, it commits
 //! before processing. When the committed offsets are uncertain, it fetches them and seeks back.
 
-use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::client::app::journal::{Command, Purpose};
 use seedlog::ids::Offset;
 use seedlog::op::{Op, Outcome, SeekTo};
 use seedlog::time::Instant;
@@ -42,7 +42,7 @@ impl Commits {
         let positions = reached.iter().map(|(it, _, offset)| position(it, *offset)).collect();
         (self.is_in_flight, self.not_before) =
             (true, expected.now + expected.app.config.commit_interval);
-        expected.calls(Ask::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
+        expected.calls(Command::Consumer(Purpose::Commit(reached), Op::Commit(Some(positions))));
     }
 }
 
@@ -105,7 +105,7 @@ impl Engine {
         self.commits.is_asking = !self.partitions.is_empty();
         if self.commits.is_asking {
             let all = self.partitions.keys().cloned().collect();
-            expected.calls(Ask::Consumer(Purpose::Committed, Op::Committed(all)));
+            expected.calls(Command::Consumer(Purpose::Committed, Op::Committed(all)));
         }
     }
 
@@ -141,7 +141,7 @@ impl Engine {
             lane.done =
                 lane.committed.min(lane.held.front().map(|it| it.offset).or(lane.committed));
             if let Some(to) = lane.committed.or(lane.start).map(SeekTo::Offset) {
-                expected.calls(Ask::Consumer(Purpose::Seek, Op::Seek { topic, partition, to }));
+                expected.calls(Command::Consumer(Purpose::Seek, Op::Seek { topic, partition, to }));
                 self.commits.seeks += 1;
             }
         }

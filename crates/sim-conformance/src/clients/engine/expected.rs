@@ -1,6 +1,6 @@
 //! The expected calls and actions for one journal entry, and their comparison with the actual ones.
 
-use seedlog::client::app::journal::{Ask, Cause, Entry, TaskRef};
+use seedlog::client::app::journal::{Cause, Command, Entry, TaskRef};
 use seedlog::config::Delivery;
 use seedlog::event::{ApplicationNote, WorkedNote};
 use seedlog::ids::{LeaderEpoch, Offset, TopicName};
@@ -16,7 +16,7 @@ pub struct Expectation<'a> {
     pub app: &'a AppTable,
     pub now: Instant,
     entry: &'a Entry,
-    asks: Vec<Ask>,
+    asks: Vec<Command>,
     actions: Vec<Action>,
     /// The earliest time that the application waits for.
     pub wake: Option<Instant>,
@@ -62,7 +62,7 @@ impl<'a> Expectation<'a> {
         Expectation { app, now, entry, asks, actions, wake: None, is_fenced: false, read: 0 }
     }
 
-    pub fn calls(&mut self, ask: Ask) {
+    pub fn calls(&mut self, ask: Command) {
         self.asks.push(ask);
     }
 
@@ -83,7 +83,7 @@ impl<'a> Expectation<'a> {
     }
 
     /// Returns the actual call that follows the calls expected so far.
-    pub fn next_call(&self) -> Option<&'a Ask> {
+    pub fn next_call(&self) -> Option<&'a Command> {
         self.entry.asks.get(self.asks.len())
     }
 

@@ -1,7 +1,7 @@
 //! An application's consumer returns the group's committed offsets. The lookup fails only on a
 //! timeout, a non-retriable error, or a close.
 
-use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
+use seedlog::client::app::journal::{Cause, Command, Entry, Purpose};
 use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, TopicRef};
 use seedlog::machine::Input;
@@ -37,7 +37,7 @@ impl Lookups {
             );
         }
         for ask in &entry.asks {
-            if let Ask::Consumer(purpose, Op::Committed(_)) = ask {
+            if let Command::Consumer(purpose, Op::Committed(_)) = ask {
                 self.0.push((purpose.clone(), turn.now + turn.settings.consumer.api_timeout));
             }
         }

@@ -2,7 +2,7 @@
 //! it is full (KIP-62). It releases revoked partitions once their work is committed, and lost ones
 //! immediately.
 
-use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::client::app::journal::{Command, Purpose};
 use seedlog::error::ErrorCode;
 use seedlog::op::{ConsumedRecord, GroupMetadata, Op, Outcome, Rebalance};
 use seedlog::time::{Duration, Instant};
@@ -31,7 +31,7 @@ impl Membership {
     pub fn subscribes(&mut self, expected: &mut Expectation<'_>) {
         if !self.is_subscribed && !self.is_calling && expected.has_come(self.not_before) {
             self.is_calling = true;
-            expected.calls(Ask::Consumer(
+            expected.calls(Command::Consumer(
                 Purpose::Subscribe,
                 Op::Subscribe(expected.app.input.clone()),
             ));
@@ -62,7 +62,7 @@ impl Engine {
         };
         if expected.has_come(due) {
             own.is_calling = true;
-            expected.calls(Ask::Consumer(Purpose::Poll, Op::Poll { max_records, timeout }));
+            expected.calls(Command::Consumer(Purpose::Poll, Op::Poll { max_records, timeout }));
         }
     }
 
@@ -76,7 +76,7 @@ impl Engine {
         }
         self.membership.not_before = expected.later();
         if let Outcome::Failed(error) = *outcome {
-            expected.calls(Ask::ReadAgain);
+            expected.calls(Command::ReadAgain);
             expected.is_fenced = error == ErrorCode::FencedInstanceId;
             let has_left = [ErrorCode::UnreleasedInstanceId, ErrorCode::GroupIdNotFound];
             self.membership.is_subscribed &= !has_left.contains(&error);

@@ -16,7 +16,7 @@ mod transaction;
 
 use std::collections::BTreeMap;
 
-use seedlog::client::app::journal::{Ask, Cause, Entry, Purpose};
+use seedlog::client::app::journal::{Cause, Command, Entry, Purpose};
 use seedlog::error::ErrorCode;
 use seedlog::event::{ApplicationNote, Counters, Event};
 use seedlog::ids::Offset;
@@ -150,8 +150,8 @@ impl Engine {
         if is_working {
             self.polls(expected);
         } else if self.is_drained(expected) {
-            expected.calls(Ask::Consumer(Purpose::CloseConsumer, Op::Close));
-            expected.calls(Ask::Producer(Purpose::CloseProducer, Op::Close));
+            expected.calls(Command::Consumer(Purpose::CloseConsumer, Op::Close));
+            expected.calls(Command::Producer(Purpose::CloseProducer, Op::Close));
             self.lifecycle = Lifecycle::Closing(2);
         }
     }

@@ -1,8 +1,8 @@
 //! Before an application processes a partition, it reads the changelog to its end. The end offset
 //! must come from a leader at least as new as the one that the previous owner saw.
 
-use seedlog::client::app::journal::{Ask, Purpose};
-use seedlog::client::metadata::Heard;
+use seedlog::client::app::journal::{Command, Purpose};
+use seedlog::client::metadata::ObservedEpoch;
 use seedlog::ids::{LeaderEpoch, Offset, TopicId, TopicRef};
 use seedlog::message::fetch::Isolation;
 use seedlog::message::offsets::{ListOffsetsPartition, ListOffsetsRequest, OffsetSpec};
@@ -35,9 +35,9 @@ struct Target {
 }
 
 /// Returns the changelog leader epoch that the previous owner stored in the commit metadata.
-fn noted(position: &Position) -> Option<Heard> {
+fn noted(position: &Position) -> Option<ObservedEpoch> {
     let (topic, epoch) = position.metadata.as_ref()?.strip_prefix("changelog=")?.split_once('/')?;
-    Some(Heard { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
+    Some(ObservedEpoch { topic: TopicId::parse(topic)?, epoch: LeaderEpoch(epoch.parse().ok()?) })
 }
 
 impl Restore {
@@ -47,7 +47,7 @@ impl Restore {
         };
         for (partition, heard) in positions.iter().filter_map(|it| Some((it.partition, noted(it)?)))
         {
-            expected.calls(Ask::NoteEpoch(topic.clone(), partition, heard));
+            expected.calls(Command::NoteEpoch(topic.clone(), partition, heard));
         }
         let asked = |target: &Target| ListOffsetsPartition {
             topic: TopicRef::Name(topic.clone()),
@@ -58,7 +58,7 @@ impl Restore {
         let partitions = self.targets.iter().map(asked).collect();
         // The restore must also wait for an open transaction to be decided.
         let request = ListOffsetsRequest { isolation: Isolation::ReadUncommitted, partitions };
-        expected.calls(Ask::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
+        expected.calls(Command::Admin(Purpose::Ends, Op::Admin(Request::ListOffsets(request))));
     }
 
     pub fn learns_ends(&mut self, outcome: &Outcome, expected: &mut Expectation<'_>) {
@@ -69,7 +69,11 @@ impl Restore {
         for it in answer.partitions.iter().filter(|it| it.error.is_ok()) {
             if let Some(target) = self.targets.iter_mut().find(|own| own.input.1 == it.partition) {
                 target.end = Some(it.offset);
-                expected.calls(Ask::NoteEpoch(topic.clone(), it.partition, it.leader_epoch.into()));
+                expected.calls(Command::NoteEpoch(
+                    topic.clone(),
+                    it.partition,
+                    it.leader_epoch.into(),
+                ));
             }
         }
         if !self.knows_ends() {
@@ -77,10 +81,10 @@ impl Restore {
         }
         let all: Vec<_> = self.targets.iter().map(|it| (topic.clone(), it.input.1)).collect();
         self.seeks = all.len();
-        expected.calls(Ask::Restorer(Purpose::RestoreAssign, Op::Assign(all.clone())));
+        expected.calls(Command::Restorer(Purpose::RestoreAssign, Op::Assign(all.clone())));
         for (topic, partition) in all {
             let seek = Op::Seek { topic, partition, to: SeekTo::Earliest };
-            expected.calls(Ask::Restorer(Purpose::RestoreSeek, seek));
+            expected.calls(Command::Restorer(Purpose::RestoreSeek, seek));
         }
     }
 
@@ -92,7 +96,7 @@ impl Restore {
         self.is_polling = false;
         if !matches!(outcome, Outcome::Polled(_)) {
             self.poll_not_before = expected.later();
-            expected.calls(Ask::ReadAgain);
+            expected.calls(Command::ReadAgain);
         }
     }
 
@@ -119,7 +123,7 @@ impl Engine {
             if expected.has_come(own.poll_not_before)
                 && !std::mem::replace(&mut own.is_polling, true)
             {
-                expected.calls(Ask::Restorer(Purpose::RestorePoll, POLL));
+                expected.calls(Command::Restorer(Purpose::RestorePoll, POLL));
             }
             return;
         }
@@ -142,7 +146,7 @@ impl Engine {
         let may = !targets.is_empty() && self.transaction.has_id;
         if may && expected.has_come(self.restore.not_before) {
             let all = targets.iter().map(|target| target.input.clone()).collect();
-            expected.calls(Ask::Consumer(Purpose::Epochs, Op::Committed(all)));
+            expected.calls(Command::Consumer(Purpose::Epochs, Op::Committed(all)));
             self.restore.targets = targets;
         }
     }

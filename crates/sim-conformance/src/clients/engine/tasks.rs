@@ -1,7 +1,7 @@
 //! An application processes as many records as its limits allow and executes the processor's
 //! output. A record is done only when all of that has succeeded.
 
-use seedlog::client::app::journal::{Ask, Purpose, TaskRef};
+use seedlog::client::app::journal::{Command, Purpose, TaskRef};
 use seedlog::config::Delivery;
 use seedlog::ids::Offset;
 use seedlog::message::store::{StoreRequest, StoreResponse};
@@ -18,15 +18,15 @@ use crate::clients::store::fence_of;
 pub struct Resend {
     at: Instant,
     task: TaskRef,
-    ask: Ask,
+    ask: Command,
 }
 
-fn send(task: &TaskRef, record: &SendRecord) -> Ask {
-    Ask::Producer(Purpose::Send(task.clone(), record.clone()), Op::Send(record.clone()))
+fn send(task: &TaskRef, record: &SendRecord) -> Command {
+    Command::Producer(Purpose::Send(task.clone(), record.clone()), Op::Send(record.clone()))
 }
 
-fn call(task: &TaskRef, request: &StoreRequest) -> Ask {
-    Ask::Store(Purpose::Store(task.clone(), request.clone()), request.clone())
+fn call(task: &TaskRef, request: &StoreRequest) -> Command {
+    Command::Store(Purpose::Store(task.clone(), request.clone()), request.clone())
 }
 
 impl Engine {
@@ -72,7 +72,7 @@ impl Engine {
             expected.wakes(expected.now + delay);
             return false;
         }
-        if let Some(Ask::Store(Purpose::Store(own, _), request)) = expected.next_call()
+        if let Some(Command::Store(Purpose::Store(own, _), request)) = expected.next_call()
             && own == task
         {
             held.work = Work::Calling;
@@ -83,7 +83,7 @@ impl Engine {
         output.emitted.iter().for_each(|record| expected.calls(send(task, record)));
         // The model cannot predict the processor's state changes, so it accepts the actual
         // changelog sends.
-        while let Some(Ask::Producer(Purpose::Send(own, record), _)) = expected.next_call()
+        while let Some(Command::Producer(Purpose::Send(own, record), _)) = expected.next_call()
             && own == task
             && expected.changelog() == Some(&record.topic)
             && record.partition == Some(task.partition.1)
@@ -165,7 +165,7 @@ impl Engine {
         }
     }
 
-    fn must_repeat(&mut self, task: &TaskRef, ask: Ask, expected: &Expectation<'_>) {
+    fn must_repeat(&mut self, task: &TaskRef, ask: Command, expected: &Expectation<'_>) {
         self.resends.push(Resend { at: expected.later(), task: task.clone(), ask });
     }
 

@@ -2,7 +2,7 @@
 //! aborts a transaction that lost a record or a partition, and reinitializes its producer when it
 //! is fenced or the outcome is unknown (KIP-98, KIP-447).
 
-use seedlog::client::app::journal::{Ask, Purpose};
+use seedlog::client::app::journal::{Command, Purpose};
 use seedlog::error::ErrorCode;
 use seedlog::ids::Offset;
 use seedlog::op::{Op, Outcome};
@@ -38,7 +38,7 @@ impl Transaction {
 
     fn calls(&mut self, purpose: Purpose, op: Op, expected: &mut Expectation<'_>) {
         self.is_calling = true;
-        expected.calls(Ask::Producer(purpose, op));
+        expected.calls(Command::Producer(purpose, op));
     }
 }
 
@@ -164,7 +164,7 @@ impl Engine {
     fn renews(&mut self, expected: &mut Expectation<'_>) {
         let own = &mut self.transaction;
         (own.has_id, own.is_calling, own.not_before) = (false, false, expected.later());
-        expected.calls(Ask::RenewProducer);
+        expected.calls(Command::RenewProducer);
         self.has_failed(expected);
     }
 

@@ -13,7 +13,7 @@ use rustc_hash::FxBuildHasher;
 use seedlog::error::ErrorCode;
 use seedlog::ids::CallId;
 use seedlog::machine::{Effect, Effects, Input, Machine as _};
-use seedlog::message::refusal::{coordinated, served};
+use seedlog::message::error_response::{coordinated, served};
 use seedlog::message::{Api, Request, Response};
 use seedlog::op::{Op, Outcome};
 use seedlog::rng::Rng;

@@ -11,7 +11,7 @@ use seedlog::error::ErrorCode;
 use seedlog::ids::{Offset, PartitionId};
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::message::{Request, Response};
-use seedlog_sim_cluster::cluster::stray::{errors, subject};
+use seedlog_sim_cluster::cluster::fuzz::{errors, subject};
 
 use self::expected::Reader;
 use super::{Cause, answer_to};

@@ -15,7 +15,7 @@ use seedlog::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
 use seedlog::machine::Input;
 use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
-use seedlog_sim_cluster::cluster::stray::{errors, subject};
+use seedlog_sim_cluster::cluster::fuzz::{errors, subject};
 
 use self::rules::Rules;
 use self::sweeps::Sweeps;

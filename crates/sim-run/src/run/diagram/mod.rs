@@ -7,13 +7,13 @@ use seedlog::machine::{Effect, Input};
 use seedlog::message::Response;
 use seedlog::op::Op;
 use seedlog_sim_cluster::cluster::{Cluster, Process};
-use seedlog_sim_cluster::scenario::script::Doing;
+use seedlog_sim_cluster::scenario::script::ActionClass;
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
 
+use super::app_timeline::verb;
 use super::flight::Flights;
-use super::story::verb;
 pub use track::{Fact, Replica, Tracks};
 
 /// One event.
@@ -95,13 +95,13 @@ impl Diagram {
     }
 
     /// Adds a row for a fault or repair. Client operations appear in the rows of the clients.
-    pub fn action(&mut self, world: &World<Process>, doing: Doing, what: &str) {
+    pub fn action(&mut self, world: &World<Process>, doing: ActionClass, what: &str) {
         match doing {
-            Doing::Fault => self.row(world, None, Kind::Fault, what),
+            ActionClass::Fault => self.row(world, None, Kind::Fault, what),
             // The lifecycle event of the process adds this row.
-            Doing::Repair if what.starts_with("start ") => {}
-            Doing::Repair => self.row(world, None, Kind::Process, what),
-            Doing::Operation => {}
+            ActionClass::Repair if what.starts_with("start ") => {}
+            ActionClass::Repair => self.row(world, None, Kind::Process, what),
+            ActionClass::Operation => {}
         }
     }
 

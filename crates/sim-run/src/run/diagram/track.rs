@@ -171,7 +171,7 @@ impl Tracks {
             let is = format!("{} (producer epoch {})", note.to.name(), note.producer_epoch);
             self.state(at, "transaction", note.transactional_id.to_string(), is);
         } else if let Event::Group(note) = event {
-            let is = crate::run::chronicle::members(note);
+            let is = crate::run::timeline::members(note);
             self.state(at, "group", note.group.to_string(), is);
         } else if let Event::OffsetCommitted(note) = event {
             let part = format!("{} at {}-{}", note.group, note.topic, note.partition);

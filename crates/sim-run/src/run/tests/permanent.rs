@@ -63,7 +63,7 @@ fn the_cluster_survives_a_permanent_broker_failure() {
 #[test]
 fn with_too_few_replicas_sends_fail_without_a_violation() {
     for seed in 0..4 {
-        let text = text("crash", "broker", "[fault_budget]\nbrokers = 2\n");
+        let text = text("crash", "broker", "[fault-budget]\nbrokers = 2\n");
         let mut run = Run::new(&scenario(&text), seed, true);
         while run.faults.gone.len() < 2 {
             assert!(run.step(), "{seed}: two brokers fail before the run ends");
@@ -99,7 +99,7 @@ fn the_remaining_servers_must_make_progress() {
 #[test]
 fn output_of_a_transaction_that_cannot_end_is_not_required() {
     let app = "when = \"PrepareCommit\"\n\
-               [fault_budget]\nbrokers = 2\nrequire = [\"processed >= 0\"]\n\
+               [fault-budget]\nbrokers = 2\nrequire = [\"processed >= 0\"]\n\
                [[topics]]\nname = \"copies\"\npartitions = 4\n\
                [[app]]\nkind = \"copy\"\ninput = \"orders\"\noutput = \"copies\"\n\
                delivery = \"exactly-once\"\nsession.timeout.ms = 6000\n";
@@ -127,7 +127,7 @@ fn remaining_members_take_over_and_failed_ones_need_not_read() {
 fn permanent_isolation_outlasts_other_repairs() {
     let others = "count = 1\n[[fault]]\nkind = \"split\"\nevery = \"1s..2s\"\nfor = \"1s..2s\"\n\
                   [[fault]]\nkind = \"cut\"\nevery = \"100ms..500ms\"\nfor = \"100ms..500ms\"\n\
-                  [fault_budget]\nbrokers = 2\n";
+                  [fault-budget]\nbrokers = 2\n";
     let run = held(&text("isolate", "broker", others), 1);
     let gone = run.faults.gone[0];
     let mut others = run.cluster.everybody().filter(|process| *process != gone);

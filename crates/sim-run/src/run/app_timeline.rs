@@ -18,9 +18,9 @@ use seedlog_sim_cluster::scenario::script::{Role, Who};
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
 use super::Finding;
-use super::chronicle::{Part, moved, offset_committed};
 use super::line::{Line, Moment};
 use super::refused::refused;
+use super::timeline::{Part, moved, offset_committed};
 
 /// The maximum number of lines of each kind. The newest lines are kept.
 const RECORDS: usize = 16;
@@ -42,10 +42,6 @@ pub struct AppTimeline {
     groups: Vec<Arc<str>>,
     entries: Vec<Entry>,
 }
-
-/// Former name of [`AppTimeline`].
-#[doc(hidden)]
-pub use AppTimeline as Story;
 
 /// A line, with the data that decides whether it is shown.
 #[derive(Clone, Debug)]

@@ -26,7 +26,7 @@ use seedlog::message::Request;
 use seedlog::message::coordinator::CoordinatorKind;
 use seedlog::time::Instant;
 use seedlog_sim_cluster::cluster::{Cluster, Process};
-use seedlog_sim_cluster::scenario::script::{Action, Doing};
+use seedlog_sim_cluster::scenario::script::{Action, ActionClass};
 use seedlog_sim_world::{Lifecycle, ProcessId, World};
 
 use super::flight::{End, Flights};
@@ -64,10 +64,6 @@ pub struct Timeline {
     held: faults::Held,
     faults: Vec<Line>,
 }
-
-/// Former name of [`Timeline`].
-#[doc(hidden)]
-pub use Timeline as Chronicle;
 
 #[derive(Clone, Debug)]
 struct Entry {
@@ -132,7 +128,7 @@ impl Timeline {
     /// Records a fault, the end of a fault or an operator action. `what` is its script line.
     pub fn action(&mut self, world: &World<Process>, action: &Action, what: String) {
         let Some((who, what)) = faults::done(action, &what, &mut self.held) else { return };
-        let fault = (action.doing() == Doing::Fault).then_some(self.faults.len());
+        let fault = (action.doing() == ActionClass::Fault).then_some(self.faults.len());
         let line = Line { at: Moment::of(world), who, what, fault };
         self.faults.extend(fault.map(|_| line.clone()));
         let weight = if fault.is_some() { Weight::Anomaly } else { Weight::Routine };
